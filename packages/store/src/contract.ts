@@ -1,4 +1,7 @@
-/** The tests that every storage engine must pass, for any test runner: `@sojourn/store/contract`. */
+/**
+ * The contract tests that every storage engine must pass. They are published as `@sojourn/store/contract` for authors
+ * of engines, and work with any test runner.
+ */
 import assert from 'node:assert/strict'
 import { nextTick, systemClock } from '@sojourn/core/internal'
 import {
@@ -27,18 +30,16 @@ export type { RefusedLocation, SharedPlace, TestNetwork } from './contract/share
 export interface EngineTraits {
   /** Data survives closing and reopening. Default: true. */
   readonly keeps?: boolean
-  /**
-   * A second open of the same location fails with STORE_LOCKED. Default: true. Otherwise, it takes the location over.
-   */
+  /** Opening a location that is already open fails with STORE_LOCKED. If false, it takes over. Default: true. */
   readonly locks?: boolean
 }
 
-/** More than an engine returns in one chunk. */
+/** More rows than an engine returns in one chunk. */
 const MANY_ROWS = 3_000
 
 /**
  * Declares the tests.
- * @param newPlace returns an engine with an empty location; called once for each test
+ * @param newFixture returns an engine with an empty location; called once for each test
  * @example
  * import { describeEngine } from '@sojourn/store/contract'
  * import { describe, test } from 'vitest'
@@ -46,12 +47,12 @@ const MANY_ROWS = 3_000
  */
 export const describeEngine = (
   name: string,
-  newPlace: () => Promise<EnginePlace>,
+  newFixture: () => Promise<EnginePlace>,
   runner: ContractRunner,
   { keeps = true, locks = true }: EngineTraits = {},
 ): void => {
   const declare = (cases: Cases): void => {
-    for (const [title, use] of Object.entries(cases)) declareCase(runner, title, () => Bench.with(newPlace, use))
+    for (const [title, use] of Object.entries(cases)) declareCase(runner, title, () => Bench.with(newFixture, use))
   }
   runner.describe(name, () => {
     declare(JOURNAL)
@@ -158,8 +159,11 @@ const KEPT: Cases = {
   'rows are scanned in the order of the bytes of their keys': async (bench) => {
     // 7,919 and the number of rows are coprime, so every key occurs once, in a mixed order.
     const rows = Array.from({ length: MANY_ROWS }, (_, index): [Buffer, Buffer] => {
-      const place = (index * 7_919) % MANY_ROWS
-      return [Buffer.of(place >> 8, place & 0xff, ...(place % 3 === 0 ? [] : [0xff])), Buffer.from(String(place))]
+      const position = (index * 7_919) % MANY_ROWS
+      return [
+        Buffer.of(position >> 8, position & 0xff, ...(position % 3 === 0 ? [] : [0xff])),
+        Buffer.from(String(position)),
+      ]
     })
     await bench.rows.write(
       rows.map(([key, value]) => put(key, value)),
@@ -201,13 +205,13 @@ const KEPT: Cases = {
   },
 }
 
-/** Long enough not to occur by chance. */
+/** Values that must be erased. They are long enough not to occur in a file by chance. */
 const TRACES = ['an old value', 'a deleted value', 'a dropped entry'].map((text) => `${text} that must go`)
 
 const ERASED: Cases = {
   'replaced and deleted data is gone when the rows are compacted, also during reads and writes': async (bench) => {
     const [old = '', deleted = ''] = TRACES
-    // Once in the engine's log, and once in its tables.
+    // Test twice: with the old values in the engine's log, and with them in its tables.
     for (const isReopened of [false, true]) {
       await bench.rows.write([put('a', old), put('b', deleted), put('c', 'stays')], true)
       if (isReopened) await bench.reopen()

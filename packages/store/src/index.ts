@@ -1,4 +1,7 @@
-/** The entry point of `@sojourn/store`. */
+/**
+ * The entry point of `@sojourn/store`, which keeps a replica's records: a journal of writes, rows with the latest
+ * states, and an index in memory. Start reading at `RecordStore`.
+ */
 /// <reference types="node" preserve="true" />
 
 export { copyOfRecords, type EncodedRecord, recordsIn } from './copies/record-copy.js'

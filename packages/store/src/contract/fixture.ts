@@ -1,4 +1,7 @@
-/** Provides storage for each contract test, and shows bytes as text for comparisons. */
+/**
+ * The fixture of the engine contract tests. `Bench` opens storage for one test, and returns bytes as text so that
+ * assertions are readable.
+ */
 import { createHash } from 'node:crypto'
 import type { ErrorCode, RowWrite, StorageEngine } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
@@ -15,18 +18,18 @@ export interface EnginePlace {
   readonly holds?: (bytes: Uint8Array) => Promise<boolean>
 }
 
-/** Opens storage for one test, and reopens it on request. */
+/** The open storage of one test, which can be reopened or taken over. */
 export class Bench {
-  readonly #place: EnginePlace
+  readonly #fixture: EnginePlace
   #storage: CompleteStorage
 
   private constructor(place: EnginePlace, storage: CompleteStorage) {
-    this.#place = place
+    this.#fixture = place
     this.#storage = storage
   }
 
-  static async with(newPlace: () => Promise<EnginePlace>, use: (bench: Bench) => Promise<void>): Promise<void> {
-    const place = await newPlace()
+  static async with(newFixture: () => Promise<EnginePlace>, use: (bench: Bench) => Promise<void>): Promise<void> {
+    const place = await newFixture()
     try {
       const bench = new Bench(place, await openAt(place))
       try {
@@ -39,16 +42,16 @@ export class Bench {
     }
   }
 
-  /** Those of the texts that the engine's files contain. */
+  /** Returns those of the texts that the engine's files contain. */
   async held(...texts: readonly string[]): Promise<string[]> {
     const out: string[] = []
-    for (const text of texts) if (await this.#place.holds?.(Buffer.from(text))) out.push(text)
+    for (const text of texts) if (await this.#fixture.holds?.(Buffer.from(text))) out.push(text)
     return out
   }
 
-  /** Ends a test of erasure, which has shown nothing if the place cannot look into the files. */
+  /** Reports an erasure test as skipped if the fixture cannot search the files, because it then proved nothing. */
   skipUnlessErasureShows(): void {
-    needs(this.#place.holds, '`holds` of the place')
+    needs(this.#fixture.holds, '`holds` of the place')
   }
 
   get journal() {
@@ -65,10 +68,10 @@ export class Bench {
   }
 
   openAnother(): Promise<CompleteStorage> {
-    return openAt(this.#place)
+    return openAt(this.#fixture)
   }
 
-  /** Opens the location while it is open, and returns the former owner's storage. */
+  /** Opens the location again while it is open, and returns the previous owner's storage. */
   async takeOver(): Promise<CompleteStorage> {
     const former = this.#storage
     this.#storage = await this.openAnother()
@@ -79,7 +82,7 @@ export class Bench {
     for (const entry of entries) await this.journal.append(this.journal.head, entry)
   }
 
-  /** The entries after a number, shown by {@link shown}. */
+  /** Returns the entries after a number, formatted by {@link shown}. */
   async entries(after: number): Promise<[number: number, bytes: string][]> {
     const out: [number, string][] = []
     for await (const chunk of this.journal.read(after))
@@ -91,12 +94,12 @@ export class Bench {
     return this.rows.write([put(key, value)], sync)
   }
 
-  /** A value, shown by {@link shown}. */
+  /** Returns a value, formatted by {@link shown}. */
   async get(key: string | Uint8Array): Promise<string> {
     return shown(await this.rows.get(Buffer.from(key)))
   }
 
-  /** All rows, shown by {@link shown}. */
+  /** Returns all rows, formatted by {@link shown}. */
   async all(): Promise<[key: string, value: string][]> {
     const out: [string, string][] = []
     for await (const chunk of this.rows.scan()) for (const [key, value] of chunk) out.push([shown(key), shown(value)])
@@ -107,7 +110,7 @@ export class Bench {
 const openAt = async ({ engine, location }: EnginePlace): Promise<CompleteStorage> =>
   completeStorage(await engine.open(location))
 
-/** Bytes as short text, for comparisons and test output. */
+/** Formats bytes as short text, for comparisons and test output. */
 export const shown = (bytes: Uint8Array | string | undefined): string => {
   if (bytes === undefined) return 'none'
   if (bytes.length > 32) return `${bytes.length} bytes, ${createHash('sha256').update(bytes).digest('hex')}`
@@ -126,7 +129,7 @@ export const del = (key: string): RowWrite => ({ type: 'del', key: Buffer.from(k
 export const LARGE_BYTES = 1024 * 1024
 export const hasCode = (code: ErrorCode) => (error: unknown) => isSojournError(error, code)
 
-/** Bytes of the given length, different for each `salt`. */
+/** Returns `length` bytes that differ for each `salt`. */
 export const bytesOf = (length: number, salt: number): Buffer =>
   Buffer.alloc(
     length,

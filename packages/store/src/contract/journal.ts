@@ -1,4 +1,4 @@
-/** The tests of the storage contract for journals. */
+/** The journal cases of the storage engine contract: numbering, fencing, reading and dropping entries. */
 import assert from 'node:assert/strict'
 import { bytesOf, type Cases, ENTRIES, hasCode, LARGE_BYTES, NUMBERED, shown } from './fixture.js'
 import { needs } from './runner.js'
@@ -30,7 +30,7 @@ export const JOURNAL: Cases = {
   },
 }
 
-/** For engines with `readsAnytime`. */
+/** Cases for engines whose journal can be read while it is appended to (`readsAnytime`). */
 export const FOLLOWED: Cases = {
   'entries are read while others are appended': async (bench) => {
     needs(bench.journal.readsAnytime, '`readsAnytime`')
@@ -63,7 +63,7 @@ export const FOLLOWED: Cases = {
   },
 }
 
-/** The first entries, repeated after all others. */
+/** The expected entries when the first `count` are appended again after all others. */
 const again = (count: number): [number, string][] =>
   NUMBERED.slice(0, count).map(([number, bytes]) => [number + ENTRIES.length, bytes])
 

@@ -1,15 +1,15 @@
-/** The parts of a test runner that the contract suites need, and how a case tells it that it cannot run. */
+/** The part of a test runner that the contract suites need, and a way to skip a case that an engine cannot run. */
 
 /** The functions of a test runner, such as those of vitest or `node:test`. */
 export interface ContractRunner {
   readonly describe: (name: string, body: () => void) => void
-  /** A case that needs an optional part of the engine or its place calls `skip` of the context if that is missing. */
+  /** Declares a test. If the engine or its fixture lacks an optional part, the body calls `skip` on the context. */
   readonly test: (name: string, body: (context?: unknown) => Promise<void>) => void
 }
 
 class MissingPart extends Error {}
 
-/** Skips the running case unless the engine or its place has this optional part. */
+/** Skips the running case unless the engine or its fixture has this optional part. */
 export const needs = <T>(part: T | undefined | false, name: string): T => {
   if (!part) throw new MissingPart(`needs ${name}`)
   return part
@@ -17,7 +17,7 @@ export const needs = <T>(part: T | undefined | false, name: string): T => {
 
 /** Declares a case, which the runner reports as skipped if it lacks a part. */
 export const declareCase = ({ test }: ContractRunner, title: string, body: () => Promise<void>): void =>
-  // Jest would take a named parameter for `done`, and refuse the promise.
+  // Use a rest parameter, because Jest would treat a named one as `done` and reject the returned promise.
   test(title, (...[context]) =>
     body().catch((error: unknown) => {
       if (!(error instanceof MissingPart)) throw error

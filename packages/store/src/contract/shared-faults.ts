@@ -1,4 +1,4 @@
-/** The tests of shared engines for faults of the network and the database. */
+/** The fault cases of the contract for shared engines: broken connections, lost responses, hangs and failovers. */
 import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
 import type { Storage } from '@sojourn/core/internal'
@@ -6,9 +6,9 @@ import { isSojournError, nextTick, SojournError, systemClock } from '@sojourn/co
 import { hasCode, put, shown } from './fixture.js'
 import { append, entriesOf, type SharedCases, until } from './shared-fixture.js'
 
-/** Lets the event loop turn, so that a fault meets calls at different moments. */
-const turns = async (count: number): Promise<void> => {
-  for (let turn = 0; turn < count; turn++) await nextTick(systemClock)
+/** Waits for some ticks of the event loop, so that a fault hits calls at different moments. */
+const ticks = async (count: number): Promise<void> => {
+  for (let tick = 0; tick < count; tick++) await nextTick(systemClock)
 }
 
 const textOf = async ({ rows }: Storage, key: string): Promise<string> => shown(await rows.get(Buffer.from(key)))
@@ -25,7 +25,7 @@ export const SHARED_FAULTS: SharedCases = {
       expected.push(text)
       if (round % 2 === 0) network.loseAnswers()
       const writing = Promise.all([append(storage, text), storage.rows.write([put('key', text)], true)])
-      await turns(2 ** (round % 10))
+      await ticks(2 ** (round % 10))
       network.cut()
       network.heal()
       await writing
@@ -44,7 +44,7 @@ export const SHARED_FAULTS: SharedCases = {
         () => 'kept',
         (error) => (error.mayHaveApplied ? 'unknown' : 'refused'),
       )
-      await turns(2 ** round - 1)
+      await ticks(2 ** round - 1)
       network.loseAnswers()
       const next = await b.open(round)
       await append(next, 'three')
@@ -75,7 +75,7 @@ export const SHARED_FAULTS: SharedCases = {
 
   'calls fail in time if the server hangs, and work when it is back': async (bench) => {
     const [network, impatient] = [bench.hook('network'), bench.hook('impatient')]
-    // On a busy machine, an impatient call can also fail without a fault.
+    // Retry the setup, because on a busy machine a call with a short timeout can fail even without a fault.
     let shard = 0
     const begin = async () => {
       const process = await bench.process({ engine: impatient, shards: 64 })
@@ -88,7 +88,7 @@ export const SHARED_FAULTS: SharedCases = {
     network.stall()
     const calls = [append(storage, 'late'), textOf(storage, 'key'), process.storage.renew()]
     await Promise.all(calls.map((call) => assert.rejects(call, hasCode('STORE_FAILED'))))
-    // Ends, too, although the lease cannot be released.
+    // Closing must finish even though the lease cannot be released.
     await storage.close()
     network.heal()
     assert.deepEqual((await until(begin)).entries, ['one'])
@@ -109,7 +109,7 @@ export const SHARED_FAULTS: SharedCases = {
     await assert.rejects(append(storage, 'next'), hasCode('STORE_FENCED'))
     await assert.rejects(storage.rows.write([put('key', 'next')], true), hasCode('STORE_FENCED'))
     await storage.close()
-    // After a loss, an engine may let a process wait for the time of its lease.
+    // After a loss of data, an engine may make a process wait for one lease period, so use a short lease.
     const again = await (await bench.process({ leaseMs: 1 })).open()
     assert.equal(await textOf(again, 'key'), shown('kept'))
     await append(again, 'next')
@@ -143,7 +143,7 @@ export const SHARED_FAULTS: SharedCases = {
           await append(storage, `${count}`)
           confirmed[at] = `${count}`
         } catch (error) {
-          // An entry without an answer may have been written. Then the owner opens the shard again.
+          // An entry without a response may have been written. The owner is then fenced, and reopens the shard.
           if (isSojournError(error, 'STORE_FENCED')) {
             await storage.close()
             storage = await process.open()

@@ -1,4 +1,4 @@
-/** Connects several processes to a shared engine, for its tests. */
+/** The fixture of the contract tests for shared engines. It simulates several processes that use one database. */
 import assert from 'node:assert/strict'
 import type { ErrorCode, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
 import { systemClock, systemPause, systemRandom } from '@sojourn/core/internal'
@@ -9,13 +9,13 @@ import { needs } from './runner.js'
 export interface TestNetwork {
   /** Breaks all connections, and refuses new ones. */
   cut(): void
-  /** Delivers nothing more, without closing a connection. */
+  /** Stops delivering data, without closing any connection. */
   stall(): void
   /** Delivers requests, but no answers. */
   loseAnswers(): void
   /** Delays everything by some milliseconds. */
   delay(): void
-  /** Ends all faults. Connections that lost data are broken. */
+  /** Ends all faults. Connections that lost data are reset. */
   heal(): void
 }
 
@@ -25,16 +25,16 @@ export interface SharedPlace {
   readonly location: string
   /** Removes the engine's data. */
   readonly remove?: () => Promise<void>
-  /** The same engine, whose calls fail after a short time without an answer. */
+  /** The same engine with a short timeout for its calls. */
   readonly impatient?: SharedEngine
   readonly network?: TestNetwork
-  /** The same location, reached without that network. */
+  /** The same location, reached without going through `network`. */
   readonly direct?: string
-  /** Runs the function, and then returns the database to the state before. Connections break. */
+  /** Runs `writes`, and then rolls the database back to its previous state. Connections break. */
   readonly forget?: (writes: () => Promise<void>) => Promise<void>
-  /** Ends the server that accepts writes. Another one, with all confirmed writes, takes over. */
+  /** Stops the primary server. Another one, which has all confirmed writes, takes over. */
   readonly failOver?: () => Promise<void>
-  /** Locations that cannot be opened, with the reason, a part of the message, and texts that it must not contain. */
+  /** Locations that cannot be opened, each with its error code, a pattern for its message, and secrets to omit. */
   readonly refused?: readonly RefusedLocation[]
 }
 
@@ -56,7 +56,7 @@ export interface ProcessOptions {
 const REGION = 'eu'
 /** Long enough for every test, also on a busy machine. */
 const LONG_LEASE_MS = 600_000
-/** Ends a test that would hang. */
+/** The time after which a retry loop fails instead of hanging. */
 const DEADLINE_MS = 120_000
 
 export class SharedBench {
@@ -67,24 +67,24 @@ export class SharedBench {
     this.place = place
   }
 
-  static async with(newPlace: () => Promise<SharedPlace>, use: (bench: SharedBench) => Promise<void>): Promise<void> {
-    const bench = new SharedBench(await newPlace())
+  static async with(newFixture: () => Promise<SharedPlace>, use: (bench: SharedBench) => Promise<void>): Promise<void> {
+    const bench = new SharedBench(await newFixture())
     try {
       await use(bench)
     } finally {
       bench.place.network?.heal()
-      // Shards first, then the processes that opened them.
+      // Close in reverse order: shards first, then the processes that opened them.
       for (const each of bench.#open.reverse()) await each.close()
       await bench.place.remove?.()
     }
   }
 
-  /** An optional part of the place. Without it, the case is skipped. */
+  /** Returns an optional part of the fixture, or skips the case if it is missing. */
   hook<Name extends keyof SharedPlace>(name: Name): NonNullable<SharedPlace[Name]> {
     return needs(this.place[name], `\`${name}\` of the place`)!
   }
 
-  /** A further process of the region. */
+  /** Connects another process of the region. */
   async process({ leaseMs = LONG_LEASE_MS, region = REGION, ...more }: ProcessOptions = {}): Promise<TestProcess> {
     const { engine, location } = { ...this.place, ...more }
     const id = Buffer.from(systemRandom.bytes(8)).toString('hex')
@@ -108,26 +108,26 @@ class TestProcess {
     this.#opened = opened
   }
 
-  /** Undefined if another process has the shard. */
+  /** Opens a shard, or returns undefined if another process owns it. */
   async tryOpen(shard = 0): Promise<Storage | undefined> {
     const storage = await this.storage.open(shard)
     if (storage) this.#opened(storage)
     return storage
   }
 
-  /** Waits until the shard is free. */
+  /** Opens a shard, waiting until it is free. */
   open(shard = 0): Promise<Storage> {
     return until(() => this.tryOpen(shard))
   }
 
-  /** The ids of the owners of all shards. With a short lease, an attempt can time out on a busy machine. */
+  /** Returns the id of each shard's owner. It retries, because a short lease can time out on a busy machine. */
   async owners(): Promise<(string | undefined)[]> {
     const { owners } = await until(() => this.storage.renew())
     return owners.map((owner) => owner?.id)
   }
 }
 
-/** Repeats a call until it returns something, also while it fails. */
+/** Retries a call until it returns a value other than undefined or false, ignoring errors until the deadline. */
 export const until = async <T>(call: () => Promise<T | undefined | false>): Promise<T> => {
   const end = systemClock.monotonic() + DEADLINE_MS
   for (;;) {
@@ -147,7 +147,7 @@ export const append = async ({ journal }: Storage, text: string): Promise<void> 
   await journal.append(journal.head, Buffer.from(text))
 }
 
-/** The entries of a journal, as text. */
+/** Returns the entries of a journal as text. */
 export const entriesOf = async ({ journal }: Storage): Promise<string[]> => {
   const texts: string[] = []
   for await (const entries of journal.read(0))

@@ -1,4 +1,7 @@
-/** The tests that every engine for several processes must pass: `@sojourn/store/contract`. */
+/**
+ * The contract tests for *shared engines*, the databases in which several processes run the shards of one region. They
+ * cover ownership, leases and notes, and are published in `@sojourn/store/contract`.
+ */
 import assert from 'node:assert/strict'
 import type { Storage } from '@sojourn/core/internal'
 import { isSojournError, nextTick, systemClock } from '@sojourn/core/internal'
@@ -9,7 +12,7 @@ import { append, entriesOf, SharedBench, type SharedCases, type SharedPlace } fr
 
 /**
  * Declares the tests. Also use `describeEngine` for a single shard.
- * @param newPlace returns an engine with an empty location; called once for each test
+ * @param newFixture returns an engine with an empty location; called once for each test
  * @example
  * import { describeSharedEngine } from '@sojourn/store/contract'
  * import { describe, test } from 'vitest'
@@ -17,12 +20,12 @@ import { append, entriesOf, SharedBench, type SharedCases, type SharedPlace } fr
  */
 export const describeSharedEngine = (
   name: string,
-  newPlace: () => Promise<SharedPlace>,
+  newFixture: () => Promise<SharedPlace>,
   runner: ContractRunner,
 ): void =>
   runner.describe(name, () => {
     for (const [title, use] of Object.entries({ ...SHARED, ...LEASES, ...SHARED_FAULTS }))
-      declareCase(runner, title, () => SharedBench.with(newPlace, use))
+      declareCase(runner, title, () => SharedBench.with(newFixture, use))
   })
 
 const SHARED: SharedCases = {

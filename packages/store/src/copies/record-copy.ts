@@ -1,4 +1,7 @@
-/** Converts between the copy of a store and plain records, for copies that are kept outside of Sojourn. */
+/**
+ * Converts between the rows of a store's copy and plain records, for copies that are kept outside of Sojourn, such as
+ * in a Kafka topic.
+ */
 import {
   decodeRecord,
   documentFormatOf,
@@ -24,7 +27,7 @@ export type EncodedRecord = readonly [key: SessionKey, encoded: Uint8Array]
 const CHUNK_ROWS = 256
 
 /**
- * The records among the rows of a copy.
+ * Extracts the records from the rows of a copy.
  * @example for await (const rows of replica.rows()) count += recordsIn(rows).length
  * @throws STORE_CORRUPT
  */
@@ -38,7 +41,8 @@ export const recordsIn = (rows: readonly Row[]): EncodedRecord[] =>
     })
 
 /**
- * The copy of a store with these records. Its state is empty and only marks the end, so it is a foreign copy.
+ * Builds the copy of a store with these records. Its state row is empty and only marks the end, so the copy must be
+ * restored with `isForeign`.
  * @example await fillStore(levelEngine, './data/eu', copyOfRecords(records), { isForeign: true })
  */
 export const copyOfRecords = async function* (records: readonly EncodedRecord[]): AsyncGenerator<readonly Row[]> {

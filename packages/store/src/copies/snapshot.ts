@@ -1,4 +1,4 @@
-/** Copies a running store key by key, and fills a new store from a copy. */
+/** Backup and restore at the level of rows: takes a copy of a running store, and fills a new store from a copy. */
 import type { Clock, MaybePromise, Row, RowWrite, SessionKey, Storage, StorageEngine } from '@sojourn/core/internal'
 import { FORMATS, nextTick, SojournError } from '@sojourn/core/internal'
 import type { IndexView } from '../index/index-view.js'
@@ -8,7 +8,7 @@ import { encodeState, type StoreState } from '../opening/state.js'
 import type { Journaled } from '../records/reader.js'
 import { encodeRecordRow, FORMAT_KEY, isRowKey, recordRowKey, rowOf, STATE_KEY } from '../records/row.js'
 
-/** The part of the store that is copied. */
+/** The part of a store that a copy reads. */
 export interface Snapshotted {
   readonly committed: number
   readonly index: IndexView
@@ -18,13 +18,14 @@ export interface Snapshotted {
   journaled(key: SessionKey): MaybePromise<Journaled>
 }
 
-/** Records per chunk. Other tasks run in between. */
-const ROWS_A_CHUNK = 256
+/** Records per chunk. The copy yields to the event loop between chunks. */
+const ROWS_PER_CHUNK = 256
 
 /**
- * Yields the records that exist at the first step, then those that changed meanwhile, and finally the state as of the
- * first step. So the copy contains everything that was committed before it began, and claims no more than that.
- * @param checkOpen throws if the store is closed, when another owner may have replaced its rows
+ * Yields the records that exist at the start, then those that changed meanwhile, and finally the store's state as of
+ * the start. So the copy contains everything that was committed before it began, and its state acknowledges no more
+ * than that.
+ * @param checkOpen throws if the store is closed, in which case another owner may have replaced its rows
  * @throws STORE_CORRUPT after the state, if corrupt records are missing from the copy
  */
 export const snapshotRows = async function* (
@@ -36,24 +37,23 @@ export const snapshotRows = async function* (
   const state = { ...store.stateAt(0), head: store.committed }
   const cursor = store.index.openFeed(store.committed)
   try {
-    // First, so that an earlier version refuses the copy before it has written anything.
+    // The format comes first, so that an earlier version refuses the copy before it has written anything.
     if (store.format.current > FORMATS.first) yield formatRows(store.format.current)
     for (const keys of store.index.keys())
-      for (let start = 0; start < keys.length; start += ROWS_A_CHUNK) {
-        yield await rowsOf(store, keys.slice(start, start + ROWS_A_CHUNK), corrupt)
+      for (let start = 0; start < keys.length; start += ROWS_PER_CHUNK) {
+        yield await rowsOf(store, keys.slice(start, start + ROWS_PER_CHUNK), corrupt)
         await nextTick(clock)
       }
     for (;;) {
       const changed: SessionKey[] = []
-      while (changed.length < ROWS_A_CHUNK) {
+      while (changed.length < ROWS_PER_CHUNK) {
         const next = store.index.nextInFeed(cursor)
         if (next === undefined) break
         changed.push(next.key)
       }
       if (changed.length > 0) yield await rowsOf(store, changed, corrupt)
-      // Records that change faster than they are copied may be left out, because these changes are newer than the
-      // copy's state.
-      if (changed.length < ROWS_A_CHUNK) break
+      // Stop at the first partial chunk. Later changes may be left out, because they are newer than the copy's state.
+      if (changed.length < ROWS_PER_CHUNK) break
     }
     if (corrupt.size > 0) checkOpen()
     const format = store.format.current
@@ -65,12 +65,15 @@ export const snapshotRows = async function* (
 }
 
 /**
- * True for the last rows of a store's copy.
+ * Returns true if these are the last rows of a store's copy.
  * @example for await (const rows of replica.rows()) isComplete = endsCopy(rows)
  */
 export const endsCopy = (rows: readonly Row[]): boolean => rows.some(([key]) => Buffer.compare(key, STATE_KEY) === 0)
 
-/** @param corrupt gains the keys that cannot be read, and loses those that a peer has repaired */
+/**
+ * Reads the rows of `keys`.
+ * @param corrupt is updated with the keys that cannot be read, and those that a peer has repaired since
+ */
 const rowsOf = async (store: Snapshotted, keys: readonly SessionKey[], corrupt: Set<SessionKey>): Promise<Row[]> => {
   const rows: Row[] = []
   for (const [at, key] of keys.entries()) {
@@ -132,7 +135,7 @@ export const fillStore = async (
   }
 }
 
-/** @throws INVALID_OPTION if the storage has rows */
+/** Checks that a storage is empty. @throws INVALID_OPTION if it has rows */
 export const refuseFilled = async ({ rows }: Storage, location: string): Promise<void> => {
   for await (const found of rows.scan())
     if (found.length > 0)
@@ -141,12 +144,12 @@ export const refuseFilled = async ({ rows }: Storage, location: string): Promise
       })
 }
 
-/** The rows of a copy that go into a new store. @throws STORE_FORMAT */
+/** Validates the rows of a copy, and yields those that belong in the new store. @throws STORE_FORMAT */
 export const checkedRows = async function* (
   rows: AsyncIterable<readonly Row[]>,
   isForeign: boolean,
 ): AsyncGenerator<readonly Row[]> {
-  for await (const chunk of presentRows(rows))
+  for await (const chunk of inCurrentFormat(rows))
     yield chunk.filter(([key, value]) => {
       if (!isRowKey(key)) throw new SojournError('STORE_FORMAT', 'the copy has an unknown row')
       if (Buffer.compare(key, FORMAT_KEY) === 0) formatIn(value, 'the copy')
@@ -155,7 +158,7 @@ export const checkedRows = async function* (
 }
 
 /** Converts rows to the current format. */
-const presentRows = async function* (rows: AsyncIterable<readonly Row[]>): AsyncGenerator<readonly Row[]> {
+const inCurrentFormat = async function* (rows: AsyncIterable<readonly Row[]>): AsyncGenerator<readonly Row[]> {
   const source = rows[Symbol.asyncIterator]()
   try {
     const first = await source.next()
@@ -172,7 +175,7 @@ const presentRows = async function* (rows: AsyncIterable<readonly Row[]>): Async
 }
 
 /**
- * Separates copies that follow each other. Each ends with its state.
+ * Splits a stream of concatenated copies. Each copy ends with its state row.
  * @example for await (const copy of copiesIn(rows)) await fillStore(levelEngine, nextLocation(), copy)
  */
 export const copiesIn = async function* (

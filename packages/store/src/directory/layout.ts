@@ -1,4 +1,7 @@
-/** Tells the kinds of data directories apart, so that no empty store is begun beside the real one. */
+/**
+ * Recognizes the kinds of data directories: a single store, a sharded region, or a server's directory. Opening one as
+ * another would silently start an empty store next to the real one.
+ */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { refuseOption, SojournError } from '@sojourn/core/internal'
@@ -6,37 +9,34 @@ import { MARKER } from './region-marker.js'
 import { readIfThere } from './small-files.js'
 
 /** Every directory with a store contains one of these, in all versions. */
-const SIGNS = [MARKER, 'rows', 'CURRENT']
+const STORE_FILES = [MARKER, 'rows', 'CURRENT']
 /** The subdirectory in which `sojourn serve` keeps the store. */
 export const SERVER_STORE = 'store'
 
 /**
- * The file with the number of shards, which `openRegion` writes.
+ * Returns the path of the file in which `openRegion` records the number of shards.
  * @example shardsFileOf('./data/eu') // 'data/eu/shards'
  */
 export const shardsFileOf = (directory: string): string => join(directory, 'shards')
 
 /**
- * The number of shards in a directory; undefined if it holds no sessions yet.
+ * Returns the number of shards in a directory, or undefined if it has no store yet.
  * @example shardsAt('./data/eu') ?? 1
  * @throws STORE_FORMAT, STORE_FAILED
  */
 export const shardsAt = (directory: string): number | undefined => {
   const file = shardsFileOf(directory)
   const text = existsSync(file) ? readIfThere(file) : undefined
-  if (text === undefined) return hasSigns(directory) ? 1 : undefined
+  if (text === undefined) return hasStoreFiles(directory) ? 1 : undefined
   const shards = Number(text)
   if (Number.isInteger(shards) && shards >= 1) return shards
   throw new SojournError('STORE_FORMAT', `${file} does not contain a number of shards`)
 }
 
-const hasSigns = (directory: string): boolean => SIGNS.some((name) => existsSync(join(directory, name)))
+const hasStoreFiles = (directory: string): boolean => STORE_FILES.some((name) => existsSync(join(directory, name)))
 
-/**
- * True if a directory holds one store or several shards.
- * @example holdsSessions('./data/eu')
- */
-export const holdsSessions = (directory: string): boolean => hasSigns(directory) || (shardsAt(directory) ?? 1) > 1
+/** Returns true if a directory contains one store or several shards. @example holdsSessions('./data/eu') */
+export const holdsSessions = (directory: string): boolean => hasStoreFiles(directory) || (shardsAt(directory) ?? 1) > 1
 
 /**
  * Refuses the data directory of a server as a location.
@@ -53,7 +53,7 @@ export const refuseServerDirectory = (directory: string): void => {
   )
 }
 
-/** @throws INVALID_OPTION if the directory has several shards */
+/** Checks that a directory is not sharded. @throws INVALID_OPTION if it has several shards */
 export const refuseDivided = (directory: string): void => {
   const shards = shardsAt(directory) ?? 1
   if (shards > 1)

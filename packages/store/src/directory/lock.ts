@@ -1,15 +1,16 @@
 /**
- * Ensures that a directory has one owner at a time, whatever path is used.
+ * Ensures that a directory has one owner at a time, whatever path is used to reach it. There are three mechanisms.
  *
- * The kernel's lock decides between processes, so it ends with its owner, on every system and in every container.
- * Node.js cannot lock a file, so an empty LevelDB in the folder `owner` does it. The lock of the rows would not do,
- * because they are closed and opened again while the store runs.
+ * Between processes, a kernel file lock decides. It is released when its owner dies, on every system and across
+ * containers. Node.js cannot lock a file, so an empty LevelDB in the folder `owner` holds the lock. The LevelDB of the
+ * rows cannot, because it is closed and reopened while the store runs.
  *
  * That lock does not protect against the same process: a second attempt closes the file, and POSIX then releases the
- * lock of the first. So a thread opens a file of its own during its attempt, and gives up if its process has another
- * descriptor of that file, or one of LevelDB's.
+ * first lock. So a thread keeps a second file open during its attempt, and gives up if its process has another
+ * descriptor of that file or of LevelDB's lock file.
  *
- * The owner's name is in a claim, the file `owner.<n>` with the highest number. An empty claim is released.
+ * The *owner file*, `owner.<n>` with the highest number, names the owner for error messages and for earlier versions.
+ * It is emptied on release.
  */
 import {
   closeSync,
@@ -32,54 +33,54 @@ import { isLocked, loadLevel, reasonOf } from '../engines/level-module.js'
 import { makeFilesPrivate, makePrivateDirectory } from './private-directory.js'
 import { fileError, tried } from './small-files.js'
 
-const CLAIM = /^owner\.(\d{1,15})$/
+const OWNER_FILE = /^owner\.(\d{1,15})$/
 const PREFIX = 'owner.'
 
 export interface DirectoryLock {
   /** The directory's real path. Use only this one to open it. */
   readonly directory: string
   /**
-   * Takes the kernel's lock. Without it, only the claim keeps out other processes that can see this one.
+   * Takes the kernel lock. Without it, only the owner file keeps out other processes, if they can see this one.
    * @throws STORE_LOCKED, STORE_FAILED
    */
   secure(): Promise<void>
   /**
-   * Writes the claim. Call it when the storage engine has opened the directory: the engine's own lock may reveal an
-   * owner of an earlier version that this process cannot see.
+   * Writes the owner file. Call it after the storage engine has opened the directory, because the engine's own lock may
+   * reveal an owner of an earlier version that this process cannot see.
    * @throws STORE_LOCKED, STORE_FAILED
    */
   confirm(): void
-  /** Another owner has taken the directory, for example on a network disk that lost its locks. */
+  /** True if another owner has taken the directory, for example on a network disk that lost its locks. */
   readonly isTaken: boolean
-  /** Never fails. */
+  /** Releases the lock. It never rejects. */
   release(): Promise<void>
 }
 
 interface Owner {
   readonly pid: number
   readonly host: string
-  /** True if it has the kernel's lock. The other fields tell if an owner without it is alive. */
+  /** True if the owner holds the kernel lock. Otherwise, the fields below show whether it is still alive. */
   readonly isSecured?: boolean
   /** The start time of the process from /proc, in ticks since the machine started, if available. */
   readonly started?: string | undefined
-  /** The id of the machine's current start. */
+  /** The id of the machine's current boot. */
   readonly boot?: string | undefined
-  /** The namespace of process numbers, because each container has its own. */
+  /** The PID namespace, because each container has its own. */
   readonly pids?: string | undefined
   /** Device and inode of the directory, which differ in a copy. */
   readonly directory: string
 }
 
-interface Claim {
-  /** 0 if there has never been one. */
+interface OwnerFile {
+  /** The number in the file name, or 0 if there has never been an owner. */
   readonly number: number
   /** Undefined if it is released or unreadable. */
   readonly owner?: (Owner & { readonly since: Date }) | undefined
 }
 
 /**
- * Locks a directory for this thread of this process. Creates the directory if necessary, accessible to its owner only.
- * @throws STORE_LOCKED, with the owner and the time of its claim; STORE_FAILED if the directory cannot be created or
+ * Locks a directory for this thread of this process. If necessary, creates the directory with owner-only access.
+ * @throws STORE_LOCKED, which names the owner and since when; STORE_FAILED if the directory cannot be created or
  * written
  * @example
  * const lock = lockDirectory('/var/lib/sojourn/store')
@@ -96,18 +97,18 @@ export const lockDirectory = (path: string): DirectoryLock => {
 
 class Lock implements DirectoryLock {
   readonly directory: string
-  /** Open until LevelDB's file is, because Bun closes only that one when a thread is terminated. */
+  /** The attempt file. It is closed once LevelDB's file is open, because Bun closes only that one with a thread. */
   #descriptor: number | undefined
   #level: { close(): Promise<void> } | undefined
-  #claim: { readonly path: string; readonly text: string; readonly inode: bigint | undefined } | undefined
+  #ownerFile: { readonly path: string; readonly text: string; readonly inode: bigint | undefined } | undefined
 
   constructor(directory: string) {
     this.directory = directory
-    refuseLive(directory, latestClaim(directory))
-    const [ofAttempt, ofLevel] = [join(directory, 'owner', 'attempt'), join(directory, 'owner', 'LOCK')]
-    this.#descriptor = openSync(ofAttempt, 'a', 0o600)
-    // In this order, because another thread opens the second before it closes the first.
-    if (!isOpenHere(ofAttempt, this.#descriptor) && !isOpenHere(ofLevel)) return
+    refuseLive(directory, latestOwnerFile(directory))
+    const [attemptPath, levelLockPath] = [join(directory, 'owner', 'attempt'), join(directory, 'owner', 'LOCK')]
+    this.#descriptor = openSync(attemptPath, 'a', 0o600)
+    // Check in this order, because another thread opens the second file before it closes the first.
+    if (!isOpenHere(attemptPath, this.#descriptor) && !isOpenHere(levelLockPath)) return
     this.#endAttempt()
     throw lockedError(directory)
   }
@@ -127,7 +128,7 @@ class Lock implements DirectoryLock {
     try {
       this.#level = await open().catch((error: unknown) => {
         if (isLocked(error)) throw error
-        // Its files are damaged. Without this one, LevelDB begins anew.
+        // Its files are damaged. Without CURRENT, LevelDB creates a new database.
         rmSync(join(folder, 'CURRENT'), { force: true })
         return open()
       })
@@ -142,14 +143,14 @@ class Lock implements DirectoryLock {
 
   confirm(): void {
     const { directory } = this
-    const latest = latestClaim(directory)
+    const latest = latestOwnerFile(directory)
     if (this.#level === undefined) refuseLive(directory, latest)
     const name = `${PREFIX}${latest.number + 1}`
     const path = join(directory, name)
-    const text = JSON.stringify({ ...ourselves(directory), isSecured: this.#level !== undefined })
+    const text = JSON.stringify({ ...thisProcess(directory), isSecured: this.#level !== undefined })
     try {
       writeFileSync(path, text, { flag: 'wx', mode: 0o600 })
-      this.#claim = { path, text, inode: inodeOf(path) }
+      this.#ownerFile = { path, text, inode: inodeOf(path) }
       for (const other of readdirSync(directory))
         if (other.startsWith(PREFIX) && other !== name) rmSync(join(directory, other), { force: true })
     } catch (cause) {
@@ -158,9 +159,11 @@ class Lock implements DirectoryLock {
     }
   }
 
-  /** If the directory is deleted and created anew, another claim gets the same name. */
-  get #hasClaim(): boolean {
-    const claim = this.#claim
+  /**
+   * True if the owner file is still ours. If the directory was deleted and recreated, another one has the same name.
+   */
+  get #hasOwnerFile(): boolean {
+    const claim = this.#ownerFile
     if (claim === undefined) return false
     // Some file systems renumber inodes.
     return inodeOf(claim.path) === claim.inode || tried(() => readFileSync(claim.path, 'utf8')) === claim.text
@@ -168,14 +171,14 @@ class Lock implements DirectoryLock {
 
   get isTaken(): boolean {
     const { directory } = this
-    if (this.#claim === undefined || this.#hasClaim || !existsSync(directory)) return false
-    return latestClaim(directory).number > 0
+    if (this.#ownerFile === undefined || this.#hasOwnerFile || !existsSync(directory)) return false
+    return latestOwnerFile(directory).number > 0
   }
 
   async release(): Promise<void> {
-    // Truncated instead of replaced, which works on a full disk, too.
-    if (this.#hasClaim) tried(() => truncateSync(this.#claim!.path))
-    this.#claim = undefined
+    // Truncate the file instead of replacing it, which also works on a full disk.
+    if (this.#hasOwnerFile) tried(() => truncateSync(this.#ownerFile!.path))
+    this.#ownerFile = undefined
     this.#endAttempt()
     await this.#level?.close().catch(() => {})
   }
@@ -183,7 +186,9 @@ class Lock implements DirectoryLock {
 
 const inodeOf = (path: string) => statSync(path, { bigint: true, throwIfNoEntry: false })?.ino
 
-/** True if this process has a descriptor of the file. Windows lists none, but its locks work within a process. */
+/**
+ * Returns true if this process has the file open. Windows lists no descriptors, but its locks work within a process.
+ */
 const isOpenHere = (path: string, except?: number): boolean => {
   const file = statSync(path, { bigint: true, throwIfNoEntry: false })
   if (file === undefined) return false
@@ -193,8 +198,8 @@ const isOpenHere = (path: string, except?: number): boolean => {
   })
 }
 
-const latestClaim = (directory: string): Claim => {
-  const number = Math.max(0, ...readdirSync(directory).map((name) => Number(CLAIM.exec(name)?.[1] ?? 0)))
+const latestOwnerFile = (directory: string): OwnerFile => {
+  const number = Math.max(0, ...readdirSync(directory).map((name) => Number(OWNER_FILE.exec(name)?.[1] ?? 0)))
   const path = join(directory, `${PREFIX}${number}`)
   const owner = tried(() => ({ ...JSON.parse(readFileSync(path, 'utf8')), since: statSync(path).mtime }))
   return { number, owner: Number.isSafeInteger(owner?.pid) ? owner : undefined }
@@ -206,7 +211,7 @@ const ONE_MACHINE =
   'A directory serves one machine. For several machines, give a database as `location`, or run `sojourn serve` and connect to it. Containers on one machine can share the directory, if each opens it with `openRegion`.'
 
 const lockedError = (directory: string): SojournError => {
-  const { owner } = latestClaim(directory)
+  const { owner } = latestOwnerFile(directory)
   const isElsewhere = owner !== undefined && owner.host !== hostname()
   const isHere = !isElsewhere && owner?.pid === process.pid
   const who = isHere ? `this process (${process.pid})` : `process ${owner?.pid} on ${JSON.stringify(owner?.host)}`
@@ -217,22 +222,22 @@ const lockedError = (directory: string): SojournError => {
   )
 }
 
-/** Respects an owner without the kernel's lock, such as an earlier version. @throws STORE_LOCKED */
-const refuseLive = (directory: string, { owner }: Claim): void => {
-  if (owner && !owner.isSecured && isAlive(owner, ourselves(directory))) throw lockedError(directory)
+/** Refuses a directory whose owner is alive but has no kernel lock, such as an earlier version. @throws STORE_LOCKED */
+const refuseLive = (directory: string, { owner }: OwnerFile): void => {
+  if (owner && !owner.isSecured && isAlive(owner, thisProcess(directory))) throw lockedError(directory)
 }
 
-/** True if it is certain that another process is the owner. */
+/** Returns true only if the owner is certainly another process that is still running. */
 const isAlive = (owner: Owner, own: Owner): boolean => {
   if (owner.directory !== own.directory || owner.boot !== own.boot || owner.pids !== own.pids) return false
-  return owner.pid !== own.pid && owner.started !== undefined && owner.started === startOf(owner.pid)
+  return owner.pid !== own.pid && owner.started !== undefined && owner.started === startTimeOf(owner.pid)
 }
 
-const ourselves = (directory: string): Owner => {
+const thisProcess = (directory: string): Owner => {
   const { dev, ino } = statSync(directory, { bigint: true })
   return {
     pid: process.pid,
-    started: startOf('self'),
+    started: startTimeOf('self'),
     host: hostname(),
     boot: tried(() => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()),
     pids: tried(() => readlinkSync('/proc/self/ns/pid')),
@@ -241,10 +246,10 @@ const ourselves = (directory: string): Owner => {
 }
 
 /**
- * Field 22 of /proc/<pid>/stat, after the program's name, which may contain any character (proc_pid_stat(5)). Undefined
- * for a process that has ended, or without /proc.
+ * Returns the start time of a process: field 22 of /proc/<pid>/stat, counted from after the program's name, which may
+ * contain any character (proc_pid_stat(5)). Returns undefined if the process has ended, or without /proc.
  */
-const startOf = (pid: number | 'self'): string | undefined => {
+const startTimeOf = (pid: number | 'self'): string | undefined => {
   const stat = tried(() => readFileSync(`/proc/${pid}/stat`, 'utf8'))
   const [state, ...fields] = stat?.slice(stat.lastIndexOf(')') + 2).split(' ') ?? []
   return state === undefined || state === 'Z' || state === 'X' ? undefined : fields[18]

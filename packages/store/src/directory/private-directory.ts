@@ -1,4 +1,4 @@
-/** Restricts a store's directory to its owner, because it contains sessions. */
+/** Creates a store's directory and restricts it to its owner, because it contains sessions. */
 import { chmodSync, existsSync, fsyncSync, mkdirSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { refuseOption } from '@sojourn/core/internal'
@@ -7,18 +7,18 @@ import { fileError, tried } from './small-files.js'
 const DIRECTORY_MODE = 0o700
 const FILE_MODE = 0o600
 
-/** A URL, also after `path.join` has dropped one of its slashes, or the `host=… dbname=…` of PostgreSQL. */
+/** Matches a database address: a URL, even if `path.join` has dropped a slash, or PostgreSQL's `host=… dbname=…`. */
 const ADDRESS =
   /:\/\/|\b(postgres(ql)?|rediss?|valkeys?|mongodb(\+srv)?|ignites?):\/|\b(host|dbname|user|password)=\S+ +\w+=/i
 
-/** The part of a path that does not exist yet. */
+/** Returns the part of a path that does not exist yet. */
 const newPartOf = (path: string): string => {
   let known = path
   while (!existsSync(known) && dirname(known) !== known) known = dirname(known)
   return known === '.' ? path : path.slice(known.length)
 }
 
-/** Node.js checks the permission before it looks at the descriptor. */
+/** Detects `--permission` with an invalid descriptor, since Node.js checks the permission before the descriptor. */
 const isSyncDenied = (): boolean => {
   try {
     if ('permission' in process) fsyncSync(2 ** 31 - 1)
@@ -36,7 +36,7 @@ const isSyncDenied = (): boolean => {
  * @throws STORE_FAILED if it cannot be created; INVALID_OPTION for the address of a database, and under --permission
  */
 export const makePrivateDirectory = (path: string): void => {
-  // Each machine would have its own sessions, in a directory that is named after the password.
+  // Otherwise, each machine would silently keep its own sessions, in a directory whose name contains the password.
   if (ADDRESS.test(newPartOf(path)))
     refuseOption(
       'location',
@@ -64,5 +64,5 @@ export const makeFilesPrivate = (directory: string): void => {
     if (entry.isFile()) restrict(join(directory, entry.name), FILE_MODE)
 }
 
-/** A volume may belong to another user or not support modes. The store opens anyway. */
+/** Ignores errors, because a volume may belong to another user or not support modes. */
 const restrict = (path: string, mode: number): void => tried(() => chmodSync(path, mode))

@@ -1,17 +1,17 @@
-/** Records the region of a store in its directory, so that a copy is not opened as another region. */
+/** The file in a store's directory that names its region, so that a copy is not opened as another region by mistake. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { SojournError } from '@sojourn/core/internal'
 import { fileError, writeWhole } from './small-files.js'
 
-/** A line of JSON with the region and the CRC-32 of its name. */
+/** The name of the file. It contains a line of JSON with the region and the CRC-32 of its name. */
 export const MARKER = 'region'
 const DIVIDED = ' (divided into shards, which only openRegion opens)'
 
 /**
- * A store continues its earlier feeds. If it were opened as another region, third regions would discard the feed that
- * the true region still writes.
+ * Assigns a directory to a region, or verifies the assignment. A store continues its earlier feeds, so if it were
+ * opened as another region, third regions would retire the feed that the true region still writes.
  * @param directory the store's directory, locked by this process
  * @returns true if it already belonged to this region
  * @throws STORE_FOREIGN if it belongs to another region; STORE_FAILED
@@ -36,8 +36,8 @@ export const refuseForeign = (directory: string, region: string): void => {
 }
 
 /**
- * Marks a directory of several shards. Earlier versions would begin an empty store in it; they refuse it as that of
- * another region, and show this name.
+ * Marks a directory as sharded. Earlier versions would start an empty store in it; with this marker, they refuse it as
+ * belonging to another region, and show the explanation in the name.
  * @example markDivided('./data/eu', 'eu', member.id)
  * @throws STORE_FAILED
  */
@@ -48,7 +48,7 @@ export const markDivided = (directory: string, region: string, writer: string): 
 }
 
 /**
- * The name of the region in a directory; undefined if it has none.
+ * Returns the name of a directory's region, or undefined if it has none.
  * @example regionIn('./data/eu') // 'eu'
  * @throws STORE_FAILED
  */
@@ -57,7 +57,7 @@ export const regionIn = (directory: string): string | undefined => {
   return name && bareName(name.replace(DIVIDED, ''))
 }
 
-/** Earlier versions included the quotes and spaces of an env file in the name. */
+/** Strips the quotes and spaces of an env file, which earlier versions included in the name. */
 const bareName = (name: string): string =>
   name
     .trim()
@@ -74,7 +74,7 @@ const foreign = (directory: string, owner: string, region: string): SojournError
   )
 }
 
-/** Undefined if it is missing or corrupt; then any region may open the directory. */
+/** Reads the marker. Returns undefined if it is missing or corrupt, and then any region may open the directory. */
 const read = (path: string): string | undefined => {
   try {
     const { region, crc } = JSON.parse(readFileSync(path, 'utf8')) as { region: unknown; crc: unknown }

@@ -1,11 +1,11 @@
-/** Reads and writes small files whole, and explains the errors of files. */
+/** Helpers for the small files in a data directory: atomic writes, tolerant reads, and errors that name the remedy. */
 import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { SojournError } from '@sojourn/core/internal'
 
-/** LevelDB's errors have only the system's text. */
-const NOT_ALLOWED = /\bEACCES\b|Permission denied/
-const OTHER_USER =
+/** Also matches the system's message, because LevelDB's errors have no code. */
+const PERMISSION_DENIED = /\bEACCES\b|Permission denied/
+const OWNERSHIP_HINT =
   '. The user of this process may not use it. If the app has run as another user, such as root, stop it and give the whole directory back with `chown -R`'
 
 /** Windows refuses to replace a file while another process, or a virus scanner, reads it. */
@@ -13,17 +13,19 @@ const REPLACE_ATTEMPTS = process.platform === 'win32' ? 50 : 1
 const REPLACE_PAUSE_MS = 10
 
 /**
- * The error for a file that cannot be used, with the remedy if there is a usual one.
+ * Creates the error for a file that cannot be used, with the remedy if there is a common one.
  * @example throw fileError(`${path} cannot be read`, cause)
  */
 export const fileError = (what: string, cause: unknown): SojournError => {
   if (cause instanceof SojournError) return cause
   const text = cause instanceof Error ? cause.message : String(cause)
-  return new SojournError('STORE_FAILED', `${what} (${text})${NOT_ALLOWED.test(text) ? OTHER_USER : ''}`, { cause })
+  return new SojournError('STORE_FAILED', `${what} (${text})${PERMISSION_DENIED.test(text) ? OWNERSHIP_HINT : ''}`, {
+    cause,
+  })
 }
 
 /**
- * Undefined if the step throws, for callers that have another way, whatever the cause.
+ * Runs a step, and returns undefined if it throws. It is for callers that have a fallback, whatever the cause.
  * @example tried(() => readFileSync('/proc/self/stat', 'utf8')) ?? ''
  */
 export const tried = <T>(step: () => T): T | undefined => {
@@ -35,7 +37,7 @@ export const tried = <T>(step: () => T): T | undefined => {
 }
 
 /**
- * The text of a file, or undefined if it does not exist.
+ * Returns the text of a file, or undefined if it does not exist.
  * @example readIfThere('./data/members.json') ?? '{}'
  * @throws STORE_FAILED
  */
@@ -49,16 +51,16 @@ export const readIfThere = (path: string): string | undefined => {
 }
 
 /**
- * Writes a file that others see whole or not at all.
+ * Replaces a file atomically, by writing a draft and renaming it.
  * @example writeWhole('./data/members.json', '{}')
- * @param writer tells the drafts apart if several processes may write at the same time
- * @param isSynced false for a file that no restart needs
+ * @param writer a unique suffix for the draft, if several processes may write at the same time
+ * @param isSynced false for a file that need not survive a restart
  * @throws STORE_FAILED
  */
 export const writeWhole = (path: string, text: string, writer = 'new', isSynced = true): void => {
   const draft = `${path}.${writer}`
   try {
-    // A draft that a crash has left would keep its mode.
+    // Remove any draft that a crash left, because it would keep its old mode.
     rmSync(draft, { force: true })
     const file = openSync(draft, 'w', 0o600)
     try {

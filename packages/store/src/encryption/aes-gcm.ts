@@ -1,37 +1,37 @@
-/** Encryption with AES-256-GCM (NIST SP 800-38D). */
+/** Authenticated encryption with AES-256-GCM (NIST SP 800-38D), for rows, journal entries, data keys and subjects. */
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto'
 
 /** Bytes of a key. */
 export const KEY_BYTES = 32
 /** 96 bits, the standard size for GCM. */
 export const NONCE_BYTES = 12
-/** The full tag; shorter ones are refused. */
+/** The full tag length. Shorter tags are refused. */
 const TAG_BYTES = 16
 
 const ALGORITHM = 'aes-256-gcm'
-/** Required for decryption. Encryption always writes the full tag, and the option would take a tenth of its time. */
+/** Only decryption needs this option. Encryption always writes the full tag, and would be 10% slower with it. */
 const WHOLE_TAG = { authTagLength: TAG_BYTES }
 
 /** The overhead of encryption. */
 export const ENCRYPTION_OVERHEAD_BYTES = NONCE_BYTES + TAG_BYTES
 
 /**
- * Encrypts bytes. The result is the unencrypted prefix `before`, the nonce, the ciphertext and the tag.
+ * Encrypts bytes, and returns the unencrypted `prefix`, the nonce, the ciphertext and the tag.
  * @param nonce must never repeat under one key
- * @param place the position or key of the bytes; decryption succeeds only with the same one
+ * @param associatedData the position or key of the bytes. Decryption succeeds only with the same value
  */
 export const encryptBytes = (
   key: KeyObject,
   nonce: Uint8Array,
-  place: Uint8Array,
+  associatedData: Uint8Array,
   body: Uint8Array,
-  before?: Uint8Array,
+  prefix?: Uint8Array,
 ): Buffer => {
   const cipher = createCipheriv(ALGORITHM, key, nonce)
-  cipher.setAAD(place)
-  const start = before?.length ?? 0
+  cipher.setAAD(associatedData)
+  const start = prefix?.length ?? 0
   const out = Buffer.allocUnsafe(start + ENCRYPTION_OVERHEAD_BYTES + body.length)
-  if (before) out.set(before)
+  if (prefix) out.set(prefix)
   out.set(nonce, start)
   out.set(cipher.update(body), start + NONCE_BYTES)
   cipher.final()
@@ -39,14 +39,14 @@ export const encryptBytes = (
   return out
 }
 
-/** Returns undefined if the bytes, the key or the place differ. */
-export const openBytes = (key: KeyObject, place: Uint8Array, sealed: Uint8Array): Buffer | undefined => {
-  if (sealed.length < ENCRYPTION_OVERHEAD_BYTES) return undefined
-  const end = sealed.length - TAG_BYTES
-  const decipher = createDecipheriv(ALGORITHM, key, sealed.subarray(0, NONCE_BYTES), WHOLE_TAG)
-  decipher.setAAD(place)
-  decipher.setAuthTag(sealed.subarray(end))
-  const body = decipher.update(sealed.subarray(NONCE_BYTES, end))
+/** Decrypts bytes. Returns undefined if they were altered, or if the key or the associated data differ. */
+export const openBytes = (key: KeyObject, associatedData: Uint8Array, encrypted: Uint8Array): Buffer | undefined => {
+  if (encrypted.length < ENCRYPTION_OVERHEAD_BYTES) return undefined
+  const end = encrypted.length - TAG_BYTES
+  const decipher = createDecipheriv(ALGORITHM, key, encrypted.subarray(0, NONCE_BYTES), WHOLE_TAG)
+  decipher.setAAD(associatedData)
+  decipher.setAuthTag(encrypted.subarray(end))
+  const body = decipher.update(encrypted.subarray(NONCE_BYTES, end))
   try {
     decipher.final()
   } catch {

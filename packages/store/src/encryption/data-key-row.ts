@@ -1,23 +1,26 @@
-/** The row with a store's data keys, each wrapped by a key of the ring, whose id is not encrypted (SPEC.md). */
+/**
+ * The stored form of a store's *data keys*, which encrypt its rows and journal. Each is *wrapped* (encrypted) by a key
+ * of the operator's key ring, whose id is stored in the clear. SPEC.md has the format.
+ */
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { ByteReader, ByteWriter, type Random, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import { DATA_KEY_ROWS, verifyChecksum, withChecksum } from '../records/row.js'
 import { ENCRYPTION_OVERHEAD_BYTES, encryptBytes, KEY_BYTES, NONCE_BYTES, openBytes } from './aes-gcm.js'
 import { isKeyId, keyRefused, type Ring } from './key-ring.js'
 
-/** The version of all encrypted data. */
-const SEAL_FORMAT = 1
+/** The format version of all encrypted data. */
+const ENCRYPTION_FORMAT = 1
 
 const WRAPPED_BYTES = KEY_BYTES + ENCRYPTION_OVERHEAD_BYTES
 const MAX_ID_BYTES = 64
 
 /** A data key as stored in the row. */
 export interface WrappedKey {
-  /** Starts at 1. */
+  /** Identifies the data key within its store, starting at 1. */
   readonly number: number
   /** The id of the ring's key that wraps it. */
   readonly ring: string
-  /** The number of rows and entries that it may have sealed. It is raised here before more are sealed. */
+  /** An upper bound on the values that it has encrypted. It is raised and stored before more are encrypted. */
   readonly reserved: number
   readonly wrapped: Uint8Array
 }
@@ -27,11 +30,11 @@ export interface DataKey extends WrappedKey {
   readonly key: KeyObject
 }
 
-/** Binds a wrapped key to its number, its ring key and its count, so that none of them can be exchanged. */
-const placeOf = ({ number, ring, reserved }: Omit<WrappedKey, 'wrapped'>): Uint8Array =>
-  new ByteWriter().text('sojourn data key').uint(SEAL_FORMAT).uint(number).text(ring).uint(reserved).finish()
+/** Binds a wrapped key to its number, its ring key and its count, so that none of them can be altered. */
+const associatedDataOf = ({ number, ring, reserved }: Omit<WrappedKey, 'wrapped'>): Uint8Array =>
+  new ByteWriter().text('sojourn data key').uint(ENCRYPTION_FORMAT).uint(number).text(ring).uint(reserved).finish()
 
-/** @throws ENCRYPTION_KEY */
+/** Wraps a data key with the ring's active key. @throws ENCRYPTION_KEY */
 export const wrap = async (
   ring: Ring,
   random: Random,
@@ -39,20 +42,25 @@ export const wrap = async (
   key: KeyObject,
 ): Promise<DataKey> => {
   const named = { ...about, ring: ring.active }
-  const wrapped = encryptBytes(await ring.key(ring.active), random.bytes(NONCE_BYTES), placeOf(named), key.export())
+  const wrapped = encryptBytes(
+    await ring.key(ring.active),
+    random.bytes(NONCE_BYTES),
+    associatedDataOf(named),
+    key.export(),
+  )
   return { ...named, wrapped, key }
 }
 
-/** @throws ENCRYPTION_KEY */
+/** Unwraps a data key with the ring key that it names. @throws ENCRYPTION_KEY */
 export const unwrap = async (ring: Ring, from: WrappedKey): Promise<DataKey> => {
-  const bytes = openBytes(await ring.key(from.ring), placeOf(from), from.wrapped)
+  const bytes = openBytes(await ring.key(from.ring), associatedDataOf(from), from.wrapped)
   if (bytes === undefined)
     throw keyRefused(`key ${JSON.stringify(from.ring)} of the key ring is not the one that the store was sealed with`)
   return { ...from, key: createSecretKey(bytes) }
 }
 
 const encode = (keys: readonly WrappedKey[]): Uint8Array => {
-  const out = new ByteWriter().uint(SEAL_FORMAT).uint(keys.length)
+  const out = new ByteWriter().uint(ENCRYPTION_FORMAT).uint(keys.length)
   for (const { number, ring, reserved, wrapped } of keys) out.uint(number).text(ring).uint(reserved).raw(wrapped)
   return out.finish()
 }
@@ -61,8 +69,11 @@ const encode = (keys: readonly WrappedKey[]): Uint8Array => {
 const decode = (body: Uint8Array): WrappedKey[] => {
   const from = new ByteReader(body, 'STORE_CORRUPT')
   const format = from.uint()
-  if (format !== SEAL_FORMAT)
-    throw new SojournError('STORE_FORMAT', `the store is sealed by format ${format}; this version reads ${SEAL_FORMAT}`)
+  if (format !== ENCRYPTION_FORMAT)
+    throw new SojournError(
+      'STORE_FORMAT',
+      `the store is sealed by format ${format}; this version reads ${ENCRYPTION_FORMAT}`,
+    )
   const keys: WrappedKey[] = []
   for (let count = from.uint(from.left); count > 0; count--) {
     const named = { number: from.uint(), ring: from.text(MAX_ID_BYTES), reserved: from.uint() }
@@ -73,7 +84,7 @@ const decode = (body: Uint8Array): WrappedKey[] => {
 }
 
 /**
- * The data keys of a store; undefined if the store is not encrypted, or new.
+ * Reads the data keys of a store. Returns undefined if the store is new or not encrypted.
  * @throws STORE_CORRUPT if both copies of the row are corrupt; STORE_FORMAT
  */
 export const readDataKeys = async (rows: Pick<Rows, 'get'>): Promise<readonly WrappedKey[] | undefined> => {
@@ -92,7 +103,7 @@ export const readDataKeys = async (rows: Pick<Rows, 'get'>): Promise<readonly Wr
   )
 }
 
-/** The writes that store the data keys. */
+/** Returns the writes that store both copies of the data keys. */
 export const dataKeyWrites = (keys: readonly WrappedKey[]): RowWrite[] => {
   const body = encode(keys)
   return DATA_KEY_ROWS.map((key) => ({ type: 'put', key, value: withChecksum(key, body) }))

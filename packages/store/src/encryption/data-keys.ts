@@ -1,4 +1,7 @@
-/** The data keys of an open store. Counts their uses and creates new ones. */
+/**
+ * The *data keys* of an open store, which encrypt its rows and journal entries. AES-GCM is safe only for a limited
+ * number of encryptions per key, so this file counts them and replaces a key before it reaches the limit.
+ */
 import { createSecretKey } from 'node:crypto'
 import type { Random, Rows } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
@@ -10,25 +13,26 @@ import type { Ring } from './key-ring.js'
  * Nonces are 96 random bits, not a counter, because a restored or copied directory continues with the same data key and
  * would repeat the numbers. The chance that two of 2^31 are equal is 2^-35; NIST allows 2^-32 (SP 800-38D, 8.3).
  */
-const MAX_SEALS = 2 ** 31
+const MAX_USES = 2 ** 31
 
 /**
- * Uses are recorded in advance, so that a crash never leads to a count that is too low. It wastes the rest, so a data
- * key lasts for 512 openings. At 10,000 seals a second, this is one write in seven minutes.
+ * Uses are reserved in advance, so that a crash can never make the stored count too low. Each opening forfeits the rest
+ * of a reservation, so a data key lasts for 512 openings. At 10,000 encryptions a second, reserving takes one write
+ * every seven minutes.
  */
-const RESERVED_SEALS = 2 ** 22
+const RESERVED_USES = 2 ** 22
 
 /** Nonces are drawn in batches. They are not secret, so views are sufficient. */
-const NONCES_DRAWN = 256
+const NONCES_PER_BATCH = 256
 
-/** The number of the data key before each value, big endian. */
+/** Each encrypted value starts with the number of its data key, big endian. */
 const NUMBER_BYTES = 4
 
 /** Limits for the use of data keys, which tests can lower. */
 export interface KeyUseLimits {
-  /** The number of rows and entries that one data key seals. Default: 2^31. */
+  /** The number of rows and entries that one data key may encrypt. Default: 2^31. */
   readonly maxUses?: number | undefined
-  /** The number of uses that are recorded at a time. Default: 2^22. */
+  /** The number of uses that are reserved at a time. Default: 2^22. */
   readonly reservedUses?: number | undefined
 }
 
@@ -49,39 +53,39 @@ export interface KeysInUse {
 export class DataKeys {
   readonly #rows: Rows
   readonly #random: Random
-  readonly #maxSeals: number
-  readonly #reservedSeals: number
+  readonly #maxUses: number
+  readonly #reservedUses: number
   #ring: Ring
-  /** As stored, or about to be. The last one is current. */
+  /** The data keys, oldest first. The last one is current. */
   #keys: readonly DataKey[]
   readonly #byNumber = new Map<number, DataKey>()
-  /** The number of the current data key, which precedes everything that it seals. */
+  /** The encoded number of the current data key, which precedes every value that it encrypts. */
   #prefix = Buffer.alloc(NUMBER_BYTES)
   #nonces: Uint8Array = new Uint8Array(0)
   #noncesUsed = 0
-  /** Recorded uses that are left. */
+  /** The reserved uses that are left. */
   #left = 0
-  /** When fewer uses are left, more are recorded. */
+  /** When fewer uses than this are left, more are reserved in the background. */
   #lowWater: number
-  /** The last change of the row. Changes are made one after the other. */
+  /** The latest change of the stored keys. Changes are chained, so that they run one at a time. */
   #changing: Promise<void> = Promise.resolve()
   #reserving: Promise<void> | undefined
 
   private constructor(ring: Ring, keys: readonly DataKey[], options: DataKeysOptions) {
-    const { rows, random, maxUses: maxSeals = MAX_SEALS, reservedUses: reservedSeals = RESERVED_SEALS } = options
+    const { rows, random, maxUses = MAX_USES, reservedUses = RESERVED_USES } = options
     this.#rows = rows
     this.#random = random
-    this.#maxSeals = maxSeals
-    this.#reservedSeals = reservedSeals
-    this.#lowWater = reservedSeals / 2
+    this.#maxUses = maxUses
+    this.#reservedUses = reservedUses
+    this.#lowWater = reservedUses / 2
     this.#ring = ring
     this.#keys = keys
-    this.#take(keys)
+    this.#adopt(keys)
   }
 
   /**
-   * Writes nothing, because rows are scanned before the first write. {@link ready} writes the data needed for the first
-   * seal.
+   * Unwraps the keys. It writes nothing, because rows must be scanned before the first write; {@link ready} makes the
+   * first reservation.
    * @param held the result of {@link readDataKeys}; empty for a new store
    * @throws ENCRYPTION_KEY
    */
@@ -93,53 +97,59 @@ export class DataKeys {
     return new DataKeys(ring, keys, options)
   }
 
-  /** Undefined if `count` values may be sealed now; otherwise resolves when they may. @throws STORE_FAILED */
+  /**
+   * Reserves uses for `count` values. Returns undefined if they may be encrypted now, and otherwise a promise.
+   * @throws STORE_FAILED
+   */
   ready(count: number): Promise<void> | undefined {
     if (this.#left < count) return this.#reserve(count)
     if (this.#left < this.#lowWater && this.#reserving === undefined)
       this.#reserve(count).catch(() => {
-        // Another attempt follows before the rest is used up.
-        this.#lowWater = this.#left - this.#reservedSeals / 16
+        // Lower the mark, so that another attempt follows before the rest is used up.
+        this.#lowWater = this.#left - this.#reservedUses / 16
       })
     return undefined
   }
 
   #reserve(count: number): Promise<void> {
-    this.#reserving ??= this.#change(() => this.#reserved(Math.max(count, this.#reservedSeals))).finally(() => {
+    this.#reserving ??= this.#change(() => this.#extendReservation(Math.max(count, this.#reservedUses))).finally(() => {
       this.#reserving = undefined
     })
     return this.#reserving
   }
 
-  async #reserved(more: number): Promise<void> {
+  async #extendReservation(more: number): Promise<void> {
     const last = this.#keys.at(-1)
-    const isSpent = last === undefined || last.ring !== this.#ring.active || last.reserved + more > this.#maxSeals
-    if (isSpent) return this.#begin(this.#keys, more)
+    const isSpent = last === undefined || last.ring !== this.#ring.active || last.reserved + more > this.#maxUses
+    if (isSpent) return this.#createKey(this.#keys, more)
     const reserved = last.reserved + more
-    await this.#note([...this.#keys.slice(0, -1), await this.#wrapped(last, reserved)], () => this.#left + more)
-    this.#lowWater = this.#reservedSeals / 2
+    await this.#persist([...this.#keys.slice(0, -1), await this.#wrapped(last, reserved)], () => this.#left + more)
+    this.#lowWater = this.#reservedUses / 2
   }
 
-  /** Creates a data key after the others, and makes it current. */
-  async #begin(others: readonly DataKey[], reserved: number): Promise<void> {
+  /** Creates a data key, and makes it the current one. */
+  async #createKey(others: readonly DataKey[], reserved: number): Promise<void> {
     const key = createSecretKey(this.#random.bytes(KEY_BYTES))
     const about = { number: (others.at(-1)?.number ?? 0) + 1, reserved }
-    await this.#note([...others, await wrap(this.#ring, this.#random, about, key)], () => reserved)
-    this.#lowWater = this.#reservedSeals / 2
+    await this.#persist([...others, await wrap(this.#ring, this.#random, about, key)], () => reserved)
+    this.#lowWater = this.#reservedUses / 2
   }
 
   #wrapped({ number, key }: DataKey, reserved: number): Promise<DataKey> {
     return wrap(this.#ring, this.#random, { number, reserved }, key)
   }
 
-  /** @param left the remaining uses of the last key, set in the same turn as the key */
-  async #note(keys: readonly DataKey[], left = () => this.#left): Promise<void> {
+  /**
+   * Stores the keys, and then starts using them.
+   * @param left returns the remaining uses of the last key, which must change in the same tick as the key
+   */
+  async #persist(keys: readonly DataKey[], left = () => this.#left): Promise<void> {
     await this.#rows.write(dataKeyWrites(keys), true)
     this.#left = left()
-    this.#take(keys)
+    this.#adopt(keys)
   }
 
-  #take(keys: readonly DataKey[]): void {
+  #adopt(keys: readonly DataKey[]): void {
     this.#keys = keys
     this.#byNumber.clear()
     for (const each of keys) this.#byNumber.set(each.number, each)
@@ -157,18 +167,18 @@ export class DataKeys {
     return this.#keys.at(-1)?.number ?? 0
   }
 
-  /** Call {@link ready} first. */
-  encrypt(place: Uint8Array, body: Uint8Array): Buffer {
+  /** Encrypts a value with the current data key. Call {@link ready} first. */
+  encrypt(associatedData: Uint8Array, body: Uint8Array): Buffer {
     const last = this.#keys.at(-1)
     if (last === undefined || this.#left < 1)
       throw new SojournError('STORE_FAILED', 'the store could not record the use of its data key. Is its disk full?')
     this.#left--
-    return encryptBytes(last.key, this.#nonce(), place, body, this.#prefix)
+    return encryptBytes(last.key, this.#nonce(), associatedData, body, this.#prefix)
   }
 
   #nonce(): Uint8Array {
     if (this.#noncesUsed === this.#nonces.length) {
-      this.#nonces = this.#random.bytes(NONCES_DRAWN * NONCE_BYTES)
+      this.#nonces = this.#random.bytes(NONCES_PER_BATCH * NONCE_BYTES)
       this.#noncesUsed = 0
     }
     const start = this.#noncesUsed
@@ -176,16 +186,16 @@ export class DataKeys {
     return this.#nonces.subarray(start, this.#noncesUsed)
   }
 
-  /** Undefined if it was not sealed for this place. */
-  open(place: Uint8Array, sealed: Uint8Array): Buffer | undefined {
-    if (sealed.length < NUMBER_BYTES) return undefined
-    const key = this.#byNumber.get(numberOf(sealed))
-    return key && openBytes(key.key, place, sealed.subarray(NUMBER_BYTES))
+  /** Decrypts a value. Returns undefined if it was altered, or was encrypted with different associated data. */
+  open(associatedData: Uint8Array, encrypted: Uint8Array): Buffer | undefined {
+    if (encrypted.length < NUMBER_BYTES) return undefined
+    const key = this.#byNumber.get(numberOf(encrypted))
+    return key && openBytes(key.key, associatedData, encrypted.subarray(NUMBER_BYTES))
   }
 
-  /** True if the bytes were sealed with the current data key. */
-  isCurrent(sealed: Uint8Array): boolean {
-    return sealed.length >= NUMBER_BYTES && numberOf(sealed) === this.#number
+  /** Returns true if the bytes were encrypted with the current data key. */
+  isCurrent(encrypted: Uint8Array): boolean {
+    return encrypted.length >= NUMBER_BYTES && numberOf(encrypted) === this.#number
   }
 
   /** True if other data keys or ring keys are still needed besides the current ones. */
@@ -210,7 +220,7 @@ export class DataKeys {
       try {
         const old: DataKey[] = []
         for (const each of this.#keys) old.push(await this.#wrapped(each, each.reserved))
-        await this.#begin(old, this.#reservedSeals)
+        await this.#createKey(old, this.#reservedUses)
       } catch (error) {
         this.#ring = before
         throw error
@@ -218,9 +228,9 @@ export class DataKeys {
     })
   }
 
-  /** Deletes the data keys before a number, when nothing that they sealed is needed. @throws STORE_FAILED */
+  /** Deletes the data keys before a number. Call it once nothing that they encrypted is needed. @throws STORE_FAILED */
   forgetBefore(number: number): Promise<void> {
-    return this.#change(() => this.#note(this.#keys.filter((each) => each.number >= number)))
+    return this.#change(() => this.#persist(this.#keys.filter((each) => each.number >= number)))
   }
 
   /** Resolves when no change is in progress. */
@@ -234,5 +244,5 @@ export class DataKeys {
   }
 }
 
-const numberOf = (sealed: Uint8Array): number =>
-  ((sealed[0]! << 24) | (sealed[1]! << 16) | (sealed[2]! << 8) | sealed[3]!) >>> 0
+const numberOf = (encrypted: Uint8Array): number =>
+  ((encrypted[0]! << 24) | (encrypted[1]! << 16) | (encrypted[2]! << 8) | encrypted[3]!) >>> 0

@@ -1,4 +1,7 @@
-/** Encrypts the data of another engine. Without a key ring, it refuses encrypted stores. */
+/**
+ * Encryption at rest, as a wrapper around any storage engine. Every store is opened through it, so that an encrypted
+ * store is refused if no key ring is given.
+ */
 import type { Random, StorageEngine } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage } from '../engines/complete.js'
 import { readDataKeys, type WrappedKey } from './data-key-row.js'
@@ -15,9 +18,9 @@ export interface StoreEncryption {
 }
 
 export interface EncryptedEngineOptions extends KeyUseLimits {
-  /** Undefined: the store is not encrypted. */
+  /** The key ring, or undefined if the store is not encrypted. */
   readonly encryption: Encryption | undefined
-  /** True to go on with the key that the store uses, instead of the ring's active one. Default: false. */
+  /** True to keep using the store's current ring key instead of the ring's active one. Default: false. */
   readonly keepsKey?: boolean
   /** The source of data keys and nonces. */
   readonly random: Random
@@ -27,33 +30,33 @@ export interface EncryptedEngineOptions extends KeyUseLimits {
  * Wraps an engine: with a key ring, rows and journal are encrypted with AES-256-GCM; without one, an encrypted store is
  * refused.
  * @example
- * const engine = new SealedEngine(levelEngine, { encryption: { keys: { '2026-11': key }, active: '2026-11' }, random: systemRandom })
+ * const engine = new EncryptedEngine(levelEngine, { encryption: { keys: { '2026-11': key }, active: '2026-11' }, random: systemRandom })
  * const store = await engine.open('./sessions')
  */
 export class EncryptedEngine implements StorageEngine {
   readonly #engine: StorageEngine
   readonly #options: EncryptedEngineOptions
-  #seal: StoreEncryption | undefined
+  #encryption: StoreEncryption | undefined
 
   constructor(engine: StorageEngine, options: EncryptedEngineOptions) {
     this.#engine = engine
     this.#options = options
   }
 
-  /** For the store that was opened last; undefined if it is not encrypted. */
+  /** The encryption of the store that was opened last, or undefined if it is not encrypted. */
   get encryption(): StoreEncryption | undefined {
-    return this.#seal
+    return this.#encryption
   }
 
   /** @throws ENCRYPTION_KEY; the errors of the engine */
   async open(location: string, region?: string): Promise<CompleteStorage> {
     const storage = completeStorage(await this.#engine.open(location, region))
-    this.#seal = undefined
+    this.#encryption = undefined
     try {
-      const held = await readDataKeys(storage.rows)
+      const storedKeys = await readDataKeys(storage.rows)
       const { encryption } = this.#options
-      if (encryption) return await this.#sealed(storage, encryption, held)
-      if (held) throw lacksRing(held)
+      if (encryption) return await this.#encrypted(storage, encryption, storedKeys)
+      if (storedKeys) throw lacksRing(storedKeys)
       return storage
     } catch (error) {
       await storage.close()
@@ -61,17 +64,17 @@ export class EncryptedEngine implements StorageEngine {
     }
   }
 
-  async #sealed(
+  async #encrypted(
     storage: CompleteStorage,
     encryption: Encryption,
-    held: readonly WrappedKey[] | undefined,
+    storedKeys: readonly WrappedKey[] | undefined,
   ): Promise<CompleteStorage> {
-    if (held === undefined) await refuseClear(storage)
-    const ring = new Ring(encryption, this.#options.keepsKey ? held?.at(-1)?.ring : undefined)
-    const keys = await DataKeys.open(ring, held ?? [], { ...this.#options, rows: storage.rows })
+    if (storedKeys === undefined) await refuseUnencrypted(storage)
+    const ring = new Ring(encryption, this.#options.keepsKey ? storedKeys?.at(-1)?.ring : undefined)
+    const keys = await DataKeys.open(ring, storedKeys ?? [], { ...this.#options, rows: storage.rows })
     const rows = new EncryptedRows(storage.rows, keys)
     const journal = new EncryptedJournal(storage.journal, keys)
-    this.#seal = { keys, journal, rows }
+    this.#encryption = { keys, journal, rows }
     return {
       journal,
       rows,
@@ -86,8 +89,8 @@ export class EncryptedEngine implements StorageEngine {
   }
 }
 
-const lacksRing = (held: readonly WrappedKey[]): Error => {
-  const ids = [...new Set(held.map(({ ring }) => JSON.stringify(ring)))].join(', ')
+const lacksRing = (storedKeys: readonly WrappedKey[]): Error => {
+  const ids = [...new Set(storedKeys.map(({ ring }) => JSON.stringify(ring)))].join(', ')
   return keyRefused(`the store is encrypted, and no key ring was given. Give the encryption keys ${ids}`)
 }
 
@@ -96,7 +99,7 @@ const lacksRing = (held: readonly WrappedKey[]): Error => {
  * time. Restore a backup into a new directory instead.
  * @throws ENCRYPTION_KEY
  */
-const refuseClear = async ({ journal, rows }: CompleteStorage): Promise<void> => {
+const refuseUnencrypted = async ({ journal, rows }: CompleteStorage): Promise<void> => {
   let isEmpty = journal.head === 0
   if (isEmpty)
     for await (const some of rows.scan())

@@ -1,17 +1,20 @@
-/** Rows with encrypted values, each bound to its key, so that none can be exchanged, moved or altered. */
+/**
+ * Wraps an engine's rows with encryption. Each value is bound to its key, so none can be swapped, moved or altered
+ * unnoticed.
+ */
 import type { Row, RowWrite } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import { isDataKeyRow } from '../records/row.js'
 import type { DataKeys } from './data-keys.js'
 
-/** The first byte of a place, which differs from that of journal entries. */
+/** The first byte of a row's associated data. Journal entries use a different one. */
 const ROW = 0x72
 
 let scratch = Buffer.of(ROW)
 
-/** Reuses its memory for keys of one length: the result is valid until the next call. */
-const placeOf = (key: Uint8Array): Uint8Array => {
+/** Returns the associated data for a row. It reuses a buffer, so the result is valid only until the next call. */
+const associatedDataOf = (key: Uint8Array): Uint8Array => {
   if (scratch.length !== 1 + key.length) {
     scratch = Buffer.alloc(1 + key.length)
     scratch[0] = ROW
@@ -41,28 +44,27 @@ export class EncryptedRows implements Rows {
   get(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     if (isDataKeyRow(key)) return undefined
     const value = this.#rows.get(key)
-    return value instanceof Promise ? value.then((late) => this.#opened(key, late)) : this.#opened(key, value)
+    return value instanceof Promise ? value.then((late) => this.#decrypted(key, late)) : this.#decrypted(key, value)
   }
 
-  #opened(key: Uint8Array, value: Uint8Array | undefined): Uint8Array | undefined {
-    return value && (this.#keys.open(placeOf(key), value) ?? UNREADABLE)
+  #decrypted(key: Uint8Array, value: Uint8Array | undefined): Uint8Array | undefined {
+    return value && (this.#keys.open(associatedDataOf(key), value) ?? UNREADABLE)
   }
 
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       const { length } = writes
-      // The journal uses the same keys, so the check is repeated until it succeeds in the turn in which the rows are
-      // sealed.
+      // The journal draws on the same reservation, so check again until it suffices in the tick that encrypts.
       for (let more = this.#keys.ready(length); more; more = this.#keys.ready(length)) await more
       await this.#rows.write(
-        writes.map((write) => this.#sealed(write)),
+        writes.map((write) => this.#encrypted(write)),
         sync,
       )
     })
   }
 
-  /** Runs writes in the order of the calls, so that resealing cannot overwrite newer values. */
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  /** Runs writes in call order, so that re-encryption cannot overwrite a newer value. */
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
     const working = this.#writing.then(work)
     this.#writing = working.then(
       () => {},
@@ -71,36 +73,37 @@ export class EncryptedRows implements Rows {
     return working
   }
 
-  #sealed(write: RowWrite): RowWrite {
+  #encrypted(write: RowWrite): RowWrite {
     if (isDataKeyRow(write.key)) throw new SojournError('STORE_FAILED', 'the row of the data keys is not for others')
     if (write.type === 'del') return write
-    return { type: 'put', key: write.key, value: this.#keys.encrypt(placeOf(write.key), write.value) }
+    return { type: 'put', key: write.key, value: this.#keys.encrypt(associatedDataOf(write.key), write.value) }
   }
 
   async *scan(): AsyncIterable<readonly Row[]> {
     for await (const rows of this.#rows.scan()) {
       const opened = rows.flatMap(([key, value]): Row[] =>
-        isDataKeyRow(key) ? [] : [[key, this.#opened(key, value) ?? UNREADABLE]],
+        isDataKeyRow(key) ? [] : [[key, this.#decrypted(key, value) ?? UNREADABLE]],
       )
       if (opened.length > 0) yield opened
     }
   }
 
   /**
-   * Seals rows anew if they use an older data key. Rows that cannot be decrypted stay as they are. @throws STORE_FAILED
+   * Re-encrypts the rows that use an older data key. Rows that cannot be decrypted are left unchanged.
+   * @throws STORE_FAILED
    */
   reseal(keys: readonly Uint8Array[]): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueue(async () => {
       const old: Row[] = []
       for (const key of keys) {
         const value = await this.#rows.get(key)
-        const body = value && !this.#keys.isCurrent(value) && this.#keys.open(placeOf(key), value)
+        const body = value && !this.#keys.isCurrent(value) && this.#keys.open(associatedDataOf(key), value)
         if (body) old.push([key, body])
       }
       if (old.length === 0) return
       for (let more = this.#keys.ready(old.length); more; more = this.#keys.ready(old.length)) await more
       await this.#rows.write(
-        old.map(([key, value]) => this.#sealed({ type: 'put', key, value })),
+        old.map(([key, value]) => this.#encrypted({ type: 'put', key, value })),
         false,
       )
     })

@@ -1,4 +1,7 @@
-/** The key ring that wraps a store's data keys, given directly or fetched from a provider. */
+/**
+ * The *key ring*: the operator's keys, which wrap the data keys that encrypt a store. They are given directly, or
+ * fetched from a provider such as a KMS.
+ */
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { nearestName, type OptionFault, quoted, quotedList, SojournError } from '@sojourn/core/internal'
 import { KEY_BYTES } from './aes-gcm.js'
@@ -43,7 +46,7 @@ export const isKeyId = (id: unknown): id is string =>
 const HEX = /^[0-9a-f]{64}$/i
 const BASE64URL = /^[A-Za-z0-9_-]{43}=?$/
 
-/** The bytes of a key, or undefined if it is invalid. */
+/** Returns the bytes of a key, or undefined if it is invalid. */
 export const ringKeyBytes = (key: unknown): Uint8Array | undefined => {
   if (key instanceof Uint8Array) return key.length === KEY_BYTES ? key : undefined
   if (typeof key !== 'string') return undefined
@@ -55,15 +58,15 @@ const isProvider = (encryption: Encryption): encryption is KeyProvider => 'key' 
 
 const PARTS = ['keys', 'key', 'active']
 
-/** The invalid part of a key ring or provider, such as `keys.2026-11`, without any part of a key. */
+/** Validates a key ring or provider. A fault names the invalid part, such as `keys.2026-11`, but never shows a key. */
 export const encryptionFault = (value: object): OptionFault | undefined => {
   const { active, keys, key, ...others } = value as { active?: unknown; keys?: unknown; key?: unknown }
-  const [odd] = Object.keys(others)
+  const [unknownPart] = Object.keys(others)
   // A provider may have additional fields.
-  if (odd !== undefined && typeof key !== 'function') {
-    const near = nearestName(odd, PARTS)
+  if (unknownPart !== undefined && typeof key !== 'function') {
+    const near = nearestName(unknownPart, PARTS)
     return fault(
-      odd,
+      unknownPart,
       `is not an option of a key ring. ${near ? `Did you mean ${near}? ` : ''}Give keys, or key, and active`,
     )
   }
@@ -99,7 +102,7 @@ const sizeOf = (key: unknown): string =>
       ? `a string of ${key.length} characters`
       : 'no bytes'
 
-/** An error that names the id of a key, and nothing else. */
+/** Creates an ENCRYPTION_KEY error. Its text may name the id of a key, but must not contain the key. */
 export const keyRefused = (what: string, cause?: unknown): SojournError =>
   new SojournError('ENCRYPTION_KEY', what, { cause })
 
@@ -118,14 +121,14 @@ export class Ring {
   key(id: string): Promise<KeyObject> {
     let key = this.#keys.get(id)
     if (key === undefined) {
-      key = this.#ask(id)
+      key = this.#load(id)
       this.#keys.set(id, key)
     }
     return key
   }
 
-  async #ask(id: string): Promise<KeyObject> {
-    const bytes = ringKeyBytes(await this.#given(id))
+  async #load(id: string): Promise<KeyObject> {
+    const bytes = ringKeyBytes(await this.#fetch(id))
     if (bytes === undefined)
       throw keyRefused(
         `the key provider returned something other than ${KEY_BYTES} bytes for key ${JSON.stringify(id)}`,
@@ -133,7 +136,7 @@ export class Ring {
     return createSecretKey(bytes)
   }
 
-  async #given(id: string): Promise<unknown> {
+  async #fetch(id: string): Promise<unknown> {
     const encryption = this.#encryption
     if (isProvider(encryption))
       try {

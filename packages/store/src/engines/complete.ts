@@ -1,13 +1,15 @@
-/** Defaults for the parts that a storage engine may leave out. */
+/**
+ * Fills in defaults for the optional parts of a storage engine, so that the rest of the store can rely on all of them.
+ */
 import type { Journal, Rows, Storage } from '@sojourn/core/internal'
 
-/** Storage without optional parts. Decorators return it, so that none of them can drop a part. */
+/** Storage with all optional parts. Wrappers return this type, so that none of them can forget a part. */
 export interface CompleteStorage extends Storage {
   readonly journal: Required<Journal>
   readonly rows: Required<Omit<Rows, 'getMany' | 'limitBuffer'>> & Pick<Rows, 'limitBuffer'>
 }
 
-/** Keys of one `getMany`. */
+/** The maximum number of keys in one `getMany`. */
 const MAX_KEYS = 1_024
 
 /**
@@ -39,7 +41,7 @@ const completeJournal = (journal: Journal): Required<Journal> =>
 const completeRows = (rows: Rows): CompleteStorage['rows'] =>
   rows.compact === undefined || rows.getMany !== undefined
     ? {
-        get: rows.getMany ? together((keys) => rows.getMany!(keys)) : (key) => rows.get(key),
+        get: rows.getMany ? batched((keys) => rows.getMany!(keys)) : (key) => rows.get(key),
         write: (writes, sync) => rows.write(writes, sync),
         scan: () => rows.scan(),
         compact: async () => rows.compact?.(),
@@ -53,9 +55,9 @@ interface PendingRead {
   readonly reject: (error: unknown) => void
 }
 
-/** Reads the rows that are requested in one turn with one call. */
-const together = (getMany: NonNullable<Rows['getMany']>): Rows['get'] => {
-  let asked: PendingRead[] = []
+/** Combines the reads of one tick into `getMany` calls. */
+const batched = (getMany: NonNullable<Rows['getMany']>): Rows['get'] => {
+  let pending: PendingRead[] = []
   const read = async (some: readonly PendingRead[]) => {
     try {
       const values = await getMany(some.map(({ key }) => key))
@@ -65,14 +67,14 @@ const together = (getMany: NonNullable<Rows['getMany']>): Rows['get'] => {
     }
   }
   const readAll = async () => {
-    // The rest of this turn may ask for more.
+    // Wait for a microtask, so that the caller can request more rows first.
     await undefined
-    const all = asked
-    asked = []
+    const all = pending
+    pending = []
     for (let start = 0; start < all.length; start += MAX_KEYS) void read(all.slice(start, start + MAX_KEYS))
   }
   return (key) =>
     new Promise((resolve, reject) => {
-      if (asked.push({ key, resolve, reject }) === 1) void readAll()
+      if (pending.push({ key, resolve, reject }) === 1) void readAll()
     })
 }

@@ -1,4 +1,7 @@
-/** The format of journal entries in segment files: length, number, two checksums, bytes (SPEC.md). */
+/**
+ * The framing of journal entries in segment files: length, number, two checksums, and the entry's bytes (SPEC.md). The
+ * reader skips damaged frames, so that one flipped bit loses only one entry.
+ */
 import { crc32 } from 'node:zlib'
 import type { JournalEntry } from '@sojourn/core/internal'
 
@@ -10,7 +13,7 @@ export const FRAME_BYTES = 18
 
 const NUMBER_BYTES = BODY_CHECK_AT - NUMBER_AT
 
-/** The largest gap between the numbers of two entries around damaged bytes. */
+/** The most entries that a damaged stretch is assumed to contain, which bounds the search for the next header. */
 const MAX_GAP = 2 ** 20
 
 /** Writes an entry at `at`. The frame is {@link FRAME_BYTES} longer than the entry. */
@@ -28,7 +31,7 @@ interface Header {
   readonly end: number
 }
 
-/** The header has its own checksum. If it is valid, the end of a damaged entry is known. */
+/** Reads a frame's header. It has its own checksum, so the end of an entry is known even if its body is damaged. */
 const readHeader = (from: Buffer, at: number): Header | undefined => {
   const start = at + FRAME_BYTES
   if (start > from.length) return undefined

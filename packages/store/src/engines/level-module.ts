@@ -1,4 +1,7 @@
-/** Loads LevelDB at its first use, because it is a native module, which clients and regions in databases do not need. */
+/**
+ * Loads LevelDB on first use, and classifies its errors. It is a native module, which clients and regions that use a
+ * database do not need.
+ */
 import type { Level } from 'level'
 import { fileError } from '../directory/small-files.js'
 
@@ -6,7 +9,7 @@ import { fileError } from '../directory/small-files.js'
 type LevelDb = typeof Level & { repair(directory: string): Promise<void> }
 
 /**
- * A program that changes its user calls this first, if that user may not read the code.
+ * Loads LevelDB. A program that drops its privileges calls this first, in case the new user cannot read the module.
  * @example await loadLevel()
  * @throws STORE_FAILED
  */
@@ -20,7 +23,7 @@ export const loadLevel = async (): Promise<LevelDb> => {
 
 export const codeOf = (error: unknown): string | undefined => (error as { code?: string } | undefined)?.code
 
-/** An error of `open` wraps its reason. */
+/** Unwraps the cause of a failed `open`. */
 export const reasonOf = (error: unknown): unknown =>
   codeOf(error) === 'LEVEL_DATABASE_NOT_OPEN' ? ((error as Error).cause ?? error) : error
 

@@ -1,4 +1,8 @@
-/** Rows in LevelDB, which is reopened after corruption, after a full disk, and to resize its write buffer. */
+/**
+ * Stores rows in LevelDB. It hides LevelDB's quirks from the store: the database must be reopened after a disk error,
+ * repaired after corruption, and reopened to resize its write buffer, and erasing deleted data takes a forced
+ * compaction.
+ */
 import { closeSync, existsSync, fdatasync, openSync, readdirSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -9,16 +13,16 @@ import { fileError } from '../directory/small-files.js'
 import { codeOf, isLocked, loadLevel, reasonOf } from './level-module.js'
 import { MIN_BUFFER_BYTES, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
-/** With the methods that browsers lack. */
+/** `Level` with the methods that its types omit because browsers lack them. */
 interface Database extends Level<Uint8Array, Uint8Array> {
   compactRange(start: Uint8Array, end: Uint8Array, options: { readonly keyEncoding: 'view' }): Promise<void>
   getProperty(name: string): string
 }
 
 const ENCODINGS = { keyEncoding: 'view', valueEncoding: 'view' } as const
-const ROWS_A_CHUNK = 1_024
+const ROWS_PER_CHUNK = 1_024
 
-/** Logs beyond this size are from a buffer that has grown. Bytes. */
+/** Logs above this size come from a write buffer that has grown. */
 const LARGE_LOG_BYTES = 3 * MIN_BUFFER_BYTES
 
 /** The size of the buffer is checked again after this many written bytes. */
@@ -53,7 +57,7 @@ const translate = (error: unknown, doing: string): SojournError => {
   return fileError(doing, reason)
 }
 
-/** Without compression, a flipped bit damages one row instead of its whole block. */
+/** Opens LevelDB without compression, so that a flipped bit damages one row instead of its whole block. */
 const openLevel = async (directory: string, writeBufferSize: number): Promise<Database> => {
   const options = { ...ENCODINGS, compression: false, writeBufferSize }
   const level = new (await loadLevel())<Uint8Array, Uint8Array>(directory, options) as Database
@@ -61,7 +65,7 @@ const openLevel = async (directory: string, writeBufferSize: number): Promise<Da
   return level
 }
 
-/** After damage to the manifest or a table, LevelDB can rebuild the rest. The peers supply the lost rows. */
+/** Rebuilds LevelDB after damage to its manifest or a table. The peers supply the lost rows. */
 const repairLevel = async (directory: string, bufferBytes: number): Promise<Database> => {
   await (await loadLevel()).repair(directory)
   return openLevel(directory, bufferBytes)
@@ -70,8 +74,8 @@ const repairLevel = async (directory: string, bufferBytes: number): Promise<Data
 const syncData = promisify(fdatasync)
 
 /**
- * LevelDB syncs only its current log. The previous one was closed without a sync, and its content may not be in a table
- * yet. So a power failure could keep a synced row, but lose rows that were written before it.
+ * Syncs all of LevelDB's logs. LevelDB itself syncs only the current one; the previous one was closed without a sync,
+ * and may not be in a table yet. A power failure could then keep a synced row but lose earlier ones.
  */
 const syncLogs = async (directory: string): Promise<void> => {
   for (const name of readdirSync(directory)) {
@@ -80,7 +84,7 @@ const syncLogs = async (directory: string): Promise<void> => {
     try {
       file = openSync(join(directory, name), 'r+')
     } catch (error) {
-      // Its content is in a table now.
+      // LevelDB has moved its content to a table and deleted it.
       if (codeOf(error) === 'ENOENT') continue
       throw error
     }
@@ -98,18 +102,18 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   #level: Database
   /** Resolves when all writes so far have ended. */
   #writing: Promise<void> = Promise.resolve()
-  /** Reads wait for it, because the database is closed meanwhile. */
+  /** Set while the database is being reopened. Reads wait for it. */
   #reopening: Promise<void> | undefined
   /** After a disk error, LevelDB accepts no writes until it is reopened. */
   #isBroken = false
   #isRepaired: boolean
   #compacting: Promise<void> = Promise.resolve()
-  /** Compactions that run or wait. */
+  /** The number of compactions that are running or queued. */
   #compactions = 0
   #isClosing = false
-  /** The size of the write buffer. LevelDB takes it only when it is opened. */
+  /** The size of the write buffer, which LevelDB accepts only when it is opened. */
   #bufferBytes: number
-  /** Undefined: the buffer keeps its size. */
+  /** The limit of the write buffer, or undefined to keep its size. */
   #maxBufferBytes: number | undefined
   #bytesUntilCheck = 0
 
@@ -128,8 +132,9 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   }
 
   /**
-   * @param isTaken returns true if another owner has taken the directory @throws STORE_LOCKED, STORE_CORRUPT,
-   * STORE_FAILED
+   * Opens the database, and repairs it if it is corrupt.
+   * @param isTaken returns true if another owner has taken the directory
+   * @throws STORE_LOCKED, STORE_CORRUPT, STORE_FAILED
    */
   static async open(directory: string, isTaken = () => false): Promise<LevelRows> {
     let bufferBytes = MIN_BUFFER_BYTES
@@ -167,14 +172,14 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     this.#bytesUntilCheck = 0
   }
 
-  /** One after the other, because LevelDB's threads would apply concurrent batches in any order. */
+  /** Writes batches one at a time, because LevelDB's threads would apply concurrent ones in any order. */
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
-    const writing = this.#writing.then(() => this.#take(writes, sync))
+    const writing = this.#writing.then(() => this.#writeWithRecovery(writes, sync))
     this.#writing = writing.catch(() => {})
     return writing
   }
 
-  async #take(writes: readonly RowWrite[], sync: boolean): Promise<void> {
+  async #writeWithRecovery(writes: readonly RowWrite[], sync: boolean): Promise<void> {
     this.#checkOwner()
     if (this.#isBroken) await this.#reopen(openLevel)
     try {
@@ -203,11 +208,14 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     return nextBufferBytes(this.#bufferBytes, rowBytes, this.#maxBufferBytes)
   }
 
-  /** Reads wait while LevelDB reopens. So the log is emptied first, and a running `compact` postpones it. */
+  /**
+   * Resizes the write buffer by reopening LevelDB. Reads wait meanwhile, so the log is flushed first to keep that
+   * short. A running `compact` postpones it.
+   */
   async #resize(): Promise<void> {
     this.#bytesUntilCheck = CHECK_BYTES
     const bufferBytes = this.#nextBufferBytes
-    if (bufferBytes === this.#bufferBytes || this.#compactions > 0 || !this.#hasRoom()) return
+    if (bufferBytes === this.#bufferBytes || this.#compactions > 0 || !this.#hasSpace()) return
     await this.#flush()
     this.#checkOwner()
     await this.#reopen(openLevel, bufferBytes)
@@ -235,13 +243,13 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     return Math.max(LARGE_LOG_BYTES, bytesIn(this.#directory, '.log') + MIN_BUFFER_BYTES)
   }
 
-  #hasRoom(bytes = this.#reopenBytes): boolean {
+  #hasSpace(bytes = this.#reopenBytes): boolean {
     const { bavail, bsize } = statfsSync(this.#directory)
     return bavail * bsize >= bytes
   }
 
   async #reopen(open: typeof openLevel, bufferBytes = this.#bufferBytes): Promise<void> {
-    if (!this.#hasRoom())
+    if (!this.#hasSpace())
       throw new SojournError(
         'STORE_FAILED',
         `the disk of ${this.#directory} has too little space. The store writes its rows again once the disk has ${this.#reopenBytes} bytes`,
@@ -264,12 +272,12 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     }
   }
 
-  /** Only before the first write (ADR 13). */
+  /** Yields all rows. Call it only before the first write (ADR 13). */
   async *scan(): AsyncIterable<readonly Row[]> {
     const iterator = this.#level.iterator()
     try {
       for (;;) {
-        const rows = (await iterator.nextv(ROWS_A_CHUNK)) as [Uint8Array, Uint8Array][]
+        const rows = (await iterator.nextv(ROWS_PER_CHUNK)) as [Uint8Array, Uint8Array][]
         if (rows.length === 0) break
         yield rows
       }
@@ -279,7 +287,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       await iterator.close()
     }
     // A scan maps all tables into memory. After reopening, LevelDB maps only the tables that are read.
-    if (this.#hasRoom()) await this.#reopen(openLevel, this.#nextBufferBytes)
+    if (this.#hasSpace()) await this.#reopen(openLevel, this.#nextBufferBytes)
   }
 
   compact(): Promise<void> {
@@ -291,29 +299,29 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   async #compact(): Promise<void> {
     const bytes = this.#reopenBytes + Math.min(bytesIn(this.#directory), COMPACTION_BYTES)
-    if (!this.#hasRoom(bytes))
+    if (!this.#hasSpace(bytes))
       throw new SojournError(
         'STORE_FAILED',
         `the disk of ${this.#directory} has too little space to remove deleted data from the files. That takes ${bytes} bytes`,
       )
     // LevelDB keeps all versions of a row when it writes its memory to a table, and does not rewrite a table that
     // overlaps no other. So this table and the next one are made to span all keys, and LevelDB merges them.
-    await this.#span()
+    await this.#touchKeyRangeEnds()
     for (let range = 0; range < COMPACTED_RANGES; range++)
       await this.#compactRange(RANGE_ENDS[range]!, RANGE_ENDS[range + 1]!)
-    await this.#span()
+    await this.#touchKeyRangeEnds()
     await this.#compactRange(RANGE_ENDS[0]!, RANGE_ENDS[COMPACTED_RANGES]!)
-    // A concurrent read may have kept a replaced table. LevelDB now looks for such tables again.
+    // A concurrent read may have kept a replaced table alive. An empty compaction makes LevelDB delete such files.
     await this.#compactRange(RANGE_ENDS[0]!, RANGE_ENDS[0]!)
-    // LevelDB reports errors of a compaction only to the next write.
-    await this.#span()
+    // LevelDB reports the errors of a compaction only to the next write, so make one.
+    await this.#touchKeyRangeEnds()
   }
 
   /**
    * Deletes two keys that do not exist, before the first row and after the last one, so that LevelDB's next table spans
    * all keys.
    */
-  async #span(): Promise<void> {
+  async #touchKeyRangeEnds(): Promise<void> {
     if (this.#isClosing) return
     const ends = [RANGE_ENDS[0]!, RANGE_ENDS[COMPACTED_RANGES]!]
     await this.write(
@@ -336,7 +344,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     this.#isClosing = true
     await this.#compacting
     await this.#writing
-    // Otherwise, the next opening would have to replay the log.
+    // Flush a large buffer, so that the next opening need not replay its log.
     if (this.#bufferBytes > LARGE_LOG_BYTES && !this.#isTaken()) await this.#flush()
     await this.#level.close()
   }

@@ -1,4 +1,4 @@
-/** The default engine: a directory with a journal of segment files and rows in LevelDB. */
+/** The default storage engine: a locked directory with a journal of segment files, and rows in LevelDB. */
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { StorageEngine } from '@sojourn/core/internal'
@@ -29,8 +29,8 @@ export const levelEngine: StorageEngine = {
 }
 
 /**
- * The same engine for regions: it reports conversions, and opens restored directories, because a region reads the note
- * itself, and a server checks the sessions with its peers before it serves them.
+ * The variant of `levelEngine` for regions and servers. It reports conversions to a callback, and also opens freshly
+ * restored directories, because its callers handle the restore note themselves.
  * @example const engine = reportingLevelEngine(({ state, records }) => console.info(state, records))
  */
 export const reportingLevelEngine = (migrating: (migration: Migration) => void = warnOfMigration): StorageEngine => ({
@@ -58,7 +58,10 @@ const open = async (
   }
 }
 
-/** @param isKnown true if the directory already contained a store */
+/**
+ * Opens the rows and the journal of a locked directory.
+ * @param isKnown true if the directory already contained a store
+ */
 const openParts = async (lock: DirectoryLock, isKnown: boolean): Promise<CompleteStorage> => {
   const [rowsAt, journalAt] = [join(lock.directory, 'rows'), join(lock.directory, 'journal')]
   for (const part of [rowsAt, journalAt]) makePrivateDirectory(part)
@@ -72,7 +75,7 @@ const openParts = async (lock: DirectoryLock, isKnown: boolean): Promise<Complet
     return {
       journal,
       rows,
-      // Differs for a copy of the directory.
+      // Identifies this directory. A copy of it gets a different value.
       place: `${ino} ${birthtimeNs}`,
       isEmptied,
       async close() {
@@ -80,7 +83,7 @@ const openParts = async (lock: DirectoryLock, isKnown: boolean): Promise<Complet
           await journal.close()
           await rows.close()
         } finally {
-          // Even if closing has failed, nothing more is read or written.
+          // Release the lock even if closing failed, because nothing more is read or written.
           await lock.release()
         }
       },

@@ -1,12 +1,12 @@
-/** An engine that keeps everything in memory: rows in a map, and the journal in an array. */
+/** The storage engine behind `location: ':memory:'`. It keeps rows in a map and the journal in an array. */
 import type { Journal, JournalEntry, Row, Rows, RowWrite } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from './complete.js'
 
-const ENTRIES_A_CHUNK = 256
+const ENTRIES_PER_CHUNK = 256
 
 class MemoryJournal implements Required<Journal> {
-  /** The last entry has the number of the head. */
+  /** The entries that have not been dropped. The last one has the number `#head`. */
   #entries: JournalEntry[] = []
   #head = 0
   #bytes = 0
@@ -32,7 +32,7 @@ class MemoryJournal implements Required<Journal> {
   async *read(after: number): AsyncIterable<readonly JournalEntry[]> {
     for (let last = after; last < this.#head; ) {
       const start = Math.max(0, last - this.#head + this.#entries.length)
-      const some = this.#entries.slice(start, start + ENTRIES_A_CHUNK)
+      const some = this.#entries.slice(start, start + ENTRIES_PER_CHUNK)
       if (some.length === 0) return
       yield some
       last = some.at(-1)!.number
@@ -45,7 +45,7 @@ class MemoryJournal implements Required<Journal> {
   }
 }
 
-const ROWS_A_CHUNK = 1_024
+const ROWS_PER_CHUNK = 1_024
 
 const nameOf = ({ buffer, byteOffset, byteLength }: Uint8Array): string =>
   Buffer.from(buffer, byteOffset, byteLength).toString('latin1')
@@ -67,7 +67,7 @@ class MemoryRows implements Rows {
 
   async *scan(): AsyncIterable<readonly Row[]> {
     const rows = [...this.#rows.values()].sort(([a], [b]) => Buffer.compare(a, b))
-    for (let at = 0; at < rows.length; at += ROWS_A_CHUNK) yield rows.slice(at, at + ROWS_A_CHUNK)
+    for (let at = 0; at < rows.length; at += ROWS_PER_CHUNK) yield rows.slice(at, at + ROWS_PER_CHUNK)
   }
 }
 

@@ -1,4 +1,8 @@
-/** A journal in segment files. The main thread appends, as in Redis's append-only file, and another thread syncs. */
+/**
+ * The journal of the default engine, stored in *segment* files that are named after their first entry. Appends are
+ * synchronous writes on the main thread, as in Redis's append-only file; syncs run in the thread pool. `frames.ts` has
+ * the format of an entry.
+ */
 import {
   closeSync,
   fdatasync,
@@ -25,7 +29,7 @@ const NAME = /^\d{16}\.journal$/
 /** "SJRN" and the version of the frames. */
 const HEADER = Buffer.from([0x53, 0x4a, 0x52, 0x4e, 1, 0, 0, 0])
 const VERSION_AT = 4
-/** A segment ends at this size. The journal is dropped in whole segments. */
+/** A new segment is started at this size. Entries are dropped in whole segments. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
 export interface SegmentJournalOptions {
   /** The size at which a segment ends, bytes. Default 4 MiB. */
@@ -40,7 +44,7 @@ interface Segment {
   readonly first: number
   readonly path: string
   bytes: number
-  /** The end of the last read, where the next read by a follower of the journal continues. */
+  /** Where the last read ended, so that a reader that follows the journal need not parse the file again. */
   next?: { readonly number: number; readonly at: number }
 }
 
@@ -59,7 +63,7 @@ export class SegmentJournal implements Required<Journal> {
   #head: number
   /** True if a failed append left bytes that could not be removed. */
   #isTorn = false
-  /** Files with unsynced entries, except the last one. */
+  /** The descriptors of earlier segments that still have unsynced entries. */
   #unsynced: number[] = []
   #isDirectoryUnsynced = true
   /** The running sync, and the one that starts after it. */
@@ -76,7 +80,7 @@ export class SegmentJournal implements Required<Journal> {
     this.#head = head
   }
 
-  /** Removes incomplete entries at the end. @throws STORE_FAILED, STORE_FORMAT */
+  /** Opens the journal, and truncates an incomplete entry at its end. @throws STORE_FAILED, STORE_FORMAT */
   static open(directory: string, { segmentBytes = SEGMENT_BYTES }: SegmentJournalOptions = {}): SegmentJournal {
     try {
       mkdirSync(directory, { recursive: true, mode: 0o700 })
@@ -199,12 +203,12 @@ export class SegmentJournal implements Required<Journal> {
   async *read(after: number): AsyncIterable<readonly JournalEntry[]> {
     for (let last = after; last < this.#head; ) {
       // Segments may be added or dropped during a read. If the next entry was dropped, the first remaining one follows.
-      const place = Math.max(
+      const index = Math.max(
         0,
         this.#segments.findLastIndex(({ first }) => first <= last + 1),
       )
-      const next = this.#segments[place + 1]
-      const entries = this.#readThrough(this.#segments[place]!, last, next ? next.first - 1 : this.#head)
+      const next = this.#segments[index + 1]
+      const entries = this.#readThrough(this.#segments[index]!, last, next ? next.first - 1 : this.#head)
       // Everything was dropped.
       if (entries.length === 0) return
       yield entries
@@ -212,27 +216,27 @@ export class SegmentJournal implements Required<Journal> {
     }
   }
 
-  /** The entries of a segment after `after`. Missing ones are reported as lost. */
+  /** Reads the entries of a segment after `after`. Missing ones are returned without bytes. */
   #readThrough(segment: Segment, after: number, through: number): readonly JournalEntry[] {
     const { first, next, path, bytes } = segment
-    const isFollowed = next?.number === after + 1
-    const { entries: read, end } = isFollowed
+    const isContinued = next?.number === after + 1
+    const { entries: read, end } = isContinued
       ? readFrames(readFrom(path, next.at, bytes), 0, next.number)
       : readSegment(segment)
     const entries = read.filter(({ number }) => number > after && number <= through)
     const last = entries.at(-1)?.number ?? Math.max(after, first - 1)
-    if (last === through) segment.next = { number: through + 1, at: isFollowed ? next.at + end : end }
+    if (last === through) segment.next = { number: through + 1, at: isContinued ? next.at + end : end }
     for (let number = last + 1; number <= through; number++) entries.push({ number, bytes: undefined })
     return entries
   }
 
   /**
-   * Starts a new segment if the last one contains such entries, even if it is small. Otherwise, a quiet store would
-   * keep deleted data.
+   * Deletes the segments whose entries are all at or before `through`. If the current segment has such entries, it
+   * starts a new one, however small the old one is. Otherwise, a quiet store would keep deleted data forever.
    */
   async drop(through: number): Promise<void> {
     try {
-      // Done first, because a full disk may have no room for the new segment.
+      // Delete first, because a full disk may have no space for the new segment.
       this.#removeThrough(through)
       if (this.#last.first > through) return
       this.#rotate()
@@ -270,7 +274,7 @@ const readFrom = (path: string, start: number, end: number): Buffer => {
 
 /** Makes the names of new files durable. */
 const syncDirectory = async (directory: string): Promise<void> => {
-  // Windows cannot open directories; its file system journals names.
+  // Windows cannot open directories, and its file system journals names anyway.
   if (process.platform === 'win32') return
   const file = openSync(directory, 'r')
   try {
@@ -280,7 +284,7 @@ const syncDirectory = async (directory: string): Promise<void> => {
   }
 }
 
-/** When a disk fills up, a write may be partial, and only the next one fails. */
+/** Loops until all bytes are written. When a disk fills up, a write may be partial, and only the next one fails. */
 const writeAll = (file: number, bytes: Buffer, length: number, at: number): void => {
   for (let done = 0; done < length; ) done += writeSync(file, bytes, done, length - done, at + done)
 }
@@ -300,7 +304,7 @@ const newSegment = (directory: string, first: number): Segment => {
   return { first, path, bytes: HEADER.length }
 }
 
-/** @throws STORE_FORMAT for a segment of another version */
+/** Reads a whole segment file. @throws STORE_FORMAT if it is from another version */
 const readSegment = ({ first, path, bytes: length }: Segment): Frames & { readonly hasHeader: boolean } => {
   const bytes = readFileSync(path).subarray(0, length)
   const header = bytes.subarray(0, HEADER.length)
@@ -322,8 +326,8 @@ const isOfOtherVersion = (header: Buffer): boolean =>
   header.every((byte, at) => at === VERSION_AT || byte === HEADER[at])
 
 /**
- * True if the version differs by one bit and at least half of the other bytes match. So a later version must differ in
- * more than one bit: 2 comes next, and 3 never.
+ * Returns true if the version differs by at most one bit and most bytes match. A later version must therefore differ
+ * from 1 in more than one bit: 2 may come next, but 3 must never be used.
  */
 const isDamagedHeader = (header: Buffer): boolean =>
   header.length > VERSION_AT &&

@@ -1,8 +1,8 @@
 /**
  * Chooses the size of LevelDB's write buffer (ADR 59).
  *
- * Reads make LevelDB merge each full buffer into the lowest level, and keys are hashes, so that rewrites all rows. The
- * bytes written for an update therefore follow the ratio of rows to buffer, and the buffer must grow with the rows.
+ * Reads make LevelDB merge each full buffer into the lowest level. Keys are hashes, so each such merge rewrites all
+ * rows. Write amplification is therefore the ratio of rows to buffer, and the buffer must grow with the rows.
  */
 
 const MB = 1024 * 1024
@@ -23,7 +23,7 @@ const SHRINK_FACTOR = 4
 export const rowBytesIn = (stats: string): number =>
   Math.max(0, ...Array.from(stats.matchAll(/^ *[1-9] +\d+ +(\d+) /gm), ([, megabytes]) => Number(megabytes) * MB))
 
-/** The size that a buffer of `current` bytes should have next. It grows by doubling. */
+/** Returns the next size for a buffer of `current` bytes. It grows by doubling. */
 export const nextBufferBytes = (current: number, rowBytes: number, maxBytes: number): number => {
   let wanted = MIN_BUFFER_BYTES
   while (wanted * ROWS_PER_BUFFER < rowBytes) wanted *= 2

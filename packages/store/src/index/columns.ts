@@ -1,38 +1,39 @@
 /**
- * The index's data of each session in flat arrays: at most 80 bytes per session with all lookup structures, and 12 more
- * once there are subjects.
+ * The per-session data of the index, stored in typed arrays instead of objects. Each session has a *slot*, its position
+ * in every array. With all lookup structures, a session takes at most 80 bytes, and 12 more with subjects.
  */
 import type { FeedId, SessionKey } from '@sojourn/core/internal'
 import { KEY_WORDS, keyOfWords } from './key-table.js'
 
-/** The feed and sequence under which a commit first reached this store, if the record contains nothing else. */
+/**
+ * The peer's feed and sequence from which a record came, if it contains nothing else. Links use it to avoid sending a
+ * record to a region that has it already.
+ */
 export interface Origin {
   readonly feed: FeedId
   readonly sequence: number
 }
 
-/**
- * The limit of feeds that can be origins. For others, the origin is not stored, and the record may be sent once more.
- */
+/** The maximum number of distinct origin feeds. Further origins are not stored, so their records may be sent twice. */
 const MAX_FEEDS = 0xffff
 const FEED_BYTES = 16
 
-/** The bytes of a slot in a copy: key, sequence, version, origin, flags, due time, subject. */
+/** The size of a slot in a stored copy of the index: key, sequence, version, origin, flags, due time, subject. */
 export const SLOT_BYTES = 16 + 8 + 8 + 2 + 8 + 1 + 8 + 4
 export const SUBJECT_AT = SLOT_BYTES - 4
 
 export class Columns {
-  /** Four per slot. */
+  /** The keys, as four 32-bit words per slot. */
   words = new Uint32Array(0)
   sequences = new Float64Array(0)
-  /** Two halves per slot. */
+  /** The version hashes, as two 32-bit halves per slot. */
   versions = new Uint32Array(0)
   flags = new Uint8Array(0)
-  /** The index in `#feeds` plus 1, or 0. */
+  /** For each slot, the index of its origin in `#feeds` plus 1, or 0 for none. */
   #originFeeds = new Uint16Array(0)
   #originSequences = new Float64Array(0)
   readonly #feeds: FeedId[] = []
-  readonly #places = new Map<FeedId, number>()
+  readonly #feedNumbers = new Map<FeedId, number>()
 
   grow(capacity: number): void {
     const grown = <A extends Uint32Array | Float64Array | Uint16Array | Uint8Array>(array: A, into: A): A => {
@@ -58,31 +59,31 @@ export class Columns {
   }
 
   originAt(slot: number): Origin | undefined {
-    const place = this.#originFeeds[slot]!
-    return place === 0 ? undefined : { feed: this.#feeds[place - 1]!, sequence: this.#originSequences[slot]! }
+    const feedNumber = this.#originFeeds[slot]!
+    return feedNumber === 0 ? undefined : { feed: this.#feeds[feedNumber - 1]!, sequence: this.#originSequences[slot]! }
   }
 
   setOrigin(slot: number, origin: Origin | undefined): void {
-    this.#originFeeds[slot] = origin ? this.#placeOf(origin.feed) : 0
+    this.#originFeeds[slot] = origin ? this.#numberOf(origin.feed) : 0
     this.#originSequences[slot] = origin?.sequence ?? 0
   }
 
-  #placeOf(feed: FeedId): number {
-    const known = this.#places.get(feed)
+  #numberOf(feed: FeedId): number {
+    const known = this.#feedNumbers.get(feed)
     if (known !== undefined) return known
     if (this.#feeds.length >= MAX_FEEDS) return 0
-    const place = this.#feeds.push(feed)
-    this.#places.set(feed, place)
-    return place
+    const feedNumber = this.#feeds.push(feed)
+    this.#feedNumbers.set(feed, feedNumber)
+    return feedNumber
   }
 
-  /** The list of feeds, for a copy. */
+  /** Encodes the list of origin feeds for a stored copy. */
   packFeeds(): Buffer {
     return Buffer.from(this.#feeds.join(''), 'hex')
   }
 
   unpackFeeds(from: Buffer): void {
-    for (let at = 0; at < from.length; at += FEED_BYTES) this.#placeOf(from.toString('hex', at, at + FEED_BYTES))
+    for (let at = 0; at < from.length; at += FEED_BYTES) this.#numberOf(from.toString('hex', at, at + FEED_BYTES))
   }
 
   /** Writes a slot and its due time to a copy, little endian. */
@@ -98,7 +99,7 @@ export class Columns {
     into.setFloat64(start + 43, dueAt, true)
   }
 
-  /** Returns the flags without setting them. */
+  /** Reads a slot from a stored copy. The flags and due time are returned instead of set. */
   unpack(slot: number, from: DataView, start: number): { readonly flags: number; readonly dueAt: number } {
     for (let word = 0; word < KEY_WORDS; word++)
       this.words[slot * KEY_WORDS + word] = from.getUint32(start + 4 * word, true)

@@ -1,31 +1,34 @@
-/** A binary heap of slots by due time. Each slot occurs at most once, and can be moved. */
+/**
+ * A binary min-heap of the index's *slots* (one per session), ordered by the time at which each must next be checked
+ * for expiry or purge. It tracks each slot's position, so a slot can be moved or removed in logarithmic time.
+ */
 
-/** Not in the heap. */
+/** The position of a slot that is not in the heap. */
 const NOWHERE = -1
 
 export class DueHeap {
   #heap = new Int32Array(0)
   /** The position of each slot in the heap. */
-  #place = new Int32Array(0)
+  #position = new Int32Array(0)
   /** The due time of each slot in the heap, milliseconds since the epoch. */
-  #at = new Float64Array(0)
+  #dueAt = new Float64Array(0)
   #count = 0
 
-  /** Makes room for this many slots. */
+  /** Grows the arrays to `capacity` slots. */
   grow(capacity: number): void {
     const heap = new Int32Array(capacity)
     heap.set(this.#heap)
     const place = new Int32Array(capacity).fill(NOWHERE)
-    place.set(this.#place)
+    place.set(this.#position)
     const at = new Float64Array(capacity)
-    at.set(this.#at)
+    at.set(this.#dueAt)
     this.#heap = heap
-    this.#place = place
-    this.#at = at
+    this.#position = place
+    this.#dueAt = at
   }
 
   get bytes(): number {
-    return this.#heap.byteLength + this.#place.byteLength + this.#at.byteLength
+    return this.#heap.byteLength + this.#position.byteLength + this.#dueAt.byteLength
   }
 
   /** The slot with the earliest time, or -1. */
@@ -35,73 +38,73 @@ export class DueHeap {
 
   /** The earliest time, or infinity. */
   get earliest(): number {
-    return this.#count === 0 ? Number.POSITIVE_INFINITY : this.#at[this.#heap[0]!]!
+    return this.#count === 0 ? Number.POSITIVE_INFINITY : this.#dueAt[this.#heap[0]!]!
   }
 
-  /** The due time of a slot, or infinity if it is not in the heap. */
+  /** Returns the due time of a slot, or infinity if it is not in the heap. */
   timeOf(slot: number): number {
-    return this.#place[slot] === NOWHERE ? Number.POSITIVE_INFINITY : this.#at[slot]!
+    return this.#position[slot] === NOWHERE ? Number.POSITIVE_INFINITY : this.#dueAt[slot]!
   }
 
   /** Adds or moves a slot. */
   set(slot: number, at: number): void {
-    let place = this.#place[slot]!
+    let place = this.#position[slot]!
     if (place === NOWHERE) {
       place = this.#count++
-      this.#at[slot] = at
-      this.#stand(slot, place)
-      this.#up(place)
+      this.#dueAt[slot] = at
+      this.#setAt(slot, place)
+      this.#siftUp(place)
       return
     }
-    const before = this.#at[slot]!
-    this.#at[slot] = at
-    if (at < before) this.#up(place)
-    else this.#down(place)
+    const before = this.#dueAt[slot]!
+    this.#dueAt[slot] = at
+    if (at < before) this.#siftUp(place)
+    else this.#siftDown(place)
   }
 
   remove(slot: number): void {
-    const place = this.#place[slot]!
+    const place = this.#position[slot]!
     if (place === NOWHERE) return
-    this.#place[slot] = NOWHERE
+    this.#position[slot] = NOWHERE
     const moved = this.#heap[--this.#count]!
     if (moved === slot) return
-    this.#stand(moved, place)
-    this.#up(place)
-    this.#down(this.#place[moved]!)
+    this.#setAt(moved, place)
+    this.#siftUp(place)
+    this.#siftDown(this.#position[moved]!)
   }
 
-  #stand(slot: number, place: number): void {
+  #setAt(slot: number, place: number): void {
     this.#heap[place] = slot
-    this.#place[slot] = place
+    this.#position[slot] = place
   }
 
-  #up(from: number): void {
+  #siftUp(from: number): void {
     const slot = this.#heap[from]!
-    const at = this.#at[slot]!
+    const at = this.#dueAt[slot]!
     let place = from
     while (place > 0) {
       const parent = (place - 1) >> 1
       const above = this.#heap[parent]!
-      if (this.#at[above]! <= at) break
-      this.#stand(above, place)
+      if (this.#dueAt[above]! <= at) break
+      this.#setAt(above, place)
       place = parent
     }
-    this.#stand(slot, place)
+    this.#setAt(slot, place)
   }
 
-  #down(from: number): void {
+  #siftDown(from: number): void {
     const slot = this.#heap[from]!
-    const at = this.#at[slot]!
+    const at = this.#dueAt[slot]!
     let place = from
     for (;;) {
       let child = 2 * place + 1
       if (child >= this.#count) break
-      if (child + 1 < this.#count && this.#at[this.#heap[child + 1]!]! < this.#at[this.#heap[child]!]!) child++
+      if (child + 1 < this.#count && this.#dueAt[this.#heap[child + 1]!]! < this.#dueAt[this.#heap[child]!]!) child++
       const below = this.#heap[child]!
-      if (this.#at[below]! >= at) break
-      this.#stand(below, place)
+      if (this.#dueAt[below]! >= at) break
+      this.#setAt(below, place)
       place = child
     }
-    this.#stand(slot, place)
+    this.#setAt(slot, place)
   }
 }

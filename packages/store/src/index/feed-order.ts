@@ -1,9 +1,12 @@
-/** The order of the feed in memory. Each session occurs once, at its latest commit. */
+/**
+ * Keeps the index's sessions in *feed* order: each occurs once, at the sequence of its latest commit. Catch-ups and
+ * backups walk this order with cursors while writes continue.
+ */
 
 /** The end of the list. */
 const NONE = -1
 
-/** A position in the feed that stays valid while sessions move: everything before it has been visited. */
+/** A position in the feed that stays valid while sessions move. Everything before it has been visited. */
 export interface FeedCursor {
   /** The last visited slot, or -1 at the start. */
   slot: number
@@ -17,7 +20,7 @@ export class FeedOrder {
   #last = NONE
   readonly #cursors = new Set<FeedCursor>()
 
-  /** Makes room for this many slots. */
+  /** Grows the arrays to `capacity` slots. */
   grow(capacity: number): void {
     const [previous, next] = [new Int32Array(capacity), new Int32Array(capacity)]
     previous.set(this.#previous)
@@ -42,7 +45,7 @@ export class FeedOrder {
     return this.#previous[slot]!
   }
 
-  /** The slot after another, or the first one for -1. */
+  /** Returns the slot after `slot`, or the first one for -1. */
   after(slot: number): number {
     return slot === NONE ? this.#first : this.#next[slot]!
   }
@@ -72,7 +75,10 @@ export class FeedOrder {
     for (const slot of slots) this.append(slot)
   }
 
-  /** @param slot the last slot to skip, or -1 for none. Close the cursor with {@link close} */
+  /**
+   * Opens a cursor, which must be closed with {@link close}.
+   * @param slot the last slot to skip, or -1 for none
+   */
   open(slot: number): FeedCursor {
     const cursor = { slot }
     this.#cursors.add(cursor)
@@ -88,12 +94,12 @@ export class FeedOrder {
 export const sortedBySequence = (slots: Int32Array, sequences: Float64Array): Int32Array => {
   let [from, into] = [slots, new Int32Array(slots.length)] as [Int32Array, Int32Array]
   for (let scale = 1; scale < 2 ** 53; scale *= 2 ** 16) {
-    const places = new Uint32Array(2 ** 16 + 1)
+    const offsets = new Uint32Array(2 ** 16 + 1)
     const digitOf = (slot: number): number => Math.floor(sequences[slot]! / scale) % 2 ** 16
-    for (const slot of from) places[digitOf(slot) + 1]!++
-    if (places[1] === from.length) continue
-    for (let digit = 1; digit < places.length; digit++) places[digit]! += places[digit - 1]!
-    for (const slot of from) into[places[digitOf(slot)]!++] = slot
+    for (const slot of from) offsets[digitOf(slot) + 1]!++
+    if (offsets[1] === from.length) continue
+    for (let digit = 1; digit < offsets.length; digit++) offsets[digit]! += offsets[digit - 1]!
+    for (const slot of from) into[offsets[digitOf(slot)]!++] = slot
     ;[from, into] = [into, from]
   }
   return from

@@ -1,4 +1,6 @@
-/** Stores the index at a clean close, so that the next opening need not read all records. */
+/**
+ * Saves the in-memory index to rows at a clean close, so that the next opening need not read all records to rebuild it.
+ */
 import type { Rows, RowWrite } from '@sojourn/core/internal'
 import { indexRowKey, verifyChecksum, withChecksum } from '../records/row.js'
 import type { SessionIndex } from './session-index.js'
@@ -26,6 +28,6 @@ export const readIndexCopy = async (rows: Rows, index: SessionIndex, count: numb
   return true
 }
 
-/** The writes that remove an outdated copy. */
+/** Returns the writes that delete an outdated copy. */
 export const droppedIndexCopy = (count: number): RowWrite[] =>
   Array.from({ length: count }, (_, part) => ({ type: 'del', key: indexRowKey(part) }))

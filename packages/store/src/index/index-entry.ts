@@ -1,4 +1,4 @@
-/** The index's data of a record. */
+/** The data that the in-memory index keeps about one record, so that most queries need not read the record. */
 import type { SubjectHash } from '@sojourn/core/internal'
 import type { Origin } from './columns.js'
 import type { VersionSum } from './version-sums.js'
@@ -9,9 +9,9 @@ export interface IndexEntry {
   /** The hash of key and version, in two halves of 32 bits. */
   readonly version: VersionSum
   readonly isEnded: boolean
-  /** True if its deadline has passed and was reported. */
+  /** True if the record's deadline has passed and its expiry was reported. */
   readonly isExpired: boolean
-  /** True if no region can show it any more; it is not part of the sums. */
+  /** True if no region can show the record any more. It is then excluded from the digest sums. */
   readonly isDue: boolean
   /** True for a record that holds a subject's cutoffs instead of a session. */
   readonly isCutoff: boolean
@@ -25,5 +25,5 @@ export interface IndexChange extends IndexEntry {
   readonly subject: SubjectHash | undefined
 }
 
-/** Bits of a slot's state. */
+/** The bits of a slot's flags. */
 export const FLAG = { used: 1, ended: 2, expired: 4, due: 8, corrupt: 16, cutoff: 32 } as const

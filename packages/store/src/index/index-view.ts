@@ -1,4 +1,4 @@
-/** The read-only part of the index. */
+/** The read-only view of the index that the store exposes. Only the store itself may change the index. */
 import type { SessionIndex } from './session-index.js'
 
 export type IndexView = Pick<

@@ -1,11 +1,15 @@
-/** Lists the keys of an index in order, grouped by their first byte. */
+/**
+ * Lists the keys of the index in order, in *slices* that share their first byte. A counting sort on that byte means
+ * that only one slice at a time exists as strings.
+ */
 import type { SessionKey } from '@sojourn/core/internal'
 import type { Columns } from './columns.js'
 import { KEY_WORDS, keyOfWords } from './key-table.js'
 
 /**
- * Yields the keys that exist at the first step. @param unused slots from here on were never used @param slice a first
- * byte; undefined for all
+ * Yields the keys that exist when the iteration starts, one sorted slice at a time.
+ * @param unused the first slot that was never used
+ * @param slice restricts the result to keys with this first byte
  */
 export const keysInOrder = function* (
   { flags, words: all }: Columns,
@@ -30,8 +34,8 @@ export const keysInOrder = function* (
   }
   for (let byte = from; byte < to; byte++) {
     const keys: SessionKey[] = []
-    for (let place = ends[byte]! - base; place < ends[byte + 1]! - base; place++)
-      keys.push(keyOfWords(words, place * KEY_WORDS))
+    for (let position = ends[byte]! - base; position < ends[byte + 1]! - base; position++)
+      keys.push(keyOfWords(words, position * KEY_WORDS))
     if (keys.length > 0) yield keys.sort()
   }
 }

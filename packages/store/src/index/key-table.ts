@@ -1,12 +1,15 @@
-/** Finds the slot of a session's key: an open-addressing hash table for 16-byte keys. */
+/**
+ * Maps a session's key to its *slot*, its position in the index's arrays. It is an open-addressing hash table for
+ * 16-byte keys in a typed array, which needs far less memory than a `Map` of strings.
+ */
 import type { SessionKey } from '@sojourn/core/internal'
 
-/** 32-bit words of a key. */
+/** The number of 32-bit words in a key. */
 export const KEY_WORDS = 4
 
-/** Above this load, searches take too long. */
+/** Above this load factor, probes get too long. */
 const MAX_LOAD = 0.8
-const MIN_PLACES = 1_024
+const MIN_BUCKETS = 1_024
 const GROWTH = 1.25
 
 const DIGITS = Uint8Array.from({ length: 128 }, (_, code) => {
@@ -31,10 +34,10 @@ const hexOf = (word: number): string =>
 export const keyOfWords = (words: Uint32Array, at: number): SessionKey =>
   hexOf(words[at]!) + hexOf(words[at + 1]!) + hexOf(words[at + 2]!) + hexOf(words[at + 3]!)
 
-/** Maps keys to slots. The caller stores the words of the keys. */
+/** The table stores only slots. The caller keeps the keys, and passes their words to each method. */
 export class KeyTable {
-  /** The slot plus 1, or 0 for a free place. Collisions use the next free place (linear probing). */
-  #places = new Int32Array(MIN_PLACES)
+  /** Each bucket has a slot plus 1, or 0 if it is free. Collisions use the next free bucket (linear probing). */
+  #buckets = new Int32Array(MIN_BUCKETS)
   #count = 0
   /** Random, so that clients who choose ids cannot cause collisions. */
   readonly #seed: number
@@ -46,21 +49,21 @@ export class KeyTable {
     this.#seed = seed
   }
 
-  /** Bytes of the table. */
+  /** The size of the table in bytes. */
   get bytes(): number {
-    return this.#places.byteLength
+    return this.#buckets.byteLength
   }
 
-  /** The slot of a key, or -1. */
+  /** Returns the slot of a key, or -1. */
   find(key: SessionKey, words: Uint32Array): number {
     writeKeyWords(key, this.#wanted, 0)
-    const place = this.#placeOf(words)
-    return this.#places[place]! - 1
+    const bucket = this.#probe(words)
+    return this.#buckets[bucket]! - 1
   }
 
   /** Adds a new key, whose words must already be at its slot. */
   add(slot: number, words: Uint32Array): void {
-    if (this.#count + 1 > this.#places.length * MAX_LOAD) this.#grow(this.#places.length * GROWTH, words)
+    if (this.#count + 1 > this.#buckets.length * MAX_LOAD) this.#grow(this.#buckets.length * GROWTH, words)
     this.#count++
     this.#put(slot, words)
   }
@@ -68,17 +71,17 @@ export class KeyTable {
   /** Removes a key, whose words must still be at its slot. */
   remove(slot: number, words: Uint32Array): void {
     for (let word = 0; word < KEY_WORDS; word++) this.#wanted[word] = words[slot * KEY_WORDS + word]!
-    const size = this.#places.length
-    let hole = this.#placeOf(words)
+    const size = this.#buckets.length
+    let hole = this.#probe(words)
     this.#count--
-    // Moves later entries up, unless they would come before their first place, so that no deletion markers are needed.
-    for (let place = (hole + 1) % size; this.#places[place] !== 0; place = (place + 1) % size) {
-      const home = this.#home(words, this.#places[place]! - 1)
-      if ((place - home + size) % size < (place - hole + size) % size) continue
-      this.#places[hole] = this.#places[place]!
-      hole = place
+    // Backward-shift deletion: move later entries up unless they would precede their home, so no markers are needed.
+    for (let bucket = (hole + 1) % size; this.#buckets[bucket] !== 0; bucket = (bucket + 1) % size) {
+      const home = this.#home(words, this.#buckets[bucket]! - 1)
+      if ((bucket - home + size) % size < (bucket - hole + size) % size) continue
+      this.#buckets[hole] = this.#buckets[bucket]!
+      hole = bucket
     }
-    this.#places[hole] = 0
+    this.#buckets[hole] = 0
   }
 
   #hash(first: number, second: number): number {
@@ -87,44 +90,44 @@ export class KeyTable {
     return (hash ^ (hash >>> 13)) >>> 0
   }
 
-  /** Maps a hash to a place by multiplication, so that the size need not be a power of two. */
-  #placeFor(hash: number): number {
-    return Math.floor((hash * this.#places.length) / 2 ** 32)
+  /** Maps a hash to a bucket by multiplication, so that the size need not be a power of two. */
+  #bucketFor(hash: number): number {
+    return Math.floor((hash * this.#buckets.length) / 2 ** 32)
   }
 
   #home(words: Uint32Array, slot: number): number {
-    return this.#placeFor(this.#hash(words[slot * KEY_WORDS]!, words[slot * KEY_WORDS + 1]!))
+    return this.#bucketFor(this.#hash(words[slot * KEY_WORDS]!, words[slot * KEY_WORDS + 1]!))
   }
 
-  /** The place of the wanted key, or the free place where the search ends. */
-  #placeOf(words: Uint32Array): number {
+  /** Returns the bucket of the key in `#wanted`, or the free bucket at which the search ends. */
+  #probe(words: Uint32Array): number {
     const [a, b, c, d] = [this.#wanted[0]!, this.#wanted[1]!, this.#wanted[2]!, this.#wanted[3]!]
-    const size = this.#places.length
-    let place = this.#placeFor(this.#hash(a, b))
+    const size = this.#buckets.length
+    let bucket = this.#bucketFor(this.#hash(a, b))
     for (;;) {
-      const found = this.#places[place]!
-      if (found === 0) return place
+      const found = this.#buckets[bucket]!
+      if (found === 0) return bucket
       const at = (found - 1) * KEY_WORDS
-      if (words[at] === a && words[at + 1] === b && words[at + 2] === c && words[at + 3] === d) return place
-      if (++place === size) place = 0
+      if (words[at] === a && words[at + 1] === b && words[at + 2] === c && words[at + 3] === d) return bucket
+      if (++bucket === size) bucket = 0
     }
   }
 
   #put(slot: number, words: Uint32Array): void {
-    const size = this.#places.length
-    let place = this.#home(words, slot)
-    while (this.#places[place] !== 0) if (++place === size) place = 0
-    this.#places[place] = slot + 1
+    const size = this.#buckets.length
+    let bucket = this.#home(words, slot)
+    while (this.#buckets[bucket] !== 0) if (++bucket === size) bucket = 0
+    this.#buckets[bucket] = slot + 1
   }
 
-  /** Makes room for this many keys. */
+  /** Grows the table to hold `count` keys. */
   reserve(count: number, words: Uint32Array): void {
-    if (count > this.#places.length * MAX_LOAD) this.#grow(count / MAX_LOAD, words)
+    if (count > this.#buckets.length * MAX_LOAD) this.#grow(count / MAX_LOAD, words)
   }
 
   #grow(places: number, words: Uint32Array): void {
-    const before = this.#places
-    this.#places = new Int32Array(Math.ceil(places))
+    const before = this.#buckets
+    this.#buckets = new Int32Array(Math.ceil(places))
     for (const found of before) if (found !== 0) this.#put(found - 1, words)
   }
 }

@@ -1,4 +1,8 @@
-/** The index of all sessions: position in the feed, due time, version and origin, without reading records. */
+/**
+ * The in-memory index of all records of a store. Without reading a record, it answers whether a key exists, where it is
+ * in the *feed* (the order of commits), when it is next due for expiry or purge, which sessions a subject has, and what
+ * the version sums for digests are.
+ */
 import type { SessionKey, SubjectHash } from '@sojourn/core/internal'
 import { Columns, type Origin, SLOT_BYTES, SUBJECT_AT } from './columns.js'
 import { DueHeap } from './due-heap.js'
@@ -10,12 +14,12 @@ import { SubjectLists } from './subject-lists.js'
 import { RANGE_BITS, type VersionSum, VersionSums } from './version-sums.js'
 
 const MIN_CAPACITY = 1_024
-/** Smaller steps than doubling waste less memory, and copying is cheap compared with filling the slots. */
+/** Growing by less than doubling wastes less memory, and copying is cheap compared with filling the slots. */
 const GROWTH = 1.1
-/** Sessions per chunk of a copy. */
-const SLOTS_A_CHUNK = 4_096
+/** The number of sessions in each chunk of a stored copy. */
+const SLOTS_PER_CHUNK = 4_096
 
-/** Flat arrays with one slot per session, derived from the records. */
+/** Each record has a *slot*, its position in a set of typed arrays. The index can be rebuilt from the records. */
 export class SessionIndex {
   readonly #table: KeyTable
   readonly #order = new FeedOrder()
@@ -24,7 +28,7 @@ export class SessionIndex {
   readonly #columns = new Columns()
   readonly #subjects = new SubjectLists()
   #capacity = 0
-  /** Slots from here on were never used. */
+  /** The first slot that was never used. */
   #unused = 0
   readonly #free: number[] = []
   #counts = { records: 0, ended: 0, expired: 0, corrupt: 0 }
@@ -39,7 +43,7 @@ export class SessionIndex {
     return this.#counts.records
   }
 
-  /** `sessions`: live ones, except those that were reported as expired. */
+  /** The numbers of records by state. `sessions` counts live records that have not been reported as expired. */
   get counts(): { readonly sessions: number; readonly expired: number; readonly tombstones: number } {
     const { records, ended, expired } = this.#counts
     return { sessions: records - ended - expired, expired, tombstones: ended }
@@ -49,7 +53,7 @@ export class SessionIndex {
     return this.#counts.corrupt
   }
 
-  /** The size of all arrays. */
+  /** The size of all arrays in bytes. */
   get bytes(): number {
     return this.#columns.bytes + this.#table.bytes + this.#order.bytes + this.#due.bytes + this.#subjects.bytes
   }
@@ -70,7 +74,7 @@ export class SessionIndex {
     return this.#find(key) >= 0
   }
 
-  /** The expected sequence of a key's record; undefined without a record. */
+  /** Returns the sequence that a key's record must have, or undefined if there is no record. */
   sequenceOf(key: SessionKey): number | undefined {
     const slot = this.#find(key)
     return slot < 0 ? undefined : this.#columns.sequences[slot]!
@@ -81,7 +85,7 @@ export class SessionIndex {
     return slot >= 0 && (this.#columns.flags[slot]! & FLAG.corrupt) !== 0
   }
 
-  /** True if the record was marked as no longer visible in any region. */
+  /** Returns true if the record was marked as no longer visible in any region. */
   isDue(key: SessionKey): boolean {
     const slot = this.#find(key)
     return slot >= 0 && (this.#columns.flags[slot]! & FLAG.due) !== 0
@@ -110,7 +114,7 @@ export class SessionIndex {
     return slot < 0 ? undefined : this.#columns.originAt(slot)
   }
 
-  /** Called for a committed record, which moves to the end of the feed. Returns true if the key is new. */
+  /** Adds or updates a committed record, and moves it to the end of the feed. Returns true if the key is new. */
   put(key: SessionKey, change: IndexChange): boolean {
     let slot = this.#find(key)
     const isNew = slot < 0
@@ -133,7 +137,7 @@ export class SessionIndex {
         (change.isDue ? FLAG.due : 0) |
         (change.isCutoff ? FLAG.cutoff : 0),
     )
-    // Nearly every request extends the deadline. So the slot is only moved when its old time has passed.
+    // Nearly every request extends the deadline, so a later due time is ignored until the earlier one has passed.
     if (!(this.#due.timeOf(slot) <= change.dueAt)) this.#due.set(slot, change.dueAt)
     return isNew
   }
@@ -173,7 +177,7 @@ export class SessionIndex {
     if (flags & FLAG.corrupt) this.#counts.corrupt += by
   }
 
-  /** Called for a purged record. */
+  /** Removes a purged record. */
   remove(key: SessionKey): void {
     const slot = this.#find(key)
     if (slot < 0) return
@@ -185,7 +189,7 @@ export class SessionIndex {
     this.#free.push(slot)
   }
 
-  #mark(slot: number, set: number, clear = 0): void {
+  #setFlags(slot: number, set: number, clear = 0): void {
     const flags = (this.#columns.flags[slot]! | set) & ~clear
     if (flags === this.#columns.flags[slot]) return
     this.#uncount(slot)
@@ -193,13 +197,13 @@ export class SessionIndex {
   }
 
   /**
-   * Marks a record as unreadable. It is not part of the sums, so digests show the difference to peers.
-   * @param dueAt the time when it is given up, milliseconds since the epoch
+   * Marks a record as unreadable. That excludes it from the sums, so digests reveal the difference to the peers.
+   * @param dueAt when to give up on its repair and purge it, in milliseconds since the epoch
    */
   markCorrupt(key: SessionKey, dueAt: number): void {
     const slot = this.#find(key)
     if (slot < 0 || (this.#columns.flags[slot]! & FLAG.corrupt) !== 0) return
-    this.#mark(slot, FLAG.corrupt)
+    this.#setFlags(slot, FLAG.corrupt)
     this.#due.set(slot, dueAt)
   }
 
@@ -220,12 +224,12 @@ export class SessionIndex {
       if ((this.#columns.flags[slot]! & flag) !== 0) yield this.#columns.keyAt(slot)
   }
 
-  /** The keys of the records with subjects' cutoffs. */
+  /** Returns the keys of the records that store cutoffs. */
   cutoffKeys(): Iterable<SessionKey> {
     return this.#flagged(FLAG.cutoff)
   }
 
-  /** The keys of a subject's live records, unordered. Rarely, one belongs to another subject, so check the record. */
+  /** Returns the keys of a subject's live records, unordered. A hash collision can add others, so check each record. */
   keysOfSubject(subject: SubjectHash): SessionKey[] {
     return this.#subjects.slotsOf(subject).map((slot) => this.#columns.keyAt(slot))
   }
@@ -240,7 +244,7 @@ export class SessionIndex {
     const slot = this.#find(key)
     if (slot < 0) return
     const set = (isExpired ? FLAG.expired : 0) | (isDue ? FLAG.due : 0)
-    this.#mark(slot, set, ~set & (FLAG.expired | FLAG.due))
+    this.#setFlags(slot, set, ~set & (FLAG.expired | FLAG.due))
   }
 
   /** Sets the time of the next check. */
@@ -254,15 +258,17 @@ export class SessionIndex {
     return this.#due.earliest
   }
 
-  /** The first key that is due by `now`. It is returned again until it is postponed or committed. */
+  /** Returns the first key that is due by `now`. It is returned again until it is postponed or committed. */
   firstDue(now: number): SessionKey | undefined {
     return this.#due.earliest <= now ? this.#columns.keyAt(this.#due.top) : undefined
   }
 
-  /** A copy for {@link load}: the feeds of its origins, then the sessions in feed order. The parts share one buffer. */
+  /**
+   * Encodes the index for {@link load}: the origin feeds, then the sessions in feed order. The parts share one buffer.
+   */
   *dump(): Iterable<Uint8Array> {
     yield this.#columns.packFeeds()
-    const chunk = new DataView(new ArrayBuffer(SLOTS_A_CHUNK * SLOT_BYTES))
+    const chunk = new DataView(new ArrayBuffer(SLOTS_PER_CHUNK * SLOT_BYTES))
     for (let slot = this.#order.first; slot >= 0; ) {
       let at = 0
       for (; slot >= 0 && at < chunk.byteLength; at += SLOT_BYTES, slot = this.#order.after(slot)) {
@@ -273,10 +279,12 @@ export class SessionIndex {
     }
   }
 
-  /** Makes room for a {@link dump} of so many parts. Growing in steps would take most of the time of loading it. */
+  /**
+   * Allocates space for a {@link dump} with this many parts. Growing in steps would dominate the time of loading it.
+   */
   reserve(parts: number): void {
     // The first part has no sessions, and the last one may have few.
-    const capacity = Math.ceil((parts - 2) * SLOTS_A_CHUNK * GROWTH)
+    const capacity = Math.ceil((parts - 2) * SLOTS_PER_CHUNK * GROWTH)
     if (capacity > this.#capacity) this.#grow(capacity)
     this.#table.reserve(capacity, this.#columns.words)
   }
@@ -312,14 +320,14 @@ export class SessionIndex {
     if (!isSorted) this.#order.rebuild(sortedBySequence(slots, sequences))
   }
 
-  /** Opens a cursor after all sessions whose last commit is at or before a sequence. Takes time for each later one. */
+  /** Opens a cursor before the first session committed after a sequence. It takes time linear in the later sessions. */
   openFeed(after: number): FeedCursor {
     let slot = this.#order.last
     while (slot >= 0 && this.#columns.sequences[slot]! > after) slot = this.#order.before(slot)
     return this.#order.open(slot)
   }
 
-  /** The last sessions in the feed below a sequence that have not ended or expired, the latest first. */
+  /** Returns up to `count` live sessions whose sequence is below `before`, latest first. */
   latestLive(before: number, count: number): { readonly key: SessionKey; readonly sequence: number }[] {
     const { sequences, flags } = this.#columns
     const found = []
@@ -333,7 +341,7 @@ export class SessionIndex {
     this.#order.close(cursor)
   }
 
-  /** Moves a cursor to the next session; undefined at the end, after which more may follow. */
+  /** Advances a cursor, and returns the next session. Returns undefined at the end, which later commits may extend. */
   nextInFeed(
     cursor: FeedCursor,
   ): { readonly key: SessionKey; readonly sequence: number; readonly origin: Origin | undefined } | undefined {
@@ -357,22 +365,22 @@ export class SessionIndex {
     return this.#sums.ranges
   }
 
-  /** The low halves of the sums of smaller ranges (`bits` bits) within the given ranges (`above` bits). */
+  /** Splits ranges of `above` key bits into ranges of `bits` bits, and returns the low halves of their sums. */
   sumsBelow(ranges: readonly number[], above: number, bits: number): Uint32Array {
     const children = 2 ** (bits - above)
-    const places = new Map(ranges.map((range, index) => [range, index * children]))
+    const offsets = new Map(ranges.map((range, index) => [range, index * children]))
     const sums = new Uint32Array(ranges.length * children)
     const { words, versions } = this.#columns
     for (let slot = 0; slot < this.#unused; slot++) {
       const word = words[slot * KEY_WORDS]!
-      const place = places.get(word >>> (32 - above))
-      if (place !== undefined && this.#isSummed(slot))
-        sums[place + ((word >>> (32 - bits)) % children)]! += versions[2 * slot + 1]!
+      const offset = offsets.get(word >>> (32 - above))
+      if (offset !== undefined && this.#isSummed(slot))
+        sums[offset + ((word >>> (32 - bits)) % children)]! += versions[2 * slot + 1]!
     }
     return sums
   }
 
-  /** The versions of the records in the given ranges with `bits` bits. */
+  /** Returns the versions of the records in the given ranges of `bits` key bits. */
   versionsIn(
     ranges: ReadonlySet<number>,
     bits: number,
@@ -389,7 +397,7 @@ export class SessionIndex {
     return (this.#columns.flags[slot]! & (FLAG.used | FLAG.due | FLAG.corrupt)) === FLAG.used
   }
 
-  /** All current keys in order, or those with one first byte, grouped by first byte. */
+  /** Yields the current keys in order, grouped by first byte. `slice` restricts them to one first byte. */
   keys(slice?: number): Iterable<readonly SessionKey[]> {
     return keysInOrder(this.#columns, this.#unused, slice)
   }

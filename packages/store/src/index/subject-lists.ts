@@ -1,16 +1,17 @@
 /**
- * Finds the sessions of a subject: a chained hash table in flat arrays, ten bytes per session once there is a subject.
+ * Finds the sessions of a *subject* (a user) in the index. It is a chained hash table over slots in typed arrays, which
+ * takes ten bytes per session, and no memory until the first subject appears.
  */
 import type { SubjectHash } from '@sojourn/core/internal'
 
-/** Slots per chain. Chains are short, and the sessions of a subject are in the same one. */
-const SLOTS_A_CHAIN = 2
+/** The average number of slots per chain. All sessions of a subject are in the same chain. */
+const SLOTS_PER_CHAIN = 2
 
-/** One word of a subject's hash is enough to find it, because callers check the records. */
+/** Reduces a subject's hash to a nonzero 32-bit word. Collisions are harmless, because callers check the records. */
 const wordOf = (subject: SubjectHash): number => Number.parseInt(subject.slice(0, 8), 16) || 1
 
 export class SubjectLists {
-  /** 0: no subject. */
+  /** The subject word of each slot, or 0 for no subject. */
   #words = new Uint32Array(0)
   /** The slot of the first session in a chain plus 1, or 0. */
   #heads = new Int32Array(0)
@@ -33,7 +34,7 @@ export class SubjectLists {
     const words = this.#words
     this.#words = new Uint32Array(this.#capacity)
     this.#words.set(words)
-    this.#heads = new Int32Array(Math.ceil(this.#capacity / SLOTS_A_CHAIN))
+    this.#heads = new Int32Array(Math.ceil(this.#capacity / SLOTS_PER_CHAIN))
     this.#next = new Int32Array(this.#capacity)
     for (const [slot, word] of words.entries()) if (word !== 0) this.#chain(slot, word)
   }
@@ -74,18 +75,18 @@ export class SubjectLists {
     if (word !== 0) this.#chain(slot, word)
   }
 
-  /** For a copy of the index. */
+  /** Returns the subject word of a slot, for a stored copy of the index. */
   wordAt(slot: number): number {
     return this.#isUsed ? this.#words[slot]! : 0
   }
 
-  /** The slots of a subject, unordered. Rarely, one belongs to another subject. */
+  /** Returns the slots of a subject, unordered. A hash collision can add slots of another subject. */
   slotsOf(subject: SubjectHash): number[] {
     const slots: number[] = []
     if (!this.#isUsed) return slots
     const word = wordOf(subject)
-    for (let place = this.#heads[word % this.#heads.length]!; place !== 0; place = this.#next[place - 1]!)
-      if (this.#words[place - 1] === word) slots.push(place - 1)
+    for (let link = this.#heads[word % this.#heads.length]!; link !== 0; link = this.#next[link - 1]!)
+      if (this.#words[link - 1] === word) slots.push(link - 1)
     return slots
   }
 }

@@ -1,8 +1,9 @@
 /**
- * Sums of version hashes over ranges of keys, updated with each change. Stores with the same records have equal sums.
+ * Running sums of the records' version hashes, in total and for each range of keys. Stores with the same records have
+ * equal sums, so regions compare them to find differences cheaply.
  */
 
-/** Sums are kept for the ranges with the same first ten bits. */
+/** A range consists of the keys that share this many leading bits. */
 export const RANGE_BITS = 10
 const RANGES = 2 ** RANGE_BITS
 
@@ -18,7 +19,7 @@ export class VersionSums {
   #totalHigh = 0
   #totalLow = 0
 
-  /** Adds a version hash to the range of a key, which is given by its first word. */
+  /** Adds a version hash to the range of the key whose first word is `word`. */
   add(word: number, high: number, low: number): void {
     const range = word >>> (32 - RANGE_BITS)
     this.#high[range]! += high
