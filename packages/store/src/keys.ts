@@ -1,4 +1,7 @@
-/** Encryption keys without the storage engines: `@sojourn/store/keys`, for settings, commands and backups. */
+/**
+ * The entry point `@sojourn/store/keys`. It exports key handling and encryption without the storage engines, for
+ * settings, commands and backups.
+ */
 export { ENCRYPTION_OVERHEAD_BYTES, encryptBytes, KEY_BYTES, NONCE_BYTES, openBytes } from './encryption/aes-gcm.js'
 export {
   type Encryption,

@@ -1,4 +1,7 @@
-/** Writes changed records from the journal to the rows in the background, then drops that part of the journal. */
+/**
+ * Checkpoints. A write goes to the journal first; in the background, a checkpoint copies the latest state of each
+ * changed record to the rows, and then drops that part of the journal. Until then, the changed records stay in memory.
+ */
 import type { Clock, Journal, Limits, Rows, RowWrite, SessionKey, Timer } from '@sojourn/core/internal'
 import { isSojournError, nextTick, SojournError } from '@sojourn/core/internal'
 import { encodeState, type StoreState } from '../opening/state.js'
@@ -8,12 +11,12 @@ import type { JournalCommit } from './entry.js'
 import type { JournalReaders } from './readers.js'
 import type { JournalWriter } from './writer.js'
 
-/** The longest time until changed records are in the rows, however few there are. Milliseconds. */
+/** The longest time before changed records are written to the rows, however few there are. */
 const MAX_AGE_MS = 300_000
 
 /**
- * After a crash, calls wait while the journal is replayed. So a checkpoint comes early, after this many bytes, if it
- * writes at most this share of them.
+ * After a crash, calls wait while the journal is replayed. So a checkpoint starts early, after `EARLY_BYTES` of
+ * journal, if it is cheap: it must write at most `EARLY_SHARE` of those bytes.
  */
 const EARLY_BYTES = 2 * 1024 * 1024
 const EARLY_SHARE = 0.25
@@ -22,7 +25,7 @@ const EARLY_SHARE = 0.25
 const MIN_RETRY_MS = 500
 const MAX_RETRY_MS = 10_000
 
-/** The memory overhead of a row in addition to its record. Bytes. */
+/** The memory that a row needs in addition to its record, in bytes. */
 const ROW_OVERHEAD = 256
 
 export interface CheckpointOptions {
@@ -33,31 +36,31 @@ export interface CheckpointOptions {
   readonly writer: Pick<JournalWriter<JournalCommit>, 'head' | 'fenced' | 'fence'>
   readonly readers: Pick<JournalReaders, 'isKeeping' | 'noted' | 'drop'>
   readonly unverified: Pick<Unverified, 'save'>
-  /** The state to store when the rows contain everything up to an entry. */
+  /** Returns the state to store once the rows contain everything through a journal entry. */
   readonly state: (checkpoint: number) => StoreState
-  /** Other writes that belong to that state. */
+  /** Returns further writes to store atomically with that state. */
   readonly beside?: ((checkpoint: number) => readonly RowWrite[]) | undefined
   readonly failed: (error: unknown) => void
 }
 
 /** The new row of a key, or `undefined` to delete it. */
-interface Unchecked {
+interface DirtyRow {
   readonly row: RecordRow | undefined
   readonly bytes: number
 }
 
-/** Records that are in the journal but not yet in the rows. */
+/** Keeps the records that are in the journal but not yet in the rows, and runs the checkpoints. */
 export class Checkpoint {
   readonly #options: CheckpointOptions
-  readonly #unchecked = new Map<SessionKey, Unchecked>()
+  readonly #unchecked = new Map<SessionKey, DirtyRow>()
   #bytes = 0
   #running: Promise<void> | undefined
   #timer: Timer | undefined
   #retryMs = MIN_RETRY_MS
-  #isWaiting = false
+  #isBackingOff = false
   /** Callers that wait for {@link whenWritable}. */
-  #roomless: (() => void)[] = []
-  /** Entries after this one are still needed. */
+  #blocked: (() => void)[] = []
+  /** The last entry that a checkpoint has covered. Later ones are still needed. */
   #through: number
   /** The size of the journal without the entries after {@link #through}. */
   #journalBytes: number
@@ -71,7 +74,7 @@ export class Checkpoint {
     this.#journalBytes = options.journal.bytes
   }
 
-  /** Bytes of records that are not in the rows. */
+  /** The size of the records that are not in the rows yet. */
   get bytes(): number {
     return this.#bytes
   }
@@ -89,15 +92,15 @@ export class Checkpoint {
     return this.#unchecked.has(key)
   }
 
-  /** The latest row of a key, if it is not in the rows yet. */
+  /** Returns the latest row of a key, if it is still waiting for a checkpoint. */
   row(key: SessionKey): RecordRow | undefined {
     return this.#unchecked.get(key)?.row
   }
 
-  /** @throws OVERLOADED, before anything is changed */
+  /** Checks that another change fits. @throws OVERLOADED, before anything is changed */
   admit(): void {
     const { maxUncheckpointedBytes } = this.#options.limits
-    if (this.#hasRoom) return
+    if (this.#hasCapacity) return
     throw new SojournError(
       'OVERLOADED',
       `${maxUncheckpointedBytes} bytes wait for a checkpoint (limits.maxUncheckpointedBytes)`,
@@ -105,21 +108,21 @@ export class Checkpoint {
     )
   }
 
-  get #hasRoom(): boolean {
+  get #hasCapacity(): boolean {
     return this.#bytes < this.#options.limits.maxUncheckpointedBytes
   }
 
-  /** Resolves when there is room for more changes, or after closing; undefined if there is room now. */
+  /** Resolves when more changes fit, or after closing. Returns undefined if they fit now. */
   whenWritable(): Promise<void> | undefined {
-    if (this.#hasRoom || this.#closed) return undefined
-    return new Promise((resolve) => this.#roomless.push(resolve))
+    if (this.#hasCapacity || this.#closed) return undefined
+    return new Promise((resolve) => this.#blocked.push(resolve))
   }
 
-  #giveRoom(): void {
-    if (this.#hasRoom || this.#closed) for (const resolve of this.#roomless.splice(0)) resolve()
+  #wakeBlocked(): void {
+    if (this.#hasCapacity || this.#closed) for (const resolve of this.#blocked.splice(0)) resolve()
   }
 
-  /** Called when the journal has a change. */
+  /** Queues a change that has reached the journal. */
   put(key: SessionKey, row: RecordRow | undefined): void {
     this.#bytes -= this.#unchecked.get(key)?.bytes ?? 0
     const bytes = ROW_OVERHEAD + (row?.encoded.length ?? 0)
@@ -135,7 +138,7 @@ export class Checkpoint {
   /** Starts a checkpoint if one is due. Called after each append. */
   poll(): void {
     const { journal, limits } = this.#options
-    if (this.#running || this.#isWaiting || this.#closed) return
+    if (this.#running || this.#isBackingOff || this.#closed) return
     const grown = journal.bytes - this.#journalBytes
     const isCheap = grown >= EARLY_BYTES && this.#bytes <= grown * EARLY_SHARE
     const isDue = isCheap || grown >= limits.checkpointBytes || this.#bytes * 4 >= limits.maxUncheckpointedBytes
@@ -147,7 +150,7 @@ export class Checkpoint {
     this.#timer?.cancel()
     this.#timer = this.#options.clock.after(delayMs, () => {
       this.#timer = undefined
-      this.#isWaiting = false
+      this.#isBackingOff = false
       if (!this.#closed && !this.#running) this.#start()
     })
   }
@@ -161,14 +164,14 @@ export class Checkpoint {
       },
       (error: unknown) => this.#retry(error),
     )
-    this.#follow(run)
+    this.#track(run)
   }
 
-  /** Prevents another checkpoint until this one has ended. */
-  #follow(run: Promise<void>): void {
+  /** Registers a running checkpoint, so that no other one starts until it ends. */
+  #track(run: Promise<void>): void {
     this.#running = run.then(() => {
       this.#running = undefined
-      this.#giveRoom()
+      this.#wakeBlocked()
       // The changes since then may already have reached the limit.
       if (this.#unchecked.size > 0) this.poll()
     })
@@ -176,18 +179,18 @@ export class Checkpoint {
 
   /** Writes everything that is in the journal now to the rows. @throws REPLICA_CLOSED, STORE_FAILED, STORE_CORRUPT */
   async now(): Promise<void> {
-    // A running checkpoint does not include later changes.
+    // Wait for a running checkpoint, which does not include the changes since its start.
     while (this.#running) await this.#running
     if (this.#closed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
     const run = this.run()
-    this.#follow(run.catch(() => {}))
+    this.#track(run.catch(() => {}))
     await run
   }
 
   #retry(error: unknown): void {
     this.totals.failed++
     this.#options.failed(error)
-    this.#isWaiting = true
+    this.#isBackingOff = true
     if (isSojournError(error, 'STORE_FENCED')) return
     this.#startIn(this.#retryMs)
     this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS)
@@ -195,8 +198,8 @@ export class Checkpoint {
 
   /**
    * Writes all changed records, and drops the journal up to this point.
-   * @throws STORE_FENCED if another owner has taken the store, who has read the missing changes from the journal;
-   * STORE_FAILED, STORE_CORRUPT
+   * @throws STORE_FENCED if another owner has taken the store; it has then read the missing changes from the journal
+   * @throws STORE_FAILED, STORE_CORRUPT
    */
   async run(): Promise<void> {
     const { writer } = this.#options
@@ -212,29 +215,29 @@ export class Checkpoint {
   async #run(): Promise<void> {
     const { journal, rows: into, clock, writer, readers, state } = this.#options
     const through = writer.head
-    // Taken now, because the rows may lack later changes.
+    // Capture the state now, because the rows may lack later changes.
     const noted = state(through)
     const beside = this.#options.beside?.(through) ?? []
     this.#journalBytes = journal.bytes
     const keys = [...this.#unchecked.keys()]
     for (let start = 0, rows = 0; start < keys.length; start += rows) {
-      rows = this.#rowsABatch
+      rows = this.#rowsPerBatch
       await this.#write(keys.slice(start, start + rows))
       await nextTick(clock)
     }
     if (through === this.#through && !readers.isKeeping) return
-    // Synced first: after a power failure, the state must not claim commits that were lost.
+    // Sync first: after a power failure, the state must not refer to commits that were lost.
     await journal.sync()
     await into.write([{ type: 'put', key: STATE_KEY, value: encodeState(noted) }, ...beside, ...readers.noted()], true)
     await readers.drop(through)
-    // Set last: if the journal could not be dropped, the next checkpoint tries again, even without changes.
+    // Set this last, so that the next checkpoint retries a failed drop even if nothing has changed.
     this.#through = through
     this.#journalBytes = journal.bytes
     this.totals.checkpoints++
   }
 
-  /** Larger when more is waiting, because a busy process runs this less often. */
-  get #rowsABatch(): number {
+  /** The batch size. It grows with the backlog, because a busy process gets to run a batch less often. */
+  get #rowsPerBatch(): number {
     const { checkpointRows, maxUncheckpointedBytes } = this.#options.limits
     return checkpointRows * (1 + Math.min(7, Math.floor((8 * this.#bytes) / maxUncheckpointedBytes)))
   }
@@ -260,17 +263,17 @@ export class Checkpoint {
       this.#unchecked.delete(key)
       this.#bytes -= unchecked.bytes
     }
-    this.#giveRoom()
+    this.#wakeBlocked()
   }
 
   /**
-   * Writes all remaining changes to the rows. @throws STORE_FAILED, STORE_CORRUPT; the changes are then still in the
-   * journal
+   * Writes all remaining changes to the rows.
+   * @throws STORE_FAILED, STORE_CORRUPT; the changes are then still in the journal
    */
   async close(): Promise<void> {
     this.#closed = true
     this.#timer?.cancel()
-    this.#giveRoom()
+    this.#wakeBlocked()
     await this.#running
     await this.run()
   }

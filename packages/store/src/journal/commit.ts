@@ -1,4 +1,7 @@
-/** Turns a decision into a commit: the next state of a record, its bytes, and the item for other regions. */
+/**
+ * Turns a *decision* (the pure result of a call on a record) into a *commit*: the next state of the record, its encoded
+ * bytes, and the *item* that is journaled and sent to other regions.
+ */
 import type { Decision, SessionKey, SessionRecord, Transition, View, WriteId } from '@sojourn/core/internal'
 import {
   BLOCK_BYTES,
@@ -23,16 +26,19 @@ import type { JournalCommit } from './entry.js'
 
 /** A commit, as reported to listeners when it is in the journal. */
 export interface Commit extends JournalCommit, PendingRecord {
-  /** Made with the commit, while the processor's cache has the record. Undefined for a purge. */
+  /** The encoded row, built early while the record is still in the CPU cache. Undefined for a purge. */
   readonly row: RecordRow | undefined
   readonly event: Transition | undefined
   /** `'local'`, or the region that sent it. */
   readonly source: string
-  /** Set when the journal's writer has it. */
+  /** Resolves when the journal has the commit. It is set when the commit is passed to the writer. */
   done: Promise<void> | undefined
 }
 
-/** Removes a record. @param sequence that of the previous commit, because a purge has none */
+/**
+ * Creates the commit that removes a record.
+ * @param sequence that of the previous commit, because a purge has none of its own
+ */
 export const purgeOf = (key: SessionKey, sequence: number): Commit => ({
   key,
   sequence,
@@ -48,7 +54,7 @@ export const purgeOf = (key: SessionKey, sequence: number): Commit => ({
   done: undefined,
 })
 
-/** The result of a decision. */
+/** The result of committing a decision. */
 export interface Committed {
   readonly decision: Decision
   /** The current record; undefined if there is none. */
@@ -69,27 +75,27 @@ export interface TransactOptions {
   /** The item as a peer sent it. */
   readonly bytes?: Uint8Array | undefined
   readonly passing?: boolean
-  /** Always used with the same key. */
+  /** Speeds up the cache lookup. A bookmark must always be used with the same key. */
   readonly bookmark?: RecordBookmark
-  /** True if another commit of the same turn was admitted for it. */
+  /** Skips the overload check, because a commit that belongs with this one has passed it in the same tick. */
   readonly isAdmitted?: boolean
-  /** Stored with the commit: see `write-ids.ts`. */
+  /** Stored with the commit, so that a retry is recognized. See `write-ids.ts`. */
   readonly writeId?: WriteId | undefined
-  /** @throws an error that refuses a record of this encoded size */
+  /** Throws to refuse a record of this encoded size. @throws an error that refuses a record of this encoded size */
   readonly checkSize?: (bytes: number, next: SessionRecord, before: Reading, view: View | undefined) => void
 }
 
-/** Called with each commit before it is appended: see `notes.ts`. */
+/** Called with each commit before it is appended, to add notes to its entry. See `notes.ts`. */
 export type Annotator = (commit: Commit, before: Reading, options: TransactOptions) => void
 
 export interface NextState {
   readonly entry: Entry
   readonly encoded: Uint8Array
-  /** Set if the whole record is sent: see {@link Items}. */
+  /** The encoded item, if the whole record is sent instead of a delta. See {@link Items}. */
   readonly item: Uint8Array | undefined
 }
 
-/** The state after a decision. */
+/** Builds the in-memory entry and the encoded record for the state after a decision. */
 export const nextState = (
   key: SessionKey,
   reading: Reading,
@@ -100,7 +106,7 @@ export const nextState = (
   const whole = decision.item || decision.encoded ? undefined : encodeRecordItem(key, next, documentOf(next))
   const encoded =
     whole?.encoded ?? (decision.encoded ? new Uint8Array(decision.encoded) : encodeRecord(next, documentOf(next)))
-  // Before the record is compacted, while its decoded form is at hand.
+  // Derive the view before the record is compacted, while its decoded form is available.
   const view = nextView(reading, decision, next)
   const entry = newEntry(resting(next, encoded), sequence, encoded.length)
   entry.view = view
@@ -111,7 +117,7 @@ export const nextState = (
 const hasIdentityOf = (next: SessionRecord, before: SessionRecord): boolean =>
   next.kind === 'live' && before.kind === 'live' && next.identity === before.identity
 
-/** The view of the next state, if it follows easily from the previous view. */
+/** Derives the next view from the previous one if that is cheap. Otherwise, it is built on first use. */
 const nextView = (reading: Reading, { sets }: Decision, next: SessionRecord): View | undefined => {
   if (reading.state !== 'held' || !reading.view || reading.record.kind !== 'live' || next.kind !== 'live')
     return undefined
@@ -120,25 +126,28 @@ const nextView = (reading: Reading, { sets }: Decision, next: SessionRecord): Vi
   return sets ? setInView(view, sets) : deriveView(view, record.document, next.document)
 }
 
-/** Encodes the items of one store, once for all links. They share blocks of memory, because the tail drops them in order. */
+/**
+ * Encodes the items of one store, once for all links. Items can share blocks of memory, because the journal's tail
+ * drops them in order.
+ */
 export class Items {
   readonly #out = new ByteWriter(BLOCK_BYTES)
-  readonly #isTaken: (change: Uint8Array) => boolean
+  readonly #isAccepted: (change: Uint8Array) => boolean
 
   constructor(limits: RecordLimits) {
-    this.#isTaken = (change) => isTaken(change, limits)
+    this.#isAccepted = (change) => isTaken(change, limits)
   }
 
   /**
-   * The item to send: the received one, the delta, or the whole record if that is shorter, or if receivers would not
-   * accept the delta.
+   * Returns the item to send: the one that was received, or the delta. It sends the whole record instead if that is
+   * shorter, or if receivers would refuse the delta.
    */
   of(key: SessionKey, { item, isRevived }: Decision, record: Uint8Array, received: Uint8Array | undefined): Uint8Array {
     const out = this.#out
     out.clear()
-    // Copied, because the received item is a view of a large frame, which would stay in memory.
+    // Copy the received item, because it is a view that would keep its whole frame in memory.
     if (received && item && !isRevived) return out.raw(received).take()
-    const isDelta = item && fitsReceiver(item, this.#isTaken) && writeItem(out, item).length <= record.length
+    const isDelta = item && fitsReceiver(item, this.#isAccepted) && writeItem(out, item).length <= record.length
     return (isDelta ? out : writeItem(out, { type: 'record', key, record })).take()
   }
 }

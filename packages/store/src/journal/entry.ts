@@ -1,4 +1,7 @@
-/** Encodes journal entries: the commits of one turn of the event loop, or the store's progress (SPEC.md). */
+/**
+ * The format of journal entries (SPEC.md). An entry contains the commits of one tick of the event loop, and may also
+ * record the start of a run, write ids, or the store's replication progress.
+ */
 import type { SessionKey, WriteId } from '@sojourn/core/internal'
 import {
   ByteReader,
@@ -32,7 +35,7 @@ export interface JournalCommit {
   readonly origin: Origin | undefined
 }
 
-/** The notes of an entry: see `notes.ts`. */
+/** Extra data that the store's user attaches to an entry. See `notes.ts`. */
 export interface Notes {
   /** When the entry was written, milliseconds since the epoch; 0 if unknown. */
   readonly time: number
@@ -41,7 +44,7 @@ export interface Notes {
   readonly bytes: Uint8Array
 }
 
-/** Precedes the notes and the rest of an entry. Builds without notes refuse it as an unknown format. */
+/** The first byte of an entry with notes. Builds that predate notes refuse it as an unknown format. */
 const WITH_NOTES = 127
 
 const NO_NOTES: Notes = { time: 0, sequence: 0, bytes: new Uint8Array(0) }
@@ -51,20 +54,23 @@ const readNotes = (from: ByteReader): Notes => {
   return { time: from.f64(), sequence: from.uint(), bytes: from.bytes(from.left) }
 }
 
-/** The notes of an entry; undefined if it has commits that were written without notes. @throws STORE_CORRUPT */
+/**
+ * Returns the notes of an entry, or undefined if it has commits that were written without notes.
+ * @throws STORE_CORRUPT
+ */
 export const notesIn = (bytes: Uint8Array): Notes | undefined => {
   if (bytes[0] === WITH_NOTES) return readNotes(new ByteReader(bytes, 'STORE_CORRUPT'))
   return commitsIn(bytes)?.length === 0 ? NO_NOTES : undefined
 }
 
-/** One entry, with its parts in this order. */
+/** The content of one entry, in the order in which it is encoded. */
 export interface EntryContent {
   /** The format of the store. Default: the first one that this version writes. */
   readonly format?: number
-  /** Set at the start of an incarnation. */
+  /** Set in the first entry of each incarnation (each run of the store). */
   readonly incarnation: Incarnation | undefined
   readonly commits: readonly JournalCommit[]
-  /** The writes of other processes that these commits make: see `write-ids.ts`. */
+  /** The ids of the writes from other processes that these commits apply. See `write-ids.ts`. */
   readonly writeIds?: readonly WriteId[] | undefined
   /** The store's progress after these commits. */
   readonly progress: EventProgress | undefined
@@ -72,12 +78,12 @@ export interface EntryContent {
 
 const PART = { incarnation: 1, item: 2, itemOfPeer: 3, purge: 4, progress: 5 } as const
 
-/** A caller's writes between its oldest open one and its latest. The journal stores their count in two bytes. */
+/** The most writes between a caller's oldest unanswered one and its latest. The journal stores this in two bytes. */
 export const MAX_UNSETTLED_WRITES = 0xffff
 
 /**
- * An id has the form of a purge at sequence 0, which no record has. So versions without ids purge a key that does not
- * exist, and can take a shard over.
+ * Encodes a write id like a purge at sequence 0, which no record has. Versions without write ids then purge a key that
+ * does not exist, and so can still take over the shard.
  */
 const writeWriteId = (out: ByteWriter, { caller, number, settled }: WriteId): void => {
   counts.writeUIntBE(number, 0, NUMBER_BYTES)
@@ -105,7 +111,7 @@ export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array =>
     const since = base === 0 ? 0 : sequence - base
     if (item === undefined) writer.u8(PART.purge).uint(Math.max(1, sequence)).hex(key)
     else if (origin) {
-      // The commits of a turn mostly come from one or two peers, so a repeated feed is written once.
+      // The commits of a tick mostly come from one or two peers, so a repeated feed is written only once.
       writer.u8(PART.itemOfPeer).uint(sequence).uint(since).uint(origin.sequence)
       writer.u8(origin.feed === feed ? 0 : 1)
       if (origin.feed !== feed) writer.hex(origin.feed)
@@ -118,7 +124,7 @@ export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array =>
   return writer.toPooledBytes()
 }
 
-/** The commits of an entry; undefined if it is corrupt. @throws STORE_FORMAT */
+/** Returns the commits of an entry, or undefined if it is corrupt. @throws STORE_FORMAT */
 export const commitsIn = (bytes: Uint8Array): readonly JournalCommit[] | undefined => {
   try {
     return decodeEntry(bytes).commits
@@ -128,7 +134,7 @@ export const commitsIn = (bytes: Uint8Array): readonly JournalCommit[] | undefin
   }
 }
 
-/** Items are views of the entry. @throws STORE_FORMAT, STORE_CORRUPT */
+/** Decodes an entry. Its items share memory with `bytes`. @throws STORE_FORMAT, STORE_CORRUPT */
 export const decodeEntry = (bytes: Uint8Array): EntryContent => {
   const from = new ByteReader(bytes, 'STORE_CORRUPT')
   if (bytes[0] === WITH_NOTES) readNotes(from)

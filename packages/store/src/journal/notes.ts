@@ -1,10 +1,13 @@
-/** Notes that the owner of a store adds to journal entries. They are written with the entry's commits, or not at all. */
+/**
+ * *Notes* are opaque bytes that the store's user attaches to journal entries, atomically with the entry's commits. The
+ * outbox stores its events in them. This file collects the notes of the next entry, and caches recent ones for readers.
+ */
 import type { Clock, Journal } from '@sojourn/core/internal'
 import { ByteWriter } from '@sojourn/core/internal'
 import { type JournalCommit, type Notes, notesIn } from './entry.js'
 import { entriesBetween } from './readers.js'
 
-/** The memory of a recent entry in addition to its notes. Bytes. */
+/** The memory that a cached entry needs in addition to its notes, in bytes. */
 const ENTRY_OVERHEAD = 256
 const SLAB_BYTES = 32 * 1024
 
@@ -17,7 +20,7 @@ export interface NotedEntry {
 export interface JournalNotesOptions {
   readonly journal: Journal
   readonly clock: Clock
-  /** Bytes of recent notes that are kept in memory. */
+  /** The size limit of the recent notes that are kept in memory. */
   readonly maxBytes: number
   readonly writer: () => { readonly head: number; write(): Promise<void> }
 }
@@ -30,7 +33,7 @@ export class JournalNotes<Annotator = unknown> {
   annotator: Annotator | undefined
   /** The notes of the next entry. */
   readonly out = new ByteWriter()
-  /** The last entries, without gaps. Readers that keep up never touch the storage. */
+  /** The latest entries, without gaps, so that readers that keep up never touch the storage. */
   readonly #recent: NotedEntry[] = []
   #bytes = 0
   #slab = new Uint8Array(0)
@@ -40,7 +43,7 @@ export class JournalNotes<Annotator = unknown> {
     this.#options = options
   }
 
-  /** The last entry of the journal. */
+  /** The number of the journal's last entry. */
   get head(): number {
     return this.#options.writer().head
   }
@@ -56,12 +59,12 @@ export class JournalNotes<Annotator = unknown> {
     return {
       time: this.#options.clock.now(),
       sequence: commits.at(-1)?.sequence ?? 0,
-      bytes: this.#kept(),
+      bytes: this.#moveToSlab(),
     }
   }
 
-  /** Moves the notes next to the previous ones. In pooled memory, each of them could keep a whole pool alive. */
-  #kept(): Uint8Array {
+  /** Packs the notes into a slab next to the previous ones. In pooled memory, each could keep a whole pool alive. */
+  #moveToSlab(): Uint8Array {
     const { length } = this.out
     if (this.#used + length > this.#slab.length) {
       this.#slab = new Uint8Array(Math.max(SLAB_BYTES, length))
@@ -85,7 +88,7 @@ export class JournalNotes<Annotator = unknown> {
     for (const entry of this.#recent.splice(0, count)) this.#bytes -= weightOf(entry)
   }
 
-  /** The entries after one number and through another, in chunks. @throws STORE_FAILED */
+  /** Yields the entries after `after` and through `through`, in chunks. @throws STORE_FAILED */
   async *read(after: number, through: number): AsyncGenerator<readonly NotedEntry[]> {
     if (after >= through) return
     const first = this.#recent[0]?.number ?? Number.POSITIVE_INFINITY

@@ -1,4 +1,7 @@
-/** Named readers of the journal. A checkpoint keeps the entries that they have not read, also across restarts. */
+/**
+ * Named readers of the journal, such as event sinks. Each has a stored position, and checkpoints retain the entries
+ * that it has not read yet, up to a size limit and across restarts.
+ */
 import type { Clock, Journal, JournalEntry, RowWrite } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, SojournError, sleep } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
@@ -7,41 +10,41 @@ import { commitsIn, type JournalCommit } from './entry.js'
 
 const MAX_READERS = 16
 const MAX_NAME_BYTES = 64
-/** The first byte of a row whose positions have bookmarks. Older rows begin with the length of a name. */
+/** The first byte of a row whose positions have bookmarks. Rows of earlier versions start with the length of a name. */
 const WITH_BOOKMARKS = 0xff
-/** A journal that is too large is shortened in this many steps, so that readers lose little more than they must. */
+/** An oversized journal is shortened in this many steps, so that readers lose little more than necessary. */
 const DROP_STEPS = 16
 
-/** How long readers may take for entries that must go, and how often the store checks. Milliseconds. */
-const PATIENCE_MS = 1_000
+/** How long readers get to finish entries that must be dropped, and how often their progress is checked. */
+const RELEASE_WAIT_MS = 1_000
 const STEP_MS = 50
 
 /** The next part of the journal. */
 export interface JournalPart {
   /** The last entry of the part. */
   readonly through: number
-  /** Undefined: the entries are corrupt, or were dropped because the reader lagged. */
+  /** Undefined if the entries are corrupt, or were dropped because the reader lagged. */
   readonly commits: readonly JournalCommit[] | undefined
 }
 
 export interface JournalReader {
   readonly name: string
-  /** The last entry that is done. */
+  /** The last entry that the reader has marked as done. */
   readonly through: number
-  /** The numbers that were last passed to {@link done}. */
+  /** The numbers that were last passed to {@link done}. They are stored with the position. */
   readonly bookmark: readonly number[]
-  /** The entries after the last one that is done, up to the journal's present end. */
+  /** Yields the entries after `through`, up to the current end of the journal. */
   read(): AsyncIterable<JournalPart>
-  /** Marks entries as read. After a crash, the last of them may come again. */
+  /** Marks entries as read. After a crash, the latest of them may be delivered again. */
   done(through: number, bookmark?: readonly number[]): void
-  /** Forgets the name. @throws STORE_FAILED */
+  /** Removes the reader and its position. @throws STORE_FAILED */
   remove(): Promise<void>
 }
 
 /** The positions of readers, by their names. */
 export type ReaderPositions = ReadonlyMap<string, Pick<JournalReader, 'through' | 'bookmark'>>
 
-/** The write that stores positions. */
+/** Returns the write that stores the positions. */
 export const readerWrite = (positions: ReaderPositions): RowWrite => {
   if (positions.size === 0) return { type: 'del', key: READERS_KEY }
   const out = new ByteWriter().u8(WITH_BOOKMARKS)
@@ -52,24 +55,26 @@ export const readerWrite = (positions: ReaderPositions): RowWrite => {
   return { type: 'put', key: READERS_KEY, value: withChecksum(READERS_KEY, out.finish()) }
 }
 
-/** The position of a reader. */
 interface ReaderPosition {
   through: number
   bookmark: readonly number[]
-  /** True if this process has asked for the reader. */
+  /** True if this process has called `follow` for the reader. */
   isFollowed: boolean
 }
 
 export interface JournalReadersOptions {
   readonly storage: CompleteStorage
   readonly clock: Clock
-  /** The last entry that is as durable as configured. */
+  /** Returns the last entry that is as durable as configured. */
   readonly head: () => number
-  /** Bytes of the journal that may be kept for readers. */
+  /** The size up to which the journal is retained for readers. */
   readonly maxBytes: number
 }
 
-/** The entries after one number and through another, in chunks. One entry without bytes stands for each missing run. */
+/**
+ * Yields the entries after `after` and through `through`, in chunks. Each missing run is represented by one entry
+ * without bytes.
+ */
 export const entriesBetween = async function* (
   journal: Journal,
   after: number,
@@ -92,11 +97,11 @@ export const entriesBetween = async function* (
 
 export class JournalReaders {
   readonly #options: JournalReadersOptions
-  readonly #places = new Map<string, ReaderPosition>()
-  /** The positions were corrupt, so any reader may have missed entries. */
+  readonly #positions = new Map<string, ReaderPosition>()
+  /** True if the stored positions were corrupt, so that any reader may have missed entries. */
   readonly #isLost: boolean
   #isKeeping = false
-  /** Entries up to this one are kept for nobody. */
+  /** Entries through this one are no longer retained for any reader. */
   #released = 0
 
   private constructor(options: JournalReadersOptions, row: Uint8Array | undefined) {
@@ -109,22 +114,26 @@ export class JournalReaders {
     while (from.left > 0) {
       const [name, through] = [from.text(MAX_NAME_BYTES), from.uint()]
       const bookmark = Array.from({ length: hasBookmarks ? from.uint(from.left) : 0 }, () => from.f64())
-      this.#places.set(name, { through, bookmark, isFollowed: false })
+      this.#positions.set(name, { through, bookmark, isFollowed: false })
     }
   }
 
-  /** Call it before the first append: a journal that lost its end uses the numbers of the lost entries again. @throws STORE_FAILED */
+  /**
+   * Loads the positions. Call it before the first append: a journal that lost its tail reuses the lost numbers, so
+   * positions beyond its end must be moved back.
+   * @throws STORE_FAILED
+   */
   static async open(options: JournalReadersOptions): Promise<JournalReaders> {
     const { journal, rows } = options.storage
     const readers = new JournalReaders(options, await rows.get(READERS_KEY))
-    const ahead = [...readers.#places.values()].filter(({ through }) => through > journal.head)
-    for (const place of ahead) place.through = journal.head
+    const ahead = [...readers.#positions.values()].filter(({ through }) => through > journal.head)
+    for (const reader of ahead) reader.through = journal.head
     if (ahead.length > 0) await rows.write(readers.noted(), true)
     return readers
   }
 
   /**
-   * Continues after the entries that this name has read. A new name begins at the journal's present end.
+   * Returns the reader with this name, which continues where it stopped. A new one starts at the journal's end.
    * @throws INVALID_OPTION if the engine cannot read while it appends; OVERLOADED, STORE_FAILED
    */
   async follow(name: string): Promise<JournalReader> {
@@ -136,39 +145,39 @@ export class JournalReaders {
       )
     if (Buffer.byteLength(name) > MAX_NAME_BYTES)
       throw new SojournError('INVALID_OPTION', `the name of a reader has more than ${MAX_NAME_BYTES} bytes`)
-    if (!this.#places.has(name)) {
-      if (this.#places.size >= MAX_READERS)
+    if (!this.#positions.has(name)) {
+      if (this.#positions.size >= MAX_READERS)
         throw new SojournError('OVERLOADED', `${MAX_READERS} readers follow the journal`, { limit: MAX_READERS })
-      this.#places.set(name, { through: this.#isLost ? 0 : head(), bookmark: [], isFollowed: true })
+      this.#positions.set(name, { through: this.#isLost ? 0 : head(), bookmark: [], isFollowed: true })
       await this.save(true)
     }
-    const place = this.#places.get(name)!
-    place.isFollowed = true
+    const reader = this.#positions.get(name)!
+    reader.isFollowed = true
     return {
       name,
       get through() {
-        return place.through
+        return reader.through
       },
       get bookmark() {
-        return place.bookmark
+        return reader.bookmark
       },
-      read: () => this.#read(place.through),
+      read: () => this.#read(reader.through),
       done: (through, bookmark = []) => {
-        place.through = Math.max(place.through, through)
-        place.bookmark = bookmark
+        reader.through = Math.max(reader.through, through)
+        reader.bookmark = bookmark
       },
       remove: async () => {
-        this.#places.delete(name)
+        this.#positions.delete(name)
         await this.save(true)
       },
     }
   }
 
-  /** Makes room for these names, if necessary, by forgetting the other readers that are furthest behind. */
+  /** Frees slots for these names if necessary, by removing the other readers that are furthest behind. */
   forgetAbsent(names: readonly string[]): void {
-    const absent = [...this.#places].filter(([name]) => !names.includes(name))
+    const absent = [...this.#positions].filter(([name]) => !names.includes(name))
     absent.sort(([, a], [, b]) => b.through - a.through)
-    for (const [name] of absent.slice(MAX_READERS - names.length)) this.#places.delete(name)
+    for (const [name] of absent.slice(MAX_READERS - names.length)) this.#positions.delete(name)
   }
 
   async *#read(after: number): AsyncIterable<JournalPart> {
@@ -178,17 +187,17 @@ export class JournalReaders {
   }
 
   get positions(): ReaderPositions {
-    return this.#places
+    return this.#positions
   }
 
-  /** The writes that note the positions. */
+  /** Returns the writes that store the positions. */
   noted(): RowWrite[] {
-    return this.#places.size === 0 ? [] : [readerWrite(this.#places)]
+    return this.#positions.size === 0 ? [] : [readerWrite(this.#positions)]
   }
 
   /** Stores the positions, as every checkpoint does. @throws STORE_FAILED, STORE_FENCED */
   async save(sync: boolean): Promise<void> {
-    await this.#options.storage.rows.write([readerWrite(this.#places)], sync)
+    await this.#options.storage.rows.write([readerWrite(this.#positions)], sync)
   }
 
   /** True if the last {@link drop} kept entries for a reader. */
@@ -196,7 +205,11 @@ export class JournalReaders {
     return this.#isKeeping
   }
 
-  /** Drops the journal through an entry, except for entries that readers need. If those are too many, the oldest are dropped. @throws STORE_FAILED */
+  /**
+   * Drops the journal through an entry, except for entries that readers still need. If those exceed the size limit, the
+   * oldest are dropped anyway.
+   * @throws STORE_FAILED
+   */
   async drop(through: number): Promise<void> {
     const { storage, maxBytes } = this.#options
     for (let steps = DROP_STEPS; ; steps = Math.max(1, steps - 1)) {
@@ -210,21 +223,24 @@ export class JournalReaders {
   }
 
   /**
-   * The positions before a number after which entries are kept, the lowest first. A reader that nobody follows keeps
-   * nothing once it has missed entries.
+   * Returns the positions of the readers that are behind `through`, lowest first. A reader that nobody follows stops
+   * retaining entries once it has missed some.
    */
   #behind(through: number): number[] {
-    return [...this.#places.values()]
-      .filter((place) => place.isFollowed || place.through >= this.#released)
-      .map((place) => Math.max(place.through, this.#released))
+    return [...this.#positions.values()]
+      .filter((reader) => reader.isFollowed || reader.through >= this.#released)
+      .map((reader) => Math.max(reader.through, this.#released))
       .filter((position) => position < through)
       .sort((a, b) => a - b)
   }
 
-  /** Stops keeping entries through a number: they hold deleted data, or need an old key. Readers get a moment to catch up. */
+  /**
+   * Stops retaining entries through a number, because they contain deleted data or need an old key. Readers first get a
+   * moment to catch up.
+   */
   async release(through: number): Promise<void> {
     const { clock, head } = this.#options
-    for (let waited = 0; waited < PATIENCE_MS && this.#behind(through).length > 0; waited += STEP_MS)
+    for (let waited = 0; waited < RELEASE_WAIT_MS && this.#behind(through).length > 0; waited += STEP_MS)
       await sleep(clock, STEP_MS)
     this.#released = Math.max(this.#released, Math.min(through, head()))
   }

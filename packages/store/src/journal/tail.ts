@@ -1,8 +1,11 @@
-/** The last commits of the feed in memory, from which links in step are served. */
+/**
+ * Keeps the latest commits in memory, so that links to peers that have caught up can send them without reading the
+ * disk.
+ */
 import type { Limits, SessionKey } from '@sojourn/core/internal'
 import type { Origin } from '../index/session-index.js'
 
-/** A commit as sent to links in step. */
+/** A commit in the form that links send. */
 export interface TailCommit {
   readonly sequence: number
   readonly key: SessionKey
@@ -15,10 +18,10 @@ export interface TailCommit {
 
 type TailLimits = Pick<Limits, 'maxRecentCommits' | 'maxRecentBytes'>
 
-/** A link that lags further behind receives records in feed order instead. */
+/** A bounded queue of commits. A link that lags further behind sends whole records from the store instead. */
 export class JournalTail {
   readonly #limits: TailLimits
-  /** In feed order. The first `#start` are removed when they are half of the array. */
+  /** In feed order. The first `#start` are already evicted, and are sliced off once they are half of the array. */
   #commits: TailCommit[] = []
   #start = 0
   #bytes = 0
@@ -51,17 +54,17 @@ export class JournalTail {
     }
   }
 
-  /** True if all commits after a sequence are in the tail. */
+  /** Returns true if all commits after a sequence are in the tail. */
   covers(after: number): boolean {
     return after >= this.#floor
   }
 
-  /** The commits after a sequence, in order. */
+  /** Yields the commits after a sequence, in order. */
   *after(sequence: number): Iterable<TailCommit> {
     for (let index = this.#indexAfter(sequence); index < this.#commits.length; index++) yield this.#commits[index]!
   }
 
-  /** The time of the first commit after a sequence, if it is known. */
+  /** Returns the time of the first commit after a sequence that is still in the tail. */
   firstAfter(sequence: number): number | undefined {
     return this.#commits[this.#indexAfter(sequence)]?.committedAt
   }

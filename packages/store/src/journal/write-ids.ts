@@ -1,58 +1,62 @@
 /**
- * Remembers which writes of other processes were made, so that the next owner of a shard does not make them again.
+ * Makes writes from other processes idempotent: it remembers the ids of those that were applied, so that a retry is not
+ * applied again, even by the next owner of the shard.
  *
- * An id is in the journal entry of its commit, and each checkpoint copies the ids to one row. Callers say which writes
- * they will not repeat, so only a few ids of each caller are kept.
+ * An id is in the journal entry of its commit, and each checkpoint copies the ids to one row. Callers report which
+ * writes they will never retry (`settled`), so only a few ids are kept for each caller.
  */
 import type { Clock, RowWrite, WriteId } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, CALLER_BYTES, SojournError } from '@sojourn/core/internal'
 import { verifyChecksum, WRITE_IDS_KEY, withChecksum } from '../records/row.js'
 import { MAX_UNSETTLED_WRITES } from './entry.js'
 
-/** Beyond it, the process that has not written for the longest time is forgotten. */
+/** Beyond this many callers, the one that has not written for the longest time is evicted. */
 const MAX_CALLERS = 1_024
-/** How long callers may repeat a write whose id was lost. Milliseconds. */
-const DOUBT_MS = 60_000
+/** How long a caller may still retry a write whose id was lost. */
+const INCOMPLETE_MS = 60_000
 
 interface CallerWrites {
   settled: number
-  /** By number, oldest first: true if the journal has it. */
+  /** The applied writes by number, oldest first. The value is true once the journal has the write. */
   readonly made: Map<number, boolean>
 }
 
 export class WriteIds {
   readonly #clock: Clock
-  /** By caller, the one that wrote last at the end. */
+  /** By caller, ordered from least to most recently active. */
   readonly #callers = new Map<string, CallerWrites>()
   #last: string | undefined
-  /** Until then, a write may have been made although its id is unknown. Monotonic. */
-  #doubtUntil = Number.NEGATIVE_INFINITY
+  /** Until this monotonic time, a write may have been applied even though its id is unknown. */
+  #incompleteUntil = Number.NEGATIVE_INFINITY
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
-  /** True if the write was made. @throws CONNECTION_LOST if that is unknown */
+  /** Returns true if the write was already applied. @throws CONNECTION_LOST if that is unknown */
   has({ caller, number, isRepeated }: WriteId): boolean {
     const writes = this.#callers.get(caller)
     if (writes?.made.has(number)) return true
-    if (number < (writes?.settled ?? 0) || (isRepeated && this.#isInDoubt))
+    if (number < (writes?.settled ?? 0) || (isRepeated && this.#isIncomplete))
       throw new SojournError('CONNECTION_LOST', 'the shard does not know if its previous owner made this write', {
         mayHaveApplied: true,
       })
     return false
   }
 
-  get #isInDoubt(): boolean {
-    return this.#clock.monotonic() < this.#doubtUntil
+  get #isIncomplete(): boolean {
+    return this.#clock.monotonic() < this.#incompleteUntil
   }
 
-  /** Ids may be missing: the journal is damaged, or a version without write ids has made a checkpoint. */
+  /** Records that ids may be missing: the journal is damaged, or a version without write ids made a checkpoint. */
   markIncomplete(): void {
-    this.#doubtUntil = this.#clock.monotonic() + DOUBT_MS
+    this.#incompleteUntil = this.#clock.monotonic() + INCOMPLETE_MS
   }
 
-  /** @param isJournaled false while the journal may still refuse the write */
+  /**
+   * Records an applied write.
+   * @param isJournaled false while the journal may still refuse the write
+   */
   add({ caller, number, settled }: WriteId, isJournaled: boolean): void {
     const writes = this.#writesOf(caller)
     writes.settled = Math.max(writes.settled, settled, number - MAX_UNSETTLED_WRITES)
@@ -63,7 +67,7 @@ export class WriteIds {
     if (!writes.made.get(number)) writes.made.set(number, isJournaled)
   }
 
-  /** The journal has refused the write. */
+  /** Forgets a write that the journal has refused. */
   refused({ caller, number }: WriteId): void {
     const made = this.#callers.get(caller)?.made
     if (made?.get(number) === false) made.delete(number)
@@ -79,9 +83,12 @@ export class WriteIds {
     return writes
   }
 
-  /** The write that stores the ids of the journal. @param checkpoint its last entry */
+  /**
+   * Returns the write that stores the journaled ids.
+   * @param checkpoint the last journal entry that they cover
+   */
   noted(checkpoint: number): RowWrite {
-    const out = new ByteWriter().uint(checkpoint).u8(this.#isInDoubt ? 1 : 0)
+    const out = new ByteWriter().uint(checkpoint).u8(this.#isIncomplete ? 1 : 0)
     for (const [caller, { settled, made }] of this.#callers) {
       const numbers = [...made].filter(([, isJournaled]) => isJournaled)
       out.hex(caller).uint(settled).uint(numbers.length)
@@ -98,9 +105,9 @@ export class WriteIds {
       return
     }
     const from = new ByteReader(body, 'STORE_CORRUPT')
-    const [notedAt, wasInDoubt] = [from.uint(), from.flag()]
-    if (wasInDoubt || notedAt !== checkpoint) this.markIncomplete()
-    // A journal that has lost its end may lack the writes, too.
+    const [notedAt, wasIncomplete] = [from.uint(), from.flag()]
+    if (wasIncomplete || notedAt !== checkpoint) this.markIncomplete()
+    // Ignore ids from beyond the checkpoint: the journal has lost its tail, and may lack those writes too.
     while (from.left > 0 && notedAt <= checkpoint) {
       const writes = this.#writesOf(from.hex(CALLER_BYTES))
       writes.settled = from.uint()

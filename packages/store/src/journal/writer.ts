@@ -1,4 +1,7 @@
-/** Writes the commits of each turn of the event loop as one journal entry. */
+/**
+ * Group commit for the journal: it collects the commits of one tick of the event loop, appends them as one entry, and
+ * syncs according to the `fsync` option.
+ */
 import type { Clock, Journal, Timer, WriteId } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { StoreFormat } from '../opening/format.js'
@@ -21,7 +24,7 @@ export interface JournalWriterOptions<C> {
   readonly clock: Clock
   readonly fsync: Fsync
   readonly maxPending: number
-  /** The limit of waiting items, in bytes. */
+  /** The size limit of the pending items. */
   readonly maxPendingBytes: number
   readonly progress: () => EventProgress
   /** Called before the commits resolve, when they are as durable as `fsync` requires. */
@@ -57,17 +60,17 @@ const newBatch = <C>(): Batch<C> => {
   return { commits: [], writeIds: [], notes: undefined, progress: undefined, done, resolve, reject }
 }
 
-/** The error of commits that were never sent, because the entry before them may be lost. */
+/** Creates the error for commits that were never appended, because the entry before them may be lost. */
 const unwritten = (cause: SojournError): SojournError =>
   new SojournError(cause.code, 'an earlier commit may be lost, so this one was not written', { cause })
 
 /** Appends one entry at a time. Commits that arrive meanwhile form the next one. */
 export class JournalWriter<C extends JournalCommit> {
   readonly #options: JournalWriterOptions<C>
-  /** The commits of this turn. */
+  /** The batch that is being collected. */
   #next: Batch<C> | undefined
   #running: Promise<void> | undefined
-  #isDue = false
+  #isFlushScheduled = false
   #pending = 0
   #pendingBytes = 0
   /** The last entry in the journal. */
@@ -85,7 +88,7 @@ export class JournalWriter<C extends JournalCommit> {
     this.#head = options.journal.head
   }
 
-  /** Commits that are not in the journal yet. */
+  /** The number of commits that are not in the journal yet. */
   get pending(): number {
     return this.#pending
   }
@@ -106,12 +109,12 @@ export class JournalWriter<C extends JournalCommit> {
     this.#options.fenced(error)
   }
 
-  /** True if appends take a round trip. */
+  /** True if appends are asynchronous, as with a database across a network. */
   get isRemote(): boolean {
     return this.#isRemote
   }
 
-  /** @throws OVERLOADED, STORE_FENCED, before anything is changed */
+  /** Checks that another commit can be accepted. @throws OVERLOADED, STORE_FENCED, before anything is changed */
   admit(): void {
     if (this.#fenced) throw this.#fenced
     const { maxPending, maxPendingBytes } = this.#options
@@ -127,7 +130,7 @@ export class JournalWriter<C extends JournalCommit> {
       )
   }
 
-  /** Starts an incarnation. Call it before anything else is appended. */
+  /** Appends the entry that starts an incarnation (a run of the store). Call it before any other append. */
   async begin(incarnation: Incarnation): Promise<void> {
     const { journal, fsync, format, progress } = this.#options
     const entry = encodeEntry({ format: format.current, incarnation, commits: [], progress: progress() })
@@ -140,9 +143,9 @@ export class JournalWriter<C extends JournalCommit> {
   }
 
   /**
-   * Resolves when the commit is as durable as configured. All commits of a turn share the promise. Rejects with
-   * STORE_FENCED or STORE_FAILED if the journal refused the commit, and with `mayHaveApplied` if it was written but not
-   * synced.
+   * Queues a commit. Resolves when it is as durable as configured; all commits of a tick share the promise. Rejects
+   * with STORE_FENCED or STORE_FAILED if the journal refused the commit, and with `mayHaveApplied` if it was written
+   * but not synced.
    */
   add(commit: C): Promise<void> {
     this.#pending++
@@ -152,14 +155,14 @@ export class JournalWriter<C extends JournalCommit> {
     return done
   }
 
-  /** Appends an entry at the end of this turn, even without commits. Resolves and rejects like {@link add}. */
+  /** Appends an entry at the end of this tick, even without commits. Resolves and rejects like {@link add}. */
   write(): Promise<void> {
     this.#next ??= newBatch()
     this.#flushSoon()
     return this.#next.done
   }
 
-  /** Adds the id of a write to the entry of this turn, also if the write changed nothing: a later one may. */
+  /** Adds a write id to this tick's entry, even if the write changed nothing, because a retry might. */
   made(id: WriteId): void {
     this.write()
     this.#next!.writeIds.push(id)
@@ -172,10 +175,10 @@ export class JournalWriter<C extends JournalCommit> {
   }
 
   #flushSoon(): void {
-    if (this.#isDue || this.#running) return
-    this.#isDue = true
+    if (this.#isFlushScheduled || this.#running) return
+    this.#isFlushScheduled = true
     this.#options.clock.soon(() => {
-      this.#isDue = false
+      this.#isFlushScheduled = false
       this.#flush()
     })
   }
@@ -204,7 +207,7 @@ export class JournalWriter<C extends JournalCommit> {
   async #finish(batch: Batch<C>, appending: Promise<void> | undefined): Promise<void> {
     try {
       await appending
-      this.#settle(batch, this.#options.fsync === 'always' ? await this.#unsure() : undefined)
+      this.#settle(batch, this.#options.fsync === 'always' ? await this.#trySync() : undefined)
     } catch (error) {
       this.#fail(batch, error)
     }
@@ -212,8 +215,8 @@ export class JournalWriter<C extends JournalCommit> {
     this.#flush()
   }
 
-  /** Syncs the journal. If that fails, returns the error: the commits may not survive a power failure. */
-  async #unsure(): Promise<SojournError | undefined> {
+  /** Syncs the journal. If that fails, returns the error, because the commits may not survive a power failure. */
+  async #trySync(): Promise<SojournError | undefined> {
     try {
       await this.#options.journal.sync()
       return undefined
@@ -223,10 +226,8 @@ export class JournalWriter<C extends JournalCommit> {
     }
   }
 
-  /**
-   * The journal has the batch, so memory must have it, too, even if the sync failed: it would be there after a restart.
-   */
-  #settle(batch: Batch<C>, unsure?: SojournError): void {
+  /** Applies an appended batch to memory, even if its sync failed, because it would be there after a restart. */
+  #settle(batch: Batch<C>, syncError?: SojournError): void {
     this.#head++
     this.#isUnsynced = this.#options.fsync === 'everysec'
     this.#pending -= batch.commits.length
@@ -234,20 +235,20 @@ export class JournalWriter<C extends JournalCommit> {
     for (const id of batch.writeIds) this.#options.writeIds.add(id, true)
     this.#options.notes.appended(this.#head, batch.notes)
     if (batch.commits.length > 0 || batch.notes?.bytes.length) this.#options.appended(batch.commits)
-    if (unsure) {
-      batch.reject(unsure)
-      this.#options.fault(unsure)
+    if (syncError) {
+      batch.reject(syncError)
+      this.#options.fault(syncError)
     } else batch.resolve()
   }
 
   /**
-   * Later commits that build on a failed one fail with it. The head stays, because a later entry would be another
-   * owner's. If the engine does not know whether it kept the entry, the next append tells: it is refused if so.
+   * Fails a batch, and the next one, whose commits may build on it. The head is not advanced. If the engine did keep
+   * the entry after all, the next append reveals that by being refused.
    */
   #fail(batch: Batch<C>, error: unknown): void {
     const later = this.#next
     this.#next = undefined
-    // The progress waits for the next interval, because a broken journal would refuse it in a loop.
+    // Retry the progress entry only at the next interval, because a broken journal would refuse it in a loop.
     this.#hasProgressed ||= this.#isProgressDue || batch.progress !== undefined
     this.#isProgressDue = false
     this.#options.notes.out.clear()
@@ -271,14 +272,14 @@ export class JournalWriter<C extends JournalCommit> {
 
   #schedule(): void {
     this.#timer = this.#options.clock.after(INTERVAL_MS, () => {
-      this.#note()
+      this.#writeProgress()
       this.#sync().then(() => {
         if (this.#timer) this.#schedule()
       })
     })
   }
 
-  #note(): void {
+  #writeProgress(): void {
     if (!this.#hasProgressed || this.#fenced) return
     this.#hasProgressed = false
     this.#isProgressDue = true
@@ -301,7 +302,7 @@ export class JournalWriter<C extends JournalCommit> {
     this.#timer?.cancel()
     this.#timer = undefined
     await this.idle()
-    this.#note()
+    this.#writeProgress()
     await this.idle()
     await this.#sync()
   }

@@ -1,4 +1,7 @@
-/** Converts a directory of version 0.1.0, whose LevelDB files are at the top level, when it is opened. */
+/**
+ * Converts a directory of version 0.1.0 when it is first opened. That version kept its LevelDB files at the top level,
+ * and its documents as *flat* maps.
+ */
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Row, SojournError } from '@sojourn/core/internal'
@@ -7,7 +10,7 @@ import { syncDirectory } from '../directory/small-files.js'
 import { LevelRows } from '../engines/level-rows.js'
 import { type MigrationProgress, migratedRows } from './flat-rows.js'
 
-/** LevelDB's main file. It is renamed when the converted rows are on the disk. */
+/** LevelDB's main file. Renaming it, once the converted rows are on disk, is the commit point of the conversion. */
 const CURRENT = 'CURRENT'
 const DONE = 'CURRENT.converted'
 const DRAFT = 'rows.converting'
@@ -16,7 +19,7 @@ const OLD_FILE = /^(CURRENT\.converted|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(ldb|
 /** The progress of a conversion. */
 export interface Migration extends MigrationProgress {
   readonly directory: string
-  /** `done`: the old files are deleted. */
+  /** `done` means that the old files have been deleted. */
   readonly state: 'begun' | 'under way' | 'done'
 }
 
@@ -56,7 +59,7 @@ export const migrateDirectory = async (directory: string, report: (migration: Mi
   report({ ...last, directory, state: 'done' })
 }
 
-/** The report for apps without a log. */
+/** Reports a conversion as a process warning, for apps that have no log. */
 export const warnOfMigration = ({ directory, state, records, corrupt }: Migration): void => {
   if (state !== 'done') return
   process.emitWarning(

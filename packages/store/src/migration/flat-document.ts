@@ -1,4 +1,8 @@
-/** Converts documents of version 0.1.0, which were one map from JSON pointers to registers, to nested maps. */
+/**
+ * Converts documents of version 0.1.0 to today's nested maps. The old documents were *flat*: one map from JSON pointers
+ * to registers (the concurrent values of a field). The conversion is deterministic, so documents that regions convert
+ * independently can still be merged.
+ */
 import { hash } from 'node:crypto'
 import type { ActorId, Fold, LiveOp, OpId, Pointer, Register, Registers, Scalar, Seen } from '@sojourn/core/internal'
 import { childOf, compareOpIds, isMap, MapNode, pointerFault, SojournError, scalarFault } from '@sojourn/core/internal'
@@ -23,15 +27,15 @@ interface Field {
   readonly fields: Map<string, Field>
 }
 
-/** The map that contains the fields. */
+/** The operation that created the map containing a field. */
 interface Parent extends OpId {
   /** True if the same operation created it in the flat document. */
   readonly isKept: boolean
 }
 
 /**
- * Keeps the data and the seen changes. Regions with the same flat document get the same result, and a region that has
- * seen more changes still has.
+ * Converts a document, keeping its data and the set of changes that it has seen. Equal flat documents give equal
+ * results, and a document that had seen more changes than another still has.
  * @param flat the document as read by the current reader, with pointers as keys
  * @throws STORE_CORRUPT
  */
@@ -91,28 +95,33 @@ class Nesting {
 
   #register(key: string, field: Field, map: Parent | undefined): Register {
     const markers = field.live.filter(isMarker)
-    // An object with fields was shown even if a scalar was written later. Hidden values are treated as overwritten.
+    // Version 0.1.0 showed an object with fields even if a scalar was written later, so drop the hidden values.
     const isObject = field.fields.size > 0 || isMarker(field.live.at(-1)!)
     if (isObject) return this.#objects(key, field, markers, map)
     const scalars = field.live.filter((live) => !isMarker(live))
     return scalars.map((live, index) => ({ ...live, ...this.#within(map, field, key, live, index) })).sort(compareOpIds)
   }
 
-  /** All fields are put into the lowest map. The others were created concurrently, and are shown as one with it. */
+  /**
+   * Converts the markers of an object to maps. All fields go into the first map; the others were created concurrently,
+   * and are shown merged with it.
+   */
   #objects(key: string, field: Field, markers: readonly LiveOp[], map: Parent | undefined): Register {
-    const objects = markers.length > 0 ? markers : [this.#madeUp(field)]
+    const objects = markers.length > 0 ? markers : [this.#syntheticMarker(field)]
     const register = objects.map((made, index): LiveOp => {
       const known = map === undefined || made.counter > map.counter ? made : sameChange(map, made)
       const isKept = markers.length > 0 && known !== undefined && map?.isKept !== false
-      const { counter, actor } = isKept || !map ? (known ?? made) : this.#follow(map, key, made, index)
+      const { counter, actor } = isKept || !map ? (known ?? made) : this.#replacementOp(map, key, made, index)
       const inside = index === 0 ? this.registers(field, { counter, actor, isKept }) : NOTHING
       return { counter, actor, value: new MapNode(inside, true, counter), increments: undefined, time: 0 }
     })
     return register.sort(compareOpIds)
   }
 
-  /** The operation for an object without a marker: it was deleted while another region wrote a field in it. */
-  #madeUp({ depth, fields }: Field): LiveOp {
+  /**
+   * Invents the operation for an object without a marker, which was deleted while another region wrote a field in it.
+   */
+  #syntheticMarker({ depth, fields }: Field): LiveOp {
     const below = [...fields.values()].flatMap((field) => liveIn(field))
     const made = below.filter(({ live, field }) => !isMadeCounter(live, field))
     const { live, field } = (made.length > 0 ? made : below).reduce((a, b) =>
@@ -121,32 +130,32 @@ class Nesting {
     return { ...live, counter: live.counter - (field.depth - depth) }
   }
 
-  /** An operation must not be in a map that was created later. */
+  /** Returns the id of an operation within a map. It is renumbered if it would precede the map's creation. */
   #within(map: Parent | undefined, field: Field, key: string, live: LiveOp, index: number): OpId {
     if (map && isMadeCounter(live, field)) return this.#counterIn(map, key, live)
     const { counter, actor } = live
     if (map === undefined || counter > map.counter) return { counter, actor }
-    return sameChange(map, live) ?? this.#follow(map, key, live, index)
+    return sameChange(map, live) ?? this.#replacementOp(map, key, live, index)
   }
 
   /**
-   * A replacement for an operation, used in this map only, because an operation in two maps could not be edited after a
-   * merge.
+   * Derives a replacement id that is unique to this map, because an operation that is in two maps could not be edited
+   * after a merge.
    */
-  #follow(map: Parent, key: string, { counter, actor }: OpId, index: number): OpId {
-    return this.#note(`sojourn field\0${nameOf(map)}\0${key}\0${nameOf({ counter, actor })}`, map, 1, index + 1)
+  #replacementOp(map: Parent, key: string, { counter, actor }: OpId, index: number): OpId {
+    return this.#derivedOp(`sojourn field\0${nameOf(map)}\0${key}\0${nameOf({ counter, actor })}`, map, 1, index + 1)
   }
 
   /**
-   * The same operation that an increment creates in this map today, so that increments from before and after an upgrade
-   * add up.
+   * Returns the id that an increment creates in this map today, so that increments from before and after an upgrade add
+   * up.
    */
   #counterIn(map: Parent, key: string, { counter }: OpId): OpId {
     const times = Math.min(counter / SPACING, FREE_AFTER)
-    return this.#note(`sojourn counter\0${nameOf(map)}\0${key}`, map, times, times)
+    return this.#derivedOp(`sojourn counter\0${nameOf(map)}\0${key}`, map, times, times)
   }
 
-  #note(name: string, map: Parent, seq: number, after: number): OpId {
+  #derivedOp(name: string, map: Parent, seq: number, after: number): OpId {
     const id = { counter: map.counter + after, actor: actorOf(name) }
     this.#seen.set(id.actor, { seq, maxOp: id.counter })
     return id
@@ -178,8 +187,8 @@ const liveIn = (field: Field): { readonly live: LiveOp; readonly field: Field }[
 ]
 
 /**
- * True if an increment created the field. Concurrent increments in several regions wrote the same change, named after
- * the field.
+ * Returns true if an increment created the field. Concurrent first increments in several regions wrote the same change,
+ * under an actor named after the field.
  */
 const isMadeCounter = ({ value, actor }: LiveOp, { path }: Field): boolean =>
   value === 0 && actor === actorOf(`sojourn counter\0${path}`)

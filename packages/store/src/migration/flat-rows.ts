@@ -1,4 +1,6 @@
-/** Converts the rows of version 0.1.0 (format 1) from a directory or a backup. */
+/**
+ * Converts the rows of version 0.1.0 (format 1) to the current format, whether they come from a directory or a backup.
+ */
 import type { Row, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import {
   ByteReader,
@@ -38,16 +40,13 @@ export interface MigrationProgress {
   readonly corrupt: number
 }
 
-/**
- * True if the first rows of a copy are those of version 0.1.0, where the rows of the feed and the state come before all
- * records.
- */
+/** Returns true if the first rows of a copy are from version 0.1.0, whose feed and state rows precede all records. */
 export const isFlat = ([first]: readonly Row[]): boolean =>
   first !== undefined && (isFeedRow(first[0]) || isStateRow(first[0]))
 
 /**
- * Converts rows in their stored order. Sequences and the store's state are kept, so peers that were converted, too,
- * continue where they were.
+ * Converts rows in their stored order. Sequences and the store's state are kept, so that converted peers resume
+ * replication where they stopped.
  * @param report called after each chunk with records
  * @throws STORE_FORMAT
  */
@@ -80,7 +79,7 @@ export const migratedRows = async function* (
 /** No valid row is empty, so the record counts as corrupt and is requested from the peers. */
 const CORRUPT_ROW = new Uint8Array(0)
 
-/** The errors of a corrupt record. */
+/** The error codes that indicate a corrupt record. */
 const CORRUPT: readonly ErrorCode[] = ['STORE_CORRUPT', 'RECORD_INVALID']
 
 const migratedRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: number; row?: Uint8Array } => {
@@ -92,7 +91,7 @@ const migratedRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: number;
     const key: SessionKey = keyOfRecordRow(rowKey)
     const record = readFlatRecord(from)
     const encoded = encodeRecord(record)
-    // Checks that the record can be read, while the old files still exist.
+    // Verify that the record can be read back while the old files still exist.
     decodeRecord(encoded, OWN_LIMITS)
     return { sequence, row: encodeRecordRow(rowKey, rowOf(key, record, encoded, sequence, undefined)) }
   } catch (error) {
@@ -101,7 +100,7 @@ const migratedRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: number;
   }
 }
 
-/** `00` and an end, or `01`, lease, limit and document, without tags and lengths. */
+/** Reads an old record: `00` and an end, or `01` and an idle deadline, limit and document, without tags or lengths. */
 const readFlatRecord = (from: ByteReader): SessionRecord => {
   if (!from.flag()) {
     const end = readEnd(from)
@@ -115,7 +114,10 @@ const readFlatRecord = (from: ByteReader): SessionRecord => {
   return { kind: 'live', lease, limit, document: nestedDocument(document) }
 }
 
-/** @param head the highest sequence of a record; the stored one may be lower if the process was killed */
+/**
+ * Converts the state row.
+ * @param head the highest sequence of any record. The stored head may be lower if the process was killed
+ */
 const migratedState = (value: Uint8Array, head: number): Uint8Array => {
   const state = readFlatState(value)
   return state ? encodeState({ ...state, head: Math.max(state.head, head) }) : CORRUPT_ROW

@@ -1,66 +1,72 @@
 /**
- * The mark of a shard that takes part in a move (ADR 52). It wraps the state row, and begins like a state of an unknown
- * format, so that earlier versions refuse the shard.
+ * The *move marker* of a shard that takes part in a move or split (ADR 52). Both the frozen shard and its *successors*,
+ * the shards that replace it, carry one until the region has decided. The marker wraps the state row and looks like a
+ * state of an unknown format, so that earlier versions refuse the shard.
  */
 import { ByteReader, ByteWriter, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import type { SessionIndex } from '../index/session-index.js'
 import { STATE_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 
-const MARK_FORMAT = 99
+const MARKER_FORMAT = 99
 const MAX_ATTEMPT_BYTES = 64
-/** Precedes the attempt in the mark of a successor. */
-const FILLED = 'for-'
+/** Precedes the attempt id in the marker of a successor. */
+const FILLED_PREFIX = 'for-'
 
 export interface MoveMarker {
-  /** The attempt in which the shard was sealed. Undefined for a successor. */
+  /** The attempt in which the shard was frozen. Undefined for a successor. */
   readonly attempt?: string | undefined
   /** The attempt for which a successor was completed. Earlier versions did not record it. */
   readonly filledFor?: string | undefined
-  /** The wrapped row. Undefined before a shard's first checkpoint, and while a successor is filled. */
+  /** The wrapped state row. Undefined before a shard's first checkpoint, and while a successor is being filled. */
   readonly stateRow?: Uint8Array | undefined
 }
 
-/** The part that a region plays when one of its shards opens. */
+/** The checks that a region performs when one of its shards opens. */
 export interface StoreMove {
-  /** Ends an undecided attempt. @throws STORE_MOVED if the region has moved in it; STORE_FAILED */
+  /**
+   * Aborts the attempt if it is still undecided.
+   * @throws STORE_MOVED if the region did move in that attempt; STORE_FAILED
+   */
   readonly checkStayed: (attempt: string) => Promise<void>
   /**
-   * Called for a successor, and without a mark for a shard that has no state.
-   * @throws STORE_CORRUPT if the shard should have the state of a switch, and lacks it
+   * Called for a successor, and with undefined for a shard that has no state.
+   * @throws STORE_CORRUPT if a move should have filled the shard, but its state is missing
    */
   readonly checkFilled?: ((mark: MoveMarker | undefined) => Promise<void>) | undefined
-  /** The index of a successor that this process has filled. */
+  /** The index of a successor that this process has just filled, which saves a scan. */
   readonly index?: SessionIndex | undefined
 }
 
 export const moveMarkerWrite = ({ attempt = '', filledFor, stateRow = new Uint8Array(0) }: MoveMarker): RowWrite => {
-  const name = filledFor === undefined ? attempt : FILLED + filledFor
-  const body = new ByteWriter().uint(MARK_FORMAT).text(name).raw(stateRow).finish()
+  const name = filledFor === undefined ? attempt : FILLED_PREFIX + filledFor
+  const body = new ByteWriter().uint(MARKER_FORMAT).text(name).raw(stateRow).finish()
   return { type: 'put', key: STATE_KEY, value: withChecksum(STATE_KEY, body) }
 }
 
-/** Undefined for an ordinary state row. */
+/** Decodes the marker in a state row. Returns undefined for an ordinary state row. */
 export const moveMarkerIn = (row: Uint8Array | undefined): MoveMarker | undefined => {
   const body = row && verifyChecksum(STATE_KEY, row)
-  if (body?.[0] !== MARK_FORMAT) return undefined
+  if (body?.[0] !== MARKER_FORMAT) return undefined
   const from = new ByteReader(body.subarray(1), 'STORE_CORRUPT')
   const name = from.text(MAX_ATTEMPT_BYTES) || undefined
   const stateRow = from.left > 0 ? from.raw(from.left) : undefined
-  return name?.startsWith(FILLED) ? { filledFor: name.slice(FILLED.length), stateRow } : { attempt: name, stateRow }
+  return name?.startsWith(FILLED_PREFIX)
+    ? { filledFor: name.slice(FILLED_PREFIX.length), stateRow }
+    : { attempt: name, stateRow }
 }
 
-/** A store as it is without its mark. */
+/** A view of a store that hides its move marker. */
 interface WithoutMoveMarker {
   readonly hadMarker: boolean
   readonly stateRow: Uint8Array | undefined
-  /** For the recovery, before which nothing may be written. */
+  /** Storage whose state row reads as unwrapped. Recovery needs it, because nothing may be written before its scan. */
   readonly storage: CompleteStorage
   /** Set if the rows need not be scanned. */
   readonly index?: SessionIndex | undefined
 }
 
-/** @throws STORE_MOVED, STORE_FAILED */
+/** Checks with the region that a marked shard may open, and hides the marker. @throws STORE_MOVED, STORE_FAILED */
 export const withoutMoveMarker = async (
   storage: CompleteStorage,
   move: StoreMove | undefined,
@@ -82,7 +88,7 @@ export const withoutMoveMarker = async (
   return { hadMarker: true, stateRow, storage: { ...storage, rows: { ...rows, get } }, index: move.index }
 }
 
-/** Puts the wrapped row back, if the mark is still there. @throws STORE_FAILED, STORE_FENCED */
+/** Restores the wrapped state row, if the marker is still there. @throws STORE_FAILED, STORE_FENCED */
 export const removeMoveMarker = async (rows: Rows): Promise<void> => {
   const mark = moveMarkerIn(await rows.get(STATE_KEY))
   if (mark === undefined) return

@@ -1,4 +1,7 @@
-/** Fills a region from the copy of one with another number of shards (ADR 53). */
+/**
+ * Restores a backup into a region with a different number of shards, by splitting or joining the copied shards (ADR
+ * 53).
+ */
 import {
   cutoffKey,
   decodeRecord,
@@ -25,14 +28,14 @@ import {
   rowOf,
 } from '../records/row.js'
 
-/** Rows of all shards that wait to be written. Bytes. */
+/** The size at which the queued rows of all shards are flushed. */
 const MAX_QUEUED_BYTES = 4 * 1024 * 1024
 
 export interface ReshardOptions {
-  /** The numbers of shards of the copy and of the new region: powers of two that differ. */
+  /** The number of shards in the copy and in the new region: two different powers of two. */
   readonly from: number
   readonly to: number
-  /** The shard of a key in the new region. */
+  /** Returns the shard of a key in the new region. */
   readonly shardOf: (key: SessionKey) => number
   readonly open: (shard: number) => Promise<Storage>
   /** The name of the new region's location, for errors. */
@@ -43,12 +46,12 @@ export interface ReshardOptions {
 
 const recordIn = ({ encoded }: RecordRow): SessionRecord => decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT')
 
-/** The new shards of one range of keys: the successors of one shard, or the one that joins several. */
-class Range {
+/** The new shards for one range of keys: the several that one old shard splits into, or the one that joins several. */
+class ShardRange {
   readonly #options: ReshardOptions
   readonly #isJoined: boolean
   readonly #shards = new Map<number, { readonly storage: Storage; readonly writes: RowWrite[] }>()
-  /** Cutoffs, and the records of providers' sessions. They belong to subjects, not to a range. */
+  /** Cutoffs and the records of provider sessions. They belong to subjects, not to a range of keys. */
   readonly #shared = new Map<SessionKey, RecordRow>()
   /** The shards with logins of a provider's session, by the key of its record. */
   readonly #logins = new Map<SessionKey, Set<number>>()
@@ -67,7 +70,7 @@ class Range {
     await refuseFilled(storage, this.#options.name)
   }
 
-  /** Takes the copy of one shard. */
+  /** Distributes the copy of one old shard. */
   async take(copy: AsyncIterable<readonly Row[]>): Promise<void> {
     for await (const rows of checkedRows(copy, this.#isJoined || this.#options.isForeign)) {
       for (const [rowKey, value] of rows)
@@ -95,11 +98,11 @@ class Range {
   #share(key: SessionKey, row: RecordRow, record: SessionRecord): void {
     const known = this.#isJoined ? this.#shared.get(key) : undefined
     const joined = known ? joinRecords(recordIn(known), record) : record
-    // Encoded anew, because the row is a view of a large chunk.
+    // Re-encode the record, because the row is a view that would keep a large chunk in memory.
     this.#shared.set(key, rowOf(key, joined, encodeRecord(joined), row.sequence, row.origin))
   }
 
-  /** Joined shards have used the same sequences, and their peers had other feeds. */
+  /** Encodes a row. Joined shards have used the same sequences and different peer feeds, so rows are renumbered. */
   #encoded(rowKey: Uint8Array, row: RecordRow): Uint8Array {
     return encodeRecordRow(rowKey, this.#isJoined ? { ...row, sequence: ++this.#sequence, origin: undefined } : row)
   }
@@ -121,7 +124,7 @@ class Range {
     )
   }
 
-  /** Returns the number of rows. */
+  /** Writes the shared records, syncs, and returns the number of rows written. */
   async finish(): Promise<number> {
     const all = [...this.#shards.keys()]
     for (const [key, row] of this.#shared) {
@@ -140,6 +143,7 @@ class Range {
 }
 
 /**
+ * Fills the new shards from the copies of the old ones.
  * @example await reshard(rows, { from: 16, to: 4, shardOf: (key) => shardOf(key, 4), open, name, isForeign: false })
  * @param rows the copies of all shards, in the order of their numbers
  * @returns the number of rows
@@ -153,7 +157,7 @@ export const reshard = async (rows: AsyncIterable<readonly Row[]>, options: Resh
   let count = 0
   try {
     for (let number = 0; number < ranges; number++) {
-      const range = new Range(options)
+      const range = new ShardRange(options)
       try {
         for (let at = 0; at < to / ranges; at++) await range.open((number * to) / ranges + at)
         for (let at = 0; at < from / ranges; at++) {

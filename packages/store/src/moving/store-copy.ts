@@ -1,8 +1,10 @@
 /**
- * Copies a running shard to its successors (ADR 52, 53).
+ * Copies the records of a running shard to its *successors*, the shards that replace it after a move or split (ADR 52,
+ * 53).
  *
- * A cursor walks the feed, in which a record that changes moves to the end, so the same loop copies and then follows.
- * Expiries and purges are in no feed: they are taken over when a record is due in its successor's index.
+ * A cursor walks the feed (the records in commit order). A record that changes moves to the end, so the same loop first
+ * copies and then follows new writes. Expiries and purges are not in the feed, so they are mirrored when a record
+ * becomes due in its successor's index.
  */
 import {
   type Clock,
@@ -23,31 +25,34 @@ import { moveMarkerIn, moveMarkerWrite, removeMoveMarker } from './move-marker.j
 import type { Successor } from './successor.js'
 
 /** A step ends at either limit, and its rows are in memory until then. */
-const ROWS_A_STEP = 4_096
-const BYTES_A_STEP = 1024 * 1024
-/** Records read before other tasks run. */
-const ROWS_A_TURN = 64
-/** The space of a row besides its record. Bytes. */
+const ROWS_PER_STEP = 4_096
+const BYTES_PER_STEP = 1024 * 1024
+/** How many records are read before yielding to the event loop. */
+const ROWS_PER_TICK = 64
+/** The space that a row needs in addition to its record, in bytes. */
 const ROW_OVERHEAD = 100
-/** An unreadable record that the predecessor has not given up yet is kept for so long. Milliseconds. */
+/** How long a successor keeps the placeholder of an unreadable record. */
 const CORRUPT_MS = 30 * 86_400_000
-/** The pause until a due record is compared again, if its predecessor has not purged it. Milliseconds. */
+/** When to recheck a due record that the source shard has not purged yet. */
 const RECHECK_MS = 60_000
 
 export interface StoreCopyOptions {
   readonly store: RecordStore
   readonly clock: Clock
   readonly successors: readonly Successor[]
-  /** The successor whose range has a key. */
+  /** Returns the successor whose key range contains a key. */
   readonly successorOf: (key: SessionKey) => Successor
 }
 
-/** @example const copy = new StoreCopy({ store, clock, successors, successorOf }); while (!(await copy.step())); */
+/**
+ * The copy of one store's records.
+ * @example const copy = new StoreCopy({ store, clock, successors, successorOf }); while (!(await copy.step()));
+ */
 export class StoreCopy {
   readonly #options: StoreCopyOptions
   readonly #cursor: FeedCursor
   readonly #totals = { rows: 0, bytes: 0 }
-  /** Records whose key is in the range of a successor, and that it has. */
+  /** The number of records that are present in the successor that owns their key. */
   #copied = 0
 
   constructor(options: StoreCopyOptions) {
@@ -55,7 +60,7 @@ export class StoreCopy {
     this.#cursor = options.store.index.openFeed(-1)
   }
 
-  /** Records, and an estimate of the space that the remaining ones need. */
+  /** The numbers of records, and an estimate of the space that the remaining ones need. */
   get progress(): { readonly copied: number; readonly total: number; readonly bytesLeft: number } {
     const { rows, bytes } = this.#totals
     const total = this.#options.store.index.size
@@ -72,18 +77,21 @@ export class StoreCopy {
 
   async #queue(): Promise<boolean> {
     const { store, clock } = this.#options
-    const untilBytes = this.#totals.bytes + BYTES_A_STEP
-    for (let count = 0; count < ROWS_A_STEP && this.#totals.bytes < untilBytes; count++) {
-      if (count % ROWS_A_TURN === ROWS_A_TURN - 1) await nextTick(clock)
+    const untilBytes = this.#totals.bytes + BYTES_PER_STEP
+    for (let count = 0; count < ROWS_PER_STEP && this.#totals.bytes < untilBytes; count++) {
+      if (count % ROWS_PER_TICK === ROWS_PER_TICK - 1) await nextTick(clock)
       store.readAhead(this.#cursor, count)
       const next = store.index.nextInFeed(this.#cursor)
-      if (next === undefined) return this.#takeOverDue()
+      if (next === undefined) return this.#mirrorDue()
       await this.#copy(next.key)
     }
     return false
   }
 
-  /** @param only the successor that needs the record, if the others have it or do not need it */
+  /**
+   * Copies one record.
+   * @param only restricts the copy to this successor
+   */
   async #copy(key: SessionKey, only?: Successor): Promise<void> {
     const { store, clock, successorOf } = this.#options
     const held = await store.journaled(key)
@@ -91,7 +99,7 @@ export class StoreCopy {
     if (held.state === 'absent') return
     if (only === undefined && !own.index.has(key)) this.#copied++
     if (held.state === 'corrupt') {
-      // It may be a cutoff, which every successor needs. Comparisons with peers bring it to the others.
+      // It may be a cutoff, which every successor needs. Digest comparisons with peers bring it to the others.
       own.putCorrupt(key, store.index.get(key)?.sequence ?? 0, clock.now() + CORRUPT_MS)
       return
     }
@@ -102,7 +110,7 @@ export class StoreCopy {
       this.#totals.bytes += encoded.length
     }
     this.#totals.rows++
-    // The record that names the subject of a provider's session may have been copied before this login.
+    // The record of a provider session may have been copied before this login, and so not to this successor.
     const provider = record.kind === 'live' && record.others ? providerSessionOf(record) : undefined
     if (provider !== undefined && !own.index.has(cutoffKey(provider))) await this.#copy(cutoffKey(provider), own)
   }
@@ -116,11 +124,11 @@ export class StoreCopy {
     return new Set([...withSessions, ...successors.filter(({ index }) => index.has(key))])
   }
 
-  /** Takes over the expiries that were reported, and the purges. Returns false if more are left. */
-  #takeOverDue(): boolean {
+  /** Mirrors the reported expiries and the purges to the successors. Returns false if more are left. */
+  #mirrorDue(): boolean {
     const { store, successors, successorOf } = this.#options
     const { expiredThrough } = store
-    let left = ROWS_A_STEP
+    let left = ROWS_PER_STEP
     for (const successor of successors) {
       const { index } = successor
       for (let key = index.firstDue(expiredThrough); key !== undefined; key = index.firstDue(expiredThrough)) {
@@ -138,7 +146,7 @@ export class StoreCopy {
     return true
   }
 
-  /** Holds back all writes of the store. Resolves when its memory has those that the storage has taken. */
+  /** Blocks all writes of the store. Resolves when its memory reflects every write that the storage has accepted. */
   async hold(): Promise<void> {
     const { gate, writer, storage } = this.#options.store.parts
     await gate.shut()
@@ -146,29 +154,32 @@ export class StoreCopy {
   }
 
   /**
-   * Copies the rest of a store that is held, and its state.
+   * Copies the remaining records and the state. Call it after {@link hold}.
    * @param positionsIn the positions of the journal's readers in a successor
    * @throws STORE_FAILED, STORE_FENCED
    */
   async finish(attempt: string, positionsIn: (successor: Successor) => ReaderPositions): Promise<void> {
     const { store, successors } = this.#options
     let state = store.stateAt(0)
-    // The reaper goes on, so the state is taken first: it must claim no more than the successors have.
+    // The reaper keeps running, so capture the state first: it must not be ahead of the successors' records.
     while (!(await this.#queue())) {
       await Promise.all(successors.map((successor) => successor.flush()))
       state = store.stateAt(0)
     }
-    const doubted = [...store.unverified.keys()]
+    const unverifiedKeys = [...store.unverified.keys()]
     await Promise.all(
       successors.map((successor) => {
         const beside = [...store.parts.beside(successor.journal.head), readerWrite(positionsIn(successor))]
-        const own = doubted.filter((key) => successor.index.has(key))
+        const own = unverifiedKeys.filter((key) => successor.index.has(key))
         return successor.finish(attempt, state, beside, own)
       }),
     )
   }
 
-  /** From now on, the store opens only if the region has stayed in this attempt. @throws STORE_FAILED, STORE_FENCED */
+  /**
+   * Marks the shard, so that it opens again only if this attempt to move was aborted.
+   * @throws STORE_FAILED, STORE_FENCED
+   */
   async writeMoveMarker(attempt: string): Promise<void> {
     const { journal, rows } = this.#options.store.parts.gate.behind
     const row = await rows.get(STATE_KEY)
@@ -179,14 +190,14 @@ export class StoreCopy {
     )
   }
 
-  /** Lets the store go on. A mark that cannot be removed does no harm, and goes with the next checkpoint. */
+  /** Unblocks the store's writes. A marker that cannot be removed is harmless; the next checkpoint overwrites it. */
   async release(isMarked: boolean): Promise<void> {
     const { gate } = this.#options.store.parts
     if (isMarked) await removeMoveMarker(gate.behind.rows).catch(() => {})
     gate.open()
   }
 
-  /** Refuses all writes of the store, so that closing it keeps its mark. */
+  /** Refuses all further writes of the store, so that closing it does not overwrite its marker. */
   retire(): SojournError {
     const error = new SojournError('STORE_FENCED', 'the shard has been handed to its successors')
     this.#options.store.parts.gate.refuse(error)

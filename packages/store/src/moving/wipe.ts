@@ -1,10 +1,13 @@
-/** Deletes the sessions of a shard that is no longer needed. Its mark stays, and the keys with which that is read. */
+/**
+ * Deletes the sessions of a shard that is no longer needed after a move. It keeps the move marker, and the data keys
+ * that are needed to read it.
+ */
 import { ByteReader, ByteWriter, type RowWrite, type Storage } from '@sojourn/core/internal'
 import { isDataKeyRow, STATE_KEY } from '../records/row.js'
 
 /**
- * The keys of the rows to delete, packed. All are read first, because no scan may follow a write. They take a fifth of
- * the memory of an index.
+ * Returns the keys of the rows to delete, packed into chunks. All are read first, because no scan may follow a write.
+ * They take a fifth of the memory of an index.
  */
 export const keysToWipe = async ({ rows }: Storage, check: () => void): Promise<Uint8Array[]> => {
   const chunks: Uint8Array[] = []
@@ -18,6 +21,7 @@ export const keysToWipe = async ({ rows }: Storage, check: () => void): Promise<
 }
 
 /**
+ * Deletes the rows and the journal of a shard.
  * @example await wipe(await storage.open(3), () => {})
  * @param check throws if the work is no longer wanted
  * @throws STORE_FAILED, STORE_FENCED

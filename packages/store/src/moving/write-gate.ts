@@ -1,15 +1,18 @@
-/** Holds back all writes of a store while its region decides whether it moves. To the store, the disk just hangs. */
+/**
+ * Wraps a store's storage so that all writes can be blocked while its region decides whether to move. To the store,
+ * this looks like a disk that hangs.
+ */
 import { type Deferred, deferred, OpenWork } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 
 export class WriteGate {
-  /** Its writes pass the gate. */
+  /** The storage whose writes go through the gate. */
   readonly storage: CompleteStorage
-  /** Its writes do not. */
+  /** The underlying storage, which bypasses the gate. */
   readonly behind: CompleteStorage
   readonly #writes = new OpenWork()
   #appending: Promise<void> | undefined
-  /** Set while writes wait. Rejected if they will never pass. */
+  /** Set while the gate is shut. It is rejected if writes will never pass again. */
   #shut: Deferred | undefined
 
   constructor(behind: CompleteStorage) {
@@ -49,7 +52,7 @@ export class WriteGate {
     return this.#shut ? this.#shut.promise.then(() => this.#pass(write)) : this.#writes.track(write())
   }
 
-  /** Resolves when the writes that have passed are over. */
+  /** Blocks further writes. Resolves when those already in progress have finished. */
   async shut(): Promise<void> {
     this.#shut ??= deferred()
     this.#shut.promise.catch(() => {})

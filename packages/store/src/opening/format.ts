@@ -1,4 +1,4 @@
-/** The format of a store, which keeps versions away that cannot read its records (ADR 48). */
+/** The format version of a store, which keeps out versions of Sojourn that cannot read its records (ADR 48). */
 import { FORMATS, type Row, type Rows, SojournError, VERSION } from '@sojourn/core/internal'
 import { FORMAT_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 
@@ -8,7 +8,11 @@ import { FORMAT_KEY, verifyChecksum, withChecksum } from '../records/row.js'
  */
 const OLDEST_FORMAT = 3
 
-/** @throws STORE_FORMAT for an unsupported format @param what the name of the data, for the error */
+/**
+ * Returns a format if this build can read it.
+ * @param what the name of the data, for the error
+ * @throws STORE_FORMAT
+ */
 export const checkFormat = (format: number, what: string): number => {
   if (format >= OLDEST_FORMAT && format <= FORMATS.newest) return format
   const read = `${OLDEST_FORMAT} to ${FORMATS.newest}`
@@ -19,13 +23,13 @@ export const checkFormat = (format: number, what: string): number => {
 }
 
 /**
- * The row that names a format after the first. The state names it, too, but a foreign copy has no state. Earlier
- * versions refuse a copy with this row.
+ * Returns the row that names a format later than the first. The state names it too, but a foreign copy has no state.
+ * Earlier versions refuse a copy with this row.
  */
 export const formatRows = (format: number): Row[] =>
   format > FORMATS.first ? [[FORMAT_KEY, withChecksum(FORMAT_KEY, Uint8Array.of(format))]] : []
 
-/** @throws STORE_FORMAT */
+/** Reads the format row. A missing or corrupt one means the first format. @throws STORE_FORMAT */
 export const formatIn = (row: Uint8Array | undefined, what: string): number =>
   checkFormat((row && verifyChecksum(FORMAT_KEY, row)?.[0]) ?? FORMATS.first, what)
 
@@ -42,12 +46,12 @@ export class StoreFormat {
     return new StoreFormat(formatIn(await rows.get(FORMAT_KEY), 'the directory'))
   }
 
-  /** Records may have this format or an earlier one. */
+  /** The latest format that records may have. */
   get current(): number {
     return this.#current
   }
 
-  /** A lower format changes nothing. */
+  /** Raises the format. A lower value is ignored. */
   raise(format: number): void {
     this.#current = Math.max(this.#current, format)
   }

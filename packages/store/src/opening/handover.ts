@@ -1,4 +1,7 @@
-/** Passes data from a process that closes a store to the next one, if that finds the store unchanged. */
+/**
+ * Passes data from the process that closes a store to the next one that opens it, but only if the store is provably
+ * unchanged and is not a copy. The replica uses it to reuse its actors safely.
+ */
 import type { FeedId, RowWrite, Storage } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter } from '@sojourn/core/internal'
 import type { SessionIndex } from '../index/session-index.js'
@@ -6,10 +9,10 @@ import { HANDOVER_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 import type { Recovered } from './recovery.js'
 
 /**
- * Identifies the final state of a store by the place of its files, its last feed, the end of its journal, and the sum
- * of its records.
+ * Identifies the final state of a store by the identity of its files, its last feed, the end of its journal, and the
+ * sum of its records.
  */
-const endOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: FeedId, head: number): Uint8Array =>
+const fingerprintOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: FeedId, head: number): Uint8Array =>
   new ByteWriter()
     .text(place ?? '')
     .hex(feed)
@@ -20,8 +23,8 @@ const endOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: FeedId, he
     .finish()
 
 /**
- * The write that stores `bytes`; none if the engine cannot tell a store from its copy.
- * @param head the last entry of this process; if another owner appends more, the data is not valid
+ * Returns the write that stores `bytes`, or none if the engine cannot distinguish a store from its copy.
+ * @param head this process's last entry. If another owner appends more, the data becomes invalid
  */
 export const handOver = (
   storage: Storage,
@@ -32,7 +35,7 @@ export const handOver = (
 ): RowWrite[] => {
   if (storage.place === undefined || bytes === undefined) return []
   const body = new ByteWriter()
-    .bytes(endOf(storage, index, feed, head))
+    .bytes(fingerprintOf(storage, index, feed, head))
     .raw(bytes)
     .finish()
   return [{ type: 'put', key: HANDOVER_KEY, value: withChecksum(HANDOVER_KEY, body) }]
@@ -54,7 +57,7 @@ export const takeOver = async (
   if (body === undefined || incarnation === undefined || isStateLost || lostEntries + corrupt.length > 0)
     return undefined
   const from = new ByteReader(body, 'STORE_CORRUPT')
-  const end = endOf(storage, index, incarnation.actor, storage.journal.head)
-  const isAsLeft = Buffer.compare(from.bytes(from.left), end) === 0
-  return isAsLeft ? from.raw(from.left) : undefined
+  const end = fingerprintOf(storage, index, incarnation.actor, storage.journal.head)
+  const isUnchanged = Buffer.compare(from.bytes(from.left), end) === 0
+  return isUnchanged ? from.raw(from.left) : undefined
 }

@@ -1,4 +1,7 @@
-/** Creates the parts of an open store: engine, index and writers. */
+/**
+ * Opens and closes the parts of a store in the right order: the engine, recovery, the index, the journal writer,
+ * checkpoints and erasure. `RecordStore` is the API on top of them.
+ */
 import type {
   Clock,
   Limits,
@@ -37,15 +40,15 @@ export interface PartsOptions {
   readonly location: string
   /** The region of the store; undefined to accept any. */
   readonly region?: string | undefined
-  /** True for a shard of a region, whose checkpoints keep the ids of writes. Default: false. */
+  /** True for a shard of a region, whose checkpoints must keep the write ids. Default: false. */
   readonly isShard?: boolean | undefined
-  /** Undefined if the store is no shard, and cannot take part in a move. */
+  /** Undefined if the store is not a shard, and so cannot take part in a move. */
   readonly move?: StoreMove | undefined
   readonly clock: Clock
   readonly random: Random
   readonly fsync: Fsync
   readonly limits: Limits
-  /** The longest life of a session, milliseconds. An unreadable record is given up after it. */
+  /** The maximum lifetime of a session. An unreadable record is purged after it. */
   readonly maxLifetimeMs: number
   /** The longest time that deleted and overwritten data may stay in the files, milliseconds. Default: 12 hours. */
   readonly erasureIntervalMs?: number | undefined
@@ -53,7 +56,7 @@ export interface PartsOptions {
   readonly failed: (error: unknown) => void
   /** Called once when another owner has taken the store. Later calls fail with STORE_FENCED. */
   readonly fenced: (error: SojournError) => void
-  /** Called with the keys of refused commits. Reads in the meantime have returned data that was never written. */
+  /** Called with the keys of refused commits. Reads in the meantime may have returned data that was never written. */
   readonly refused: (keys: readonly SessionKey[]) => void
 }
 
@@ -63,13 +66,13 @@ export interface RecordStoreOptions extends PartsOptions {
   readonly corrupt: (key: SessionKey) => void
   /** Data for the next process, which receives it if it finds the store unchanged. */
   readonly handover?: () => Uint8Array | undefined
-  /** The replica's part of the progress entries. */
+  /** Returns the replica's progress on other feeds, which the store journals. */
   readonly vector: () => readonly VectorEntry[]
 }
 
 /** The callbacks from the parts to their store. */
 export interface PartsOwner<C> {
-  /** Undefined before the store exists. */
+  /** Returns undefined while the store is still opening. */
   readonly progress: () => EventProgress | undefined
   readonly stateAt: (checkpoint: number) => StoreState
   readonly appended: (commits: readonly C[]) => void
@@ -86,7 +89,7 @@ export interface StoreParts<C extends JournalCommit> {
   readonly notes: JournalNotes<Annotator>
   readonly writeIds: WriteIds
   readonly format: StoreFormat
-  /** The writes that are stored with the state of a checkpoint. */
+  /** Returns the writes to store together with the state of a checkpoint. */
   readonly beside: (checkpoint: number) => readonly RowWrite[]
   readonly erasure: Erasure
   readonly writer: JournalWriter<C>
@@ -96,7 +99,10 @@ export interface StoreParts<C extends JournalCommit> {
   readonly inherited: Uint8Array | undefined
 }
 
-/** @throws STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED */
+/**
+ * Opens the engine, recovers the store, and starts a new incarnation.
+ * @throws STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED
+ */
 export const openParts = async <C extends JournalCommit>(
   options: PartsOptions,
   owner: PartsOwner<C>,
@@ -200,7 +206,7 @@ export const closeParts = async <C extends JournalCommit>(
   } catch (error) {
     // Another owner has taken the store, and has read the missing changes from the journal.
     if (!isSojournError(error, 'STORE_FENCED')) throw error
-    // With `fsync: never` they may not be on the disk yet.
+    // With `fsync: never`, those changes may not be on disk yet.
     await storage.journal.sync()
   } finally {
     await storage.close()

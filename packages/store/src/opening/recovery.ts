@@ -1,4 +1,7 @@
-/** Opens a store: builds the index from the rows, and replays the journal. */
+/**
+ * Recovers a store when it opens: builds the index from the rows, and replays the journal since the last checkpoint.
+ * Damage does not prevent the opening. It is reported instead, so that the peers resend what was lost.
+ */
 import type { JournalEntry, SessionKey, SessionRecord, Storage } from '@sojourn/core/internal'
 import {
   decodeItem,
@@ -31,18 +34,16 @@ import { decodeState, type EventProgress, encodeState, type Incarnation, type St
 
 /** The result of a recovery. */
 export interface Recovered {
-  /** The last incarnation; undefined for a new store. */
+  /** The last incarnation (run) of the store, or undefined for a new store. */
   readonly incarnation: Incarnation | undefined
   readonly progress: EventProgress
   /** The last assigned sequence, as far as it is known. */
   readonly head: number
-  /**
-   * The store holds its own feed up to this sequence, which is lower than the head if a part of the journal is lost.
-   */
+  /** The store has its own feed through this sequence. It is below `head` if a part of the journal was lost. */
   readonly heldThrough: number
-  /** Unreadable records, which a peer must heal. */
+  /** The unreadable records, which a peer must supply. */
   readonly corrupt: readonly SessionKey[]
-  /** Lost or corrupt journal entries that precede intact ones. */
+  /** The number of lost or corrupt journal entries. */
   readonly lostEntries: number
   /**
    * True if the store's state is lost or corrupt: its lineage and its progress on other feeds. Peers then send
@@ -53,17 +54,17 @@ export interface Recovered {
 }
 
 /** The stored state, corrected by the journal. */
-interface NotedState extends StoreState {
-  /** Entries that the state mentions and the journal has lost at its end. */
+interface RecoveredState extends StoreState {
+  /** The number of entries that the state covers, but that the journal has lost at its end. */
   readonly unreached: number
 }
 
-/** The store's state; undefined if there is none or it is corrupt. @throws STORE_FORMAT */
-export const stateIn = (row: Uint8Array | undefined, journal: Storage['journal']): NotedState | undefined => {
+/** Decodes the store's state. Returns undefined if there is none or it is corrupt. @throws STORE_FORMAT */
+export const stateIn = (row: Uint8Array | undefined, journal: Storage['journal']): RecoveredState | undefined => {
   if (row === undefined) return undefined
   try {
     const state = decodeState(row)
-    // A journal that has lost its end reuses the numbers, for entries that are not in the rows.
+    // A journal that has lost its tail reuses those numbers for new entries, which the rows do not contain.
     const checkpoint = Math.min(state.checkpoint, journal.head)
     return { ...state, checkpoint, unreached: state.checkpoint - checkpoint }
   } catch (error) {
@@ -72,22 +73,22 @@ export const stateIn = (row: Uint8Array | undefined, journal: Storage['journal']
   }
 }
 
-/** Entries were checked against the clock when they were committed. */
+/** Disables the clock check during replay, because entries were checked when they were committed. */
 const TRUSTED_NOW = Number.MAX_SAFE_INTEGER
 
-/** The errors of a corrupt record. */
+/** The error codes that indicate a corrupt record. */
 const CORRUPT: readonly ErrorCode[] = ['STORE_CORRUPT', 'FRAME_INVALID', 'CHANGE_INVALID', 'RECORD_INVALID']
 
-/** The size of the journal's parts whose rows are read together. Bytes. */
-const PART_BYTES = 64 * 1024
+/** The journal is replayed in batches of about this size, whose rows are read together. */
+const BATCH_BYTES = 64 * 1024
 
-/** Divides entries into parts of about {@link PART_BYTES}. */
-const partsOf = function* (entries: readonly JournalEntry[]): Iterable<readonly JournalEntry[]> {
+/** Splits entries into batches of about {@link BATCH_BYTES}. */
+const batchesOf = function* (entries: readonly JournalEntry[]): Iterable<readonly JournalEntry[]> {
   let start = 0
   let bytes = 0
   for (const [at, entry] of entries.entries()) {
     bytes += entry.bytes?.length ?? 0
-    if (bytes < PART_BYTES && at < entries.length - 1) continue
+    if (bytes < BATCH_BYTES && at < entries.length - 1) continue
     yield entries.slice(start, at + 1)
     start = at + 1
     bytes = 0
@@ -103,13 +104,16 @@ interface RecoveryOptions {
   readonly writeIds: WriteIds
   readonly format: StoreFormat
   readonly unverified: Pick<Unverified, 'add'>
-  readonly state: NotedState | undefined
+  readonly state: RecoveredState | undefined
   readonly now: number
-  /** The time when an unreadable record is given up, milliseconds since the epoch. */
+  /** When to give up on the repair of an unreadable record, in milliseconds since the epoch. */
   readonly corruptDueAt: number
 }
 
-/** Fills the index, and queues the records that the rows lack. @throws STORE_FORMAT, STORE_CORRUPT, STORE_FAILED */
+/**
+ * Fills the index, and queues the replayed records for the next checkpoint.
+ * @throws STORE_FORMAT, STORE_CORRUPT, STORE_FAILED
+ */
 export const recover = async (options: RecoveryOptions): Promise<Recovered> => {
   const recovery = new Recovery(options)
   await recovery.checkState()
@@ -127,9 +131,9 @@ class Recovery {
   #incarnation: Incarnation | undefined
   #progress: EventProgress
   #head: number
-  /** Counts only the state and the journal, because a row may belong to a commit from a lost part of the journal. */
+  /** The highest sequence in the state and the journal. Rows do not count: one may be from a lost journal entry. */
   #replayedThrough: number
-  /** The sequence at the first loss. Later progress entries are not used, because they include lost commits. */
+  /** The sequence at the first loss. Later progress entries are ignored, because they cover lost commits. */
   #lostFrom: number | undefined
   readonly #corrupt = new Set<SessionKey>()
   #lostEntries = 0
@@ -170,12 +174,12 @@ class Recovery {
     if (isCorrupt || storage.isEmptied) this.#loseState()
   }
 
-  /** Loads the copy of the last clean close if it is current, or scans the records. */
+  /** Loads the index from its copy if the last close was clean, and otherwise scans the records. */
   async index(): Promise<void> {
     const { storage, index, isIndexed, state } = this.#options
     const isFresh = state?.isIndexCurrent && state.indexRows > 0 && storage.journal.head === state.checkpoint
     if (!isFresh && !isIndexed) {
-      // Later entries, which the rows lack, are lost as well.
+      // The journal has lost its tail, so any entries after the checkpoint, which the rows lack, are gone too.
       this.#loseEntries(state?.unreached ?? 0)
       return this.#scan()
     }
@@ -198,7 +202,7 @@ class Recovery {
         const key = keyOfRecordRow(rowKey)
         const row = decodeRecordRow(rowKey, value)
         if (row) this.#index(key, row)
-        else this.#lose(key, 0)
+        else this.#markCorrupt(key, 0)
       }
   }
 
@@ -208,8 +212,8 @@ class Recovery {
     index.put(key, indexChangeOf(row, now, this.#progress.expiredThrough))
   }
 
-  /** An unreadable record is kept in the index, so that it is requested from peers, and finally removed. */
-  #lose(key: SessionKey, sequence: number): void {
+  /** Keeps an unreadable record in the index, so that it is requested from the peers and eventually purged. */
+  #markCorrupt(key: SessionKey, sequence: number): void {
     const { index, checkpoint, unverified, corruptDueAt } = this.#options
     unverified.add(key)
     this.#corrupt.add(key)
@@ -222,7 +226,7 @@ class Recovery {
     const after = this.#options.state?.checkpoint
     let expected = after === undefined ? undefined : after + 1
     for await (const entries of journal.read(after ?? 0))
-      for (const some of partsOf(entries)) {
+      for (const some of batchesOf(entries)) {
         const contents = some.map(({ bytes }) => bytes && this.#decoded(bytes))
         this.#readAhead(contents.flatMap((content) => content?.commits ?? []))
         for (const [at, { number, bytes }] of some.entries()) {
@@ -232,7 +236,7 @@ class Recovery {
           this.#loseEntries(number - (expected ?? number))
           expected = number + 1
           const content = contents[at]
-          if (content) await this.#take(content)
+          if (content) await this.#replayEntry(content)
           else this.#loseEntries(1)
         }
       }
@@ -240,7 +244,7 @@ class Recovery {
     this.#loseEntries(journal.head + 1 - (expected ?? journal.head + 1))
   }
 
-  /** Requests the rows on which commits build. */
+  /** Prefetches the rows that these commits build on. */
   #readAhead(commits: readonly JournalCommit[]): void {
     const { checkpoint, index } = this.#options
     for (const { key, sequence, base, item } of commits) {
@@ -270,8 +274,8 @@ class Recovery {
   }
 
   /**
-   * Run before anything is appended: corrects a state that is ahead of the journal, and removes the copy of the index,
-   * which is only valid after a clean close.
+   * Corrects a state that is ahead of the journal, and deletes the copy of the index, which is valid only after a clean
+   * close. Call it before anything is appended.
    */
   async correctState(): Promise<void> {
     const { storage, state } = this.#options
@@ -281,7 +285,7 @@ class Recovery {
     await storage.rows.write(writes, state.unreached > 0)
   }
 
-  async #take({ format = 0, incarnation, commits, writeIds = [], progress }: EntryContent): Promise<void> {
+  async #replayEntry({ format = 0, incarnation, commits, writeIds = [], progress }: EntryContent): Promise<void> {
     this.#options.format.raise(format)
     for (const id of writeIds) this.#options.writeIds.add(id, true)
     this.#incarnation = incarnation ?? this.#incarnation
@@ -298,7 +302,7 @@ class Recovery {
     const { index, checkpoint } = this.#options
     const { key, sequence, item } = commit
     const known = index.sequenceOf(key)
-    // An interrupted checkpoint has written the row, which already includes this commit or a later one.
+    // Skip the commit if an interrupted checkpoint has already written it, or a later one, to the row.
     if (known !== undefined && (item === undefined ? known > sequence : known >= sequence)) return
     if (item === undefined) {
       index.remove(key)
@@ -308,7 +312,7 @@ class Recovery {
     }
     const row = await this.#rowAfter(commit, item)
     if (row === undefined) {
-      this.#lose(key, sequence)
+      this.#markCorrupt(key, sequence)
       return
     }
     this.#corrupt.delete(key)
@@ -316,7 +320,7 @@ class Recovery {
     checkpoint.put(key, row)
   }
 
-  /** The record after an item; undefined if it builds on a lost or unreadable state. */
+  /** Applies an item, and returns the new row. Returns undefined if the item builds on a lost or unreadable state. */
   async #rowAfter({ key, sequence, base, origin }: JournalCommit, bytes: Uint8Array): Promise<RecordRow | undefined> {
     const { index } = this.#options
     try {

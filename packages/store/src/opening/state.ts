@@ -1,10 +1,16 @@
-/** The state of a store besides its records: its feed, its lineage, and its progress on other feeds. */
+/**
+ * The state that a store keeps besides its records, and its encoding.
+ *
+ * Each run of a store is an *incarnation* with its own *feed*, the numbered sequence of its writes. The *lineage* lists
+ * the earlier incarnations, so that peers can resume where they stopped. The *vector* records how much of the other
+ * regions' feeds the store has.
+ */
 import type { ActorId, Ancestor, FeedId, VectorEntry } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, FORMATS, SojournError } from '@sojourn/core/internal'
 import { STATE_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 import { checkFormat } from './format.js'
 
-/** The limit of remembered incarnations. A peer that was offline for more of them receives the whole feed. */
+/** The maximum length of the lineage. A peer that was offline for more restarts receives the whole feed. */
 const MAX_ANCESTORS = 32
 
 /** The current incarnation of a store, and the earlier ones. */
@@ -15,17 +21,17 @@ export interface Incarnation {
   readonly lineage: readonly Ancestor[]
 }
 
-/** The store's progress on external events. It is never ahead of the records. */
+/** The store's progress on replication and on expiries. It is never ahead of the records. */
 export interface EventProgress {
-  /** The sequence of each other feed through which the store holds it. */
+  /** For each other feed, the sequence through which the store has it. */
   readonly vector: readonly VectorEntry[]
   /** Expiries up to this time have been reported, milliseconds since the epoch. */
   readonly expiredThrough: number
 }
 
-/** Written by a checkpoint, when the rows contain everything up to an entry. */
+/** The state row. A checkpoint writes it once the rows contain everything through a journal entry. */
 export interface StoreState extends Incarnation, EventProgress {
-  /** Default: the first one that this version writes. */
+  /** Defaults to the first format that this version writes. */
   readonly format?: number
   /** The last assigned sequence. */
   readonly head: number
@@ -82,7 +88,7 @@ export const decodeState = (row: Uint8Array): StoreState => {
   return { ...counted, isIndexCurrent: format >= FORMATS.first, ...readIncarnation(from), ...readProgress(from) }
 }
 
-/** The next incarnation, whose feed continues after `head`. */
+/** Creates the next incarnation, whose feed continues after `head`. */
 export const nextIncarnation = (previous: Incarnation | undefined, head: number, actor: FeedId): Incarnation => ({
   actor,
   lineage: previous ? [{ feed: previous.actor, through: head }, ...previous.lineage].slice(0, MAX_ANCESTORS) : [],

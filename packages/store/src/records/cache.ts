@@ -1,6 +1,6 @@
-/** A map limited by count and by the stated sizes of its values, which drops entries that were not used recently. */
+/** The cache of decoded records: an approximate LRU map that is bounded by both count and size. */
 
-/** The place of a key's value. It never serves another key, and is empty once the value is dropped. */
+/** The box for a key's value. It is never reused for another key, and is emptied when the value is evicted. */
 export interface CacheSlot<V> {
   value: V | undefined
   /** The generation that holds it, or {@link NONE}. */
@@ -8,8 +8,8 @@ export interface CacheSlot<V> {
 }
 
 /**
- * Lets a caller that uses one key again and again skip the search for it. In a large map, a search misses the
- * processor's cache several times, which costs more than the rest of a read. Only the cache sets it.
+ * Lets a caller that uses one key repeatedly skip the lookup. In a large map, a lookup misses the CPU cache several
+ * times, which costs more than the rest of a read. Only the cache sets it.
  */
 export interface Bookmark<V> {
   slot: CacheSlot<V> | undefined
@@ -66,20 +66,20 @@ export class Cache<V extends { readonly size: number }> {
 
   set(key: string, value: V, bookmark?: Bookmark<V>): void {
     const young = this.#youngSlot(key, bookmark)
-    // Replaced in place if it fits, because deletions make the engine copy the map from time to time.
+    // Replace the value in place if it fits, because deletions make V8 rebuild the map from time to time.
     if (young !== undefined && 2 * (this.#youngBytes - young.value!.size + value.size) <= this.#maxBytes) {
       this.#youngBytes -= young.value!.size
       young.value = value
     } else {
       this.delete(key)
       if (2 * (this.#young.size + 1) > this.#maxEntries || 2 * (this.#youngBytes + value.size) > this.#maxBytes)
-        this.#age()
+        this.#rotate()
       this.#young.set(key, { value, generation: this.#generation })
     }
     this.#youngBytes += value.size
     // With very small limits, a generation can exceed half.
-    if (this.#isOver) this.#forgetOld()
-    if (this.#isOver) this.delete(key)
+    if (this.#isOverLimit) this.#evictOld()
+    if (this.#isOverLimit) this.delete(key)
   }
 
   delete(key: string): void {
@@ -96,12 +96,12 @@ export class Cache<V extends { readonly size: number }> {
     slot.generation = NONE
   }
 
-  get #isOver(): boolean {
+  get #isOverLimit(): boolean {
     return this.count > this.#maxEntries || this.bytes > this.#maxBytes
   }
 
-  #age(): void {
-    this.#forgetOld()
+  #rotate(): void {
+    this.#evictOld()
     this.#old = this.#young
     this.#oldBytes = this.#youngBytes
     this.#young = new Map()
@@ -109,8 +109,8 @@ export class Cache<V extends { readonly size: number }> {
     this.#generation++
   }
 
-  #forgetOld(): void {
-    // Bookmarks must not keep the values in memory.
+  #evictOld(): void {
+    // Empty the slots, so that bookmarks do not keep evicted values in memory.
     for (const slot of this.#old.values()) slot.value = undefined
     this.#old = new Map()
     this.#oldBytes = 0

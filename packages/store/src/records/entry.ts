@@ -1,4 +1,4 @@
-/** A record in memory. */
+/** The in-memory form of a record, as the cache keeps it and reads return it. */
 import { expiresAt, type SessionRecord, type View } from '@sojourn/core/internal'
 
 export interface Entry {
@@ -9,16 +9,16 @@ export interface Entry {
   /** Encoded size. */
   readonly size: number
   /**
-   * The fields that every read needs; 0 and false for a tombstone. In the record, these are spread over eight objects,
-   * each of which would miss the processor's cache.
+   * Copies of the fields that every read needs; 0 and false for a tombstone. In the record, they are spread over eight
+   * objects, each of which would miss the CPU cache.
    */
   readonly createdAt: number
   readonly expiresAt: number
   readonly lastUsedAt: number
   readonly isNamed: boolean
-  /** Created on first use. */
+  /** The session's data as callers see it, built on first use. */
   view: View | undefined
-  /** For callers: a value that they have checked against the record's identity. It stays as long as that does. */
+  /** The last id that was verified against the record's credentials. It is kept while they stay the same. */
   opener: object | undefined
 }
 

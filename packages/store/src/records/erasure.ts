@@ -1,20 +1,23 @@
-/** Removes deleted and overwritten data from the files after some hours, while the store runs. */
+/**
+ * Erases deleted and overwritten data from the files within `erasureInterval`, while the store runs. Otherwise, the
+ * journal and LevelDB's tables could keep personal data indefinitely.
+ */
 import type { Clock, Timer } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, isSojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import type { JournalReaders } from '../journal/readers.js'
 import { ERASED_KEY, verifyChecksum, withChecksum } from './row.js'
 
-/** The shortest delay after opening, so that it does not slow down the start. Milliseconds. */
+/** The shortest delay after opening, so that an erasure does not slow down the start. */
 const MIN_DELAY_MS = 60_000
 
-/** The delay after a failure. Milliseconds. */
+/** The delay before a failed erasure is retried. */
 const RETRY_MS = 3_600_000
 
 export interface ErasureOptions {
   readonly rows: CompleteStorage['rows']
   readonly clock: Clock
-  /** The longest time that deleted data may stay in the files, without the duration of the erasure. Milliseconds. */
+  /** The longest time that deleted data may stay in the files, not counting the erasure itself. */
   readonly intervalMs: number
   /** Writes the current journal to the rows, and drops it. */
   readonly checkpoint: () => Promise<void>
@@ -47,7 +50,7 @@ export class Erasure {
     this.#schedule(this.#delayAfter(erasedAt))
   }
 
-  /** The delay until the next erasure, milliseconds. Limited, because the clock may have been wrong at the last one. */
+  /** Returns the delay until the next erasure. It is capped, because the clock may have been wrong at the last one. */
   #delayAfter(erasedAt: number): number {
     const { clock, intervalMs } = this.#options
     return Math.max(MIN_DELAY_MS, Math.min(erasedAt + intervalMs - clock.now(), intervalMs))
@@ -71,14 +74,14 @@ export class Erasure {
     })
   }
 
-  /** Resolves with the delay until the next erasure, milliseconds. */
+  /** Runs an erasure, and resolves with the delay until the next one. */
   async #run(): Promise<number> {
     const { rows, clock, intervalMs, checkpoint, readers, head, failed } = this.#options
     const startedAt = clock.now()
     const through = head()
     this.#isDue = false
     try {
-      // Readers of the journal had a whole interval to read it.
+      // Release the entries from before the last erasure. Readers have had a whole interval to read them.
       await readers.release(this.#through)
       // The first checkpoint may leave entries that were appended during it; the second drops them.
       await checkpoint()
@@ -97,16 +100,14 @@ export class Erasure {
     }
   }
 
-  /** A running erasure ends when the storage is closed. */
+  /** Stops scheduling. A running erasure ends when the storage is closed. */
   close(): void {
     this.#closed = true
     this.#timer?.cancel()
   }
 }
 
-/**
- * The start of the last erasure, milliseconds since the epoch, and the end of the journal at that time; 0 if unknown.
- */
+/** Decodes when the last erasure started, and the journal's head at that time. Both are 0 if unknown. */
 const erasedIn = (row: Uint8Array | undefined): { readonly at: number; readonly through: number } => {
   const from = new ByteReader((row && verifyChecksum(ERASED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
   const next = () => (from.left > 0 ? from.uint() : 0)

@@ -1,10 +1,10 @@
-/** Requests rows together before they are read, because each round trip to a database takes time. */
+/** Prefetches rows for scans and replays, so that a remote database needs one round trip for many rows. */
 import type { Rows, SessionKey } from '@sojourn/core/internal'
 import { recordRowKey } from './row.js'
 
-/** Requested rows that were not read yet. Beyond it, the oldest is forgotten, and read again when it is needed. */
+/** The maximum number of prefetched rows. Beyond it, the oldest is dropped, and read again when it is needed. */
 const MAX_ROWS = 1_024
-/** Rows that are requested together. */
+/** The number of rows that are requested together. */
 export const ROWS_AHEAD = 256
 
 type Value = Promise<Uint8Array | undefined>
@@ -23,7 +23,7 @@ export class ReadAhead {
     this.#rows = rows
   }
 
-  /** Returns false if the engine answers at once, so that requests in advance are useless. */
+  /** Starts reading a row. Returns false if the engine is synchronous, in which case prefetching is useless. */
   request(key: SessionKey, sequence: number): boolean {
     if (this.#requested.get(key)?.sequence === sequence) return true
     const value = this.#rows.get(recordRowKey(key))
@@ -35,7 +35,7 @@ export class ReadAhead {
     return true
   }
 
-  /** The requested row, once; undefined if it was not requested, or if the record has changed since. */
+  /** Removes and returns a prefetched row. Returns undefined if there is none, or if the record has changed since. */
   take(key: SessionKey, sequence: number): Value | undefined {
     const requested = this.#requested.get(key)
     if (requested === undefined) return undefined

@@ -1,4 +1,7 @@
-/** Reads the latest state of records from pending commits, the cache, the checkpoint's queue or the rows. */
+/**
+ * The read path of a store. It looks for the latest state of a record in the pending commits, then in the cache, then
+ * among the records that wait for a checkpoint, and finally in the rows.
+ */
 import type { Limits, MaybePromise, Rows, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import { decodeRecord, encodeRecord, isSojournError, OWN_LIMITS, RestingRecord, resting } from '@sojourn/core/internal'
 import type { FeedCursor } from '../index/feed-order.js'
@@ -13,7 +16,7 @@ import { decodeRecordRow, type RecordRow, recordRowKey } from './row.js'
 
 export type RecordBookmark = Bookmark<Entry>
 
-/** `corrupt`: the record exists but cannot be read here. */
+/** A record that cannot be returned. `corrupt` means that it exists but cannot be read here. */
 type Missing = { readonly state: 'absent' } | { readonly state: 'corrupt' }
 
 /** The latest state of a record. */
@@ -23,8 +26,8 @@ export type Reading = Entry | Missing
 export type Journaled = JournaledRecord | Missing
 
 /**
- * Why a record is read. A `call` counts as a cache hit or miss. A `scan` over many records does not change the cache.
- * For `memory`, a record that would have to be loaded is absent.
+ * The purpose of a read. A `call` counts as a cache hit or miss, and a `decision` does not. A `scan` over many records
+ * leaves the cache unchanged. With `memory`, a record that would have to be loaded counts as absent.
  */
 export type ReadFor = 'call' | 'decision' | 'scan' | 'memory'
 
@@ -36,7 +39,7 @@ export interface PendingRecord {
   readonly key: SessionKey
   /** Undefined for a purge. */
   readonly entry: Entry | undefined
-  /** True for a scan, which does not change the cache. */
+  /** True for a commit of a catch-up, which must not displace cached records. */
   readonly passing: boolean
   readonly bookmark: RecordBookmark | undefined
 }
@@ -59,7 +62,7 @@ export interface RecordReaderOptions {
 export class RecordReader<P extends Waiting> {
   readonly #options: RecordReaderOptions
   readonly #cache: Cache<Entry>
-  /** The latest pending state of each key, which has priority. */
+  /** The latest pending state of each key. It takes precedence over the cache. */
   readonly #pending = new Map<SessionKey, P>()
   readonly #ahead: ReadAhead
   #hits = 0
@@ -75,10 +78,13 @@ export class RecordReader<P extends Waiting> {
     return { entries: this.#cache.count, bytes: this.#cache.bytes, hits: this.#hits, misses: this.#misses }
   }
 
-  /** The latest state; a promise if the engine is asynchronous. @throws STORE_FAILED, STORE_FENCED */
+  /**
+   * Returns the latest state, including pending commits. It is a promise only if the engine is asynchronous.
+   * @throws STORE_FAILED, STORE_FENCED
+   */
   read(key: SessionKey, why: ReadFor, bookmark?: RecordBookmark): MaybePromise<Reading> {
     const reading = this.#find(key, why, bookmark)
-    // A commit may have come meanwhile.
+    // A commit may have arrived during the read.
     return reading instanceof Promise ? reading.then((late) => this.#inMemory(key) ?? late) : reading
   }
 
@@ -90,14 +96,14 @@ export class RecordReader<P extends Waiting> {
       else if (this.#options.index.has(key)) this.#misses++
     }
     if (known || why === 'memory') return known ?? ABSENT
-    return this.#load(key, why === 'scan' ? entryOf : this.#kept)
+    return this.#load(key, why === 'scan' ? entryOf : this.#cacheEntry)
   }
 
   /**
-   * Call it before each read of many records, in their order: from time to time, it requests the next ones together
-   * from a remote engine.
-   * @param among the keys of the records, or the cursor that leads to them
-   * @param at the number of earlier reads
+   * Prefetches for a scan. Call it before each read: at intervals, it requests the next rows together from a remote
+   * engine.
+   * @param among the keys of the scan, or its cursor
+   * @param at the number of reads so far
    */
   readAhead(among: readonly SessionKey[] | FeedCursor, at: number): void {
     const { writer, index, checkpoint } = this.#options
@@ -109,16 +115,19 @@ export class RecordReader<P extends Waiting> {
     }
   }
 
-  /** Like {@link read}, but never gives a state that the journal lacks (ADR 6). @throws STORE_FAILED, STORE_FENCED */
+  /**
+   * Like {@link read}, but never returns a state that is not in the journal yet (ADR 6).
+   * @throws STORE_FAILED, STORE_FENCED
+   */
   readCommitted(key: SessionKey, why: ReadFor, bookmark?: RecordBookmark): MaybePromise<Reading> {
     const unsure = this.unsure(key)
     if (unsure === undefined) return this.#find(key, why, bookmark)
     if (why === 'call') this.#hits++
-    // Later commits do not matter. Waiting for them, too, could take forever.
-    return unsure.then(() => this.#cache.get(key) ?? this.#load(key, why === 'scan' ? entryOf : this.#kept))
+    // Wait only for the current commit. Waiting for later ones too could take forever.
+    return unsure.then(() => this.#cache.get(key) ?? this.#load(key, why === 'scan' ? entryOf : this.#cacheEntry))
   }
 
-  /** Resolves when the journal has accepted or refused the latest state of a record; undefined if it is certain. */
+  /** Resolves when the journal has accepted or refused a record's pending commit. Undefined if there is none. */
   unsure(key: SessionKey): Promise<void> | undefined {
     return this.pending(key)?.done.then(
       () => this.#checkOwner(),
@@ -126,13 +135,16 @@ export class RecordReader<P extends Waiting> {
     )
   }
 
-  /** A former owner does not know what the next one has written. @throws STORE_FENCED */
+  /** Refuses reads after a fence, because the next owner may have changed any record. @throws STORE_FENCED */
   #checkOwner(): void {
     const { fenced } = this.#options.writer
     if (fenced) throw fenced
   }
 
-  /** The state in the journal. The disk may still refuse a later commit (ADR 6). @throws STORE_FAILED */
+  /**
+   * Returns the state in the journal, ignoring pending commits, which the disk may still refuse (ADR 6).
+   * @throws STORE_FAILED
+   */
   journaled(key: SessionKey): MaybePromise<Journaled> {
     const entry = this.#cache.get(key)
     const row = this.#options.checkpoint.row(key)
@@ -142,8 +154,9 @@ export class RecordReader<P extends Waiting> {
   }
 
   /**
-   * Reads records, and calls `run` in a turn in which nothing has changed since: in this one, unless the engine answers with promises.
-   * @throws STORE_FAILED, and what `run` throws
+   * Reads records, and calls `run` in a tick in which all of them are still current. That is this tick, unless the
+   * engine is asynchronous.
+   * @throws STORE_FAILED, and the errors of `run`
    */
   load<T>(
     keys: readonly SessionKey[],
@@ -151,16 +164,16 @@ export class RecordReader<P extends Waiting> {
     why: ReadFor,
   ): MaybePromise<T> {
     const readings: MaybePromise<Reading>[] = []
-    let isLate = false
+    let isAsync = false
     for (const key of keys) {
-      const reading = this.#begin(key, why)
-      isLate ||= reading instanceof Promise
+      const reading = this.#startRead(key, why)
+      isAsync ||= reading instanceof Promise
       readings.push(reading)
     }
-    return isLate ? this.loadLate(keys, readings, run, why) : run(readings as Reading[])
+    return isAsync ? this.loadLate(keys, readings, run, why) : run(readings as Reading[])
   }
 
-  /** Like {@link load}, with pending reads. Records that change meanwhile are read again, unless they are in memory. */
+  /** Continues {@link load} after asynchronous reads. Records that changed meanwhile are read again. */
   async loadLate<T>(
     keys: readonly SessionKey[],
     readings: readonly MaybePromise<Reading>[],
@@ -168,14 +181,14 @@ export class RecordReader<P extends Waiting> {
     why: ReadFor,
   ): Promise<T> {
     const before = await Promise.all(readings)
-    const now = keys.map((key, at) => (this.#isLatest(key, before[at]!) ? before[at]! : this.#begin(key, why)))
+    const now = keys.map((key, at) => (this.#isLatest(key, before[at]!) ? before[at]! : this.#startRead(key, why)))
     return now.some((reading) => reading instanceof Promise)
       ? this.loadLate(keys, now, run, why)
       : run(now as Reading[])
   }
 
-  /** Begins one of several reads. If another one fails first, nobody awaits this one, and its failure must not end the process. */
-  #begin(key: SessionKey, why: ReadFor): MaybePromise<Reading> {
+  /** Starts one of several reads. If another fails first, nobody awaits this one, so its rejection is suppressed. */
+  #startRead(key: SessionKey, why: ReadFor): MaybePromise<Reading> {
     const reading = this.read(key, why)
     if (reading instanceof Promise) reading.catch(() => {})
     return reading
@@ -192,24 +205,24 @@ export class RecordReader<P extends Waiting> {
     return pending ? (pending.entry ?? ABSENT) : this.#cache.get(key, bookmark)
   }
 
-  #load<H>(key: SessionKey, held: Held<H>): MaybePromise<H | Missing> {
+  #load<H>(key: SessionKey, fromRow: FromRow<H>): MaybePromise<H | Missing> {
     const { index, checkpoint, rows } = this.#options
     const sequence = index.sequenceOf(key)
     if (sequence === undefined) return ABSENT
     if (index.isCorrupt(key)) return CORRUPT
     const row = checkpoint.row(key)
-    if (row) return this.#made(key, row, held)
+    if (row) return this.#build(key, row, fromRow)
     try {
       const value = this.#ahead.take(key, sequence) ?? rows.get(recordRowKey(key))
-      if (!(value instanceof Promise)) return this.#checked(key, value, held)
+      if (!(value instanceof Promise)) return this.#checked(key, value, fromRow)
       // If the record changed meanwhile, the row is out of date.
       const isOld = () => {
         this.#checkOwner()
         return index.sequenceOf(key) !== sequence
       }
       return value.then(
-        (late) => (isOld() ? this.#load(key, held) : this.#checked(key, late, held)),
-        (error: unknown) => (isOld() ? this.#load(key, held) : this.#unreadable(key, error)),
+        (late) => (isOld() ? this.#load(key, fromRow) : this.#checked(key, late, fromRow)),
+        (error: unknown) => (isOld() ? this.#load(key, fromRow) : this.#unreadable(key, error)),
       )
     } catch (error) {
       return this.#unreadable(key, error)
@@ -222,10 +235,10 @@ export class RecordReader<P extends Waiting> {
     throw error
   }
 
-  /** The row must match the index. An older version, which a damaged engine may return, is treated as corrupt. */
-  #checked<H>(key: SessionKey, value: Uint8Array | undefined, held: Held<H>): H | Missing {
+  /** Verifies a row against the index. An older version, which a damaged engine may return, is treated as corrupt. */
+  #checked<H>(key: SessionKey, value: Uint8Array | undefined, fromRow: FromRow<H>): H | Missing {
     const row = value && decodeRecordRow(recordRowKey(key), value)
-    if (row && row.sequence === this.#options.index.sequenceOf(key)) return this.#made(key, row, held)
+    if (row && row.sequence === this.#options.index.sequenceOf(key)) return this.#build(key, row, fromRow)
     return this.#foundCorrupt(key)
   }
 
@@ -236,21 +249,21 @@ export class RecordReader<P extends Waiting> {
     return CORRUPT
   }
 
-  #made<H>(key: SessionKey, row: RecordRow, held: Held<H>): H | Missing {
+  #build<H>(key: SessionKey, row: RecordRow, fromRow: FromRow<H>): H | Missing {
     try {
-      return held(row, key)
+      return fromRow(row, key)
     } catch (error) {
       return this.#unreadable(key, error)
     }
   }
 
-  readonly #kept: Held<Entry> = (row, key) => {
+  readonly #cacheEntry: FromRow<Entry> = (row, key) => {
     const entry = entryOf(row)
     this.#cache.set(key, entry)
     return entry
   }
 
-  /** The pending state of a key. */
+  /** Returns the pending state of a key. */
   pending(key: SessionKey): P | undefined {
     return this.#pending.size > 0 ? this.#pending.get(key) : undefined
   }
@@ -259,7 +272,7 @@ export class RecordReader<P extends Waiting> {
     this.#pending.set(pending.key, pending)
   }
 
-  /** Called when the journal has the commit. */
+  /** Moves a pending state to the cache, once the journal has its commit. */
   settled(pending: P): void {
     const { key, entry, passing, bookmark } = pending
     if (entry && (!passing || this.#cache.has(key))) this.#cache.set(key, entry, bookmark)
@@ -267,14 +280,14 @@ export class RecordReader<P extends Waiting> {
     if (this.#pending.get(key) === pending) this.#pending.delete(key)
   }
 
-  /** Called when the journal has refused the commit; the previous state is valid again. */
+  /** Discards a pending state that the journal has refused, so that the previous state applies again. */
   failed({ key }: P): void {
     this.#pending.delete(key)
     this.#cache.delete(key)
   }
 }
 
-/** The next keys of a feed. The cursor stays. */
+/** Yields the next keys of the feed without moving the cursor. */
 const keysAfter = function* (index: SessionIndex, cursor: FeedCursor): Iterable<SessionKey> {
   const ahead = { ...cursor }
   for (let count = 0; count < ROWS_AHEAD; count++) {
@@ -284,23 +297,23 @@ const keysAfter = function* (index: SessionIndex, cursor: FeedCursor): Iterable<
   }
 }
 
-/** Makes the result of a read from a row. @throws STORE_CORRUPT */
-type Held<H> = (row: RecordRow, key: SessionKey) => H
+/** Builds the result of a read from a row. @throws STORE_CORRUPT */
+type FromRow<H> = (row: RecordRow, key: SessionKey) => H
 
 const entryOf = ({ encoded, sequence }: RecordRow): Entry => {
   const record = resting(decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT'), encoded)
   return newEntry(record, sequence, encoded.length)
 }
 
-/** Decoded at once, so that damaged bytes are never sent to a peer. */
-const decoded: Held<JournaledRecord> = ({ encoded, sequence }) =>
+/** Decodes the record at once, so that damaged bytes are never sent to a peer. */
+const decoded: FromRow<JournaledRecord> = ({ encoded, sequence }) =>
   new JournaledRecord(sequence, decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT'), encoded)
 
-/** The encoded document of a record, if it is available. */
+/** Returns the encoded document of a record, if it is available without encoding. */
 export const documentOf = (record: SessionRecord): Uint8Array | undefined =>
   record instanceof RestingRecord ? record.bytes : undefined
 
-/** Holds the record, its bytes, or both, and makes the missing one when it is needed. */
+/** A record as an object, as bytes, or both. The missing form is computed on first use. */
 class JournaledRecord {
   readonly state = 'held'
   /** Its latest sequence in this store's feed. */

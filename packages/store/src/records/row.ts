@@ -1,4 +1,7 @@
-/** The rows of a store: records with their index data, and the store's own state (SPEC.md). */
+/**
+ * The keys and the encoding of a store's *rows*, the key-value pairs in its engine: one for each record, and a few for
+ * the store's own state (SPEC.md).
+ */
 import { crc32 } from 'node:zlib'
 import type { SessionKey, SessionRecord, SubjectHash } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, dueAt, expiresAt, isEndedRecord, KEY_BYTES, versionHash } from '@sojourn/core/internal'
@@ -7,11 +10,10 @@ import type { Origin } from '../index/session-index.js'
 import type { VersionSum } from '../index/version-sums.js'
 
 /**
- * The first byte of each kind of key: data keys, the time of the last erasure, the format, data for the next process (only while
- * closed), copies of the index, readers of the journal, records, the store's state, records in doubt, and ids
- * of writes. Add new kinds to `encryption/rekey.ts`, which otherwise deletes the keys that they were sealed with.
+ * The first byte of each kind of key. Add a new kind to `encryption/rekey.ts` too; otherwise, a rekey deletes the data
+ * keys that its rows are encrypted with.
  */
-const SPACE = {
+const KEY_PREFIX = {
   dataKeys: 0x64,
   erased: 0x65,
   format: 0x66,
@@ -25,34 +27,34 @@ const SPACE = {
 } as const
 
 /** The data keys are stored twice, so that one corrupt row does not destroy the store. */
-export const DATA_KEY_ROWS: readonly Uint8Array[] = [0, 1].map((copy) => Uint8Array.of(SPACE.dataKeys, copy))
+export const DATA_KEY_ROWS: readonly Uint8Array[] = [0, 1].map((copy) => Uint8Array.of(KEY_PREFIX.dataKeys, copy))
 
-export const isDataKeyRow = (row: Uint8Array): boolean => row[0] === SPACE.dataKeys && row.length === 2
+export const isDataKeyRow = (row: Uint8Array): boolean => row[0] === KEY_PREFIX.dataKeys && row.length === 2
 
-export const STATE_KEY: Uint8Array = Uint8Array.of(SPACE.state)
+export const STATE_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.state)
 
-export const ERASED_KEY: Uint8Array = Uint8Array.of(SPACE.erased)
+export const ERASED_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.erased)
 
-export const FORMAT_KEY: Uint8Array = Uint8Array.of(SPACE.format)
+export const FORMAT_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.format)
 
-export const READERS_KEY: Uint8Array = Uint8Array.of(SPACE.readers)
+export const READERS_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.readers)
 
-export const WRITE_IDS_KEY: Uint8Array = Uint8Array.of(SPACE.writeIds)
-export const UNVERIFIED_KEY: Uint8Array = Uint8Array.of(SPACE.unverified)
+export const WRITE_IDS_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.writeIds)
+export const UNVERIFIED_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.unverified)
 
-export const HANDOVER_KEY: Uint8Array = Uint8Array.of(SPACE.handover)
+export const HANDOVER_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.handover)
 
-/** The key of one part of the index's copy. */
+/** Returns the key of one part of the stored index. */
 export const indexRowKey = (part: number): Uint8Array => {
   const out = Buffer.alloc(5)
-  out[0] = SPACE.index
+  out[0] = KEY_PREFIX.index
   out.writeUInt32BE(part, 1)
   return out
 }
 
 export const recordRowKey = (key: SessionKey): Uint8Array => {
   const out = Buffer.allocUnsafe(1 + KEY_BYTES)
-  out[0] = SPACE.record
+  out[0] = KEY_PREFIX.record
   out.write(key, 1, KEY_BYTES, 'hex')
   return out
 }
@@ -60,18 +62,18 @@ export const recordRowKey = (key: SessionKey): Uint8Array => {
 export const keyOfRecordRow = (row: Uint8Array): SessionKey =>
   Buffer.from(row.buffer, row.byteOffset + 1, KEY_BYTES).toString('hex')
 
-export const isRecordRow = (row: Uint8Array): boolean => row[0] === SPACE.record && row.length === 1 + KEY_BYTES
+export const isRecordRow = (row: Uint8Array): boolean => row[0] === KEY_PREFIX.record && row.length === 1 + KEY_BYTES
 
-/** True if a key belongs to a row that a copy may have. */
+/** Returns true if a key belongs to a row that a backup may contain. */
 export const isRowKey = (row: Uint8Array): boolean =>
-  isRecordRow(row) || (row.length === 1 && (row[0] === SPACE.state || row[0] === SPACE.format))
+  isRecordRow(row) || (row.length === 1 && (row[0] === KEY_PREFIX.state || row[0] === KEY_PREFIX.format))
 
-/** A checksum before every value, because LevelDB does not detect flipped bits. Little endian. */
+/** Every value starts with a little-endian checksum, because LevelDB does not detect flipped bits. */
 const CHECKSUM_BYTES = 4
 
 /**
- * Adds a CRC-32 of key and value. It detects damage, not attacks: somebody who can write to the disk has the data
- * anyway.
+ * Prefixes a value with a CRC-32 of key and value. It detects damage, not attacks: anyone who can write to the disk has
+ * the data anyway.
  */
 export const withChecksum = (key: Uint8Array, body: Uint8Array): Uint8Array => {
   const row = Buffer.allocUnsafe(CHECKSUM_BYTES + body.length)
@@ -79,14 +81,17 @@ export const withChecksum = (key: Uint8Array, body: Uint8Array): Uint8Array => {
   return fillChecksum(key, row)
 }
 
-/** @param row has room for the checksum */
+/**
+ * Writes the checksum into the first bytes of `row`, which are reserved for it.
+ * @param row has room for the checksum
+ */
 const fillChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array => {
   let checksum = crc32(row.subarray(CHECKSUM_BYTES), crc32(key))
   for (let at = 0; at < CHECKSUM_BYTES; at++, checksum >>>= 8) row[at] = checksum
   return row
 }
 
-/** Undefined if the checksum is wrong. */
+/** Returns the value without its checksum, or undefined if the checksum is wrong. */
 export const verifyChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array | undefined => {
   if (row.length < CHECKSUM_BYTES) return undefined
   const body = row.subarray(CHECKSUM_BYTES)
@@ -94,14 +99,12 @@ export const verifyChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array | u
   return crc32(body, crc32(key)) === stated ? body : undefined
 }
 
-/** A record in a row. Times and version follow from the record, and are stored so that opening need not decode it. */
+/** A record's row. Its times and version can be derived, but are stored so that opening need not decode records. */
 export interface RecordRow {
   readonly sequence: number
   readonly origin: Origin | undefined
   readonly version: VersionSum
-  /**
-   * The time when it expires, and when no region can show it any more: see {@link dueAt}. Milliseconds since the epoch.
-   */
+  /** When the record expires, and when no region can show it any more (see {@link dueAt}), in epoch milliseconds. */
   readonly expiresAt: number
   readonly dueAt: number
   readonly isEnded: boolean
@@ -129,14 +132,14 @@ export const rowOf = (
 })
 
 /**
- * The data of a row in the index.
- * @param expiredThrough expiries up to this time have been reported. A late commit is reported by the next check
+ * Returns the index data of a row.
+ * @param expiredThrough expiries through this time have been reported. The reaper reports later ones
  */
 export const indexChangeOf = (row: RecordRow, now: number, expiredThrough = Number.NEGATIVE_INFINITY): IndexChange => {
   const { sequence, origin, version, isEnded, isCutoff, subject, expiresAt } = row
   const isExpired = !isEnded && expiresAt <= Math.min(now, expiredThrough)
   const dueAt = isEnded || isExpired ? row.dueAt : expiresAt
-  // Written field by field: copying the row takes a tenth of a commit's time.
+  // List the fields instead of spreading the row, which would take a tenth of a commit's time.
   return { sequence, origin, version, isEnded, isExpired, isDue: row.dueAt <= now, isCutoff, subject, dueAt }
 }
 
@@ -160,7 +163,7 @@ export const encodeRecordRow = (rowKey: Uint8Array, row: RecordRow): Uint8Array 
   return fillChecksum(rowKey, writer.raw(row.encoded).toPooledBytes())
 }
 
-/** Undefined for a corrupt row. The record's bytes are a view of the row. */
+/** Decodes a record's row, or returns undefined if it is corrupt. The record's bytes share memory with the row. */
 export const decodeRecordRow = (rowKey: Uint8Array, row: Uint8Array): RecordRow | undefined => {
   const body = verifyChecksum(rowKey, row)
   if (body === undefined) return undefined
