@@ -71,7 +71,7 @@ export const DATA_OPTIONS = {
 export const LOCK_TIMEOUT = option(
   DURATION_RULE,
   '10s',
-  'How long a request waits for its turn before it fails with status 503',
+  'How long a request waits for the lock before it fails with status 503',
 )
 
 const METHODS = ['serializeAll', 'clearAll', 'readAll'] as const
@@ -96,7 +96,7 @@ export const MIDDLEWARE_OPTIONS = {
       takes: (value) => typeof value === 'boolean' || typeof value === 'function',
     }),
     false,
-    'Requests of one session take turns within the region: all, or those for which a function returns true',
+    'Requests of one session run one at a time within the region: all, or those for which a function returns true',
   ),
   lockTimeout: LOCK_TIMEOUT,
   fields: option(
@@ -126,7 +126,7 @@ export const MIDDLEWARE_OPTIONS = {
   guestsWhenAway: option(
     FLAG_RULE,
     false,
-    'While no session can be read, treat users as guests, and save nothing. Otherwise, their requests fail with status 503',
+    'While no session can be read, treat users as anonymous visitors, and save nothing. Otherwise, their requests fail with status 503',
   ),
   clock: optional(
     typedOption<Clock>('Clock', { ...portRule('now', 'after'), allowed: 'a Clock of @sojourn/core' }),
@@ -169,7 +169,7 @@ export const FORMER_OPTIONS = {
 const OF_COOKIE = 'It is an option of `cookie`'
 
 const read = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
-  secret: 'Give secrets that sign the cookie as cookie: { keys: [secret] }',
+  secret: 'Give secrets that sign the cookie as cookie: { keys: [secret] }, or use the cookieKeys of the region',
   keys: OF_COOKIE,
   name: OF_COOKIE,
   url: OF_COOKIE,
