@@ -20,7 +20,8 @@ let isStopping = false
 app.get('/health', async (_req, res) => res.sendStatus(!isStopping && (await sessions.isCaughtUp()) ? 200 : 503))
 app.get('/metrics', async (_req, res) => res.type(register.contentType).send(await register.metrics()))
 
-app.use(express.json(), session({ sessions, subject: (session) => session.user, merge: ['/cart'] }))
+const cookie = { keys: sessions.cookieKeys }
+app.use(express.json(), session({ sessions, cookie, subject: (session) => session.user, merge: ['/cart'] }))
 const show = ({ session }, res) => res.json({ user: session.user ?? null, cart: session.cart ?? [] })
 
 app.get('/', show)

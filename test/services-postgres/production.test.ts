@@ -63,7 +63,7 @@ it('[README-1] the page shows the whole app of examples/production, in at most 1
 })
 
 it.skipIf(!(await hasPostgres()))(
-  '[EXAMPLE-1] [PROC-2] two instances start without a warning, restart under load without a failed request, and serve a restored backup',
+  '[EXAMPLE-1] [PROC-2] [SAFE-1] two instances start without a warning, restart under load without a failed request, and serve a restored backup',
   async () => {
     await using postgres = await PostgresServer.start()
     const { env, printed, start, send, sojourn } = await deploy(postgres.url)
@@ -97,6 +97,8 @@ it.skipIf(!(await hasPostgres()))(
     const [before, after] = users
     const anonymous = { user: null, cart: [] }
     await send({ method: 'POST', path: '/logout', cookie: before!.cookie })
+    const unsigned = after!.cookie!.split('!')[0]
+    expect(await shown({ method: 'GET', path: '/', cookie: unsigned })).toEqual(anonymous)
     await sojourn('backup')
     await send({ method: 'POST', path: '/logout', cookie: after!.cookie })
     expect(await shown({ method: 'GET', path: '/', cookie: after!.cookie })).toEqual(anonymous)

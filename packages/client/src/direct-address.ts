@@ -1,8 +1,7 @@
 /** Decides which addresses of other servers a client dials, and which certificates it accepts there. */
-import { isAddress } from '@sojourn/core/internal'
+import { isAddress, isThisMachine } from '@sojourn/core/internal'
 import type { TlsOptions } from './websocket.js'
 
-const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\])$/
 const IP_ADDRESS = /^([\d.]+|\[.*\])$/
 
 /**
@@ -14,7 +13,7 @@ export const mayDial = (url: string, toldBy: string): boolean => {
   const [told, known] = [new URL(url), new URL(toldBy)]
   return (
     (told.protocol === 'wss:' || known.protocol === 'ws:') &&
-    (!LOOPBACK.test(told.hostname) || LOOPBACK.test(known.hostname))
+    (!isThisMachine(told.hostname) || isThisMachine(known.hostname))
   )
 }
 

@@ -5,6 +5,7 @@
  * bundlers). Deno and Bun set none of them, and can use WebSockets. Some bundlers look up every import before they drop unused ones, so no
  * file below may import a module of Node.js.
  */
+import { withTraces } from '@sojourn/core/edge'
 import { Client } from './client.js'
 import { FetchTransport } from './fetch/fetch-transport.js'
 import { resolveFetchOptions } from './fetch/options.js'
@@ -19,7 +20,7 @@ import type { FetchOptions } from './options.generated.js'
  */
 export const connect = async (options: FetchOptions): Promise<Client> => {
   const settings = resolveFetchOptions(options)
-  return new Client(settings.timeoutMs, new FetchTransport(settings))
+  return withTraces(new Client(settings.timeoutMs, new FetchTransport(settings)))
 }
 
 export {

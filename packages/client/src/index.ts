@@ -1,5 +1,6 @@
 /** The entry point of @sojourn/client. */
 /// <reference types="node" preserve="true" />
+import { isPlainRemote, reportUnsafe, withTraces } from '@sojourn/core/internal'
 import { spokenInRegion } from '@sojourn/wire'
 import { Client } from './client.js'
 import { connect as connectOverFetch } from './edge.js'
@@ -16,8 +17,16 @@ import { SocketTransport } from './socket-transport.js'
  * @throws INVALID_OPTION, TOKEN_REFUSED, LINK_VERSION, UNAVAILABLE (no server accepted the client within `connectTimeout`)
  */
 export const connect = async (options: ClientOptions | FetchOptions): Promise<Client> => {
-  if (isForFetch(options)) return connectOverFetch(options)
-  const client = openClient(options)
+  const client = await (isForFetch(options) ? connectOverFetch(options) : connectOverSocket(options))
+  if ((options.urls ?? [options.url!]).some(isPlainRemote))
+    reportUnsafe(
+      'Calls to a server on another machine are not encrypted, so the network can read the token, ids and data. Set clients.tls on the server, and connect to wss:// or https://',
+    )
+  return client
+}
+
+const connectOverSocket = async (options: ClientOptions): Promise<Client> => {
+  const client = withTraces(openClient(options))
   try {
     await client.ready()
     return client

@@ -46,6 +46,7 @@ export {
   type LockCalls,
   REASSERTED,
 } from './api/session-lock.js'
+export { hasTracer, traceCall, withTraces } from './api/tracing.js'
 export { CALLER_BYTES, WRITE_ID, type WriteId, writeIdOf } from './api/write-id.js'
 export {
   hasWrite,
@@ -119,6 +120,7 @@ export { deriveView, type FieldSet, materialize, setInView, type View } from './
 export * from './edge.js'
 export { BLOCK_BYTES, ByteReader, ByteWriter } from './encoding/bytes.js'
 export { asUncertain, httpStatusOf, parseError } from './errors/errors.js'
+export { isPlainRemote, isProduction, isThisMachine, printUnsafe, reportUnsafe } from './errors/unsafe-settings.js'
 export { warnDeprecated, warnOnce } from './errors/warning.js'
 export { isThenable, nearestName, quoted, quotedList, shownValue, withoutPassword } from './errors/wording.js'
 export * from './index.js'

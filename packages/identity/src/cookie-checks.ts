@@ -1,5 +1,5 @@
 /** Checks that the options of a session cookie fit together, and relaxes them on http://localhost. */
-import { refuseOption, warnOnce } from '@sojourn/core/internal'
+import { refuseOption, reportUnsafe, warnOnce } from '@sojourn/core/internal'
 
 const PREFIX = /^__(?:Host|Secure)-/
 
@@ -52,3 +52,19 @@ export const warnInsecure = (name: string): void =>
     'SOJOURN_INSECURE_COOKIE',
     `the session cookie ${name} goes over plain HTTP, which is for http://localhost only. Give the https:// address of the app as url, and leave insecureLocalhost out`,
   )
+
+/** Adds the findings about a cookie to the warning in production. */
+export const reportUnsafeCookie = (cookie: Record<'isLocal' | 'isSigned' | 'acceptUnsigned', boolean>): void => {
+  if (cookie.isLocal)
+    reportUnsafe(
+      "The session cookie goes over plain HTTP. Give the app's https:// address as the cookie's url, and leave insecureLocalhost out",
+    )
+  if (!cookie.isSigned)
+    reportUnsafe(
+      'The session cookie is not signed, so an id from a log opens its session. Give the region a secret, and set cookie: { keys: sessions.cookieKeys }, or give other keys. To keep users logged in, add acceptUnsigned: true for one idle timeout',
+    )
+  else if (cookie.acceptUnsigned)
+    reportUnsafe(
+      'The session cookie needs no signature yet. Remove acceptUnsigned when all instances have signed for one idle timeout',
+    )
+}

@@ -120,6 +120,11 @@ export const COOKIE_OPTIONS = {
     'an HTTPS address',
   ),
   keys: optional(KEYS, 'Secrets that sign the cookie. The first one signs, all verify', 'no signature'),
+  acceptUnsigned: option(
+    FLAG_RULE,
+    false,
+    'Sign cookies, but check no signature yet, so that adding `keys` logs nobody out',
+  ),
   clock: STORE_CLOCK,
   limits: group({
     maxHeaderBytes: limit(16_384, 'Bytes of a Cookie header. A longer one is ignored'),

@@ -3,6 +3,7 @@ import {
   checkId,
   checkOptions,
   headerOf,
+  isProduction,
   isWritten,
   MAX_ID_CHARS,
   optionTable,
@@ -13,7 +14,7 @@ import {
   settingsReader,
   systemClock,
 } from '@sojourn/core/internal'
-import { bare, checkTogether, isHttpLocalhost, warnInsecure } from './cookie-checks.js'
+import { bare, checkTogether, isHttpLocalhost, reportUnsafeCookie, warnInsecure } from './cookie-checks.js'
 import { type CookieAttributes, partWith, setCookie, valuesIn } from './cookie-header.js'
 import { type CookieValue, type IssuedValue, readValue, writeValue } from './cookie-value.js'
 import type { SecretKeys } from './hmac.js'
@@ -147,7 +148,7 @@ const SERIALIZE_TABLE = optionTable(SERIALIZE_OPTIONS)
  * @throws INVALID_OPTION for unsafe or contradictory options
  */
 export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie => {
-  const { clock, keys, limits, formerly, ...settings } = readOptions(options)
+  const { clock, keys, acceptUnsigned, limits, formerly, ...settings } = readOptions(options)
   const isLocal = settings.insecureLocalhost ?? (settings.url !== undefined && isHttpLocalhost(settings.url))
   checkTogether(settings, isLocal)
   const name = isLocal ? bare(settings.name) : settings.name
@@ -161,7 +162,8 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
       refuseOption(`formerly.${index}`, 'the cookie has these values now; give former ones')
     return { ...attributes, domain, path, partitioned }
   })
-  if (isLocal && settings.url === undefined) warnInsecure(name)
+  if (isProduction()) reportUnsafeCookie({ isLocal, isSigned: keys !== undefined, acceptUnsigned })
+  else if (isLocal && settings.url === undefined) warnInsecure(name)
 
   const issue = (session: CookieSession, given: SerializeOptions) => {
     checkOptions(given, SERIALIZE_TABLE, 'serialize')
@@ -171,7 +173,7 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
     return livesForMs > 0 ? { named, value, livesForMs, now } : { named, value: '', livesForMs: 0, now }
   }
   const forget = (which: CookieAttributes) => setCookie(name, '', which, 0, 0)
-  const readValues = valueReader(name, keys, limits)
+  const readValues = valueReader(name, acceptUnsigned ? undefined : keys, limits)
   const watchHost = isLocal ? hostWatcher(name) : undefined
   const cookie: SessionCookie = {
     name,

@@ -6,8 +6,10 @@ import {
   type Data,
   httpStatusOf,
   isSojournError,
+  isThenable,
   isWritten,
   type MaybePromise,
+  printUnsafe,
   refuseOption,
   type Session,
   SojournError,
@@ -45,6 +47,8 @@ export class SessionMiddleware {
     this.#settings = checkOptions(options)
     this.sessions = openOnce(this.#settings.sessions)
     this.#Session = withFields(Session, this.#settings.fields)
+    // With open sessions, the app has created all its parts, so the warning need not wait for further findings.
+    if (typeof options.sessions !== 'function' && !isThenable(options.sessions)) printUnsafe()
   }
 
   get cookieName(): string {

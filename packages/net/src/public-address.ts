@@ -20,6 +20,10 @@ const GLOBAL_V6 = subnets('ipv6', '2000::/3')
 /** Includes Teredo and 6to4, which can lead to any IPv4 address. */
 const SPECIAL_V6 = subnets('ipv6', '2001::/23 2001:db8::/32 2002::/16 3fff::/20')
 
+/**
+ * False for private and special addresses, and for names.
+ * @example isPublicAddress('10.0.2.7') // false
+ */
 export const isPublicAddress = (address: string): boolean =>
   isIP(address) === 4
     ? !SPECIAL_V4.check(address, 'ipv4')

@@ -1,7 +1,9 @@
 /** The entry point of `@sojourn/region`. */
 /// <reference types="node" preserve="true" />
+import { reportUnsafeLinks } from '@sojourn/replica'
 import { hostRegion } from './opening.js'
 import type { RegionOptions } from './options.generated.js'
+import { reportPublicCalls } from './own-address.js'
 import type { Region } from './region.js'
 
 /**
@@ -12,7 +14,12 @@ import type { Region } from './region.js'
  * @throws INVALID_OPTION, STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED, STORE_MOVED,
  * ENCRYPTION_KEY, UNAVAILABLE
  */
-export const openRegion = async (options: RegionOptions): Promise<Region> => hostRegion(options, {})
+export const openRegion = async (options: RegionOptions): Promise<Region> => {
+  const region = await hostRegion(options, {})
+  reportUnsafeLinks(options)
+  if (!options.tls && !options.ports?.processes) reportPublicCalls(region.member.address)
+  return region
+}
 
 export type { MoveStatus } from '@sojourn/wire'
 export { notedOptions, notedSession, regionAt, visitRegion } from './attach.js'

@@ -1,6 +1,7 @@
 /** Chooses the address under which the other processes of a region know this one. */
 import { networkInterfaces } from 'node:os'
-import { isLocalAddress } from '@sojourn/net'
+import { reportUnsafe } from '@sojourn/core/internal'
+import { isLocalAddress, isPublicAddress } from '@sojourn/net'
 
 const ADVERTISED = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i
 
@@ -32,4 +33,13 @@ export const advertisedUrl = (listening: string, advertise: string | undefined):
   // Only an IPv6 address without brackets does not match.
   const [, host = `[${advertise}]`, ownPort = port] = ADVERTISED.exec(advertise) ?? []
   return `ws://${host}:${ownPort}`
+}
+
+/** Plain calls in a private network are no finding: the requests from a load balancer carry the same ids through it. */
+export const reportPublicCalls = (url: string): void => {
+  const [, ipv6, host = ipv6 ?? ''] = /^ws:\/\/(?:\[(.*)\]|([^:/]*))/.exec(url) ?? []
+  if (isPublicAddress(host))
+    reportUnsafe(
+      'Instances call each other unencrypted at a public address, so the network can read ids and data. Set processes.host to a private address, or set tls',
+    )
 }

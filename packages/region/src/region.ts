@@ -3,6 +3,7 @@ import {
   type AnyData,
   type AtOnce,
   Call,
+  hasTracer,
   type IsAssigned,
   isSojournError,
   type Lifetimes,
@@ -18,8 +19,9 @@ import {
   type SharedStorage,
   SojournError,
   type TouchOptions,
+  traceCall,
 } from '@sojourn/core/internal'
-import type { Encryption, Replica, ReplicaEvents } from '@sojourn/replica'
+import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { Desired } from './desired.js'
 import type { RegionHost } from './host.js'
 import type { Membership } from './membership.js'
@@ -81,6 +83,10 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** A session in memory is answered with a value, because promises would cost more than the read. */
   #perform(call: Call): unknown {
+    return hasTracer() ? traceCall(call.name, () => this.#measure(call)) : this.#measure(call)
+  }
+
+  #measure(call: Call): unknown {
     const { meter } = this.probes
     return meter ? meter.time(call, this.#route) : this.#route(call)
   }
@@ -201,6 +207,11 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** The default levels of calls. */
   get levels(): RegionSettings['levels'] {
     return this.#settings.levels
+  }
+
+  /** The keys for `session({ cookie: { keys } })`, derived from `secret` and `acceptedSecret`. Undefined without a secret. */
+  get cookieKeys(): Uint8Array[] | undefined {
+    return cookieKeysOf(this.#settings.replica)
   }
 
   get limits(): Limits {

@@ -1,9 +1,11 @@
 /** The entry point of `@sojourn/replica`. */
 /// <reference types="node" preserve="true" />
+import { withTraces } from '@sojourn/core/internal'
 import type { ReplicaOptions, ShardRole } from './options.js'
 import { resolveOptions } from './options.js'
 import { Replica } from './replica.js'
 import { Runtime } from './runtime.js'
+import { reportUnsafeLinks } from './secrets.js'
 
 /**
  * Opens a replica: its store, then its links. It serves calls while it connects to its peers.
@@ -12,8 +14,11 @@ import { Runtime } from './runtime.js'
  * const { id } = await sessions.create({ user: 'ada' })
  * @throws INVALID_OPTION, STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED, ENCRYPTION_KEY
  */
-export const openReplica = async (options: ReplicaOptions): Promise<Replica> =>
-  new Replica(await Runtime.open(resolveOptions(options)))
+export const openReplica = async (options: ReplicaOptions): Promise<Replica> => {
+  const replica = new Replica(await Runtime.open(resolveOptions(options)))
+  reportUnsafeLinks(options)
+  return withTraces(replica)
+}
 
 /**
  * @internal Opens a replica that runs a part of a region's sessions.
@@ -89,5 +94,7 @@ export type { FormatHost } from './peering/format-gate.js'
 export type { LinkChange } from './peering/link-history.js'
 export { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 export { Replica } from './replica.js'
+/** @internal */
+export { cookieKeysOf, reportUnsafeLinks } from './secrets.js'
 /** @internal */
 export type { ShardHost, Visit } from './shard-host.js'

@@ -3,16 +3,18 @@ import { node } from '../ports/platform.js'
 
 const given = new Set<string>()
 
-/**
- * Prints a warning once per process.
- * @param code identifies the warning: `SOJOURN_…`
- */
-export const warnOnce = (code: string, message: string, type = 'SojournWarning'): void => {
-  if (given.has(code)) return
-  given.add(code)
-  // Cloudflare's workers have a `process` without this function.
+/** @param code identifies the warning: `SOJOURN_…` */
+export const printWarning = (code: string, message: string, type = 'SojournWarning'): void => {
+  // Cloudflare Workers have a `process` without this function.
   if (node?.emitWarning === undefined) console.warn(`${type}: ${message}`)
   else node.emitWarning(message, { type, code })
+}
+
+/** Prints the warning with this code once per process. */
+export const warnOnce = (code: string, message: string, type?: string): void => {
+  if (given.has(code)) return
+  given.add(code)
+  printWarning(code, message, type)
 }
 
 /**

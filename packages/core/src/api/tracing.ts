@@ -1,0 +1,69 @@
+/**
+ * Publishes the calls of an app on the `TracingChannel` named `sojourn`, from which tracers make spans.
+ *
+ * The channel's own `tracePromise` would publish results and errors, which contain ids and data. So this file emits the
+ * same events itself, with only the name of the call and the code of its error.
+ */
+import { isSojournError } from '../errors/errors.js'
+import { node } from '../ports/platform.js'
+import { CALL_NAMES, CALLS, type CallName } from './calls.js'
+
+/** All events of one call share this message. */
+interface TracedCall {
+  readonly operation: CallName
+  error?: Error & { readonly code: string }
+}
+
+const channel = node?.getBuiltinModule?.('node:diagnostics_channel')?.tracingChannel?.<unknown, TracedCall>('sojourn')
+
+/** A list lasts as long as its reader likes, and `recentEnds` is a poll that belongs to no request. */
+const TRACED = CALL_NAMES.filter((name) => CALLS[name].gives !== 'list' && name !== 'recentEnds')
+
+export const hasTracer = (): boolean => channel?.hasSubscribers === true
+
+/** Makes a call while `hasTracer()` is true. One that answers at once has all events, too, so `asyncEnd` ends every span. */
+export const traceCall = (operation: CallName, perform: () => unknown): unknown => {
+  if (!TRACED.includes(operation)) return perform()
+  const { start, end, asyncStart, asyncEnd, error: failure } = channel!
+  const message: TracedCall = { operation }
+  const finish = <T>(result: T): T => {
+    asyncStart.publish(message)
+    asyncEnd.publish(message)
+    return result
+  }
+  const fail = (error: unknown): never => {
+    const code = isSojournError(error) ? error.code : 'OTHER'
+    message.error = Object.assign(new Error(code), { code })
+    failure.publish(message)
+    throw finish(error)
+  }
+  const run = () => {
+    try {
+      return perform()
+    } finally {
+      end.publish(message)
+    }
+  }
+  let result: unknown
+  try {
+    result = start.runStores(message, run)
+  } catch (error) {
+    return fail(error)
+  }
+  return result instanceof Promise ? result.then(finish, fail) : finish(result)
+}
+
+/** Traces the calls of one replica or client. Its class cannot, because regions use the same classes internally. */
+export const withTraces = <T extends object>(sessions: T): T => {
+  const methods = Object.getPrototypeOf(sessions) as Record<string, (...args: unknown[]) => unknown>
+  for (const operation of TRACED) {
+    // Where `getNow` exists, `get` calls it, and likewise for the others of `AtOnce`.
+    const name = `${operation}Now` in methods ? `${operation}Now` : operation
+    const value = (...args: unknown[]) =>
+      hasTracer()
+        ? traceCall(operation, () => methods[name]!.apply(sessions, args))
+        : methods[name]!.apply(sessions, args)
+    Object.defineProperty(sessions, name, { value, writable: true, configurable: true })
+  }
+  return sessions
+}

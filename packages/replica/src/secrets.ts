@@ -1,0 +1,36 @@
+/** The keys for cookies that follow from a region's secret, and the findings about a weak secret and plain links. */
+import { hkdfSync } from 'node:crypto'
+import { isPlainRemote, isThisMachine, reportUnsafe } from '@sojourn/core/internal'
+import type { ReplicaOptions } from './options.js'
+
+type LinkOptions = Pick<ReplicaOptions, 'secret' | 'acceptedSecret' | 'listen' | 'peers' | 'tls' | 'ports'>
+
+const STRONG_SECRET_CHARS = 32
+
+/**
+ * @internal Derives a key from `secret`, and a second one from `acceptedSecret`. Undefined without a secret.
+ * @example sessionCookie({ keys: cookieKeysOf({ secret }) })
+ */
+export const cookieKeysOf = ({ secret, acceptedSecret }: LinkOptions): Uint8Array[] | undefined => {
+  if (secret === undefined) return undefined
+  const secrets = acceptedSecret === undefined ? [secret] : [secret, acceptedSecret]
+  return secrets.map((each) => new Uint8Array(hkdfSync('sha256', each, 'sojourn cookies', 'sign', 32)))
+}
+
+/**
+ * @internal Adds the findings about valid options to the warning in production.
+ * @example reportUnsafeLinks({ secret, peers: { us: 'ws://us.example.net:7101' } })
+ */
+export const reportUnsafeLinks = ({ secret, listen, peers = {}, tls, ports }: LinkOptions): void => {
+  if (secret !== undefined && secret.length < STRONG_SECRET_CHARS)
+    reportUnsafe(
+      `The secret has fewer than ${STRONG_SECRET_CHARS} characters, so it may be guessed. Make one with \`openssl rand -base64 32\`, and follow "Rotating a secret" in docs/security.md`,
+    )
+  // Another transport may encrypt by itself.
+  if (ports?.transport) return
+  const listensPlainly = !tls && listen?.host !== undefined && !isThisMachine(listen.host)
+  if (listensPlainly || Object.values(peers).some((url) => url && isPlainRemote(url)))
+    reportUnsafe(
+      'Links to other machines are not encrypted, so the network can read all sessions. Set tls, and give peers wss:// addresses',
+    )
+}
