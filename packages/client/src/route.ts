@@ -31,7 +31,7 @@ const MIN_DELAY_MS = 50
 /** The minimum share of each random delay. The jitter keeps the clients of a lost server from returning all at once. */
 const LEAST_SHARE = 0.5
 
-const DEFAULT_CLOSE_REASON = 'the connection ended'
+const NO_REASON_GIVEN = 'the connection ended'
 
 /** Refusals that a retry would not change. */
 const FINAL: readonly ErrorCode[] = ['TOKEN_REFUSED', 'LINK_VERSION']
@@ -158,7 +158,7 @@ export class Route {
         if (isWelcomed) return this.#lost(channel, why)
         this.#attempt = undefined
         if (this.#task.isClosed) return
-        if (!this.#current) this.#refusals.set(url, why || DEFAULT_CLOSE_REASON)
+        if (!this.#current) this.#refusals.set(url, why || NO_REASON_GIVEN)
         this.#report({ state: 'refused', url, why })
         failed()
       },
@@ -225,7 +225,7 @@ export class Route {
     if (isCurrent) {
       this.#current = undefined
       this.#task.cancel()
-      this.#refusals.set(channel.url, why || DEFAULT_CLOSE_REASON)
+      this.#refusals.set(channel.url, why || NO_REASON_GIVEN)
     }
     this.#handler.lost(channel, why)
     if (isCurrent) this.#report({ state: 'down', url: channel.url, region: channel.welcome.region, why })

@@ -11,7 +11,7 @@ const ADVICE: { readonly [code: string]: string } = {
   EAI_AGAIN: 'the lookup of the name failed. Give an IP address of this machine',
   EAFNOSUPPORT: 'this machine does not support that address family (IPv4 or IPv6). Give an address of the other one',
 }
-const DEFAULT_ADVICE = 'choose another address, or port 0 for any free one'
+const GENERAL_ADVICE = 'choose another address, or port 0 for any free one'
 
 export interface ListeningAddress {
   /** The listener's name in the settings, with which the message begins. */
@@ -31,7 +31,7 @@ export const cannotListen = (
   cause: NodeJS.ErrnoException,
 ): SojournError => {
   const address = host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`
-  const advice = ADVICE[cause.code ?? ''] ?? DEFAULT_ADVICE
+  const advice = ADVICE[cause.code ?? ''] ?? GENERAL_ADVICE
   return new SojournError(
     'INVALID_OPTION',
     `${name}: cannot listen on ${address} (${cause.code ?? cause.message}): ${advice}`,
