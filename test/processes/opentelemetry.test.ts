@@ -51,7 +51,7 @@ it('[TRACE-1] [README-1] each span has its own request as its parent, also among
     const first = await get(`/${instance}/first-${user}`, ['create'])
     const [cookie] = first.headers.getSetCookie()[0]!.split(';')
     await get(`/${instance}/second-${user}`, ['get', 'replace'], cookie)
-    const locked = ['get', 'turn', 'get', 'replace', 'turn']
+    const locked = ['get', 'turn', 'get', 'replace']
     await Promise.all(['a', 'b'].map((tab) => get(`/${instance}/locked-${user}${tab}`, locked, cookie)))
   }
   await Promise.all(['owner', 'other'].flatMap((instance) => [1, 2, 3].map((user) => browse(instance, user))))
@@ -61,8 +61,8 @@ it('[TRACE-1] [README-1] each span has its own request as its parent, also among
   const actual: Record<string, string[]> = {}
   for (const { parent, name, error } of spans) {
     actual[parent] ??= []
-    // Timing decides how often a request polls for its lock, and if it renews its session.
-    const isOptional = name === 'sojourn touch' || (name === 'sojourn turn' && actual[parent].at(-1) === name)
+    // Timing decides how often a request asks for its lock, and if it renews its session.
+    const isOptional = name === 'sojourn touch' || (name === 'sojourn turn' && actual[parent].includes(name))
     if (!isOptional) actual[parent].push(error ? `${name} ${error}` : name)
   }
   expect(actual).toEqual(expected)

@@ -67,11 +67,11 @@ it('[SAFE-1] signed cookies, encrypted or local connections and private instance
 
 it('[SAFE-1] the warning also comes while the middleware has not opened its sessions', async () => {
   const code = `
-    session({ sessions: () => openRegion(eu), cookie: { keys: [eu.secret], acceptUnsigned: true } })
     const replica = await openReplica({ ...eu, peers: { us: 'ws://us.invalid:7101' } })
+    session({ sessions: () => openRegion(eu), cookie: { keys: [eu.secret], acceptUnsigned: true } })
     const keepAlive = setInterval(() => {}, 1000)
     await once(process, 'warning')
     clearInterval(keepAlive)
     await replica.close()`
-  expect(await warningsOf(code)).toEqual([findings(/Remove acceptUnsigned/, /^Links/)])
+  expect(await warningsOf(code)).toEqual([findings(/^Links/, /Remove acceptUnsigned/)])
 })
