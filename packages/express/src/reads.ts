@@ -94,6 +94,7 @@ const RESULT_PROTOTYPE: object = Object.create(Object.prototype, {
   },
 })
 
+/** Returns the temporary `toJSON` that links a copy of `given` to the read when the middleware first calls it. */
 const linkingToJson = (given: object, read: RequestRead) =>
   function toJSON(this: { toJSON?: () => object }): object {
     if (this === given) return this

@@ -261,6 +261,7 @@ export class SojournStore extends session.Store {
     return andThen(saveInOrder(read, save), () => end('rotated'))
   }
 
+  /** Saves the request's new session. If it cannot be created, the request gets its previous session back. */
   async #setMoved({ session, undo }: Moved): Promise<void> {
     try {
       await this.#set(session.id, session as unknown as SessionData, undefined, undefined)
@@ -329,6 +330,7 @@ export class SojournStore extends session.Store {
     )
   }
 
+  /** Renews a session, and also writes its cookie object if the request has changed it. */
   #renew(sid: string, data: SessionData, read: RequestRead | undefined, lifetime: Lifetime): MaybePromise<void> {
     const known = read?.data
     return andThen(known ? { data: known } : getSession(this.#sessions, sid), (found) => {
@@ -391,6 +393,7 @@ export class SojournStore extends session.Store {
     })
   }
 
+  /** Runs `work` once the sessions are open, and delivers its result by callback or promise. */
   #answer<T>(
     callback: SecondArgument<T>,
     work: (progressed: () => void) => MaybePromise<T>,

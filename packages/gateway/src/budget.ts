@@ -52,6 +52,7 @@ export class Budget {
       }
   }
 
+  /** Returns the innermost budget with the highest usage. */
   #largest(): Budget {
     let found: Budget = this
     let most = -1

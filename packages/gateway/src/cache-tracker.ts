@@ -103,6 +103,7 @@ export class CacheTracker {
     return latest?.written === session?.written ? latest : undefined
   }
 
+  /** Lets a process with a read lease cache the session. Returns false if no watch is available. */
   #grant(key: SessionKey): boolean {
     const { watches } = this.#host
     const watch = this.readLease && watches.watch(key, this.#subscriber)

@@ -177,6 +177,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
 
   readonly can = (capability: ClientCapability): boolean => this.#agreement?.capabilities.includes(capability) === true
 
+  /** Admits and runs a request, or answers a retried write from the reply cache. */
   #onRequest(request: ClientRequest, memory: ClientMemory, bearer: Bearer): void {
     const { totals } = this.#host
     const { number } = request
@@ -210,6 +211,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     else this.#answerWrite(request, memory, admitted)
   }
 
+  /** Runs a call whose answer is not cached. */
   #answer(request: ClientRequest, admitted: Admitted): void {
     this.#answerOf(request, admitted).then(
       (answer) => {
@@ -238,6 +240,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#quota.unwatch()
   }
 
+  /** Runs a write. Its answer goes through the reply cache, which sends it to the client's latest connection. */
   #answerWrite(request: ClientRequest, memory: ClientMemory, admitted: Admitted): void {
     const { number } = request
     memory.begin(number, this)
@@ -263,6 +266,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#batch.written()
   }
 
+  /** Queues an invalidation. Returns a promise if the caller must wait until the client has dropped its copy. */
   changed(key: SessionKey): Promise<void> | undefined {
     if (!this.#isEnded) {
       this.#host.totals.invalidations++
@@ -294,6 +298,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#cacheTracker?.readLease?.sent()
   }
 
+  /** Sends the batched messages as one frame, and stops reading if the client is not keeping up. */
   #flush(): void {
     if (this.#isEnded) return
     this.#sendChanges()

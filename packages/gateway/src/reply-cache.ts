@@ -84,6 +84,7 @@ export class ClientMemory {
     return this.#writes.size
   }
 
+  /** Registers a write before it runs, so that a retry can find it. */
   begin(number: number, asker: Asker): void {
     const entry = { number, memory: this, answer: undefined, asker, before: undefined, after: undefined }
     this.#writes.set(number, entry)

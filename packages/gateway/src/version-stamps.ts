@@ -197,6 +197,7 @@ export class VersionStamps {
     this.#write(index, 1)
   }
 
+  /** Writes stamps to the file. If that fails, gives up the file and disconnects all readers. */
   #write(index: number, count: number): void {
     if (this.#file?.write(this.#stamps, index, count) !== false) return
     const isEmptied = this.#file.truncate(0)

@@ -19,6 +19,7 @@ export type TokenAlgorithm =
   | 'PS384'
   | 'PS512'
 
+/** A test for the kind of key that an algorithm needs, and its description for error messages. */
 type KeyRequirement = readonly [fits: (key: KeyObject) => boolean, description: string]
 
 const MIN_RSA_BITS = 2_048

@@ -102,6 +102,7 @@ export class BrowserCookies {
     this.#needsSpare = false
   }
 
+  /** Returns the `Set-Cookie` headers that bring the browser up to date with the request's session. */
   due(state: RequestSessionState, use: SessionUse): readonly string[] {
     if (state.name === 'live') return this.issue(state.stored, use)
     if (state.name !== 'ended') return NO_COOKIES
@@ -110,6 +111,7 @@ export class BrowserCookies {
     return cookies
   }
 
+  /** Returns the headers that set this session's cookie, or none if the browser's cookie is already current. */
   issue(session: CookieFields, { isLogin, hasWritten }: SessionUse): readonly string[] {
     const { cookie, follow } = this.#settings
     const after = follow ? session.written : undefined

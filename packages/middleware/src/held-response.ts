@@ -118,6 +118,7 @@ class Hold {
     return this.#state.name === 'held'
   }
 
+  /** Handles an intercepted call of the app according to the current state. */
   call(name: Call[0], args: unknown[]): unknown {
     const response = this.#response
     // Call writeHead now, as Node.js would, because later middleware decides there how to treat the next call.
@@ -171,6 +172,7 @@ class Hold {
     return this.call(name, args)
   }
 
+  /** Enters the next state, adds the cookies if the headers have not been sent, and makes the call. */
   #release(state: State, cookies: readonly string[], name: Call[0], args: unknown[]): unknown {
     this.#state = state
     const response = this.#response
@@ -180,6 +182,7 @@ class Hold {
     return this.call(name, rest)
   }
 
+  /** Waits for the save, and then replays the queued calls. */
   async #releaseAfter(saving: Promise<readonly string[]>, held: State & { name: 'held' }, next: State): Promise<void> {
     const response = this.#response
     const restore = showAsBegun(response)
@@ -229,6 +232,7 @@ class Hold {
     return name === 'write' ? false : this.#response
   }
 
+  /** Saves before the app has sent anything, so that a framework can handle a failure itself. */
   save(): MaybePromise<void> {
     if (this.#state !== OPEN || this.#response.headersSent) return
     const saved = this.#save(false)

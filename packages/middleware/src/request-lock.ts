@@ -125,6 +125,7 @@ export class RequestLock {
     this.#isDestroyed = true
   }
 
+  /** Polls the shard's owner until the lock is granted. @throws LOCK_TIMEOUT, LOCK_LOST */
   async #acquire(shouldGiveUp = () => false): Promise<void> {
     const { clock, random, lockTimeout } = this.#settings
     const ticket = Buffer.from(random.bytes(TICKET_BYTES)).toString('hex')
@@ -182,6 +183,7 @@ export class RequestLock {
     })
   }
 
+  /** Renews the ticket with the shard's owner, and records it if the lock was lost. */
   async #confirm(held: Acquisition): Promise<void> {
     const { clock } = this.#settings
     const sentAt = clock.monotonic()

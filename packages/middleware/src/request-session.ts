@@ -124,6 +124,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     give(this.#session)
   }
 
+  /** Forwards pending changes from replaced session objects to the current one. */
   #settle(): void {
     if (this.#replaced) for (const replaced of this.#replaced) replaced.settle()
   }
@@ -296,6 +297,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     return saveInOrder(this.#order, () => andThen(this.#endAll(), write))
   }
 
+  /** Runs a write under the request's lock, if it has one for this session. */
   #underLock(saver: Saver, write: () => MaybePromise<void>): MaybePromise<void> {
     const [{ Session }, { state }, lock] = [this.#options, saver, this.#sectionLock ?? this.#options.lock]
     if (!lock || state.name !== 'live' || state.stored.handle !== lock.handle) return write()

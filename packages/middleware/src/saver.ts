@@ -176,6 +176,7 @@ export class Saver implements Tracked {
     return { idleTimeout: idleTimeout === 'default' ? sessions.lifetimes().idleTimeoutMs : idleTimeout }
   }
 
+  /** Discards the changes, and reports that unless they leave the session empty. */
   #drop(next: Snapshot, reason: DropReason = this.state.name === 'away' ? 'away' : 'ended'): void {
     this.base = next
     if (Object.keys(next.data).length > 0) reportDrop(reason, this.#context.settings.onDropped)
@@ -235,6 +236,7 @@ export class Saver implements Tracked {
     }
   }
 
+  /** Creates a new session with the data, and only then ends the previous one. */
   async #replaceSession(next: Snapshot, id: string | undefined): Promise<void> {
     const { state } = this
     const previous = state.name === 'live' ? state.stored : undefined

@@ -58,6 +58,7 @@ export const writingArraysWhole = ({ options, isAssigned }: Replacing, next: Dat
   isAssigned,
 })
 
+/** Returns the JSON pointers of all arrays that differ. */
 const changedArrays = (before: unknown, after: unknown, path: string): string[] => {
   if (sameValue(before, after)) return []
   if (!isPlainObject(after)) return Array.isArray(after) ? [path] : []

@@ -229,6 +229,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     }
   }
 
+  /** Runs a request in its keys' order. A synchronous reply with nothing ahead of it skips the queue. */
   #run({ name, keys, bytes, isBarrier, run }: Request): void {
     const { clock, order } = this.#host.keyspace
     const start = clock.monotonic()

@@ -164,6 +164,7 @@ export class ProtocolListener {
     this.#budget.authenticated(socket)
   }
 
+  /** Updates the total memory of all connections. Beyond the limit, closes the connection that holds the most. */
   #hold(bytes: number): void {
     const limit = this.#host.limits.maxBytesInAll
     this.#heldBytes += bytes

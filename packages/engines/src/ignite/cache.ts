@@ -6,7 +6,7 @@ import { failure } from '../shared/failure.js'
 import { byte, byteArray, hashCode, int, long, type MessageParts, short, sized, string } from './binary.js'
 import { type IgniteConnection, isConflict } from './connection.js'
 import type { IgniteLocation } from './location.js'
-import { cut, joined, type ReadValues, type ValueChanges } from './values.js'
+import { joinPieces, type ReadValues, splitLargeValues, type ValueChanges } from './values.js'
 
 const OPERATIONS = {
   getAll: 1003,
@@ -87,7 +87,7 @@ export class IgniteCache {
     for (let count = answer.integer(4); count > 0; count--) found.set(`${answer.object()}`, answer.object())
     const read: ReadValues = (more) => this.read(connection, more, flags)
     const values: (Buffer | undefined)[] = []
-    for (const key of keys) values.push(await joined(read, key, found.get(this.#location.prefix + key)))
+    for (const key of keys) values.push(await joinPieces(read, key, found.get(this.#location.prefix + key)))
     return values
   }
 
@@ -130,7 +130,7 @@ export class IgniteCache {
     const flags = [byte(IN_TRANSACTION), id]
     const changes: ValueChanges = new Map()
     const result = await transaction((keys) => this.read(connection, keys, flags), changes)
-    cut(changes)
+    splitLargeValues(changes)
     const put = [...changes].filter(([, value]) => value !== undefined)
     const removed = [...changes].filter(([, value]) => value === undefined)
     if (put.length > 0) await this.#requestWithKeys(connection, OPERATIONS.putAll, flags, put)

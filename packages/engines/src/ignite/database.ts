@@ -50,11 +50,12 @@ const entryKey = (shard: number, number: number) => `${shard}/entry/${number}`
 const rowKey = (shard: number, key: string) => `${shard}/row/${key}`
 const termKey = (term: string) => `term/${term}`
 
-const json = (value: unknown) => Buffer.from(JSON.stringify(value))
-const parsed = <T>(bytes: Buffer | undefined): T | undefined => bytes && JSON.parse(`${bytes}`)
-const endIn = (bytes: Buffer | undefined): End => parsed(bytes) ?? EMPTY
+const toJsonBytes = (value: unknown) => Buffer.from(JSON.stringify(value))
+const fromJsonBytes = <T>(bytes: Buffer | undefined): T | undefined => bytes && JSON.parse(`${bytes}`)
+const endIn = (bytes: Buffer | undefined): End => fromJsonBytes(bytes) ?? EMPTY
 const range = (first: number, last: number) => Array.from({ length: last - first + 1 }, (_, at) => first + at)
-const follows = ({ opening, after }: LogWrite, end: End) => end.run === opening.run && end.number === after
+/** Returns true if the writer still owns the log, and the log ends where the writer expects. */
+const isNextWrite = ({ opening, after }: LogWrite, end: End) => end.run === opening.run && end.number === after
 
 export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly name: string
@@ -95,7 +96,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
 
   async find(): Promise<RegionNote | undefined> {
     try {
-      return parsed<RegionNote>((await this.#read('reads', ['region']))[0])
+      return fromJsonBytes<RegionNote>((await this.#read('reads', ['region']))[0])
     } catch (error) {
       if (`${error}`.includes('Cache does not exist')) return undefined
       throw error
@@ -106,8 +107,8 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     await this.#pool.run('reads', (connection) => this.#cache.prepare(connection))
     return this.#transact('reads', async (read, changes) => {
       const [stored] = await read(['region'])
-      if (stored === undefined) changes.set('region', json(wanted))
-      return parsed<RegionNote>(stored) ?? wanted
+      if (stored === undefined) changes.set('region', toJsonBytes(wanted))
+      return fromJsonBytes<RegionNote>(stored) ?? wanted
     })
   }
 
@@ -129,16 +130,17 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   async post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
     const post = async (read: ReadValues, changes: ValueChanges) => {
       const [list, stored] = await read(own ? ['terms', termKey(own.term)] : ['terms'])
-      const before = parsed<string[]>(list) ?? []
+      const before = fromJsonBytes<string[]>(list) ?? []
       const terms = [...new Set(own ? [...before, own.term] : before)].filter((term) => !expired.includes(term))
-      if (`${terms}` !== `${before}`) changes.set('terms', json(terms))
-      if (own && (parsed<ProcessHeartbeat>(stored)?.beat ?? 0) <= own.beat) changes.set(termKey(own.term), json(own))
+      if (`${terms}` !== `${before}`) changes.set('terms', toJsonBytes(terms))
+      if (own && (fromJsonBytes<ProcessHeartbeat>(stored)?.beat ?? 0) <= own.beat)
+        changes.set(termKey(own.term), toJsonBytes(own))
       for (const term of expired) changes.set(termKey(term), undefined)
       return terms
     }
     const terms = await this.#transact('reads', post, timeoutMs)
     const all = await this.#read('reads', terms.map(termKey), timeoutMs)
-    return { heartbeats: all.flatMap((bytes) => parsed<ProcessHeartbeat>(bytes) ?? []) }
+    return { heartbeats: all.flatMap((bytes) => fromJsonBytes<ProcessHeartbeat>(bytes) ?? []) }
   }
 
   async runOf(shard: number): Promise<string> {
@@ -161,7 +163,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
         const ends = (await read(keys)).map(endIn)
         const [journal, rows, dropped] = ends as [End, End, End]
         if (journal.run !== former && journal.run !== run) return undefined
-        for (const [at, end] of ends.entries()) changes.set(keys[at]!, json({ ...end, run }))
+        for (const [at, end] of ends.entries()) changes.set(keys[at]!, toJsonBytes({ ...end, run }))
         const extent = { first: dropped.number + 1, bytes: journal.bytes - dropped.bytes }
         return {
           shard,
@@ -182,9 +184,9 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
       return appends.map((append, at) => {
         const { opening, after, id, bytes } = append
         const end = endIn(ends[at])
-        if (!follows(append, end)) return refusalOf(append, end, isRepeat)
+        if (!isNextWrite(append, end)) return refusalOf(append, end, isRepeat)
         changes.set(entryKey(opening.shard, after + 1), bytes)
-        changes.set(keys[at]!, json({ ...end, number: after + 1, last: id, bytes: end.bytes + bytes.length }))
+        changes.set(keys[at]!, toJsonBytes({ ...end, number: after + 1, last: id, bytes: end.bytes + bytes.length }))
         return undefined
       })
     })
@@ -211,7 +213,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
       await removePieces(read, changes)
       changes.set(
         endKey(shard, 'dropped'),
-        json({ ...end, number: Math.max(end.number, last), bytes: end.bytes + size }),
+        toJsonBytes({ ...end, number: Math.max(end.number, last), bytes: end.bytes + size }),
       )
       return size
     })
@@ -221,11 +223,11 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     const { shard } = write.opening
     const refusal = await this.#transact('bulk', async (read, changes, isRepeat) => {
       const end = endIn((await read([endKey(shard, 'rows')]))[0])
-      if (!follows(write, end)) return refusalOf(write, end, isRepeat)
+      if (!isNextWrite(write, end)) return refusalOf(write, end, isRepeat)
       await updateLists(read, changes, shard, rows)
       for (const row of rows) changes.set(rowKey(shard, hex(row.key)), row.type === 'put' ? row.value : undefined)
       await removePieces(read, changes)
-      changes.set(endKey(shard, 'rows'), json({ ...end, number: write.after + 1, last: write.id }))
+      changes.set(endKey(shard, 'rows'), toJsonBytes({ ...end, number: write.after + 1, last: write.id }))
       return undefined
     })
     if (refusal) throw refusal

@@ -14,14 +14,18 @@ const PIECE_BYTES = 2 ** 22
 const pieceKey = (key: string, index: number) => key + '+'.repeat(index)
 
 /** Replaces each large value in `changes` with its pieces. */
-export const cut = (changes: ValueChanges): void => {
+export const splitLargeValues = (changes: ValueChanges): void => {
   for (const [key, value] of [...changes])
     for (let at = 0; value && at <= value.length; at += PIECE_BYTES)
       changes.set(pieceKey(key, at / PIECE_BYTES), value.subarray(at, at + PIECE_BYTES))
 }
 
 /** Returns the whole value, given its first piece. `read` must itself rejoin pieces, so this recurses. */
-export const joined = async (read: ReadValues, key: string, first: Buffer | undefined): Promise<Buffer | undefined> => {
+export const joinPieces = async (
+  read: ReadValues,
+  key: string,
+  first: Buffer | undefined,
+): Promise<Buffer | undefined> => {
   if (first?.length !== PIECE_BYTES) return first
   const [rest] = await read([pieceKey(key, 1)])
   return rest ? Buffer.concat([first, rest]) : first

@@ -9,7 +9,7 @@
 import type { SojournError } from '@sojourn/core/internal'
 import type { LogWrite } from '../shared/database.js'
 import { type LogEnd, refusalOf } from '../shared/fencing.js'
-import { below, cut, type PieceHead, padded } from './pieces.js'
+import { idsBelow, type PieceHead, padded, splitLargeDocuments } from './pieces.js'
 import type { MongoSession } from './session.js'
 
 /** A fence is needed while the previous owner might still be paused mid-write. It is kept for this many openings. */
@@ -44,11 +44,12 @@ const WITHOUT_CONTENT = { projection: { run: 1, number: 1, last: 1 } }
 
 export const steps = (session: MongoSession) => session.collection<LogStep>('logs')
 
+/** Returns the document id of the write with this number. */
 export const idAt = ({ name, epoch }: Log, number: number): string => `${name}/${padded(number + epoch)}`
 
 /** Returns the end of a log. The last step is never deleted, so only a new log is empty. */
 export const lastStep = async (session: MongoSession, name: string): Promise<LogStep> =>
-  (await steps(session).findOne({ _id: below(name) }, { sort: { _id: -1 }, projection: { bytes: 0 } })) ?? EMPTY
+  (await steps(session).findOne({ _id: idsBelow(name) }, { sort: { _id: -1 }, projection: { bytes: 0 } })) ?? EMPTY
 
 /** Fences a log after the step `end`. Returns the fence, or undefined if `end` was no longer the last step. */
 export const fenceLog = async (
@@ -63,11 +64,11 @@ export const fenceLog = async (
   const seals = [...(end.seals ?? []), number + epoch].slice(-KEPT_FENCES)
   await session.insert('logs', [{ _id: idAt({ name, epoch }, number), run, number, last, epoch, isSeal: true, seals }])
   // The insert also succeeds if a write at this position has since been dropped, so check the end again.
-  const now = await lastStep(session, name)
-  if (now.run !== run) return undefined
+  const current = await lastStep(session, name)
+  if (current.run !== run) return undefined
   if (epoch > KEPT_FENCES)
-    await steps(session).deleteMany({ _id: below(name), isSeal: true, epoch: { $lte: epoch - KEPT_FENCES } })
-  return now
+    await steps(session).deleteMany({ _id: idsBelow(name), isSeal: true, epoch: { $lte: epoch - KEPT_FENCES } })
+  return current
 }
 
 /** Fetches the steps with these ids, without their content. */
@@ -108,10 +109,12 @@ export const advance = async (
   )
   const ready = next.filter((step) => step !== undefined)
   if (ready.length > 0) await stage?.()
-  const taken = await session.insert('logs', await cut(session, ready))
+  const existing = await session.insert('logs', await splitLargeDocuments(session, ready))
   return Promise.all(
     writes.map(async ({ log, write }, at) =>
-      next[at] && !taken.has(next[at]._id) ? undefined : refusalOf(write, await lastStep(session, log.name), isRepeat),
+      next[at] && !existing.has(next[at]._id)
+        ? undefined
+        : refusalOf(write, await lastStep(session, log.name), isRepeat),
     ),
   )
 }

@@ -15,13 +15,16 @@ export interface PieceHead {
 }
 
 /** A range filter for all ids that begin with `name/`. */
-export const below = (name: string) => ({ $gt: `${name}/`, $lt: `${name}0` })
+export const idsBelow = (name: string) => ({ $gt: `${name}/`, $lt: `${name}0` })
 
 /** Pads a number with zeros, so that ids sort in numeric order. */
 export const padded = (number: number): string => `${number}`.padStart(16, '0')
 
 /** Inserts the extra pieces of large documents, and returns the documents cut to their first piece. */
-export const cut = async <H extends PieceHead>(session: MongoSession, documents: readonly H[]): Promise<H[]> => {
+export const splitLargeDocuments = async <H extends PieceHead>(
+  session: MongoSession,
+  documents: readonly H[],
+): Promise<H[]> => {
   const pieces: PieceHead[] = []
   const fitting = documents.map((document) => {
     const { _id, bytes } = document
@@ -36,14 +39,14 @@ export const cut = async <H extends PieceHead>(session: MongoSession, documents:
 }
 
 /** Returns the whole byte string of a document. */
-export const joined = async (
+export const joinPieces = async (
   session: MongoSession,
   { _id, bytes, isCut }: PieceHead,
 ): Promise<Uint8Array | undefined> => {
   if (!isCut || bytes === undefined) return bytes
   const pieces = await session
     .collection<PieceHead>('pieces')
-    .find({ _id: below(_id) }, { sort: { _id: 1 } })
+    .find({ _id: idsBelow(_id) }, { sort: { _id: 1 } })
     .toArray()
   return Buffer.concat([bytes, ...pieces.map((piece) => piece.bytes!)])
 }

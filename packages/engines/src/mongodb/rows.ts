@@ -9,7 +9,7 @@ import type { LogWrite } from '../shared/database.js'
 import { PAGE_ROWS } from '../shared/pages.js'
 import { ONE_PAGE } from './journal.js'
 import { advance, idAt, type Log, type LogStep, steps } from './log.js'
-import { below, cut, joined, type PieceHead, padded } from './pieces.js'
+import { idsBelow, joinPieces, type PieceHead, padded, splitLargeDocuments } from './pieces.js'
 import type { MongoSession } from './session.js'
 
 /** One version of a row. A version without bytes is a deletion. */
@@ -69,7 +69,7 @@ export class VersionedRows {
       return { _id: `${key}/${position}`, key, step, ...(row.type === 'put' && { bytes: row.value }) }
     })
     if (this.#committed < step) {
-      const stage = async () => session.insert('rows', await cut(session, staged))
+      const stage = async () => session.insert('rows', await splitLargeDocuments(session, staged))
       const [refusal] = await advance(
         session,
         [{ log, write, content: { seals: this.#fencePositions } }],
@@ -83,6 +83,7 @@ export class VersionedRows {
     await this.#removeReplaced(session, step, staged)
   }
 
+  /** Cleans up after the commit `step`. Deletes older versions, its own deletion markers, and older steps. */
   async #removeReplaced(session: MongoSession, step: string, written: readonly RowVersion[]): Promise<void> {
     for (let at = 0; at < written.length; at += PAGE_ROWS) {
       const keys = written.slice(at, at + PAGE_ROWS).map(({ key }) => key)
@@ -90,7 +91,7 @@ export class VersionedRows {
     }
     await Promise.all([
       versions(session).deleteMany({ step, bytes: { $exists: false } }),
-      steps(session).deleteMany({ _id: { ...below(this.log.name), $lt: step }, isSeal: false }),
+      steps(session).deleteMany({ _id: { ...idsBelow(this.log.name), $lt: step }, isSeal: false }),
     ])
   }
 
@@ -101,13 +102,13 @@ export class VersionedRows {
   /** Returns the value of a row, which is its latest committed version. */
   async valueAmong(session: MongoSession, all: readonly RowVersion[] = []): Promise<Uint8Array | undefined> {
     const [latest] = all.filter((version) => this.#isCommitted(version)).sort((a, b) => (a.step < b.step ? 1 : -1))
-    return latest && joined(session, latest)
+    return latest && joinPieces(session, latest)
   }
 
   /** Returns the page of rows after `last`. After {@link recover} and between writes, each row has one version. */
   async after(session: MongoSession, last: Row | undefined): Promise<Row[]> {
     const { name } = this.log
-    const ids = { ...below(name), ...(last && { $gt: below(this.keyOf(last[0])).$lt }) }
+    const ids = { ...idsBelow(name), ...(last && { $gt: idsBelow(this.keyOf(last[0])).$lt }) }
     const filter = { _id: ids, step: { $nin: [...this.#fenceIds] }, bytes: { $exists: true } }
     const page = await versions(session)
       .find(filter, { ...ONE_PAGE, hint: { _id: 1 } })
@@ -115,7 +116,7 @@ export class VersionedRows {
     return Promise.all(
       page.map(async (version) => [
         Buffer.from(version.key.slice(name.length + 1), 'hex'),
-        (await joined(session, version))!,
+        (await joinPieces(session, version))!,
       ]),
     )
   }

@@ -78,6 +78,7 @@ const METHODS = {
   authenticationSASLFinal: 'scram-sha-256',
 }
 
+/** Enforces `require_auth`: aborts the login if the server chooses a method that is not allowed. */
 const requireMethods = (client: PostgresClient, allowed: readonly string[]): void => {
   let used = 'none'
   const check = (method: string) => {

@@ -99,12 +99,14 @@ export class PostgresDatabase implements Database {
       const written = await session.query<{ shard: number; hint: string }>(statement, values)
       const done = new Map(written.map(({ shard, hint }) => [shard, hint]))
       for (const { opening } of appends) this.#hints.set(opening, done.get(opening.shard))
-      const refusals = done.size === appends.length ? [] : await this.#refusals(session, appends, JOURNAL, isRepeat)
+      const refusals =
+        done.size === appends.length ? [] : await this.#explainRefusals(session, appends, JOURNAL, isRepeat)
       return appends.map(({ opening }, at) => (done.has(opening.shard) ? undefined : refusals[at]))
     })
   }
 
-  async #refusals(session: PostgresSession, writes: readonly LogWrite[], part: number, isRepeat: boolean) {
+  /** Reads the ends of the logs to find out why these writes were not applied. */
+  async #explainRefusals(session: PostgresSession, writes: readonly LogWrite[], part: number, isRepeat: boolean) {
     const shards = writes.map(({ opening }) => opening.shard)
     const ids = writes.map(({ id }) => id)
     const ends = await session.query<LogEnd & { shard: number }>(this.#sql.ends, [shards, part, ids])
@@ -134,7 +136,7 @@ export class PostgresDatabase implements Database {
     const all = [...valuesOf(write), deleted, bytes, keys(starts), keys(sizes), values(starts), values(sizes)]
     await this.#pool.run('bulk', async (session, isRepeat) => {
       if ((await session.query(this.#sql.write, all)).length === 1) return
-      const [refusal] = await this.#refusals(session, [write], ROWS, isRepeat)
+      const [refusal] = await this.#explainRefusals(session, [write], ROWS, isRepeat)
       if (refusal) throw refusal
     })
   }

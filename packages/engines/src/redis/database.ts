@@ -122,6 +122,7 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     if (refusal) throw refusal
   }
 
+  /** Runs one write script per log. Returns an error for each rejected write, and undefined for the others. */
   #advance<W extends LogWrite>(
     lane: ConnectionPurpose,
     script: Script,

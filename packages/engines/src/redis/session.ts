@@ -56,6 +56,7 @@ export class RedisSession implements DatabaseSession {
     return calls.map((call) => results.get(call) as T)
   }
 
+  /** Sends each call to its last known node. A redirected call gets no result, and is sent again in the next round. */
   async #round(calls: readonly ScriptCall[], results: Map<ScriptCall, unknown>): Promise<void> {
     const groups = groupBy(calls, ({ tag }) => this.#byTag.get(tag) ?? this.#first)
     await Promise.all(

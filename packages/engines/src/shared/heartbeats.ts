@@ -136,6 +136,7 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
     return { ...posted, heartbeats }
   }
 
+  /** Gives up all leases and starts a new term, because other processes may already consider this one dead. */
   #endTerm(): void {
     this.#expired.push(this.#term)
     this.#leasedRuns.clear()

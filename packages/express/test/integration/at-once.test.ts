@@ -1,4 +1,4 @@
-/** How the store saves time: sessions that answer synchronously, and responses sent in one piece. */
+/** The fast paths of `SojournStore`: sessions that answer synchronously, and responses that are sent in one packet. */
 import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import { type AddressInfo, connect, type Socket } from 'node:net'

@@ -1,4 +1,4 @@
-/** The start of a request with `SojournStore`: it renews the session, and finds a guest's empty session. */
+/** The start of a request with `SojournStore`: renewing the session, and finding a visitor's empty session. */
 import { SojournStore } from '@sojourn/express'
 import type { RequestHandler } from 'express'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -71,7 +71,7 @@ describe('[EXPR-6] a session that is about to expire', () => {
   })
 })
 
-it("[EXPR-4] with `subject` and `saveUninitialized`, a guest's id stays the same until the login", async () => {
+it('[EXPR-4] with `subject` and `saveUninitialized`, an anonymous visitor keeps the same id until the login', async () => {
   const { eu } = await regionsOf(['eu'])
   const options = { subject: ({ user }: { user?: string }) => user, session: { saveUninitialized: true } }
   const { url } = await serve(eu, { '/': show, '/login': login }, options)

@@ -1,4 +1,4 @@
-/** Warnings of the store about mistakes that express-session ignores. */
+/** The warnings with which `SojournStore` reports mistakes that express-session ignores. */
 import { type SaveFailure, SojournStore } from '@sojourn/express'
 import { sessionKey } from '@sojourn/replica'
 import type { RequestHandler } from 'express'

@@ -1,4 +1,4 @@
-/** `POST /calls` on the port of clients. */
+/** The HTTP endpoint `POST /calls` of the client listener: tokens, validation, limits and shutdown. */
 import { askHttp, readLines } from '@sojourn/net'
 import { parseTokens, Tokens } from '@sojourn/region/clients'
 import { afterEach, describe, expect, it } from 'vitest'

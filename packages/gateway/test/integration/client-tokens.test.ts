@@ -1,4 +1,4 @@
-/** The tokens and scopes of clients. */
+/** Authentication of clients by token, and the scopes that tokens grant. */
 import { type Client, connect } from '@sojourn/client'
 import type { SojournError } from '@sojourn/core/internal'
 import type { Bearer, TokenBook } from '@sojourn/server'

@@ -1,4 +1,4 @@
-/** `endSignal` with real sockets, the middleware that uses `SojournStore`, and servers that are away or old. */
+/** `endSignal` with real sockets, with middleware that uses `SojournStore`, and with unreachable or old servers. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { connect } from '@sojourn/client'
@@ -67,7 +67,7 @@ it.each(Object.entries(MIDDLEWARE))('[SIGNAL-1] [SIGNAL-3] a logout closes a Web
   expect((await closed)[0]).toBe(4_401)
 })
 
-it("[SIGNAL-1] a guest's login keeps the signal open, and a login that replaces the session aborts it", async () => {
+it("[SIGNAL-1] a visitor's login keeps the signal open, and a login that replaces the session aborts it", async () => {
   const [socket, signals] = [{}, [] as AbortSignal[]]
   const { url, sessions } = await sessionApp(
     {

@@ -85,6 +85,7 @@ export const PARSED_LEAVES: Leaves = {
   print: JSON.stringify,
 }
 
+/** Returns the JSON text of `merged`, reusing the source text of every part that has not changed. */
 const patch = (written: SourceValue | undefined, merged: unknown, leaves: Leaves): string => {
   if (!isPlainObject(merged))
     return written && leaves.isSame(written.text, merged) ? written.text : leaves.print(merged)

@@ -174,6 +174,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
     return true
   }
 
+  /** Creates or replaces the session. A value whose fields do not fit is retried as one opaque value. */
   #write(
     key: Key,
     entry: SessionEntry | undefined,

@@ -102,6 +102,7 @@ export const statsOf = async ({ server, keys: { space } }: Caller): Promise<[nam
 export type Mode = 'set' | 'add' | 'replace' | 'append' | 'prepend'
 export type ItemOutcome = 'STORED' | 'NOT_STORED' | 'EXISTS' | 'NOT_FOUND'
 
+/** Returns the decision of a storage command, following Memcached's rules for its mode and CAS value. */
 export const store =
   (
     mode: Mode,

@@ -44,6 +44,7 @@ export class RedisTransaction {
     return answered(request.name, '+QUEUED\r\n')
   }
 
+  /** Handles MULTI, EXEC, DISCARD, WATCH and UNWATCH. */
   control(call: RedisCall, bytes: number): Request {
     const { name } = call
     const isOpen = this.#state !== 'idle'
