@@ -36,7 +36,7 @@ export class Actors {
   readonly #incarnations: string[]
   #minted = 0
   /** For each record that returned from a peer, our actor in it, which must not write again. */
-  readonly #burnt = new Map<SessionKey, ActorId>()
+  readonly #retired = new Map<SessionKey, ActorId>()
 
   constructor(store: Store, succession: Pick<Succession, 'isAlone' | 'isClear'>) {
     this.#store = store
@@ -47,18 +47,19 @@ export class Actors {
 
   #inherit(from: ByteReader): void {
     for (let count = from.uint(); count > 0; count--) this.#incarnations.push(from.hex(INCARNATION_DIGITS / 2))
-    for (let count = from.uint(); count > 0; count--) this.#burnt.set(from.hex(KEY_BYTES), from.hex(INCARNATION_DIGITS))
+    for (let count = from.uint(); count > 0; count--)
+      this.#retired.set(from.hex(KEY_BYTES), from.hex(INCARNATION_DIGITS))
     this.#hadPeers = from.left > 0
   }
 
   /** Encodes the state that the next incarnation needs to reuse our actors. Returns undefined if it is too large. */
   handover(): Uint8Array | undefined {
-    if (this.#burnt.size > MAX_RETIRED) return undefined
+    if (this.#retired.size > MAX_RETIRED) return undefined
     const incarnations = this.#incarnations.slice(0, this.#mayInherit ? MAX_INHERITED : 1)
     const out = new ByteWriter().uint(incarnations.length)
     for (const incarnation of incarnations) out.hex(incarnation)
-    out.uint(this.#burnt.size)
-    for (const [key, actor] of this.#burnt) out.hex(key).hex(actor)
+    out.uint(this.#retired.size)
+    for (const [key, actor] of this.#retired) out.hex(key).hex(actor)
     // This flag is written only for a region with peers.
     if (!this.#isSole) out.uint(1)
     return out.finish()
@@ -82,19 +83,19 @@ export class Actors {
   /** Returns the actor for the next change of a record whose document lists `actors`. */
   for(key: SessionKey, actors: Iterable<ActorId>): ActorId {
     const latest = this.#latestIn(actors)
-    if (latest === undefined || latest === this.#burnt.get(key)) return this.mint()
+    if (latest === undefined || latest === this.#retired.get(key)) return this.mint()
     return latest.startsWith(this.#incarnations[0]!) || this.#mayInherit ? latest : this.mint()
   }
 
   /** Retires our actor in a record that arrived from a peer and did not exist here. */
   arrived(key: SessionKey, actors: Iterable<ActorId>): void {
     const latest = this.#latestIn(actors)
-    if (latest !== undefined) this.#burnt.set(key, latest)
+    if (latest !== undefined) this.#retired.set(key, latest)
   }
 
   /** Forgets the retired actor of a removed record, unless the record returned while its removal was being written. */
   removed(key: SessionKey): void {
-    if (!this.#store.index.has(key) && !this.#store.written(key)) this.#burnt.delete(key)
+    if (!this.#store.index.has(key) && !this.#store.written(key)) this.#retired.delete(key)
   }
 
   /** Returns our most recent actor among `actors`: the last one of the latest incarnation. */

@@ -42,7 +42,7 @@ export const inspectSession = async (
     lastUsedAt: lease.stamp.time,
     ...(login && { ...logins.shown(login), region: decodeDetails(login.details).region }),
   }
-  const cut = subjects.cutOf(key, record)
+  const cut = subjects.cutoffEnding(key, record)
   if (cut) return { ...endedBy(cut), ...details }
   const deadline = expiresAt(record)
   if (deadline <= settings.ports.clock.now())

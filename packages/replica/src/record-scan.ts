@@ -38,25 +38,25 @@ export const scanRecords = async function* (
 interface Listed {
   readonly store: RecordStore
   readonly settings: Pick<ReplicaSettings, 'ports'>
-  readonly subjects: Pick<Subjects, 'shows'>
+  readonly subjects: Pick<Subjects, 'isLive'>
 }
 
 /** Yields every live session with its data. */
 export const listSessions = async function* ({ store, settings, subjects }: Listed): AsyncIterable<StoredSession> {
   const { clock } = settings.ports
   for await (const [key, reading] of scanRecords({ store, clock })) {
-    if (reading.state !== 'held' || !subjects.shows(key, reading.record, clock.now())) continue
+    if (reading.state !== 'held' || !subjects.isLive(key, reading.record, clock.now())) continue
     const { createdAt } = reading.record.limit
     yield { key, data: store.viewOf(reading)!.data, createdAt, expiresAt: expiresAt(reading.record) }
   }
 }
 
 /** Lists the keys of the live sessions in a slice. */
-export const keysAlive = async ({ store, settings, subjects }: Listed, slice: number): Promise<SessionKey[]> => {
+export const liveKeysIn = async ({ store, settings, subjects }: Listed, slice: number): Promise<SessionKey[]> => {
   const { clock } = settings.ports
   const alive: SessionKey[] = []
   for await (const [key, reading] of scanRecords({ store, clock }, slice))
-    if (reading.state === 'held' && subjects.shows(key, reading.record, clock.now())) alive.push(key)
+    if (reading.state === 'held' && subjects.isLive(key, reading.record, clock.now())) alive.push(key)
   return alive
 }
 

@@ -58,7 +58,7 @@ import { FormerNames } from './deprecated.js'
 import type { ReplicaEvents } from './events.js'
 import { inspectSession } from './inspection.js'
 import { checkPeer, checkRekey, checkRemoval } from './options.js'
-import { feedEnd, keysAlive, listSessions } from './record-scan.js'
+import { feedEnd, listSessions, liveKeysIn } from './record-scan.js'
 import type { Runtime } from './runtime.js'
 import { statusOf } from './status.js'
 import { LoginCalls } from './subjects/login-calls.js'
@@ -255,7 +255,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   async endAll(options: EndOptions = {}): Promise<number> {
     this.#checked('endAll', options)
     // If the replica closes meanwhile, the next slice fails the call.
-    const keysIn = async (slice: number) => keysAlive(await this.#caughtUp(), slice)
+    const keysIn = async (slice: number) => liveKeysIn(await this.#caughtUp(), slice)
     return this.#ends.all(options.reason ?? DEFAULT_END_REASON, options, keysIn, this.answersWithinMs)
   }
 
@@ -395,7 +395,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** Returns the runtime after the initial catch-up, for calls that cover many sessions. */
   #caughtUp(): MaybePromise<Runtime> {
-    return andThen(this.#closing ? undefined : this.#commits.catchUp.whole(), () => this.#checked())
+    return andThen(this.#closing ? undefined : this.#commits.catchUp.whenCaughtUp(), () => this.#checked())
   }
 
   /**

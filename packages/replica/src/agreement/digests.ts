@@ -121,7 +121,7 @@ export class Digests {
    * Handles the sum in the heartbeat of a peer that has caught up. Returns the first message of a comparison if one is
    * due. Only the region whose name sorts first starts comparisons.
    */
-  heard(peer: Peer, sum: string): Digest | undefined {
+  receivedSum(peer: Peer, sum: string): Digest | undefined {
     const { region, clock, intervalMs } = this.#options
     if (sum === this.sum || peer.region < region) return undefined
     const comparison = this.#comparison(peer)
@@ -153,9 +153,9 @@ export class Digests {
     const theirs = sumsOf(digest.sums)
     const children = 2 ** (bits - above)
     const differing: number[] = []
-    for (let place = 0; place < ours.length; place++)
-      if (ours[place] !== theirs[place])
-        differing.push(above === 0 ? place : ranges[Math.floor(place / children)]! * children + (place % children))
+    for (let at = 0; at < ours.length; at++)
+      if (ours[at] !== theirs[at])
+        differing.push(above === 0 ? at : ranges[Math.floor(at / children)]! * children + (at % children))
     const isTop = above === 0 && !digest.isSure
     return this.#descend(isTop ? this.#confirmed(peer, differing) : differing, bits)
   }
@@ -294,13 +294,13 @@ const rangeOf = (key: SessionKey, bits: number): number => Number.parseInt(key.s
 
 const bytesOf = (sums: Uint32Array): Uint8Array => {
   const out = Buffer.allocUnsafe(4 * sums.length)
-  for (const [place, sum] of sums.entries()) out.writeUInt32LE(sum, 4 * place)
+  for (const [at, sum] of sums.entries()) out.writeUInt32LE(sum, 4 * at)
   return out
 }
 
 const sumsOf = (bytes: Uint8Array): Uint32Array => {
   const from = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  return Uint32Array.from({ length: bytes.length / 4 }, (_, place) => from.readUInt32LE(4 * place))
+  return Uint32Array.from({ length: bytes.length / 4 }, (_, at) => from.readUInt32LE(4 * at))
 }
 
 const invalid = (what: string): SojournError => new SojournError('FRAME_INVALID', `a digest is invalid: ${what}`)

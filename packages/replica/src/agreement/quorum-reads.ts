@@ -22,9 +22,9 @@ interface Question {
   /** The peers whose response was applied, with the state of their record. */
   readonly responses: Map<string, keyof typeof COUNTS>
   /** Peers that have not answered. */
-  readonly silent: Set<Peer>
+  readonly unanswered: Set<Peer>
   /** The number of responses whose records are not in the journal yet. */
-  taking: number
+  merging: number
   readonly timer: Timer
   /** The caller for whom the question is asked, if known. */
   readonly caller: object | undefined
@@ -81,15 +81,15 @@ export class QuorumReads {
       throw new SojournError('OVERLOADED', `${maxPending} reads wait for other regions (limits.maxPendingQuorums)`, {
         limit: maxPending,
       })
-    const silent = new Set<Peer>()
+    const unanswered = new Set<Peer>()
     const unlinked: string[] = []
     for (const peer of peers.keys()) {
       const linked = linkTo(peer)
-      if (linked && (typeof level !== 'object' || level.region === peer)) silent.add(linked)
+      if (linked && (typeof level !== 'object' || level.region === peer)) unanswered.add(linked)
       else unlinked.push(peer)
     }
     const isCorrupt = held.state === 'corrupt'
-    const need = typeof level === 'number' ? level : silent.size + (isCorrupt ? 0 : 1)
+    const need = typeof level === 'number' ? level : unanswered.size + (isCorrupt ? 0 : 1)
     const finding = unverified.findingOf(key)
     const own = startTally(need, peers.size + 1, region, isCorrupt)
     const isUnsure = finding !== undefined && typeof level === 'number'
@@ -110,11 +110,11 @@ export class QuorumReads {
         resolve(result)
       }
       const question: Question = {
-        ...{ key, version: versionOf(held), finding, tally, silent, taking: 0 },
+        ...{ key, version: versionOf(held), finding, tally, unanswered, merging: 0 },
         ...{ responses: new Map(), timer, caller, settle },
       }
       this.#questions.set(request, question)
-      for (const asked of silent) this.#ask(asked, request, question)
+      for (const asked of unanswered) this.#ask(asked, request, question)
     })
   }
 
@@ -125,8 +125,8 @@ export class QuorumReads {
   /** Resends the unanswered questions when a peer's connection is replaced. */
   replaced(old: Peer, peer: Peer): void {
     for (const [request, question] of this.#questions)
-      if (question.silent.delete(old)) {
-        question.silent.add(peer)
+      if (question.unanswered.delete(old)) {
+        question.unanswered.add(peer)
         this.#ask(peer, request, question)
       }
   }
@@ -137,14 +137,14 @@ export class QuorumReads {
    */
   async answered(peer: Peer, reply: Tell): Promise<Records | undefined> {
     const question = this.#questions.get(reply.request)
-    if (!question?.silent.delete(peer)) return undefined
+    if (!question?.unanswered.delete(peer)) return undefined
     const { region } = peer
     if (this.#options.repair.isTooLarge(reply)) {
       this.#count(reply.request, question, fail(question.tally, region))
       return undefined
     }
     let count = fail
-    question.taking++
+    question.merging++
     try {
       const state = reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
       const lacking = state === 'unreadable' ? undefined : await this.#options.repair.take(region, question.key, reply)
@@ -152,7 +152,7 @@ export class QuorumReads {
       count = COUNTS[state]
       return lacking
     } finally {
-      question.taking--
+      question.merging--
       this.#count(reply.request, question, this.#countUnverified(question, count(question.tally, region)))
     }
   }
@@ -169,9 +169,9 @@ export class QuorumReads {
   /** Stops waiting for a region whose link is down. */
   lost(region: string): void {
     for (const [request, question] of this.#questions)
-      for (const peer of question.silent)
+      for (const peer of question.unanswered)
         if (peer.region === region) {
-          question.silent.delete(peer)
+          question.unanswered.delete(peer)
           this.#count(request, question, fail(question.tally, region))
         }
   }
@@ -189,7 +189,7 @@ export class QuorumReads {
   #count(request: number, question: Question, tally: Tally): void {
     question.tally = tally
     if (verdict(tally) !== 'open') question.settle(tally)
-    if (question.silent.size + question.taking > 0) return
+    if (question.unanswered.size + question.merging > 0) return
     question.timer.cancel()
     this.#questions.delete(request)
     question.settle(tally)

@@ -77,8 +77,8 @@ export class TrustedClock implements Clock {
       this.#trusted = offset
       return wall
     }
-    const doubt = this.#evaluate(offset, monotonic)
-    return doubt ? Math.round(monotonic + Math.min(Math.max(offset, doubt.min), doubt.max)) : wall
+    const skew = this.#evaluate(offset, monotonic)
+    return skew ? Math.round(monotonic + Math.min(Math.max(offset, skew.min), skew.max)) : wall
   }
 
   /** Returns the reading to send to peers. It is uncorrected, because the correction depends on their own clocks. */
@@ -112,7 +112,7 @@ export class TrustedClock implements Clock {
    * @param ageMs the maximum age of the reading. One that is too old, for example after a pause of this process, is
    * ignored
    */
-  heard(region: string, { clock: theirWall, isClockSure: isSure }: ShownClock, ageMs: number): void {
+  recordPeerClock(region: string, { clock: theirWall, isClockSure: isSure }: ShownClock, ageMs: number): void {
     const { clock, maxSkewMs } = this.#options
     if (ageMs > maxSkewMs) return
     const monotonic = clock.monotonic()
@@ -170,19 +170,19 @@ export class TrustedClock implements Clock {
     const known = { offset, trusted: this.#trusted, wasVerified: this.#wasVerified, peers, maxSkewMs }
     const found = clockSkewOf(known)
     const isSettled = found !== undefined && this.#isSettled(offset, peers.length, monotonic)
-    const doubt = isSettled ? undefined : found
+    const skew = isSettled ? undefined : found
     const wasTrusted = this.#skew === undefined
     // Delay purges after an unconfirmed jump, because they cannot be undone if the clock was wrong.
     if (isSettled) this.#purgesFrom = (wasTrusted ? monotonic : this.#untrustedSince) + SETTLE_MS
-    else if (doubt === undefined && peers.length > 0) this.#purgesFrom = Number.NEGATIVE_INFINITY
-    if (doubt === undefined) {
+    else if (skew === undefined && peers.length > 0) this.#purgesFrom = Number.NEGATIVE_INFINITY
+    if (skew === undefined) {
       this.#trusted = offset
       this.#startedAt = this.#machineStart()
       this.#wasVerified = peers.length > 0 || (this.#wasVerified && !isSettled)
     } else if (wasTrusted) this.#untrustedSince = monotonic
-    this.#skew = doubt
-    if (wasTrusted !== (doubt === undefined)) this.#notify()
-    return doubt
+    this.#skew = skew
+    if (wasTrusted !== (skew === undefined)) this.#notify()
+    return skew
   }
 
   /** Notifies the listener on a later tick, because the caller of `now` may be in the middle of an operation. */

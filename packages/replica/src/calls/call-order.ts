@@ -27,7 +27,7 @@ const settled = async (promise: Promise<unknown> | undefined): Promise<void> => 
  * Reads a record synchronously, to decide which later calls must wait. Returns undefined if the engine is asynchronous
  * or fails.
  */
-export const glance = (store: Pick<RecordStore, 'read'>, key: SessionKey): Reading | undefined => {
+export const readIfSync = (store: Pick<RecordStore, 'read'>, key: SessionKey): Reading | undefined => {
   try {
     const reading = store.read(key)
     if (!(reading instanceof Promise)) return reading
@@ -79,19 +79,19 @@ export class CallOrder {
 
   /**
    * Runs a call that takes effect some time after it starts. Its options get a hook that reports the commit.
-   * @param holds the sessions whose later calls wait for this one
+   * @param blocked the sessions whose later calls wait for this one
    * @param after the sessions whose earlier calls come first. Default: the same
    */
   async late<O extends object, T>(
-    holds: readonly string[],
+    blocked: readonly string[],
     options: O,
     call: (options: O) => Promise<T>,
-    after = holds,
+    after = blocked,
   ): Promise<T> {
     const earlier = new Set(after.map((key) => this.#earlier(key)))
     earlier.delete(undefined)
     const { promise: effect, resolve: release } = deferred()
-    this.#enter(holds, effect)
+    this.#enter(blocked, effect)
     const hook: Hook = ({ done }) => void settled(done).then(() => release())
     try {
       if (earlier.size > 0) await Promise.all(earlier)

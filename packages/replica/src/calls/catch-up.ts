@@ -162,9 +162,9 @@ export class CatchUp {
    * Waits for the catch-up, for calls on many sessions, which cannot fetch them one by one. It waits only during the
    * first seconds, and returns undefined if there is no need to.
    */
-  whole(): Promise<void> | undefined {
+  whenCaughtUp(): Promise<void> | undefined {
     if (this.#hasNoSource || this.#ageMs >= 2 * WAIT_MS) return undefined
-    return sleep(this.#clock, POLL_MS, true).then(() => this.whole())
+    return sleep(this.#clock, POLL_MS, true).then(() => this.whenCaughtUp())
   }
 
   /** Runs `close` after the pending lookups have finished. */

@@ -119,7 +119,7 @@ export class Commits {
   repeated({ key, secret }: ResolvedId, { newId }: WriteId, reading: Reading): Decided {
     const { subjects, settings } = this.#runtime
     const now = settings.ports.clock.now()
-    if (reading.state !== 'held' || !subjects.shows(key, reading.record, now)) return notFound()
+    if (reading.state !== 'held' || !subjects.isLive(key, reading.record, now)) return notFound()
     const latest = newId === undefined ? secret : resolveId(newId).secret
     return opening(reading.record.identity?.credentials, latest, now) === 'open' ? UNCHANGED : notFound()
   }
@@ -128,7 +128,7 @@ export class Commits {
   isLive(key: SessionKey): MaybePromise<boolean> {
     const { store, subjects, settings } = this.#runtime
     const isShown = (reading: Reading) =>
-      reading.state === 'held' && subjects.shows(key, reading.record, settings.ports.clock.now())
+      reading.state === 'held' && subjects.isLive(key, reading.record, settings.ports.clock.now())
     const stored = () => andThen(store.readCommitted(key), isShown)
     return store.written(key) ? this.#afterJournal(key, isShown, stored) : stored()
   }
@@ -150,7 +150,7 @@ export class Commits {
     const { key, secret } = id
     const { record } = entry
     if (record.kind === 'ended') return true
-    if (this.#runtime.subjects.cutOf(key, record)) return false
+    if (this.#runtime.subjects.cutoffEnding(key, record)) return false
     if (entry.opener === id) return true
     const credentials = record.identity?.credentials
     const found = opening(credentials, secret, now)

@@ -4,7 +4,7 @@ import { callerOf, GONE } from '@sojourn/core/internal'
 import type { Committed, Reading } from '@sojourn/store'
 import { DIGEST_SLICES } from '@sojourn/wire'
 import type { Runtime } from '../runtime.js'
-import { glance } from './call-order.js'
+import { readIfSync } from './call-order.js'
 import type { Commits } from './commits.js'
 import { endAll } from './end-all.js'
 
@@ -56,7 +56,7 @@ export class Ends {
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
       const ending = this.#commits.ending(key, record, settings.ports.clock.now(), reason)
-      const isCut = record?.kind === 'live' && subjects.cutOf(key, record) !== undefined
+      const isCut = record?.kind === 'live' && subjects.cutoffEnding(key, record) !== undefined
       return isCut && !('refusal' in ending) ? { ...ending, wasVisible: false } : ending
     }
     return this.#commits.run(
@@ -88,10 +88,10 @@ export class Ends {
     /** Sessions that were created after the call. */
     const spared = new Set<SessionKey>()
     const isDue = (key: SessionKey, reading: Reading) =>
-      reading.state === 'held' && !spared.has(key) && subjects.shows(key, reading.record, clock.now())
+      reading.state === 'held' && !spared.has(key) && subjects.isLive(key, reading.record, clock.now())
     const endEarly = (key: SessionKey) => {
       if (early.has(key)) return
-      const reading = order.isPending(key) ? undefined : glance(store, key)
+      const reading = order.isPending(key) ? undefined : readIfSync(store, key)
       if (reading && !isDue(key, reading)) return
       early.set(key, NOT_COUNTED)
       const ended = order.late([key], options, async (write) =>

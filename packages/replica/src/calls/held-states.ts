@@ -31,7 +31,7 @@ export class HeldStates {
     if (fenced || !this.catchUp.isOver || store.written(key)) return undefined
     const reading = store.read(key, 'memory') as Reading
     const now = settings.ports.clock.now()
-    const isLive = reading.state === 'held' && subjects.shows(key, reading.record, now)
+    const isLive = reading.state === 'held' && subjects.isLive(key, reading.record, now)
     return isLive ? new HeldState(store, reading, now) : undefined
   }
 }

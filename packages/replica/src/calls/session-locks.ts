@@ -143,7 +143,7 @@ export class SessionLocks {
   }
 
   #enqueue({ waiting }: Queue, ticket: Ticket): Ticket {
-    waiting.splice(waiting.findLastIndex(({ position: place }) => place <= ticket.position) + 1, 0, ticket)
+    waiting.splice(waiting.findLastIndex(({ position }) => position <= ticket.position) + 1, 0, ticket)
     return ticket
   }
 

@@ -99,19 +99,19 @@ export class ShardCopy {
    */
   async freeze(attempt: string): Promise<void> {
     const { links } = this.#runtime
-    const sealing: Freezing = { hasIsolated: !links.isIsolated, marking: undefined }
+    const freezing: Freezing = { hasIsolated: !links.isIsolated, marking: undefined }
     const check = () => {
-      if (this.#freezing !== sealing) throw new SojournError('SHARD_MOVED', 'the attempt to move is over')
+      if (this.#freezing !== freezing) throw new SojournError('SHARD_MOVED', 'the attempt to move is over')
     }
-    this.#freezing = sealing
+    this.#freezing = freezing
     links.isolate('the region moves')
     await this.#records.hold()
     do check()
     while (!(await this.#events.step()))
     await this.#records.finish(attempt, (successor) => this.#events.positionsIn(successor))
     check()
-    sealing.marking = this.#records.writeMoveMarker(attempt)
-    await sealing.marking
+    freezing.marking = this.#records.writeMoveMarker(attempt)
+    await freezing.marking
   }
 
   /** @deprecated Use {@link freeze}. */
@@ -121,12 +121,12 @@ export class ShardCopy {
 
   /** Cancels the switch. It may be called while the shard is being frozen. */
   async unfreeze(): Promise<void> {
-    const sealing = this.#freezing
-    if (sealing === undefined) return
+    const freezing = this.#freezing
+    if (freezing === undefined) return
     this.#freezing = undefined
-    await sealing.marking?.catch(() => {})
-    await this.#records.release(sealing.marking !== undefined)
-    if (sealing.hasIsolated && !this.#runtime.fenced) this.#runtime.links.rejoin()
+    await freezing.marking?.catch(() => {})
+    await this.#records.release(freezing.marking !== undefined)
+    if (freezing.hasIsolated && !this.#runtime.fenced) this.#runtime.links.rejoin()
   }
 
   /** Call it when the region has moved, or may have. Afterwards the replica can only be closed. */

@@ -4,11 +4,11 @@
  */
 import type { CloudEvent, EventSink, RejectedEvent } from '@sojourn/core/internal'
 import { quoted, SojournError } from '@sojourn/core/internal'
-import { SinkLine, type SinkLineOptions } from './sink-line.js'
+import { SinkConnection, type SinkConnectionOptions } from './sink-connection.js'
 
 const MAX_ERROR_CHARS = 500
 
-export interface CourierOptions extends SinkLineOptions {
+export interface CourierOptions extends SinkConnectionOptions {
   readonly maxBatchEvents: number
   readonly failed: (error: unknown) => void
 }
@@ -23,7 +23,7 @@ export class Courier {
   readonly maxBatchEvents: number
   readonly totals = { delivered: 0, failures: 0, deadLetters: 0, gaps: 0, takenOver: 0 }
   readonly #options: CourierOptions
-  readonly #connection: SinkLine
+  readonly #connection: SinkConnection
   readonly #deadLetters: Courier | undefined
   #lastError: string | undefined
   #closed = false
@@ -33,7 +33,7 @@ export class Courier {
     this.sink = sink
     this.maxBatchEvents = Math.min(options.maxBatchEvents, sink.maxBatchEvents ?? options.maxBatchEvents)
     this.#options = options
-    this.#connection = SinkLine.acquire(sink, options)
+    this.#connection = SinkConnection.acquire(sink, options)
     this.#deadLetters = deadLetters && new Courier(deadLetters, options)
   }
 

@@ -16,7 +16,7 @@ const timeText = (time: number): string => new Date(Math.min(time, MAX_TIME)).to
 export interface EnvelopesOptions {
   readonly region: string
   readonly shard: number
-  readonly openSubject: (sealed: Uint8Array) => string | undefined
+  readonly decryptSubject: (encrypted: Uint8Array) => string | undefined
   /** The maximum number of decrypted subjects to cache. */
   readonly maxSubjects: number
 }
@@ -71,10 +71,10 @@ export class Envelopes {
     return out
   }
 
-  #subject({ hash, sealed }: NonNullable<Fact['subject']>): string | undefined {
+  #subject({ hash, encrypted }: NonNullable<Fact['subject']>): string | undefined {
     const known = this.#subjects.get(hash)
     if (known !== undefined) return known
-    const subject = this.#options.openSubject(sealed)
+    const subject = this.#options.decryptSubject(encrypted)
     if (this.#subjects.size >= this.#options.maxSubjects) this.#subjects.clear()
     if (subject !== undefined) this.#subjects.set(hash, subject)
     return subject

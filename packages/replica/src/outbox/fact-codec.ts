@@ -15,7 +15,7 @@ export const writeFact = (out: ByteWriter, fact: Fact): void => {
   if (time !== undefined) out.u8(TAG.time).f64(time)
   if (reason) out.u8(TAG.reason).u8(REASONS.indexOf(reason))
   if (lifetime) out.u8(TAG.lifetime).f64(lifetime.createdAt).f64(lifetime.expiresAt)
-  if (subject) out.u8(TAG.subject).hex(subject.hash).bytes(subject.sealed)
+  if (subject) out.u8(TAG.subject).hex(subject.hash).bytes(subject.encrypted)
   if (login) out.u8(TAG.login).bytes(login)
   if (data) out.u8(TAG.data).text(data)
   if (sender) out.u8(TAG.sender).hex(sender.feed).f64(sender.at)
@@ -36,7 +36,7 @@ const readFact = (from: ByteReader): Fact => {
     if (tag === TAG.time) fact.time = from.f64()
     else if (tag === TAG.reason) fact.reason = REASONS[from.u8()]
     else if (tag === TAG.lifetime) fact.lifetime = { createdAt: from.f64(), expiresAt: from.f64() }
-    else if (tag === TAG.subject) fact.subject = { hash: from.hex(KEY_BYTES), sealed: from.bytes(from.left) }
+    else if (tag === TAG.subject) fact.subject = { hash: from.hex(KEY_BYTES), encrypted: from.bytes(from.left) }
     else if (tag === TAG.login) fact.login = from.bytes(from.left)
     else if (tag === TAG.data) fact.data = from.text(from.left)
     else if (tag === TAG.sender) fact.sender = { feed: from.hex(FEED_BYTES), at: from.f64() }

@@ -40,7 +40,7 @@ export interface Fact {
   time?: number | undefined
   reason?: EventData['reason']
   lifetime?: { readonly createdAt: number; readonly expiresAt: number } | undefined
-  subject?: { readonly hash: SubjectHash; readonly sealed: Uint8Array } | undefined
+  subject?: { readonly hash: SubjectHash; readonly encrypted: Uint8Array } | undefined
   /** The encoded details of the login. */
   login?: Uint8Array | undefined
   /** The session data that any sink may see, as JSON. */
@@ -68,7 +68,9 @@ export const eventId = (kind: EventKind, key: string, cause: string | number): s
 
 const subjectOf = ({ identity }: LiveRecord): Fact['subject'] => {
   const login = identity?.authentication
-  return login?.subject === undefined ? undefined : { hash: login.subject, sealed: encryptedSubjectIn(login.details) }
+  return login?.subject === undefined
+    ? undefined
+    : { hash: login.subject, encrypted: encryptedSubjectIn(login.details) }
 }
 
 /**

@@ -54,27 +54,27 @@ export class EventHistory {
   }
 
   /** Reads one page of events. @throws STORE_FAILED */
-  async page({ position: place, time }: EventStart, filter: Filter): Promise<EventPage> {
+  async page({ position: from, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { entryOffset } = this.#options
     const shifted = ({ entry, index }: EventOffset, by: number) => ({ entry: entry + by, index })
     // A lower position is from before the region moved, so fall back to the time.
-    const own = place && place.entry > entryOffset ? shifted(place, -entryOffset) : undefined
+    const own = from && from.entry > entryOffset ? shifted(from, -entryOffset) : undefined
     const page = await this.#page({ position: own, time }, filter)
     if (entryOffset === 0) return page
     const events = page.events.map((each) => ({ ...each, next: shifted(each.next, entryOffset) }))
     return { events, next: shifted(page.next, entryOffset), head: page.head + entryOffset }
   }
 
-  async #page({ position: place, time }: EventStart, filter: Filter): Promise<EventPage> {
+  async #page({ position: from, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { store, clock, envelopes } = this.#options
     const { head } = store.notes
     // A position beyond the end belongs to a journal that was lost, so fall back to the time.
-    const start = place && place.entry <= head + 1 ? place : await this.#positionAt(time)
+    const start = from && from.entry <= head + 1 ? from : await this.#positionAt(time)
     const events: EventPage['events'][number][] = []
     let next = start
     let bytes = 0
     // A reader that starts at the oldest event gets no gap for the entries that were dropped before it.
-    let isBeforeOldest = time === 0 && place === undefined
+    let isBeforeOldest = time === 0 && from === undefined
     for await (const entries of store.notes.read(start.entry - 1, head))
       for (const entry of entries) {
         const skipped = next.index

@@ -20,7 +20,7 @@ import { PurgeGate } from './purge-gate.js'
 import { RecordDelivery } from './record-delivery.js'
 import { Recorder } from './recorder.js'
 import { wants } from './selection.js'
-import { within } from './sink-line.js'
+import { within } from './sink-connection.js'
 import { TransitionDelivery } from './transition-delivery.js'
 
 /** Commits within this time share a batch, because each batch has a fixed cost in the process and in the broker. */
@@ -49,7 +49,7 @@ export interface OutboxHost {
   readonly settings: ReplicaSettings
   readonly store: RecordStore
   readonly links: Iterable<ReportLink>
-  readonly logins: { openSubject(sealed: Uint8Array): string | undefined }
+  readonly logins: { decryptSubject(encrypted: Uint8Array): string | undefined }
   readonly progress: { regionOf(feed: string): string | undefined }
   failed(error: unknown): void
 }
@@ -81,8 +81,8 @@ export class Outbox {
     this.#host = host
     const filters = [events, ...events.sinks.filter(({ records }) => !records)]
     this.#recorder = new Recorder({ store, clock, purgeGraceMs, filters })
-    const openSubject = (sealed: Uint8Array) => host.logins.openSubject(sealed)
-    this.#envelopes = new Envelopes({ region, shard, openSubject, maxSubjects: limits.maxCacheEntries })
+    const decryptSubject = (encrypted: Uint8Array) => host.logins.decryptSubject(encrypted)
+    this.#envelopes = new Envelopes({ region, shard, decryptSubject, maxSubjects: limits.maxCacheEntries })
     const regionOf = (feed: string) => host.progress.regionOf(feed)
     this.#history = new EventHistory({
       region,
@@ -188,15 +188,15 @@ export class Outbox {
   /** Sends our report on a new link. Call it before any commit is sent, so that the peer knows who delivers what. */
   greet(link: ReportLink): void {
     const { region, feed } = link.peer
-    if (!link.can('events')) this.#reports.heard(region, { type: 'delivered', feed, lineage: [], sinks: [] })
+    if (!link.can('events')) this.#reports.received(region, { type: 'delivered', feed, lineage: [], sinks: [] })
     else if (this.#deliveries.length > 0) link.send(this.#report)
   }
 
   /**
    * Handles a peer's report. A region without sinks reports only in response, so that the peer does not wait for it.
    */
-  heard(link: ReportLink, report: Delivered): void {
-    if (this.#deliveries.length > 0) this.#reports.heard(link.peer.region, report)
+  received(link: ReportLink, report: Delivered): void {
+    if (this.#deliveries.length > 0) this.#reports.received(link.peer.region, report)
     else if (report.sinks.length > 0 && link.hasCapacity) link.send(this.#report)
   }
 

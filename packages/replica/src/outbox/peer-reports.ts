@@ -9,7 +9,7 @@ import type { Delivered } from '@sojourn/wire'
  * The delivery state of a fact that another region is responsible for. `delivered`: that region has confirmed it.
  * `awaited`: it may still do so. `orphaned`: it never will, so this region must deliver the fact.
  */
-export type Fate = 'delivered' | 'awaited' | 'orphaned'
+export type DeliveryState = 'delivered' | 'awaited' | 'orphaned'
 
 /**
  * The facts that one region must deliver to a sink: the commits of its feed, or the expiries of the sessions that it
@@ -39,7 +39,7 @@ export class PeerReports {
     this.#options = options
   }
 
-  heard(region: string, report: Delivered): void {
+  received(region: string, report: Delivered): void {
     this.#reports.set(region, report)
     this.#reportedAt.set(region, this.#options.clock.monotonic())
     this.#gone.delete(region)
@@ -57,11 +57,11 @@ export class PeerReports {
    * Returns the delivery state of a fact.
    * @param at the position of the fact, in the duty's measure
    */
-  fateOf(duty: Duty, at: number): Fate {
+  deliveryStateOf(duty: Duty, at: number): DeliveryState {
     const { peers } = this.#options
     for (const [region, report] of this.#reports) {
-      const fate = fateIn(report, duty, at)
-      if (fate) return fate === 'awaited' && (this.#gone.has(region) || !peers.has(region)) ? 'orphaned' : fate
+      const state = deliveryStateIn(report, duty, at)
+      if (state) return state === 'awaited' && (this.#gone.has(region) || !peers.has(region)) ? 'orphaned' : state
     }
     // The feed may belong to a region that has not reported yet.
     for (const region of peers.keys()) if (!this.#reports.has(region) && !this.#gone.has(region)) return 'awaited'
@@ -70,7 +70,7 @@ export class PeerReports {
 }
 
 /** Returns the state of a fact according to one report, or undefined if its feed is not the reporting region's. */
-const fateIn = (report: Delivered, { sink, feed, measure }: Duty, at: number): Fate | undefined => {
+const deliveryStateIn = (report: Delivered, { sink, feed, measure }: Duty, at: number): DeliveryState | undefined => {
   const ancestor = report.feed === feed ? undefined : report.lineage.find((each) => each.feed === feed)
   if (report.feed !== feed && ancestor === undefined) return undefined
   const progress = report.sinks.find(({ name }) => name === sink)

@@ -5,7 +5,7 @@
 import type { FeedId } from '@sojourn/core/internal'
 import type { Fact } from './facts.js'
 import type { JournalPosition } from './journal-position.js'
-import type { Duty, Fate, PeerReports } from './peer-reports.js'
+import type { DeliveryState, Duty, PeerReports } from './peer-reports.js'
 
 /** Facts that were recorded within this time share a span. */
 const SPAN_MS = 1_000
@@ -33,18 +33,18 @@ export class Standby {
    * Returns the delivery state of a peer's fact, and remembers the fact if it is still awaited.
    * @param after the journal position before the fact's entry
    */
-  consider({ kind, sender }: Fact, after: JournalPosition): Fate {
+  consider({ kind, sender }: Fact, after: JournalPosition): DeliveryState {
     const { feed, at } = sender!
     const measure = kind === 'expired' ? 'expiredThrough' : 'sequence'
-    const fate = this.#reports.fateOf({ sink: this.#sink, feed, measure }, at)
-    if (fate !== 'awaited') return fate
+    const state = this.#reports.deliveryStateOf({ sink: this.#sink, feed, measure }, at)
+    if (state !== 'awaited') return state
     const spans = this.#spans[measure].get(feed) ?? []
     const last = spans.at(-1)
     if (last && (after.time - last.after.time < SPAN_MS || spans.length >= MAX_SPANS)) {
       last.lowest = Math.min(last.lowest, at)
       last.highest = Math.max(last.highest, at)
     } else this.#spans[measure].set(feed, [...spans, { after, lowest: at, highest: at }])
-    return fate
+    return state
   }
 
   /** The journal position before the first awaited fact. */
@@ -59,15 +59,17 @@ export class Standby {
     for (const measure of ['sequence', 'expiredThrough'] as const)
       for (const [feed, spans] of this.#spans[measure]) {
         const duty = { sink: this.#sink, feed, measure }
-        while (spans.length > 0 && this.#fateOf(duty, spans[0]!) === 'delivered') spans.shift()
+        while (spans.length > 0 && this.#deliveryStateOf(duty, spans[0]!) === 'delivered') spans.shift()
         if (spans.length === 0) this.#spans[measure].delete(feed)
-        else hasOrphans ||= this.#fateOf(duty, spans[0]!) === 'orphaned'
+        else hasOrphans ||= this.#deliveryStateOf(duty, spans[0]!) === 'orphaned'
       }
     return hasOrphans
   }
 
-  #fateOf(duty: Duty, { lowest, highest }: Span): Fate {
-    return this.#reports.fateOf(duty, lowest) === 'orphaned' ? 'orphaned' : this.#reports.fateOf(duty, highest)
+  #deliveryStateOf(duty: Duty, { lowest, highest }: Span): DeliveryState {
+    return this.#reports.deliveryStateOf(duty, lowest) === 'orphaned'
+      ? 'orphaned'
+      : this.#reports.deliveryStateOf(duty, highest)
   }
 
   clear(): void {

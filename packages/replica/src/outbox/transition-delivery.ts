@@ -54,7 +54,7 @@ export class TransitionDelivery extends Delivery {
 
   protected async catchUp(): Promise<void> {
     await this.#readJournal()
-    while (this.#gap) await this.#fill(this.#gap)
+    while (this.#gap) await this.#fillGap(this.#gap)
   }
 
   async #readJournal(): Promise<void> {
@@ -138,7 +138,7 @@ export class TransitionDelivery extends Delivery {
   }
 
   /** Sends the state of every session that has changed or expired since a position. */
-  async #fill(since: JournalPosition): Promise<void> {
+  async #fillGap(since: JournalPosition): Promise<void> {
     const { index } = this.options.store
     for (const keys of index.keys()) {
       const changed = keys.filter((key) => {

@@ -88,7 +88,7 @@ export class Dialers {
   }
 
   /** Cancels the planned attempts and resets the backoff, so that the next {@link dialAll} starts at once. */
-  rest(): void {
+  reset(): void {
     for (const dialer of this.#dialers.values()) {
       dialer.timer?.cancel()
       dialer.timer = undefined

@@ -38,7 +38,7 @@ export class DuplicateRegions {
   }
 
   /** Records the feed of a link that was accepted. */
-  met(region: string, feed: FeedId): void {
+  recordFeed(region: string, feed: FeedId): void {
     const feeds = this.#feeds.get(region) ?? []
     if (feeds.includes(feed)) return
     feeds.push(feed)
@@ -58,7 +58,7 @@ export class DuplicateRegions {
     if (current.isClosed || current.peer.feed === feed) return undefined
     const isKnown = this.#feeds.get(region)?.includes(feed) ?? false
     if (!isKnown && !this.#isAlive(current)) return undefined
-    this.met(region, feed)
+    this.recordFeed(region, feed)
     const feeds = this.#feeds.get(region)!
     const error = new SojournError(
       'LINK_REGION_TAKEN',

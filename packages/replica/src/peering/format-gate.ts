@@ -114,12 +114,12 @@ export class FormatGate {
   /** Starts checking. If the store can switch without any peer, resolves when that switch is stored. */
   async start(): Promise<void> {
     const { formatHost, region } = this.#options
-    const hold = this.#blockingOption
+    const blocker = this.#blockingOption
     if (this.#isReached) {
       formatHost?.reached()
-      const text = `${hold}, but ${quoted(region)} has format ${FORMATS.newest} already, and keeps it. Only a backup from before leads back`
-      if (hold) warnOnce('SOJOURN_FORMAT', text)
-    } else if (hold === undefined) {
+      const text = `${blocker}, but ${quoted(region)} has format ${FORMATS.newest} already, and keeps it. Only a backup from before leads back`
+      if (blocker) warnOnce('SOJOURN_FORMAT', text)
+    } else if (blocker === undefined) {
       this.#task.every(CHECK_MS, () => (this.#isUnwritten ? this.#write() : this.#check()))
       this.#check()
       await this.#writing

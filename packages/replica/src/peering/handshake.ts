@@ -40,11 +40,11 @@ export interface HandshakeOptions {
   readonly maxFrameBytes: number
   /** Called when the other side has proven that it knows the secret. */
   readonly authenticated: () => void
-  readonly ready: (peer: Met) => void
+  readonly ready: (peer: AuthenticatedPeer) => void
 }
 
 /** The result of a successful handshake. */
-export interface Met {
+export interface AuthenticatedPeer {
   readonly region: string
   readonly hello: Hello
   readonly dialed: boolean

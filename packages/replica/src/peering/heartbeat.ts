@@ -13,7 +13,7 @@ export interface LinkHeartbeatOptions {
   readonly linkTimeoutMs: number
   readonly maxClockSkewMs: number
   /** The maximum age of the peer's first message, which may have been delayed by a pause of this process. */
-  readonly greetedMs: number
+  readonly helloAgeMs: number
 }
 
 export class LinkHeartbeat {
@@ -32,7 +32,7 @@ export class LinkHeartbeat {
   constructor(options: LinkHeartbeatOptions) {
     this.#options = options
     this.#openedAt = this.#receivedAt = this.#beatAt = options.clock.monotonic()
-    this.#greetedAt = this.#openedAt - options.greetedMs
+    this.#greetedAt = this.#openedAt - options.helloAgeMs
   }
 
   /** The round-trip time in milliseconds; undefined before the first answer. */
@@ -51,7 +51,7 @@ export class LinkHeartbeat {
   }
 
   /** Records that a frame was received. */
-  heard(): void {
+  frameReceived(): void {
     this.#receivedAt = this.#options.clock.monotonic()
   }
 
@@ -102,7 +102,7 @@ export class LinkHeartbeat {
    */
   checkSkew(theirs: ShownClock, ageMs: number): void {
     const { region, clock, maxClockSkewMs } = this.#options
-    clock.heard(region, theirs, ageMs)
+    clock.recordPeerClock(region, theirs, ageMs)
     const aheadMs = theirs.clock - clock.wall()
     this.#skewMs = aheadMs + ageMs / 2
     if (aheadMs > maxClockSkewMs || aheadMs + ageMs < -maxClockSkewMs)

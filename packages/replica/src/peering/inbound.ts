@@ -10,7 +10,7 @@ import type { FeedId, MaybePromise, SessionKey, VectorEntry } from '@sojourn/cor
 import { SojournError } from '@sojourn/core/internal'
 import type { Segment } from '@sojourn/wire'
 import type { Peer } from './handshake.js'
-import type { Applied, Arrived } from './intake.js'
+import type { Applied, ReceivedItems } from './intake.js'
 import type { ReplicationProgress } from './replication-progress.js'
 
 /** An acknowledgement of the feed through `through`, which waits for the conditions below. */
@@ -42,7 +42,7 @@ export interface InboundOptions {
   /** The maximum size of the segments that are queued while records are being read. */
   readonly maxPendingBytes: number
   /** Commits the items of a segment, all or none. */
-  readonly apply: (arrived: Arrived) => MaybePromise<Applied>
+  readonly apply: (arrived: ReceivedItems) => MaybePromise<Applied>
   readonly want: (keys: readonly SessionKey[]) => void
   readonly resume: (from: number, epoch: number) => void
   /** Called when a segment is on disk but cannot be acknowledged yet, so that the peer can keep sending. */
@@ -133,7 +133,7 @@ export class Inbound {
     this.#through = Math.max(this.#through, segment.through)
     const own = this.#enqueue(segment, wants)
     const written = () => {
-      for (const claim of own) claim.unwritten--
+      for (const ack of own) ack.unwritten--
       settle()
       if (this.#pending.includes(own.at(-1)!) || segment.mode === 'catchup')
         this.#options.received(segment.through, segment.epoch)
@@ -184,7 +184,7 @@ export class Inbound {
 
   /** The leading acknowledgements that wait for nothing except, possibly, other feeds. */
   get ready(): readonly PendingAck[] {
-    const blocked = this.#pending.findIndex((claim) => !isComplete(claim))
+    const blocked = this.#pending.findIndex((ack) => !isComplete(ack))
     return blocked < 0 ? this.#pending : this.#pending.slice(0, blocked)
   }
 
@@ -219,14 +219,14 @@ export class Inbound {
 
   /** Completes the first `count` pending acknowledgements. */
   acknowledge(count: number): void {
-    const { progress, onAcknowledged: claimed } = this.#options
+    const { progress, onAcknowledged } = this.#options
     const done = this.#pending.splice(0, count)
     for (const { through, whole } of done) {
       if (whole) progress.advance(this.feed, through)
       else progress.scanned(this.feed, through)
     }
     for (const { holds } of done) for (const [feed, through] of holds) progress.advance(feed, through)
-    claimed(
+    onAcknowledged(
       done.some(({ prompt }) => prompt),
       done.at(-1)?.whole === true,
     )
@@ -242,7 +242,7 @@ export class Inbound {
    * Handles the head and vector in a peer's heartbeat. If we have its feed up to that head, we also have everything
    * that its vector covers.
    */
-  heard(head: number, vector: readonly VectorEntry[]): void {
+  receivedHead(head: number, vector: readonly VectorEntry[]): void {
     const { progress } = this.#options
     if (this.#pending.length === 0 && this.#through >= head) {
       for (const { feed, through } of vector) progress.advance(feed, through)
@@ -328,23 +328,21 @@ const unmetNeed = (
  * is derived from the segment, so it cannot satisfy the segment's own needs.
  */
 export const settleAcknowledgements = (inbounds: readonly Inbound[]): void => {
-  const claims = inbounds.map((inbound) => ({ inbound, ready: inbound.ready, count: 0 }))
-  for (const claim of claims) claim.count = claim.ready.length
+  const links = inbounds.map((inbound) => ({ inbound, ready: inbound.ready, count: 0 }))
+  for (const link of links) link.count = link.ready.length
   for (let settled = false; !settled; ) {
     settled = true
     const assumed = new Map<FeedId, number>()
     const assume = (feed: FeedId, through: number) => assumed.set(feed, Math.max(assumed.get(feed) ?? 0, through))
-    for (const { inbound, ready, count } of claims)
+    for (const { inbound, ready, count } of links)
       for (const { through, whole } of ready.slice(0, count)) if (whole) assume(inbound.feed, through)
-    for (const claim of claims) {
-      const { progress } = claim.inbound
-      const unmet = claim.ready
-        .slice(0, claim.count)
-        .findIndex((claim) => unmetNeed(claim, progress, assumed) !== undefined)
+    for (const link of links) {
+      const { progress } = link.inbound
+      const unmet = link.ready.slice(0, link.count).findIndex((ack) => unmetNeed(ack, progress, assumed) !== undefined)
       if (unmet < 0) continue
-      claim.count = unmet
+      link.count = unmet
       settled = false
     }
   }
-  for (const { inbound, count } of claims) if (count > 0) inbound.acknowledge(count)
+  for (const { inbound, count } of links) if (count > 0) inbound.acknowledge(count)
 }

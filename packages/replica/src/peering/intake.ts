@@ -36,7 +36,7 @@ export interface IntakeOptions {
 }
 
 /** The items of one segment of a peer's feed. */
-export interface Arrived {
+export interface ReceivedItems {
   readonly region: string
   readonly items: readonly Uint8Array[]
   readonly origin: Origin
@@ -83,14 +83,18 @@ export class Intake {
    * once it is acceptable.
    * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID, STORE_FAILED
    */
-  apply(arrived: Arrived): MaybePromise<Applied> {
+  apply(arrived: ReceivedItems): MaybePromise<Applied> {
     const items = arrived.items.map(decodeItem)
     const keys = items.map(({ key }) => key)
     const take = (readings: readonly Reading[]) => this.#take(arrived, items, readings)
     return this.#options.store.load(keys, take, arrived.isCatchUp ? 'scan' : 'decision')
   }
 
-  #take({ region, items: encoded, origin, isCatchUp }: Arrived, items: readonly Item[], readings: readonly Reading[]) {
+  #take(
+    { region, items: encoded, origin, isCatchUp }: ReceivedItems,
+    items: readonly Item[],
+    readings: readonly Reading[],
+  ) {
     const { store } = this.#options
     const context = this.#context
     /** The records that earlier items have changed. */

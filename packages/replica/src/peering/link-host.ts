@@ -41,7 +41,7 @@ export interface LinkHost<Link> {
   readonly repair: RecordRepair
   readonly reads: QuorumReads
   readonly digests: Digests
-  readonly outbox: Pick<Outbox, 'greet' | 'heard'>
+  readonly outbox: Pick<Outbox, 'greet' | 'received'>
   readonly options: SharedOptions
   readonly format: FormatGate
   readonly split: SplitGate

@@ -16,7 +16,7 @@ import {
   NEEDED_CAPABILITIES,
   type Records,
 } from '@sojourn/wire'
-import type { Met, Peer } from './handshake.js'
+import type { AuthenticatedPeer, Peer } from './handshake.js'
 import { LinkHeartbeat } from './heartbeat.js'
 import { Inbound } from './inbound.js'
 import type { Applied } from './intake.js'
@@ -52,16 +52,16 @@ export class Link {
   #closed = false
   #closedFor: SojournError | undefined
 
-  /** @param greetedMs the maximum age of the peer's hello */
-  constructor(host: LinkHost<Link>, connection: Connection, peer: Met, greetedMs: number) {
+  /** @param helloAgeMs the maximum age of the peer's hello */
+  constructor(host: LinkHost<Link>, connection: Connection, peer: AuthenticatedPeer, helloAgeMs: number) {
     const { hello } = peer
     this.#host = host
     this.#connection = connection
     this.dialed = peer.dialed
     this.#agreement = peer.agreement
     this.peer = { region: peer.region, feed: hello.feed, linked: new Set([hello.feed, ...hello.linked]) }
-    this.heartbeat = new LinkHeartbeat({ ...host, region: peer.region, greetedMs })
-    this.heartbeat.checkSkew(hello, greetedMs)
+    this.heartbeat = new LinkHeartbeat({ ...host, region: peer.region, helloAgeMs })
+    this.heartbeat.checkSkew(hello, helloAgeMs)
     const { store, progress, limits, clock } = host
     progress.introduce(peer.region, hello.feed, hello.vector)
     const from = resumeFrom(progress.vector, hello.feed, hello.lineage)
@@ -94,7 +94,7 @@ export class Link {
       received: (through, epoch) => this.send({ type: 'received', through, epoch }),
       settle: () => host.settle(),
       onAcknowledged: (prompt, whole) => {
-        this.#acks.owe(prompt)
+        this.#acks.scheduleReport(prompt)
         if (whole) host.delivered(this)
       },
       failed: (error) => this.#fail(error),
@@ -120,7 +120,7 @@ export class Link {
 
   get status() {
     const { store, progress, clock } = this.#host
-    const unacked = this.#outbound.owed
+    const unacked = this.#outbound.unacked
     const since = unacked > 0 ? store.tail.firstAfter(progress.heldBy(this.peer.feed, store.actor)) : undefined
     return {
       state: this.#outbound.state,
@@ -196,7 +196,7 @@ export class Link {
 
   /** Handles a frame. @throws an error after which the connection must be closed */
   received(frame: Uint8Array): void {
-    this.heartbeat.heard()
+    this.heartbeat.frameReceived()
     this.#dispatch(decodeMessage(frame, this.#host.limits.maxFrameBytes))
   }
 
@@ -254,7 +254,7 @@ export class Link {
         host.split.received(this, message)
         break
       case 'delivered':
-        host.outbox.heard(this, message)
+        host.outbox.received(this, message)
         break
       default:
         throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame on an established link`)
@@ -312,13 +312,13 @@ export class Link {
   onFeedAdvanced(feed: FeedId): void {
     if (feed !== this.peer.feed) {
       this.#outbound.onFeedAdvanced(feed)
-      if (!this.peer.linked.has(feed)) this.#acks.owe(false)
+      if (!this.peer.linked.has(feed)) this.#acks.scheduleReport(false)
     }
   }
 
   /** Called when another link has reported progress, which may have to be relayed to this peer. */
   learned(): void {
-    this.#acks.owe(false)
+    this.#acks.scheduleReport(false)
   }
 
   /**
@@ -327,7 +327,7 @@ export class Link {
    */
   linksChanged(lost: boolean): void {
     // Acknowledgements that can no longer be sent directly must be relayed by this peer.
-    this.#acks.owe(false)
+    this.#acks.scheduleReport(false)
     if (lost) this.inbound.restart()
     else this.challenge()
   }
@@ -372,9 +372,9 @@ export class Link {
     this.#acked(message.vector.map(({ feed, through }) => ({ region, holder, feed, through })))
     this.#peerHead = message.head
     this.#catchUpTarget = Math.min(this.#catchUpTarget, message.head)
-    this.inbound.heard(message.head, message.vector)
+    this.inbound.receivedHead(message.head, message.vector)
     if (progress.through(this.peer.feed) >= message.head) this.#host.delivered(this)
-    if (this.isLive && this.can('digest')) this.#answer(this.#host.digests.heard(this.peer, message.sum))
+    if (this.isLive && this.can('digest')) this.#answer(this.#host.digests.receivedSum(this.peer, message.sum))
   }
 
   #fail(error: unknown): void {

@@ -10,7 +10,7 @@ import { Dialers } from './dialers.js'
 import { DuplicateRegions } from './duplicate-regions.js'
 import { FirstLinks } from './first-links.js'
 import { FormatGate, type FormatGateOptions } from './format-gate.js'
-import { Handshake, type Met } from './handshake.js'
+import { type AuthenticatedPeer, Handshake } from './handshake.js'
 import { settleAcknowledgements } from './inbound.js'
 import { LAPSED, Link } from './link.js'
 import { type Failures, type LinkChange, LinkHistory, type Traffic } from './link-history.js'
@@ -221,7 +221,7 @@ export class Links {
   }
 
   #closeAll(why: SojournError): void {
-    this.#dialers.rest()
+    this.#dialers.reset()
     for (const { connection } of this.#pending) connection.close(why.message)
     for (const link of [...this.#links.values()]) link.close(why)
   }
@@ -248,13 +248,13 @@ export class Links {
       clock,
       timeoutMs: linkTimeoutMs,
       handshake: (ready) => this.#handshake(connection, dials, ready),
-      met: (peer, greetedMs) => {
+      createLink: (peer, helloAgeMs) => {
         this.format.admit(peer.agreement)
         this.#resolveDuplicate(peer.region, peer.hello.feed)
         succession.greeted(peer.region, peer.hello)
-        return this.#admit(new Link(this.#host, this.#countingTraffic(connection, peer.region), peer, greetedMs))
+        return this.#admit(new Link(this.#host, this.#countingTraffic(connection, peer.region), peer, helloAgeMs))
       },
-      heard: (region, bytes) => {
+      frameReceived: (region, bytes) => {
         this.#history.trafficWith(region).received += bytes
         succession.answered(region)
       },
@@ -275,7 +275,7 @@ export class Links {
     return pending
   }
 
-  #handshake(connection: Connection, dials: string | undefined, ready: (peer: Met) => void): Handshake {
+  #handshake(connection: Connection, dials: string | undefined, ready: (peer: AuthenticatedPeer) => void): Handshake {
     const { region, secret, acceptedSecret, random, peers, hello } = this.#options
     return new Handshake({
       connection,
@@ -370,7 +370,7 @@ export class Links {
       )
     }
     this.#links.set(region, link)
-    this.#duplicates.met(region, link.peer.feed)
+    this.#duplicates.recordFeed(region, link.peer.feed)
     this.first.changed()
     if (!current) this.#options.changed({ region, state: 'up' })
     link.start()

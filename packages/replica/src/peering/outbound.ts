@@ -86,7 +86,7 @@ export class Outbound {
   }
 
   /** The number of commits that the peer has not acknowledged, except those that it gets from other regions. */
-  get owed(): number {
+  get unacked(): number {
     const { store, progress, peer } = this.#options
     const acked = progress.heldBy(peer.feed, store.actor)
     return store.committed - (acked >= this.#segments.through ? Math.max(acked, this.#position) : acked)

@@ -4,7 +4,7 @@
  */
 import type { Clock, Connection, ConnectionFault, ConnectionHandler, ErrorCode, Timer } from '@sojourn/core/internal'
 import { isSojournError, parseError, SojournError } from '@sojourn/core/internal'
-import type { Handshake, Met } from './handshake.js'
+import type { AuthenticatedPeer, Handshake } from './handshake.js'
 import type { Link } from './link.js'
 
 /** How a connection ended. */
@@ -22,14 +22,14 @@ export interface PendingLinkOptions {
   readonly clock: Clock
   /** The time limit for connecting and for the handshake. Milliseconds. */
   readonly timeoutMs: number
-  readonly handshake: (ready: (peer: Met) => void) => Handshake
+  readonly handshake: (ready: (peer: AuthenticatedPeer) => void) => Handshake
   /**
    * Creates the link once the peer is authenticated.
-   * @param greetedMs the maximum age of the peer's first message
+   * @param helloAgeMs the maximum age of the peer's first message
    * @throws an error that refuses the peer
    */
-  readonly met: (peer: Met, greetedMs: number) => Link
-  readonly heard: (region: string, bytes: number) => void
+  readonly createLink: (peer: AuthenticatedPeer, helloAgeMs: number) => Link
+  readonly frameReceived: (region: string, bytes: number) => void
   /** Called when the handshake is over: the connection has ended or become a link. */
   readonly settled: (pending: PendingLink) => void
   readonly ended: (link: Link | undefined, ended: ConnectionEnd) => void
@@ -55,7 +55,7 @@ export class PendingLink implements ConnectionHandler {
     const startedAt = clock.monotonic()
     this.#handshake = options.handshake((peer) => {
       this.#settle()
-      this.#link = options.met(peer, clock.monotonic() - startedAt)
+      this.#link = options.createLink(peer, clock.monotonic() - startedAt)
       this.#state = 'linked'
     })
     this.#handshakeTimer = clock.after(timeoutMs, () => {
@@ -90,7 +90,7 @@ export class PendingLink implements ConnectionHandler {
     if (this.#state === 'refused') return
     try {
       if (this.#link) {
-        this.#options.heard(this.#link.peer.region, frame.length)
+        this.#options.frameReceived(this.#link.peer.region, frame.length)
         this.#link.received(frame)
       } else this.#handshake.received(frame)
     } catch (error) {

@@ -13,7 +13,7 @@ interface Holder {
   readonly vector: Map<FeedId, number>
 }
 
-export interface KnowledgeOptions {
+export interface ReplicationProgressOptions {
   readonly region: string
   /** This replica's own feed. */
   readonly feed: FeedId
@@ -29,7 +29,7 @@ export interface KnowledgeOptions {
 
 /** This replica's vector, and the known vectors of the others. */
 export class ReplicationProgress {
-  readonly #options: KnowledgeOptions
+  readonly #options: ReplicationProgressOptions
   /** Our progress on other feeds. It is raised only when the commits are on disk. */
   readonly #vector = new Map<FeedId, number>()
   /** The progress of incomplete scans. It is not stored, so a reopened replica scans again. */
@@ -40,7 +40,7 @@ export class ReplicationProgress {
   /** For each region, the feeds of its earlier runs, which will never grow again. */
   readonly #retired = new Map<string, Set<FeedId>>()
 
-  constructor(options: KnowledgeOptions) {
+  constructor(options: ReplicationProgressOptions) {
     this.#options = options
     for (const { feed, through } of options.restored) this.#vector.set(feed, through)
   }
@@ -228,7 +228,7 @@ export class Acknowledgements {
   }
 
   /** Schedules a report. @param prompt true if a write waits for it */
-  owe(prompt: boolean): void {
+  scheduleReport(prompt: boolean): void {
     if (prompt) this.#report()
     else this.#timer ??= this.#options.clock.after(ACK_DELAY_MS, () => this.#report())
   }

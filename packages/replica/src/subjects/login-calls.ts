@@ -95,7 +95,7 @@ export class LoginCalls {
         (record, now) => {
           const decided = createSession(record, now, request)
           if (options.loggedInAt === undefined || 'refusal' in decided) return decided
-          return subjects.cutOf(key, decided.next as LiveRecord) ? LOGGED_OUT : decided
+          return subjects.cutoffEnding(key, decided.next as LiveRecord) ? LOGGED_OUT : decided
         },
         ({ entry }) => {
           created(key)
@@ -259,7 +259,7 @@ export class LoginCalls {
     const before = [...others]
     this.#loginsInProgress.set(subject, others.add(key))
     try {
-      const shown = await this.#runtime.subjects.shownOf(subject)
+      const shown = await this.#runtime.subjects.liveSessionsOf(subject)
       const taken = new Set([...before, ...shown.map((each) => each.key)])
       taken.delete(key)
       if (taken.size < limit) return await login()

@@ -186,14 +186,14 @@ export class Logins {
   }
 
   /** Decrypts a subject. Returns undefined if it was encrypted with a different key. */
-  openSubject(sealed: Uint8Array): string | undefined {
-    return this.#keys?.open(sealed)
+  decryptSubject(encrypted: Uint8Array): string | undefined {
+    return this.#keys?.decrypt(encrypted)
   }
 
   #decode(details: Uint8Array): ShownIdentity {
     const { encryptedSubject, device, time, acr, amr } = decodeDetails(details)
     return {
-      subject: encryptedSubject && this.openSubject(encryptedSubject),
+      subject: encryptedSubject && this.decryptSubject(encryptedSubject),
       device,
       // Frozen, because all readers of the record share this object.
       auth: Object.freeze({

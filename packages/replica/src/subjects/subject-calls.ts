@@ -36,7 +36,7 @@ import {
   subjectText,
 } from '@sojourn/core/internal'
 import type { Reading } from '@sojourn/store'
-import { glance } from '../calls/call-order.js'
+import { readIfSync } from '../calls/call-order.js'
 import { type Commits, UNREADABLE } from '../calls/commits.js'
 import type { Ends } from '../calls/ends.js'
 import type { Runtime } from '../runtime.js'
@@ -55,7 +55,7 @@ export class SubjectCalls {
 
   async *sessionsOf(subject: string | number): AsyncIterable<SubjectSession> {
     const { subjects, logins } = this.#runtime
-    for (const shown of await subjects.shownOf(logins.hashOf(subjectText(subject)))) yield logins.listed(shown)
+    for (const shown of await subjects.liveSessionsOf(logins.hashOf(subjectText(subject)))) yield logins.listed(shown)
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions): Promise<EndReceipt> {
@@ -73,7 +73,7 @@ export class SubjectCalls {
     const { key } = resolveId(id)
     this.#commits.lookUp(key, options)
     const login = [...this.#commits.order.logins].findLast((each) => each.key === key)
-    const subject = login?.names[0] ?? subjectOf(glance(this.#runtime.store, key))
+    const subject = login?.names[0] ?? subjectOf(readIfSync(this.#runtime.store, key))
     const end = (late: EndHandleOptions) => this.#endOthers(id, late)
     return subject === undefined
       ? this.#commits.order.late([key], options, end)
@@ -134,8 +134,8 @@ export class SubjectCalls {
     end: (options: EndHandleOptions) => Promise<EndReceipt>,
   ): Promise<EndReceipt> {
     const logins = [...this.#commits.order.logins].flatMap(({ key, names }) => (names.includes(name) ? key : []))
-    const holds = [...new Set([cutoffKey(name), ...logins, ...this.#runtime.subjects.keysNow(name)])]
-    return this.#commits.order.late(holds, options, end, [name, ...except, ...holds])
+    const blocked = [...new Set([cutoffKey(name), ...logins, ...this.#runtime.subjects.keysNow(name)])]
+    return this.#commits.order.late(blocked, options, end, [name, ...except, ...blocked])
   }
 
   async #writeCutoff(
@@ -145,7 +145,7 @@ export class SubjectCalls {
   ): Promise<EndReceipt> {
     const { subjects, store } = this.#runtime
     const reason = options.reason ?? DEFAULT_END_REASON
-    const shown = await subjects.shownOf(subject)
+    const shown = await subjects.liveSessionsOf(subject)
     const { entry, ended } = this.#newCutoff(subject, shown, except, reason)
     // A login stamped by a wrong clock is later than any valid cutoff, so end its session individually.
     const ahead = shown.filter(

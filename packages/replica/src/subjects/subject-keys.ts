@@ -51,7 +51,7 @@ export class SubjectKeys {
   }
 
   /** Decrypts a subject. Returns undefined if the bytes are invalid or were encrypted with a different key. */
-  open(sealed: Uint8Array): string | undefined {
-    return openBytes(this.#encryptionKey, NO_ASSOCIATED_DATA, sealed)?.toString()
+  decrypt(encrypted: Uint8Array): string | undefined {
+    return openBytes(this.#encryptionKey, NO_ASSOCIATED_DATA, encrypted)?.toString()
   }
 }

@@ -36,7 +36,7 @@ import {
   Task,
 } from '@sojourn/core/internal'
 import type { Commit, Reading, RecordStore } from '@sojourn/store'
-import { glance } from '../calls/call-order.js'
+import { readIfSync } from '../calls/call-order.js'
 
 /** How many sessions are checked before yielding to the event loop. */
 const SESSIONS_PER_TICK = 64
@@ -131,7 +131,7 @@ export class Subjects {
     const session = record.others && providerSessionOf(record)
     if (session && isLogin)
       this.#providerLogins.set(session, { holder: subject, stamp, horizon: record.limit.deadline })
-    const isCut = this.cutOf(key, record) !== undefined
+    const isCut = this.cutoffEnding(key, record) !== undefined
     if (isCut || this.#options.maxPerSubject !== undefined) this.#schedule(subject)
     if (session && (isCut || isLogin)) this.#schedule(session)
   }
@@ -172,12 +172,12 @@ export class Subjects {
   }
 
   /** Returns true if a session is live at `now` and no cutoff has ended it. */
-  shows(key: SessionKey, record: SessionRecord, now: number): record is LiveRecord {
-    return isVisible(record, now) && this.cutOf(key, record) === undefined
+  isLive(key: SessionKey, record: SessionRecord, now: number): record is LiveRecord {
+    return isVisible(record, now) && this.cutoffEnding(key, record) === undefined
   }
 
   /** Returns the cutoff that ends a session, if there is one. */
-  cutOf(key: SessionKey, record: LiveRecord): CutoffEntry | undefined {
+  cutoffEnding(key: SessionKey, record: LiveRecord): CutoffEntry | undefined {
     if (this.#cutoffs.size === 0) return undefined
     const { authentication } = record.identity ?? {}
     if (authentication?.subject === undefined) return undefined
@@ -193,7 +193,7 @@ export class Subjects {
   async knows(session: ProviderSession, subject: SubjectHash | undefined): Promise<boolean> {
     if (this.#cutoffs.has(session) || (await this.#subjectOf(session)) !== undefined) return true
     if (subject === undefined) return false
-    const login = (await this.shownOf(subject)).find(({ providerSession }) => providerSession === session)
+    const login = (await this.liveSessionsOf(subject)).find(({ providerSession }) => providerSession === session)
     if (login === undefined) return false
     const { authentication, limit } = login
     this.#providerLogins.set(session, { holder: subject, stamp: authentication.stamp, horizon: limit.deadline })
@@ -203,7 +203,7 @@ export class Subjects {
   /** Returns a superset of the sessions of a subject or provider session, as far as it is known synchronously. */
   keysNow(name: SubjectHash): readonly SessionKey[] {
     const { store } = this.#options
-    const holder = this.#providerLogins.get(name)?.holder ?? holderIn(glance(store, cutoffKey(name)))
+    const holder = this.#providerLogins.get(name)?.holder ?? holderIn(readIfSync(store, cutoffKey(name)))
     return store.index.keysOfSubject(holder ?? name)
   }
 
@@ -217,7 +217,7 @@ export class Subjects {
   }
 
   /** Returns the live sessions of a subject or provider session, oldest login first. */
-  async shownOf(name: SubjectHash): Promise<SubjectEntry[]> {
+  async liveSessionsOf(name: SubjectHash): Promise<SubjectEntry[]> {
     const { store, clock } = this.#options
     const shown: SubjectEntry[] = []
     const keys = await this.#keysOf(name)
@@ -231,7 +231,7 @@ export class Subjects {
       // The result omits the credentials, which share memory with the record and would keep all its data alive.
       const providerSession = providerSessionOf(entry.record)
       const isNamed = authentication?.subject === name || providerSession === name
-      if (authentication && isNamed && this.cutOf(key, entry.record) === undefined)
+      if (authentication && isNamed && this.cutoffEnding(key, entry.record) === undefined)
         shown.push({ key, lease, limit, authentication, providerSession })
     }
     return shown.sort(byLogin)
@@ -285,7 +285,7 @@ export class Subjects {
       if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await nextTick(clock)
       const made = await store.transact(key, (reading) => {
         if (reading.state !== 'held' || reading.record.kind !== 'live') return GONE
-        const entry = this.cutOf(key, reading.record)
+        const entry = this.cutoffEnding(key, reading.record)
         return entry ? cutSession(key, reading.record, entry) : GONE
       })
       await made.done
@@ -297,7 +297,7 @@ export class Subjects {
     const { store, maxPerSubject, atLimit, displace } = this.#options
     // Fast path: the index usually shows that there are not too many, and no record is read.
     if (maxPerSubject === undefined || store.index.keysOfSubject(subject).length <= maxPerSubject) return
-    const shown = await this.shownOf(subject)
+    const shown = await this.liveSessionsOf(subject)
     const extra = atLimit === 'endOldest' ? shown.slice(0, -maxPerSubject) : shown.slice(maxPerSubject)
     for (const { key } of extra) await displace(key)
   }

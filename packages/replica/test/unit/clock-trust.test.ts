@@ -37,8 +37,8 @@ describe('[CLOCK-1] the decision to trust the wall clock', () => {
     ['trusts it if one of two peers disagrees', { peers: [HOUR, 0] }, undefined],
     ['distrusts it if two of three peers disagree', { peers: [HOUR, 0, HOUR] }, around(HOUR)],
     ['trusts it if two of four peers disagree', { peers: [HOUR, 0, HOUR, 0] }, undefined],
-  ])('%s', (_, more, doubt) => {
-    expect(clockSkewOf(view(more))).toEqual(doubt)
+  ])('%s', (_, more, skew) => {
+    expect(clockSkewOf(view(more))).toEqual(skew)
   })
 })
 
@@ -83,7 +83,7 @@ const machine = (peers: readonly string[], knowsUptime = false) => {
       time.uptime += ms
     },
     /** Delivers a clock reading from a peer whose clock is correct. */
-    hear: (region: string, ageMs = 0) => clock.heard(region, sure(START + time.monotonic - ageMs / 2), ageMs),
+    hear: (region: string, ageMs = 0) => clock.recordPeerClock(region, sure(START + time.monotonic - ageMs / 2), ageMs),
     settle() {
       for (const run of later.splice(0)) run()
     },
@@ -133,7 +133,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     }
     expect(changes).toEqual([true])
     // The same jump while the machine was awake, with a peer that did not jump.
-    clock.heard('us', sure(clock.wall()), 20)
+    clock.recordPeerClock('us', sure(clock.wall()), 20)
     jump(8 * HOUR)
     expect(clock.isTrusted).toBe(false)
   })
@@ -172,17 +172,17 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     jump(-HOUR)
     expect(clock.isTrusted).toBe(false)
     jump(2 * HOUR)
-    for (const peer of ['us', 'ap']) clock.heard(peer, sure(START + HOUR), 20)
+    for (const peer of ['us', 'ap']) clock.recordPeerClock(peer, sure(START + HOUR), 20)
     expect(clock.now()).toBe(START + HOUR)
     expect(clock.mayPurge).toBe(true)
   })
 
   it('ignores a peer that distrusts its own clock', () => {
     const { clock } = machine(['us', 'ap'])
-    clock.heard('us', unsure(START - HOUR), 20)
+    clock.recordPeerClock('us', unsure(START - HOUR), 20)
     expect(clock.now()).toBe(START)
     expect(clock.isTrusted).toBe(true)
-    clock.heard('us', sure(START - HOUR), 20)
+    clock.recordPeerClock('us', sure(START - HOUR), 20)
     expect(clock.isTrusted).toBe(false)
   })
 
@@ -192,7 +192,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     jump(-HOUR)
     expect(clock.shown()).toEqual(unsure(START - HOUR))
     // All machines were set back. Each still doubts its clock, and all agree.
-    for (const peer of ['us', 'ap']) clock.heard(peer, unsure(START - HOUR), 20)
+    for (const peer of ['us', 'ap']) clock.recordPeerClock(peer, unsure(START - HOUR), 20)
     expect(clock.shown()).toEqual(sure(START - HOUR))
   })
 
@@ -234,17 +234,17 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     const { clock, pass } = machine(['us', 'ap'])
     pass(30_000)
     // Written half a minute ago, and only read now.
-    for (const peer of ['us', 'ap']) clock.heard(peer, sure(START), 30_000)
+    for (const peer of ['us', 'ap']) clock.recordPeerClock(peer, sure(START), 30_000)
     expect(clock.isTrusted).toBe(true)
     // With a slow network, the clock may be right now.
-    for (const peer of ['us', 'ap']) clock.heard(peer, sure(START + 30_000 - SKEW - 2_000), 4_000)
+    for (const peer of ['us', 'ap']) clock.recordPeerClock(peer, sure(START + 30_000 - SKEW - 2_000), 4_000)
     expect(clock.isTrusted).toBe(true)
   })
 
   it('discards the clock readings of peers after a minute', () => {
     const members = ['us', 'ap']
     const { clock, pass } = machine(members)
-    for (const peer of ['us', 'ap']) clock.heard(peer, sure(START + HOUR), 0)
+    for (const peer of ['us', 'ap']) clock.recordPeerClock(peer, sure(START + HOUR), 0)
     expect(clock.isTrusted).toBe(false)
     pass(61_000)
     expect(clock.isTrusted).toBe(true)

@@ -2,7 +2,7 @@
 import type { Segment } from '@sojourn/wire'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { Inbound, type InboundOptions } from '../../src/peering/inbound.js'
-import type { Applied, Arrived } from '../../src/peering/intake.js'
+import type { Applied, ReceivedItems } from '../../src/peering/intake.js'
 
 const ITEM_BYTES = 100
 const MAX_PENDING = 8
@@ -34,7 +34,7 @@ const open = (maxPendingBytes = 1_000_000) =>
     from: 0,
     maxPending: MAX_PENDING,
     maxPendingBytes,
-    apply: ({ origin }: Arrived) =>
+    apply: ({ origin }: ReceivedItems) =>
       new Promise<Applied>((done, fail) => reading.push({ through: origin.sequence, done, fail })),
     received: (through: number) => received.push(through),
     settle: () => {},

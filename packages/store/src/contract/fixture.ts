@@ -23,22 +23,22 @@ export class Bench {
   readonly #fixture: EnginePlace
   #storage: CompleteStorage
 
-  private constructor(place: EnginePlace, storage: CompleteStorage) {
-    this.#fixture = place
+  private constructor(fixture: EnginePlace, storage: CompleteStorage) {
+    this.#fixture = fixture
     this.#storage = storage
   }
 
   static async with(newFixture: () => Promise<EnginePlace>, use: (bench: Bench) => Promise<void>): Promise<void> {
-    const place = await newFixture()
+    const fixture = await newFixture()
     try {
-      const bench = new Bench(place, await openAt(place))
+      const bench = new Bench(fixture, await openAt(fixture))
       try {
         await use(bench)
       } finally {
         await bench.#storage.close()
       }
     } finally {
-      await place.remove?.()
+      await fixture.remove?.()
     }
   }
 

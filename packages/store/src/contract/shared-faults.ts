@@ -162,7 +162,7 @@ export const SHARED_FAULTS: SharedCases = {
   },
 
   'a location that cannot be opened says why, and never the password': async (bench) => {
-    const { engine, impatient = engine } = bench.place
+    const { engine, impatient = engine } = bench.fixture
     for (const { location, code, says, hides } of bench.hook('refused')) {
       const error: unknown = await bench.process({ location, engine: impatient }).then(
         () => undefined,

@@ -60,11 +60,11 @@ const LONG_LEASE_MS = 600_000
 const DEADLINE_MS = 120_000
 
 export class SharedBench {
-  readonly place: SharedPlace
+  readonly fixture: SharedPlace
   readonly #open: { close(): Promise<void> }[] = []
 
-  private constructor(place: SharedPlace) {
-    this.place = place
+  private constructor(fixture: SharedPlace) {
+    this.fixture = fixture
   }
 
   static async with(newFixture: () => Promise<SharedPlace>, use: (bench: SharedBench) => Promise<void>): Promise<void> {
@@ -72,21 +72,21 @@ export class SharedBench {
     try {
       await use(bench)
     } finally {
-      bench.place.network?.heal()
+      bench.fixture.network?.heal()
       // Close in reverse order: shards first, then the processes that opened them.
       for (const each of bench.#open.reverse()) await each.close()
-      await bench.place.remove?.()
+      await bench.fixture.remove?.()
     }
   }
 
   /** Returns an optional part of the fixture, or skips the case if it is missing. */
   hook<Name extends keyof SharedPlace>(name: Name): NonNullable<SharedPlace[Name]> {
-    return needs(this.place[name], `\`${name}\` of the place`)!
+    return needs(this.fixture[name], `\`${name}\` of the place`)!
   }
 
   /** Connects another process of the region. */
   async process({ leaseMs = LONG_LEASE_MS, region = REGION, ...more }: ProcessOptions = {}): Promise<TestProcess> {
-    const { engine, location } = { ...this.place, ...more }
+    const { engine, location } = { ...this.fixture, ...more }
     const id = Buffer.from(systemRandom.bytes(8)).toString('hex')
     const member = { id, address: `ws://${id}.example:7400` }
     const ports = { clock: systemClock, random: systemRandom }

@@ -9,7 +9,7 @@ import type { Journaled } from '../records/reader.js'
 import { encodeRecordRow, FORMAT_KEY, isRowKey, recordRowKey, rowOf, STATE_KEY } from '../records/row.js'
 
 /** The part of a store that a copy reads. */
-export interface Snapshotted {
+export interface SnapshotSource {
   readonly committed: number
   readonly index: IndexView
   readonly format: Pick<StoreFormat, 'current'>
@@ -29,7 +29,7 @@ const ROWS_PER_CHUNK = 256
  * @throws STORE_CORRUPT after the state, if corrupt records are missing from the copy
  */
 export const snapshotRows = async function* (
-  store: Snapshotted,
+  store: SnapshotSource,
   clock: Clock,
   checkOpen: () => void,
 ): AsyncGenerator<readonly Row[]> {
@@ -74,7 +74,7 @@ export const endsCopy = (rows: readonly Row[]): boolean => rows.some(([key]) => 
  * Reads the rows of `keys`.
  * @param corrupt is updated with the keys that cannot be read, and those that a peer has repaired since
  */
-const rowsOf = async (store: Snapshotted, keys: readonly SessionKey[], corrupt: Set<SessionKey>): Promise<Row[]> => {
+const rowsOf = async (store: SnapshotSource, keys: readonly SessionKey[], corrupt: Set<SessionKey>): Promise<Row[]> => {
   const rows: Row[] = []
   for (const [at, key] of keys.entries()) {
     store.readAhead(keys, at)

@@ -163,10 +163,13 @@ class Lock implements DirectoryLock {
    * True if the owner file is still ours. If the directory was deleted and recreated, another one has the same name.
    */
   get #hasOwnerFile(): boolean {
-    const claim = this.#ownerFile
-    if (claim === undefined) return false
+    const ownerFile = this.#ownerFile
+    if (ownerFile === undefined) return false
     // Some file systems renumber inodes.
-    return inodeOf(claim.path) === claim.inode || tried(() => readFileSync(claim.path, 'utf8')) === claim.text
+    return (
+      inodeOf(ownerFile.path) === ownerFile.inode ||
+      tried(() => readFileSync(ownerFile.path, 'utf8')) === ownerFile.text
+    )
   }
 
   get isTaken(): boolean {

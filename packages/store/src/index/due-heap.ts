@@ -18,12 +18,12 @@ export class DueHeap {
   grow(capacity: number): void {
     const heap = new Int32Array(capacity)
     heap.set(this.#heap)
-    const place = new Int32Array(capacity).fill(NOWHERE)
-    place.set(this.#position)
+    const position = new Int32Array(capacity).fill(NOWHERE)
+    position.set(this.#position)
     const at = new Float64Array(capacity)
     at.set(this.#dueAt)
     this.#heap = heap
-    this.#position = place
+    this.#position = position
     this.#dueAt = at
   }
 
@@ -48,63 +48,63 @@ export class DueHeap {
 
   /** Adds or moves a slot. */
   set(slot: number, at: number): void {
-    let place = this.#position[slot]!
-    if (place === NOWHERE) {
-      place = this.#count++
+    let position = this.#position[slot]!
+    if (position === NOWHERE) {
+      position = this.#count++
       this.#dueAt[slot] = at
-      this.#setAt(slot, place)
-      this.#siftUp(place)
+      this.#setAt(slot, position)
+      this.#siftUp(position)
       return
     }
     const before = this.#dueAt[slot]!
     this.#dueAt[slot] = at
-    if (at < before) this.#siftUp(place)
-    else this.#siftDown(place)
+    if (at < before) this.#siftUp(position)
+    else this.#siftDown(position)
   }
 
   remove(slot: number): void {
-    const place = this.#position[slot]!
-    if (place === NOWHERE) return
+    const position = this.#position[slot]!
+    if (position === NOWHERE) return
     this.#position[slot] = NOWHERE
     const moved = this.#heap[--this.#count]!
     if (moved === slot) return
-    this.#setAt(moved, place)
-    this.#siftUp(place)
+    this.#setAt(moved, position)
+    this.#siftUp(position)
     this.#siftDown(this.#position[moved]!)
   }
 
-  #setAt(slot: number, place: number): void {
-    this.#heap[place] = slot
-    this.#position[slot] = place
+  #setAt(slot: number, position: number): void {
+    this.#heap[position] = slot
+    this.#position[slot] = position
   }
 
   #siftUp(from: number): void {
     const slot = this.#heap[from]!
     const at = this.#dueAt[slot]!
-    let place = from
-    while (place > 0) {
-      const parent = (place - 1) >> 1
+    let position = from
+    while (position > 0) {
+      const parent = (position - 1) >> 1
       const above = this.#heap[parent]!
       if (this.#dueAt[above]! <= at) break
-      this.#setAt(above, place)
-      place = parent
+      this.#setAt(above, position)
+      position = parent
     }
-    this.#setAt(slot, place)
+    this.#setAt(slot, position)
   }
 
   #siftDown(from: number): void {
     const slot = this.#heap[from]!
     const at = this.#dueAt[slot]!
-    let place = from
+    let position = from
     for (;;) {
-      let child = 2 * place + 1
+      let child = 2 * position + 1
       if (child >= this.#count) break
       if (child + 1 < this.#count && this.#dueAt[this.#heap[child + 1]!]! < this.#dueAt[this.#heap[child]!]!) child++
       const below = this.#heap[child]!
       if (this.#dueAt[below]! >= at) break
-      this.#setAt(below, place)
-      place = child
+      this.#setAt(below, position)
+      position = child
     }
-    this.#setAt(slot, place)
+    this.#setAt(slot, position)
   }
 }

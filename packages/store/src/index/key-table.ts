@@ -125,9 +125,9 @@ export class KeyTable {
     if (count > this.#buckets.length * MAX_LOAD) this.#grow(count / MAX_LOAD, words)
   }
 
-  #grow(places: number, words: Uint32Array): void {
+  #grow(size: number, words: Uint32Array): void {
     const before = this.#buckets
-    this.#buckets = new Int32Array(Math.ceil(places))
+    this.#buckets = new Int32Array(Math.ceil(size))
     for (const found of before) if (found !== 0) this.#put(found - 1, words)
   }
 }

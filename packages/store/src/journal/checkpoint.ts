@@ -52,7 +52,7 @@ interface DirtyRow {
 /** Keeps the records that are in the journal but not yet in the rows, and runs the checkpoints. */
 export class Checkpoint {
   readonly #options: CheckpointOptions
-  readonly #unchecked = new Map<SessionKey, DirtyRow>()
+  readonly #dirty = new Map<SessionKey, DirtyRow>()
   #bytes = 0
   #running: Promise<void> | undefined
   #timer: Timer | undefined
@@ -80,7 +80,7 @@ export class Checkpoint {
   }
 
   get count(): number {
-    return this.#unchecked.size
+    return this.#dirty.size
   }
 
   /** Resolves at the end of the running checkpoint, if there is one. */
@@ -89,12 +89,12 @@ export class Checkpoint {
   }
 
   has(key: SessionKey): boolean {
-    return this.#unchecked.has(key)
+    return this.#dirty.has(key)
   }
 
   /** Returns the latest row of a key, if it is still waiting for a checkpoint. */
   row(key: SessionKey): RecordRow | undefined {
-    return this.#unchecked.get(key)?.row
+    return this.#dirty.get(key)?.row
   }
 
   /** Checks that another change fits. @throws OVERLOADED, before anything is changed */
@@ -124,9 +124,9 @@ export class Checkpoint {
 
   /** Queues a change that has reached the journal. */
   put(key: SessionKey, row: RecordRow | undefined): void {
-    this.#bytes -= this.#unchecked.get(key)?.bytes ?? 0
+    this.#bytes -= this.#dirty.get(key)?.bytes ?? 0
     const bytes = ROW_OVERHEAD + (row?.encoded.length ?? 0)
-    this.#unchecked.set(key, { row, bytes })
+    this.#dirty.set(key, { row, bytes })
     this.#bytes += bytes
   }
 
@@ -173,7 +173,7 @@ export class Checkpoint {
       this.#running = undefined
       this.#wakeBlocked()
       // The changes since then may already have reached the limit.
-      if (this.#unchecked.size > 0) this.poll()
+      if (this.#dirty.size > 0) this.poll()
     })
   }
 
@@ -219,7 +219,7 @@ export class Checkpoint {
     const noted = state(through)
     const beside = this.#options.beside?.(through) ?? []
     this.#journalBytes = journal.bytes
-    const keys = [...this.#unchecked.keys()]
+    const keys = [...this.#dirty.keys()]
     for (let start = 0, rows = 0; start < keys.length; start += rows) {
       rows = this.#rowsPerBatch
       await this.#write(keys.slice(start, start + rows))
@@ -245,8 +245,8 @@ export class Checkpoint {
   async #write(keys: readonly SessionKey[]): Promise<void> {
     const { journal, rows, unverified } = this.#options
     const taken = keys.flatMap((key) => {
-      const unchecked = this.#unchecked.get(key)
-      return unchecked ? [[key, unchecked] as const] : []
+      const dirty = this.#dirty.get(key)
+      return dirty ? [[key, dirty] as const] : []
     })
     const writes = taken.map(([key, { row }]): RowWrite => {
       const rowKey = recordRowKey(key)
@@ -258,10 +258,10 @@ export class Checkpoint {
     if (saving) await saving
     await rows.write(writes, false)
     this.totals.rows += writes.length
-    for (const [key, unchecked] of taken) {
-      if (this.#unchecked.get(key) !== unchecked) continue
-      this.#unchecked.delete(key)
-      this.#bytes -= unchecked.bytes
+    for (const [key, dirty] of taken) {
+      if (this.#dirty.get(key) !== dirty) continue
+      this.#dirty.delete(key)
+      this.#bytes -= dirty.bytes
     }
     this.#wakeBlocked()
   }

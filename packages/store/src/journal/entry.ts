@@ -15,10 +15,10 @@ import {
 import type { Origin } from '../index/session-index.js'
 import { checkFormat } from '../opening/format.js'
 import {
-  type EventProgress,
   type Incarnation,
   readIncarnation,
   readProgress,
+  type StoreProgress,
   writeIncarnation,
   writeProgress,
 } from '../opening/state.js'
@@ -73,7 +73,7 @@ export interface EntryContent {
   /** The ids of the writes from other processes that these commits apply. See `write-ids.ts`. */
   readonly writeIds?: readonly WriteId[] | undefined
   /** The store's progress after these commits. */
-  readonly progress: EventProgress | undefined
+  readonly progress: StoreProgress | undefined
 }
 
 const PART = { incarnation: 1, item: 2, itemOfPeer: 3, purge: 4, progress: 5 } as const
@@ -140,7 +140,7 @@ export const decodeEntry = (bytes: Uint8Array): EntryContent => {
   if (bytes[0] === WITH_NOTES) readNotes(from)
   const format = checkFormat(from.uint(), 'the journal')
   let incarnation: Incarnation | undefined
-  let progress: EventProgress | undefined
+  let progress: StoreProgress | undefined
   const commits: JournalCommit[] = []
   let writeIds: WriteId[] | undefined
   let feed: string | undefined

@@ -5,7 +5,7 @@
 import type { Clock, Journal, Timer, WriteId } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { StoreFormat } from '../opening/format.js'
-import type { EventProgress, Incarnation } from '../opening/state.js'
+import type { Incarnation, StoreProgress } from '../opening/state.js'
 import { encodeEntry, type JournalCommit, type Notes } from './entry.js'
 import type { JournalNotes } from './notes.js'
 import type { WriteIds } from './write-ids.js'
@@ -26,7 +26,7 @@ export interface JournalWriterOptions<C> {
   readonly maxPending: number
   /** The size limit of the pending items. */
   readonly maxPendingBytes: number
-  readonly progress: () => EventProgress
+  readonly progress: () => StoreProgress
   /** Called before the commits resolve, when they are as durable as `fsync` requires. */
   readonly appended: (commits: readonly C[]) => void
   /** Called for commits that the journal has refused. */
@@ -42,7 +42,7 @@ interface Batch<C> {
   readonly writeIds: WriteId[]
   /** Set when the batch is appended. */
   notes: Notes | undefined
-  progress: EventProgress | undefined
+  progress: StoreProgress | undefined
   readonly done: Promise<void>
   readonly resolve: () => void
   readonly reject: (error: unknown) => void

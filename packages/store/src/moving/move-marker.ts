@@ -33,7 +33,7 @@ export interface StoreMove {
    * Called for a successor, and with undefined for a shard that has no state.
    * @throws STORE_CORRUPT if a move should have filled the shard, but its state is missing
    */
-  readonly checkFilled?: ((mark: MoveMarker | undefined) => Promise<void>) | undefined
+  readonly checkFilled?: ((marker: MoveMarker | undefined) => Promise<void>) | undefined
   /** The index of a successor that this process has just filled, which saves a scan. */
   readonly index?: SessionIndex | undefined
 }
@@ -73,25 +73,25 @@ export const withoutMoveMarker = async (
 ): Promise<WithoutMoveMarker> => {
   const { rows } = storage
   const row = await rows.get(STATE_KEY)
-  const mark = moveMarkerIn(row)
+  const marker = moveMarkerIn(row)
   if (row === undefined) await move?.checkFilled?.(undefined)
-  if (mark === undefined) return { hadMarker: false, stateRow: row, storage }
+  if (marker === undefined) return { hadMarker: false, stateRow: row, storage }
   if (move === undefined)
     throw new SojournError(
       'STORE_MOVED',
       'the region is moving here, or was moved or split. Open its present location with openRegion',
     )
-  if (mark.attempt !== undefined) await move.checkStayed(mark.attempt)
-  else await move.checkFilled?.(mark)
-  const { stateRow } = mark
+  if (marker.attempt !== undefined) await move.checkStayed(marker.attempt)
+  else await move.checkFilled?.(marker)
+  const { stateRow } = marker
   const get: Rows['get'] = (key) => (Buffer.compare(key, STATE_KEY) === 0 ? stateRow : rows.get(key))
   return { hadMarker: true, stateRow, storage: { ...storage, rows: { ...rows, get } }, index: move.index }
 }
 
 /** Restores the wrapped state row, if the marker is still there. @throws STORE_FAILED, STORE_FENCED */
 export const removeMoveMarker = async (rows: Rows): Promise<void> => {
-  const mark = moveMarkerIn(await rows.get(STATE_KEY))
-  if (mark === undefined) return
-  const value = mark.stateRow
+  const marker = moveMarkerIn(await rows.get(STATE_KEY))
+  if (marker === undefined) return
+  const value = marker.stateRow
   await rows.write([value ? { type: 'put', key: STATE_KEY, value } : { type: 'del', key: STATE_KEY }], true)
 }

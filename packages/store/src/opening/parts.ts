@@ -31,7 +31,7 @@ import { Unverified } from '../records/unverified.js'
 import { formatRows, StoreFormat } from './format.js'
 import { handOver, takeOver } from './handover.js'
 import { type Recovered, recover, stateIn } from './recovery.js'
-import { type EventProgress, encodeState, type Incarnation, nextIncarnation, type StoreState } from './state.js'
+import { encodeState, type Incarnation, nextIncarnation, type StoreProgress, type StoreState } from './state.js'
 
 const ERASURE_INTERVAL_MS = 12 * 3_600_000
 
@@ -73,7 +73,7 @@ export interface RecordStoreOptions extends PartsOptions {
 /** The callbacks from the parts to their store. */
 export interface PartsOwner<C> {
   /** Returns undefined while the store is still opening. */
-  readonly progress: () => EventProgress | undefined
+  readonly progress: () => StoreProgress | undefined
   readonly stateAt: (checkpoint: number) => StoreState
   readonly appended: (commits: readonly C[]) => void
   readonly failed: (commits: readonly C[], error: unknown) => void

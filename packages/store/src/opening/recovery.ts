@@ -30,13 +30,13 @@ import {
 } from '../records/row.js'
 import type { Unverified } from '../records/unverified.js'
 import type { StoreFormat } from './format.js'
-import { decodeState, type EventProgress, encodeState, type Incarnation, type StoreState } from './state.js'
+import { decodeState, encodeState, type Incarnation, type StoreProgress, type StoreState } from './state.js'
 
 /** The result of a recovery. */
 export interface Recovered {
   /** The last incarnation (run) of the store, or undefined for a new store. */
   readonly incarnation: Incarnation | undefined
-  readonly progress: EventProgress
+  readonly progress: StoreProgress
   /** The last assigned sequence, as far as it is known. */
   readonly head: number
   /** The store has its own feed through this sequence. It is below `head` if a part of the journal was lost. */
@@ -129,7 +129,7 @@ export const recover = async (options: RecoveryOptions): Promise<Recovered> => {
 class Recovery {
   readonly #options: RecoveryOptions
   #incarnation: Incarnation | undefined
-  #progress: EventProgress
+  #progress: StoreProgress
   #head: number
   /** The highest sequence in the state and the journal. Rows do not count: one may be from a lost journal entry. */
   #replayedThrough: number

@@ -22,7 +22,7 @@ export interface Incarnation {
 }
 
 /** The store's progress on replication and on expiries. It is never ahead of the records. */
-export interface EventProgress {
+export interface StoreProgress {
   /** For each other feed, the sequence through which the store has it. */
   readonly vector: readonly VectorEntry[]
   /** Expiries up to this time have been reported, milliseconds since the epoch. */
@@ -30,7 +30,7 @@ export interface EventProgress {
 }
 
 /** The state row. A checkpoint writes it once the rows contain everything through a journal entry. */
-export interface StoreState extends Incarnation, EventProgress {
+export interface StoreState extends Incarnation, StoreProgress {
   /** Defaults to the first format that this version writes. */
   readonly format?: number
   /** The last assigned sequence. */
@@ -58,9 +58,9 @@ export const writeIncarnation = (out: ByteWriter, { actor, lineage }: Incarnatio
   writeHeld(out.hex(actor), lineage)
 export const readIncarnation = (from: ByteReader): Incarnation => ({ actor: from.hex(16), lineage: readHeld(from) })
 
-export const writeProgress = (out: ByteWriter, { vector, expiredThrough }: EventProgress): void =>
+export const writeProgress = (out: ByteWriter, { vector, expiredThrough }: StoreProgress): void =>
   writeHeld(out.uint(expiredThrough), vector)
-export const readProgress = (from: ByteReader): EventProgress => ({
+export const readProgress = (from: ByteReader): StoreProgress => ({
   expiredThrough: from.uint(),
   vector: readHeld(from),
 })

@@ -10,7 +10,7 @@ const MIN_RETRY_MS = 100
 /** How long a sink may take to close. */
 const CLOSE_MS = 1_000
 
-export interface SinkLineOptions {
+export interface SinkConnectionOptions {
   readonly region: string
   readonly clock: Clock
   readonly random: Random
@@ -20,30 +20,30 @@ export interface SinkLineOptions {
 
 /**
  * Settles like `work`, or rejects after `ms`.
- * @param holds keeps the process alive meanwhile
+ * @param keepsAlive keeps the process alive meanwhile
  */
-export const within = <T>(clock: Clock, ms: number, work: Promise<T>, holds = false): Promise<T> =>
+export const within = <T>(clock: Clock, ms: number, work: Promise<T>, keepsAlive = false): Promise<T> =>
   new Promise((resolve, reject) => {
     const timeOut = () => reject(new SojournError('SINK_FAILED', `no answer within ${ms} ms (events.timeout)`))
     const timer = clock.after(ms, timeOut)
-    if (holds) timer.hold()
+    if (keepsAlive) timer.hold()
     Promise.resolve(work)
       .then(resolve, reject)
       .finally(() => timer.cancel())
   })
 
-const lines = new WeakMap<EventSink, SinkLine>()
+const connections = new WeakMap<EventSink, SinkConnection>()
 
-export class SinkLine {
+export class SinkConnection {
   readonly #sink: EventSink
-  readonly #options: SinkLineOptions
+  readonly #options: SinkConnectionOptions
   readonly #backoff: Backoff
   #users = 0
   #isOpen = false
   /** Resolves when the next call may start. The queue is bounded, because each user has at most one batch waiting. */
   #queue: Promise<void> = Promise.resolve()
 
-  private constructor(sink: EventSink, options: SinkLineOptions, previous: SinkLine | undefined) {
+  private constructor(sink: EventSink, options: SinkConnectionOptions, previous: SinkConnection | undefined) {
     const { random, maxRetryDelayMs: maxMs } = options
     this.#sink = sink
     this.#options = options
@@ -52,12 +52,12 @@ export class SinkLine {
   }
 
   /** Returns the shared connection of a sink. Call {@link release} when you are done. */
-  static acquire(sink: EventSink, options: SinkLineOptions): SinkLine {
-    const known = lines.get(sink)
-    const line = known && known.#users > 0 ? known : new SinkLine(sink, options, known)
-    lines.set(sink, line)
-    line.#users++
-    return line
+  static acquire(sink: EventSink, options: SinkConnectionOptions): SinkConnection {
+    const known = connections.get(sink)
+    const connection = known && known.#users > 0 ? known : new SinkConnection(sink, options, known)
+    connections.set(sink, connection)
+    connection.#users++
+    return connection
   }
 
   /**
