@@ -27,8 +27,8 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'forget-the-standby',
     'a restart forgets the events that other regions have not confirmed',
     `${OUTBOX}/transition-delivery.js`,
-    'this.#standby.first ?? mark',
-    'mark',
+    'this.#standby.first ?? reached',
+    'reached',
     400,
   ),
   ofEvents(

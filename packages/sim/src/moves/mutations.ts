@@ -11,7 +11,7 @@ const bug = (name: string, what: string, within: number, ...edits: SourceEdit[])
 const ATTEMPT = 'region/dist/moving/attempt.js'
 const STORE_COPY = 'store/dist/moving/store-copy.js'
 
-const IGNORE_THE_MARK = edit('store/dist/moving/move-marker.js', 'await move.checkStayed(mark.attempt);', ';')
+const IGNORE_THE_MARK = edit('store/dist/moving/move-marker.js', 'await move.checkStayed(marker.attempt);', ';')
 
 export const MOVE_MUTATIONS: readonly SeededBug[] = [
   bug(
