@@ -10,7 +10,7 @@ import type {
   SessionRecord,
   View,
 } from '@sojourn/core/internal'
-import { dueAt, expiresAt, longestLifeMs, materialize, SojournError } from '@sojourn/core/internal'
+import { dueAt, expiresAt, longestLifeMs, materialize, SojournError, viewForCaller } from '@sojourn/core/internal'
 import { snapshotRows } from './copies/snapshot.js'
 import type { FeedCursor } from './index/feed-order.js'
 import type { IndexView } from './index/index-view.js'
@@ -179,11 +179,9 @@ export class RecordStore {
 
   /** The visible data of a live record, created once per state. */
   viewOf(entry: Entry): View | undefined {
-    if (entry.view?.shareable) return entry.view
     if (entry.record.kind !== 'live') return undefined
-    const view = materialize(entry.record.document)
-    entry.view = view
-    return view
+    entry.view ??= materialize(entry.record.document)
+    return viewForCaller(entry.view)
   }
 
   /**

@@ -6,7 +6,7 @@ import type { Fold } from './fold.js'
 import { elementIdsOf, identify, identifyAs, identifyElements } from './identity.js'
 import { isList, isMap, type LiveMap, type Registers, wholeIn } from './live.js'
 import { type Shown, scalarAt, shownAt } from './shown.js'
-import { type Data, fromScalar, isShareable, type Value } from './value.js'
+import { type Data, fromScalar, isShareable, thaw, type Value } from './value.js'
 
 /** The visible data: frozen, with sorted keys, and the same in every region. */
 export interface View {
@@ -27,6 +27,29 @@ export const materialize = (fold: Fold): View => {
   const building = { shareable: true }
   const data = build([fold.registers], building)
   return { data, shareable: building.shareable }
+}
+
+/** Returns a view that a caller may keep: it has its own dates and bytes, so that changing them affects nobody else. */
+export const viewForCaller = (view: View): View =>
+  view.shareable ? view : { data: isolated(view.data) as Data, shareable: false }
+
+/** Copies the dates and bytes in a value, and the objects and arrays around them, which keep their identities. */
+const isolated = (value: Value): Value => {
+  if (typeof value !== 'object' || value === null) return value
+  if (value instanceof Date || value instanceof Uint8Array) return thaw(value)
+  let copy: object | undefined
+  for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+    const original = (value as Data)[key]!
+    const inner = isolated(original)
+    if (inner === original) continue
+    copy ??= Array.isArray(value) ? [...value] : { ...value }
+    ;(copy as Record<string, Value>)[key] = inner
+  }
+  if (copy === undefined) return value
+  identifyAs(copy, value)
+  const ids = elementIdsOf(value)
+  if (ids) identifyElements(copy, ids)
+  return Object.freeze(copy) as Value
 }
 
 interface Building {
@@ -81,15 +104,12 @@ const objectOf = (maps: readonly LiveMap[], building: Building): Data => {
   return data
 }
 
-/**
- * Builds the view of `after` from that of `before`, sharing unchanged parts. Undefined if it contains values that
- * cannot be shared.
- */
+/** Builds the view of `after` from that of `before`, sharing unchanged parts. Undefined if all data is one value. */
 export const deriveView = (view: View, before: Fold, after: Fold): View | undefined => {
-  if (!view.shareable || wholeIn(before.registers) || wholeIn(after.registers)) return undefined
+  if (wholeIn(before.registers) || wholeIn(after.registers)) return undefined
   const building = { shareable: true }
   const data = derive(view.data, before.registers, after.registers, building)
-  return building.shareable ? { data, shareable: true } : undefined
+  return { data, shareable: building.shareable && (view.shareable || isShareable(data)) }
 }
 
 /** @param data the data of `before`, which is not merged with other maps */
@@ -136,17 +156,16 @@ export interface FieldSet {
   readonly id?: OpId
 }
 
-/** Updates a view after fields were set. Undefined if it contains values that cannot be shared. */
-export const setInView = (view: View, sets: readonly FieldSet[]): View | undefined => {
-  if (!view.shareable) return undefined
-  let { data } = view
+/** Updates a view after fields were set. */
+export const setInView = (view: View, sets: readonly FieldSet[]): View => {
+  let { data, shareable } = view
   for (const { path, value, id } of sets) {
     const shown = fromScalar(value)
-    if (!isShareable(shown)) return undefined
+    shareable &&= isShareable(shown)
     if (id) identify(shown as object, [id])
     data = withField(data, path, 0, shown)
   }
-  return { data, shareable: true }
+  return { data, shareable: shareable || isShareable(data) }
 }
 
 const withField = (data: Data, path: readonly string[], depth: number, value: Value): Data => {

@@ -82,7 +82,6 @@ const expectSplicedEdits = (fold: Fold, actor: ActorId, edits: readonly Edit[]):
   expect([spliced.change]).toEqual(plain.changes.map(({ bytes, context }) => ({ bytes, context })))
   expect(new Uint8Array(spliced.document)).toEqual(new Uint8Array(bytesOf(plain.fold)))
   const view = setInView(materialize(fold), spliced.sets)
-  if (view === undefined) return true
   const whole = materialize(plain.fold)
   expect(JSON.stringify(view.data)).toBe(JSON.stringify(whole.data))
   expect(view).toEqual(whole)
@@ -97,7 +96,7 @@ const expectSplicedChange = (fold: Fold, delta: ChangeDelta): boolean => {
   const plain = receive(fold, delta)
   expect(new Uint8Array(spliced.document)).toEqual(new Uint8Array(bytesOf(plain)))
   const view = setInView(materialize(fold), spliced.sets)
-  if (view) expect(view).toEqual(materialize(plain))
+  expect(view).toEqual(materialize(plain))
   return true
 }
 
