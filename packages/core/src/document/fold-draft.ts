@@ -1,51 +1,47 @@
 /**
- * The registers of a document while a change is applied. Only the maps on the path to the changed fields are copied.
+ * Applies the operations of one change to the registers of a document. An operation names its map only by id, so the
+ * draft searches the document for that map. It then copies the map and its ancestors, and shares all others.
  */
 import { isConversion, settled, withConverted } from './arrays/conversion.js'
 import { type ActorId, type Change, compareOpIds, NO_TIME, type Op, type OpId } from './automerge/op.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './live.js'
 import { indexIn, isCounter, isMap, isOfMaking, liveOp, lostOf, MapNode, nameOf } from './live.js'
 
-/** A map that is being changed. */
-interface OpenMap {
+/** A map that the search has found, or that the change has made. */
+interface DraftMap {
   /** The original map, or a new, empty one. */
   readonly live: LiveMap
-  readonly registers: Map<string, Register>
-  lost: Map<string, Lost> | undefined
   /** Undefined for a map in the root. */
-  readonly parent: OpenMap | undefined
+  readonly parent: DraftMap | undefined
   readonly key: string
-  readonly isNew: boolean
-}
-
-/** The position of a map. */
-interface MapPosition {
-  readonly live: LiveMap
-  readonly parent: OpId | undefined
-  readonly key: string
-  readonly depth: number
+  /** A writable copy of its registers, once an operation has opened it. */
+  registers: Map<string, Register> | undefined
+  lost: Map<string, Lost> | undefined
 }
 
 export class FoldDraft {
   readonly #before: Registers
   readonly #actor: ActorId
   readonly #time: number
+  readonly #startOp: number
   /** The first operation, if the change is a conversion. */
   readonly #converting: number | undefined
   /** The number of the next operation. */
   #next: number
   #root: Map<string, Register> | undefined
-  /** Each map comes after the one that contains it. */
-  readonly #open = new Map<string, OpenMap>()
-  /** The original maps, level by level, as far as operations have needed them. */
-  readonly #places = new Map<string, MapPosition>()
-  #unsearched: Iterator<MapPosition> | undefined
+  /** The maps with copied registers. Each comes after its parent. */
+  readonly #open: DraftMap[] = []
+  /** The known maps, by actor and counter. */
+  readonly #maps = new Map<ActorId, Map<number, DraftMap>>()
+  /** The known maps whose children are still unknown. Searching an encoded one decodes it, so those come last. */
+  #unsearched: { readonly decoded: DraftMap[]; readonly encoded: DraftMap[] } | undefined
 
   constructor(registers: Registers, { actor, startOp, time = NO_TIME }: Pick<Change, 'actor' | 'startOp' | 'time'>) {
     this.#before = registers
     this.#actor = actor
     this.#time = time
     this.#converting = isConversion({ actor }) ? startOp : undefined
+    this.#startOp = startOp
     this.#next = startOp
   }
 
@@ -57,23 +53,25 @@ export class FoldDraft {
   /** The current registers of a map; undefined if it no longer exists. */
   registersOf(map: OpId | undefined): Registers | undefined {
     if (map === undefined) return this.#root ?? this.#before
-    const name = nameOf(map)
-    return this.#open.get(name)?.registers ?? this.#placeOf(name)?.live.value.registers
+    const found = this.#find(map)
+    return found && (found.registers ?? found.live.value.registers)
   }
 
   /** The current registers of an existing or new map. */
   registersIn(map: LiveMap): Registers {
-    return this.#open.get(nameOf(map))?.registers ?? map.value.registers
+    return this.#known(map)?.registers ?? map.value.registers
   }
 
   /** True if this change makes the map. */
   isNew(map: OpId): boolean {
-    return this.#open.get(nameOf(map))?.isNew ?? false
+    return map.actor === this.#actor && map.counter >= this.#startOp
   }
 
   /** The depth of an original map; 0 for the root. */
   depthOf(map: OpId | undefined): number {
-    return map === undefined ? 0 : (this.#placeOf(nameOf(map))?.depth ?? 0)
+    let depth = 0
+    for (let found = map && this.#find(map); found; found = found.parent) depth++
+    return depth
   }
 
   /**
@@ -82,7 +80,7 @@ export class FoldDraft {
    */
   apply(op: Op): OpId {
     const id: OpId = { counter: this.#next++, actor: this.#actor }
-    const map = op.obj && this.#opened(op.obj)
+    const map = op.obj && this.#opened(this.#find(op.obj))
     if (op.obj && map === undefined) return id
     this.#root ??= new Map(this.#before)
     const registers = map?.registers ?? this.#root
@@ -95,13 +93,13 @@ export class FoldDraft {
     return id
   }
 
-  #overwritten(register: Register, op: Op & { action: 'make' | 'set' | 'del' }, id: OpId, map: OpenMap | undefined) {
+  #overwritten(register: Register, op: Op & { action: 'make' | 'set' | 'del' }, id: OpId, map: DraftMap | undefined) {
     const rest: LiveOp[] = []
     const isNamed = naming(op.pred)
     for (const live of register) {
       if (!isNamed(live)) rest.push(live)
       // The makings of conversions are never compared.
-      else if (map && !map.isNew && isOfMaking(map.live, live) && !isConversion(live)) {
+      else if (map && !this.isNew(map.live) && isOfMaking(map.live, live) && !isConversion(live)) {
         map.lost ??= new Map(map.live.value.lost)
         map.lost.set(op.key, lostOf(live))
       }
@@ -111,55 +109,67 @@ export class FoldDraft {
       const node = new MapNode(NO_REGISTERS, op.pred.length === 0, id.counter)
       const live = liveOp(id.counter, id.actor, node, undefined, this.#time) as LiveMap
       rest.push(live)
-      const registers = new Map<string, Register>()
-      this.#open.set(nameOf(id), { live, registers, lost: undefined, parent: map, key: op.key, isNew: true })
+      this.#open.push(this.#add({ live, parent: map, key: op.key, registers: new Map(), lost: undefined }))
     }
     return settled(rest.length < 2 ? rest : rest.sort(compareOpIds))
   }
 
-  /** Opens the map that an operation names, and those that contain it. */
-  #opened(map: OpId): OpenMap | undefined {
-    const name = nameOf(map)
-    const known = this.#open.get(name)
-    if (known) return known
-    const place = this.#placeOf(name)
-    if (place === undefined) return undefined
-    const parent = place.parent && this.#opened(place.parent)
-    // This change may have overwritten the outer map.
-    const isThere = (parent ? parent.registers : (this.#root ?? this.#before)).get(place.key)?.includes(place.live)
-    if ((place.parent && parent === undefined) || !isThere) return undefined
-    const { live, key } = place
-    const open = { live, registers: new Map(live.value.registers), lost: undefined, parent, key, isNew: false }
-    this.#open.set(name, open)
-    return open
+  /** Copies the registers of a map and of its ancestors. Returns undefined if this change has overwritten one of them. */
+  #opened(map: DraftMap | undefined): DraftMap | undefined {
+    if (map === undefined || map.registers) return map
+    const { live, parent, key } = map
+    const around = parent ? this.#opened(parent)?.registers : (this.#root ?? this.#before)
+    if (!around?.get(key)?.includes(live)) return undefined
+    map.registers = new Map(live.value.registers)
+    this.#open.push(map)
+    return map
   }
 
-  #placeOf(name: string): MapPosition | undefined {
-    if (this.#unsearched === undefined) this.#note(this.#before, undefined, 1)
-    this.#unsearched ??= this.#places.values()
-    while (!this.#places.has(name)) {
-      const next: MapPosition | undefined = this.#unsearched.next().value
-      if (next === undefined) return undefined
-      this.#note(next.live.value.registers, next.live, next.depth + 1)
+  #known({ actor, counter }: OpId): DraftMap | undefined {
+    return this.#maps.get(actor)?.get(counter)
+  }
+
+  #add(map: DraftMap): DraftMap {
+    const { actor, counter } = map.live
+    if (!this.#maps.get(actor)?.set(counter, map)) this.#maps.set(actor, new Map([[counter, map]]))
+    return map
+  }
+
+  #find(id: OpId): DraftMap | undefined {
+    if (this.#unsearched === undefined) this.#addChildren(undefined)
+    const { decoded, encoded } = this.#unsearched!
+    // The original document cannot have a map of this change.
+    while (!this.#known(id) && !this.isNew(id)) {
+      const next = decoded.pop() ?? encoded.pop()
+      if (next === undefined) break
+      this.#addChildren(next)
     }
-    return this.#places.get(name)
+    return this.#known(id)
   }
 
-  #note(registers: Registers, parent: OpId | undefined, depth: number): void {
-    for (const [key, register] of registers)
-      for (const live of register) if (isMap(live)) this.#places.set(nameOf(live), { live, parent, key, depth })
+  #addChildren(parent: DraftMap | undefined): void {
+    this.#unsearched ??= { decoded: [], encoded: [] }
+    const { decoded, encoded } = this.#unsearched
+    const original = parent?.live.value.registers ?? this.#before
+    original.forEach((register, key) => {
+      for (const live of register) {
+        if (!isMap(live)) continue
+        const stack = live.value.isDecoded ? decoded : encoded
+        stack.push(this.#add({ live, parent, key, registers: undefined, lost: undefined }))
+      }
+    })
   }
 
   /** Returns the registers after all operations. */
   finish(): Registers {
     const end = this.#next - 1
-    for (const open of [...this.#open.values()].reverse()) {
-      const { live, registers, parent, key, isNew } = open
-      const within = parent ? parent.registers : this.#root!
+    for (const open of this.#open.toReversed()) {
+      const { live, registers, parent, key } = open
+      const within = parent?.registers ?? this.#root!
       const register = within.get(key)
       if (!register?.includes(live)) continue
       const lost: LostMap = open.lost ?? live.value.lost
-      const node = new MapNode(registers, live.value.isFresh, isNew ? end : live.value.end, lost)
+      const node = new MapNode(registers, live.value.isFresh, this.isNew(live) ? end : live.value.end, lost)
       within.set(
         key,
         register.map((one) => (one === live ? liveOp(live.counter, live.actor, node, undefined, live.time) : one)),

@@ -17,7 +17,7 @@ export interface IsAssigned {
   readonly originsOf?: (next: readonly unknown[], base: readonly unknown[], path: Pointer) => Origins | undefined
 }
 
-/** Returns the caller's own object for a copy of it. */
+/** Returns the caller's own object for a copy of it, and undefined for any other value. */
 type SourceOf = (copy: object) => object | undefined
 
 export const isContainer = (value: unknown): value is object => Array.isArray(value) || isPlainObject(value)
@@ -31,18 +31,15 @@ export const assignedBy = (ofNext: SourceOf, ofBase: SourceOf): IsAssigned => {
 
 const originsBy = (next: readonly unknown[], ofNext: SourceOf, base: readonly unknown[], ofBase: SourceOf) => {
   const indexes = new Map<object | undefined, number>()
-  for (let index = 0; index < base.length; index++) {
-    const element = base[index]
-    if (isContainer(element)) indexes.set(ofBase(element), index)
-  }
+  for (let index = 0; index < base.length; index++) indexes.set(ofBase(base[index] as object), index)
   indexes.delete(undefined)
   const origins: number[] = []
-  for (const element of next) origins.push((isContainer(element) ? indexes.get(ofNext(element)) : NEW) ?? NEW)
+  for (const element of next) origins.push(indexes.get(ofNext(element as object)) ?? NEW)
   const own = ofNext(next)
   return (own !== undefined && own === ofBase(base)) || origins.some((from) => from !== NEW) ? origins : undefined
 }
 
-export const itself: SourceOf = (object) => object
+export const itself: SourceOf = (value) => (isContainer(value) ? value : undefined)
 
 /** The option by which a server passes on the origins that its client has found. Not for applications. */
 export const ORIGINS: unique symbol = Symbol('sojourn.origins')

@@ -63,6 +63,11 @@ export class MapNode {
     this.lost = lost
   }
 
+  /** False while reading its registers would decode them. */
+  get isDecoded(): boolean {
+    return true
+  }
+
   get latestTime(): number {
     return latestTimeIn(this.registers)
   }

@@ -1,8 +1,12 @@
 /** The size and CPU cost of arrays that are edited element by element. */
+import { viewForCaller } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 import { type Change, type Draft, listRegions } from '../../../../test/support/documents/list-world.js'
 import { EVERYTHING } from '../../../../test/support/runs.js'
 import { seeded } from '../../../../test/support/seeded.js'
+import { elementsOf } from '../../src/document/arrays/list.js'
+import { tokensOf } from '../../src/document/identity.js'
+import { shownAt } from '../../src/document/shown.js'
 
 const lines = (count: number) => Array.from({ length: count }, (_, id) => ({ id, quantity: 1 }))
 
@@ -54,6 +58,39 @@ test.each<[string, Change]>([
       99 + Number(data.cart.length > 100),
     )
   }
+})
+
+test('[LIST-5] an edit decodes only the elements that it changes', () => {
+  const [region, peer] = listRegions({ cart: lines(99) })
+  region.write(({ cart }) => cart.push({ id: 99, quantity: 1 }))
+  peer.take(region)
+  const decodedBy = ({ record }: typeof region, act: () => void): number => {
+    // Only the last document is cached, so new regions make this record decode its bytes again.
+    listRegions({})
+    const elements = elementsOf(shownAt([record.document.registers], 'cart')!.maps!)
+    act()
+    return elements.filter(({ maps }) => maps[0]!.value.isDecoded).length
+  }
+  const add = () => region.write(({ cart }) => cart.push({ id: -1 }))
+  const count = () => region.write(({ cart }) => cart[50].quantity++, { counters: ['/cart/*/quantity'] })
+  expect(decodedBy(region, add)).toBe(0)
+  expect(decodedBy(peer, () => peer.take(region))).toBe(0)
+  expect(decodedBy(region, count)).toBe(1)
+})
+
+test('[DATA-1] [LIST-5] a date in one line is copied for each caller, and the other lines stay shared', () => {
+  const [region] = listRegions({ cart: lines(3), visits: 0 })
+  region.write(({ cart }) => cart.push({ id: 3, added: new Date(7) }))
+  const [first] = region.data.cart
+  region.write((draft) => draft.visits++)
+  region.write(({ cart }) => cart[1].quantity++)
+  const copy: Draft = viewForCaller(region.view).data
+  expect(copy).toEqual(region.data)
+  expect(tokensOf(copy)).toEqual(tokensOf(region.data))
+  expect(copy.cart[0]).toBe(first)
+  expect([copy, copy.cart, copy.cart[3]].every(Object.isFrozen)).toBe(true)
+  copy.cart[3].added.setTime(9)
+  expect(region.data.cart[3].added).toEqual(new Date(7))
 })
 
 test('[LIST-5] an array that is never edited has the bytes of format 1', () => {

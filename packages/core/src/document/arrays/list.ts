@@ -54,11 +54,12 @@ const positionOf = (maps: readonly LiveMap[]): unknown => {
   return shownAt(fields, VALUE) && shownAt(fields, POSITION)?.top.value
 }
 
-/** Returns a search for the index of an id. It needs no table while the ids are asked for in their order. */
+/** Returns a search for the index of an id. It builds a table only if the ids come out of order, or skip several. */
 export const searchIn = (ids: readonly string[]): ((id: string) => number) => {
   let next = 0
   let indexes: Map<string, number> | undefined
   return (id) => {
+    if (ids[next + 1] === id) next++
     if (ids[next] === id) return next++
     indexes ??= new Map(ids.map((one, index) => [one, index]))
     next = (indexes.get(id) ?? -1) + 1

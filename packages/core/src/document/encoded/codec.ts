@@ -110,8 +110,6 @@ class EncodedNode extends MapNode {
     lost: LostMap,
   ) {
     super(undefined, isFresh, within.end, lost)
-    // An own property, as in other maps, so that equal documents compare as equal.
-    Object.defineProperty(this, 'registers', EncodedNode.#FIELDS)
     const cursor = reading.sound!
     this.#reading = reading
     this.#within = within
@@ -135,15 +133,21 @@ class EncodedNode extends MapNode {
     from.skip(this.#to - from.offset)
   }
 
-  static readonly #FIELDS = {
-    enumerable: true,
-    get(this: EncodedNode): Registers {
-      if (this.#registers) return this.#registers
-      const from = new ByteReader(this.#reading.sound!.bytes, 'RECORD_INVALID')
-      from.skip(this.#from)
-      this.#registers = readRegisters(from, this.#reading, this.#within)
-      return this.#registers
-    },
+  // TypeScript does not let a getter override a field.
+  static {
+    Object.defineProperty(EncodedNode.prototype, 'registers', {
+      get(this: EncodedNode): Registers {
+        if (this.#registers) return this.#registers
+        const from = new ByteReader(this.#reading.sound!.bytes, 'RECORD_INVALID')
+        from.skip(this.#from)
+        this.#registers = readRegisters(from, this.#reading, this.#within)
+        return this.#registers
+      },
+    })
+  }
+
+  override get isDecoded(): boolean {
+    return this.#registers !== undefined
   }
 
   override get latestTime(): number {

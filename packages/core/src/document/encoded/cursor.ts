@@ -67,8 +67,12 @@ export class DocumentCursor {
 
   uint(): number {
     const byte = this.bytes[this.at++]!
-    if (byte < 0x80) return byte
-    let value = byte & 0x7f
+    return byte < 0x80 ? byte : this.#longUint(byte)
+  }
+
+  /** A separate method, so that V8 inlines {@link uint} into the loops that skip fields. */
+  #longUint(first: number): number {
+    let value = first & 0x7f
     for (let scale = 0x80; ; scale *= 0x80) {
       const next = this.bytes[this.at++]!
       value += (next & 0x7f) * scale
