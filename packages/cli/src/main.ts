@@ -6,9 +6,9 @@ import { isSojournError, VERSION } from '@sojourn/core/internal'
 import { CommanderError } from 'commander'
 import { type CommandEntry, flagName, isGroup } from './commands/command.js'
 import { EXIT, exitOf } from './exit-codes.js'
-import { withPresentFlags } from './flags/former-names.js'
+import { withCurrentFlags } from './flags/former-names.js'
 import { programOf } from './program.js'
-import { endWithReader, processOutput } from './terminal/output.js'
+import { exitOnClosedPipe, processOutput } from './terminal/output.js'
 
 const MORE = `
 Exit codes:
@@ -73,7 +73,7 @@ export const main = async ([node = '', script = '', ...words]: readonly string[]
     process.exitCode = code
     isDone = true
   }
-  const flushOutput = endWithReader()
+  const flushOutput = exitOnClosedPipe()
   const fail = (error: unknown): void => {
     out.aside(`${out.paintAside('red', 'sojourn:')} ${textOf(error)}`)
     done(exitOf(error))
@@ -96,7 +96,7 @@ export const main = async ([node = '', script = '', ...words]: readonly string[]
   })
   try {
     const warn = (text: string) => out.aside(out.paintAside('yellow', `sojourn: ${text}`))
-    await program.parseAsync(withIdLast(withHelpLast(withPresentFlags(argv, warn), entries), entries))
+    await program.parseAsync(withIdLast(withHelpLast(withCurrentFlags(argv, warn), entries), entries))
   } catch (error) {
     // Commander has already printed the error or the help.
     if (error instanceof CommanderError) done(error.exitCode === 0 ? EXIT.ok : EXIT.usage)

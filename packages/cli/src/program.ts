@@ -14,7 +14,7 @@ import {
 import { refused } from './flags/flags.js'
 
 /** The environment variables and streams with which a command runs. */
-export type Surroundings = Pick<Invocation, 'env' | 'input' | 'out'>
+export type CommandContext = Pick<Invocation, 'env' | 'input' | 'out'>
 
 export interface ProgramOptions {
   readonly entries: readonly CommandEntry[]
@@ -22,7 +22,7 @@ export interface ProgramOptions {
   readonly version: string
   /** The last lines of the general help. */
   readonly more: string
-  readonly surroundings: Surroundings
+  readonly surroundings: CommandContext
   /** Called with the exit code when the command is done. */
   readonly done: (code: number) => void
 }
@@ -43,7 +43,7 @@ const callOf = (
   { flags, arguments: declared }: CliCommand,
   args: Invocation['args'],
   given: Readonly<Record<string, never>>,
-  surroundings: Surroundings,
+  surroundings: CommandContext,
 ): Invocation => {
   for (const [index, { name, choices }] of declared.entries()) {
     const given = args[index]

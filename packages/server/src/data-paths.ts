@@ -17,7 +17,7 @@ export interface DataPaths {
 
 /**
  * If an app created the directory, its store is at the top level, and the server continues to use it.
- * @example placesIn('/var/lib/sojourn').store // '/var/lib/sojourn/store'
+ * @example dataPathsIn('/var/lib/sojourn').store // '/var/lib/sojourn/store'
  */
 export const dataPathsIn = (data: string): DataPaths => {
   if (data === IN_MEMORY) return { store: IN_MEMORY, members: undefined, restored: undefined, history: undefined }

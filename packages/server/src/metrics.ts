@@ -5,7 +5,7 @@ import { isSojournError } from '@sojourn/core/internal'
 import { Instruments, type Meter, showMetrics } from '@sojourn/region/admin'
 import type { ClientsStatus } from '@sojourn/wire'
 import { collectDefaultMetrics, Registry } from 'prom-client'
-import { readClients } from './metrics/clients.js'
+import { defineClientMetrics } from './metrics/clients.js'
 
 /** The failure outcomes that start at 0. Successful outcomes differ by endpoint. */
 const IDENTITY_OUTCOMES = ['INVALID_OPTION', 'FRAME_INVALID', 'TOKEN_REFUSED', 'SCOPE_REFUSED', 'OVERLOADED', 'BUG']
@@ -40,7 +40,7 @@ export class Metrics {
   constructor(region: string, clients: () => ClientsStatus | undefined) {
     this.registry.setDefaultLabels({ region })
     collectDefaultMetrics({ register: this.registry })
-    readClients(this.instruments, clients)
+    defineClientMetrics(this.instruments, clients)
   }
 
   /** Counts the reload of a file, or its failure. */
@@ -49,7 +49,7 @@ export class Metrics {
   }
 
   /** Counts a request to the identity listener. `outcome` must come from a fixed list, because it is a label. */
-  askedOfTokens(endpoint: string, outcome: string): void {
+  countIdentityRequest(endpoint: string, outcome: string): void {
     this.#identity.inc({ endpoint, outcome })
   }
 

@@ -41,7 +41,7 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set([
 ])
 
 /** The reason for a restored region without peers, where the operator must decide. */
-export const NOBODY_KNOWS =
+export const RESTORED_WITHOUT_PEERS =
   'restored from a backup, and no peer can report what ended since. Run `sojourn end --all` to log everybody out, or accept ended sessions; ' +
   'then restart with restoredDangerouslyServeAtOnce'
 
@@ -137,7 +137,7 @@ export class Readiness {
     const waitsForOfflinePeers = awaitsAll || clock.monotonic() - this.#startedAt < peerWaitMs
     const all = shards()
     const peers = [...new Set(all.flatMap(({ links }) => Object.keys(links)))]
-    if (awaitsAll && peers.length === 0) return [NOBODY_KNOWS]
+    if (awaitsAll && peers.length === 0) return [RESTORED_WITHOUT_PEERS]
     return peers.flatMap((region) => {
       const name = JSON.stringify(region)
       const behind = all.flatMap(({ links }, shard) => this.#backlogOf(`${shard} ${region}`, links[region]))

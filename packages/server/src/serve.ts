@@ -33,7 +33,7 @@ import { OwnerReadiness } from './shards/owners.js'
 import { rekeyShards } from './shards/server-calls.js'
 import { WholeStatus } from './shards/whole-status.js'
 import { StateLog } from './state-log.js'
-import { reportMemory, warnOf, warnOfRestored } from './warnings.js'
+import { reportMemory, warnIfRestored, warnOf } from './warnings.js'
 
 export interface ServeOptions {
   readonly config: Config
@@ -107,14 +107,14 @@ class Server {
   readonly #startedAt: number
   readonly #tls: { readonly [name in ListenerName]: TlsFiles }
   readonly #tokens: Tokens
-  readonly #places: DataPaths
+  readonly #paths: DataPaths
   #isRestored = false
   readonly #throttle: LogThrottle
   readonly #regions: RegionList
   readonly #metrics: Metrics
   readonly #activity: ActivityPart
   readonly #protocols: ProtocolListeners
-  readonly #door: ClientGate
+  readonly #clientGate: ClientGate
   readonly #identity: IdentityPart
   readonly #reloader: Reloader
   readonly #stateLog: StateLog
@@ -130,8 +130,8 @@ class Server {
     this.#startedAt = clock.monotonic()
     this.#tls = allCertificatesOf(settings)
     this.#tokens = new Tokens(config.readTokens())
-    this.#places = dataPathsIn(config.location === undefined ? settings.data : IN_MEMORY)
-    const { members } = this.#places
+    this.#paths = dataPathsIn(config.location === undefined ? settings.data : IN_MEMORY)
+    const { members } = this.#paths
     if (members !== undefined) makePrivateDirectory(settings.data)
     warnOf(config, log)
     reportMemory(config, log)
@@ -148,12 +148,12 @@ class Server {
       region: () => this.#opened.region,
       exchange: async (entries) => [...(await this.#opened.whole.onProcesses('members', entries)).values()].flat(),
     })
-    this.#metrics = new Metrics(settings.region, () => this.#door.listener?.status())
+    this.#metrics = new Metrics(settings.region, () => this.#clientGate.listener?.status())
     this.#activity = this.#makeActivity()
     this.#stateLog = this.#makeStateLog()
     const shared = { clock, tokens: this.#tokens, metrics: this.#metrics, throttle: this.#throttle }
     this.#protocols = new ProtocolListeners({ ...shared, settings, tls: this.#tls })
-    this.#door = new ClientGate({
+    this.#clientGate = new ClientGate({
       clock,
       mayOpen: () => this.#opened.readiness.mayOpen,
       open: () => this.#openClients(),
@@ -179,7 +179,7 @@ class Server {
       tls: this.#tls,
       tokens: this.#tokens,
       tokensChanged: () => {
-        this.#door.listener?.recheck()
+        this.#clientGate.listener?.recheck()
         this.#protocols.recheck()
       },
       keys: this.#identity.files,
@@ -197,7 +197,7 @@ class Server {
       this.#activity,
       { name: 'admin', start: () => this.#listenForAdmin(), stop: () => {} },
       this.#identity,
-      this.#door,
+      this.#clientGate,
       this.#reloader,
       this.#stateLog,
       // Stops first, so that load balancers send requests elsewhere.
@@ -219,7 +219,7 @@ class Server {
     const { region, meter, readiness } = this.#opened
     const reasons = readiness.reasons()
     this.#stateLog.updateReadiness(reasons)
-    const listener = this.#door.listener
+    const listener = this.#clientGate.listener
     return {
       region: region.region,
       version: VERSION,
@@ -272,14 +272,14 @@ class Server {
     const { members } = this.#regions
     const opened = await openServedRegion({
       config: this.#config,
-      location: this.#config.location ?? this.#places.store,
+      location: this.#config.location ?? this.#paths.store,
       peers: members.peers,
       transport: linkTransport(settings, this.#tls.links, this.#regions, clock),
       tls: this.#tls.links,
       clock,
       log: this.#log,
       state: () => this.status(),
-      leaving: () => this.#door.listener?.takeCopiesBack(),
+      leaving: () => this.#clientGate.listener?.takeCopiesBack(),
       changed: () => {
         this.#open?.addresses.update()
         this.#stateLog.updateShards()
@@ -298,7 +298,7 @@ class Server {
     const owners = new OwnerReadiness(opened.region, opened.whole, clock)
     // A restored region must wait for all its shards to catch up, including those on other servers.
     const allShards = (await isRestored(opened.region.storage)) ? await WholeStatus.of(opened.whole, clock) : undefined
-    if (allShards) warnOfRestored(this.#config, this.#log)
+    if (allShards) warnIfRestored(this.#config, this.#log)
     this.#isRestored = allShards !== undefined
     const readiness = new Readiness({
       clock,
@@ -308,9 +308,9 @@ class Server {
       awaitsAll: this.#isRestored && !settings.restoredDangerouslyServeAtOnce,
       isRemoved: () => members.isRemoved,
       isMember: () => opened.region.isMember,
-      owners: () => owners.missing(),
+      owners: () => owners.notReadyReasons(),
     })
-    const listener = () => this.#door.listener
+    const listener = () => this.#clientGate.listener
     const addresses = new OwnerAddresses({ ...opened, config: this.#config, tls: this.#tls.clients, listener })
     return { ...opened, readiness, addresses }
   }
@@ -360,7 +360,7 @@ class Server {
     return new ActivityPart({
       clock: this.#clock,
       takeCommands: () => this.#protocols.takeCommands(),
-      paths: this.#places,
+      paths: this.#paths,
       throttle: this.#throttle,
       opened: () => this.#opened,
     })
@@ -373,7 +373,7 @@ class Server {
       region: () => this.#opened.region,
       reasons: () => this.#opened.readiness.reasons(),
       gaveUp: () => this.#replicaLog?.update(),
-      hasOpened: () => this.#door.hasOpened,
+      hasOpened: () => this.#clientGate.hasOpened,
     })
   }
 
@@ -385,7 +385,7 @@ class Server {
 
   #unauthenticated() {
     const { region } = this.#opened
-    const listener = this.#door.listener
+    const listener = this.#clientGate.listener
     return {
       ...(region.address && { links: region.status().unauthenticated }),
       ...(listener && { clients: listener.status().unauthenticated }),

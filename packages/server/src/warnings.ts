@@ -3,11 +3,11 @@ import { readText } from '@sojourn/net'
 import { givenMemory } from '@sojourn/region/admin'
 import { isLoopback } from './admin/hosts.js'
 import type { Config } from './config/load.js'
-import { bareText } from './config/sources.js'
+import { unquote } from './config/sources.js'
 import { exposureOf, isThere, OTHERS } from './files.js'
 import type { Logger } from './log.js'
 import { describeMemory, memoryNeed, memoryShortages } from './memory.js'
-import { NOBODY_KNOWS } from './readiness.js'
+import { RESTORED_WITHOUT_PEERS } from './readiness.js'
 
 /** Logs the settings that are valid but risky or have no effect. `sojourn config check` prints the same. */
 export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void => {
@@ -26,7 +26,7 @@ export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void
   if (settings.keyspace.whole.length > 0 && settings.keyspace.merge.length === 0)
     log.warn({ option: 'keyspace.whole' }, 'has no effect, because no JSON merges. Set keyspace.merge, or remove it')
   for (const option of ['secret', 'acceptedSecret', 'subjectKey'] as const)
-    if (config[option] !== undefined && bareText(config[option]) !== config[option])
+    if (config[option] !== undefined && unquote(config[option]) !== config[option])
       log.warn(
         { option },
         'has spaces or quotes around it, which count as part of it. Give it in the same way everywhere, or leave them out everywhere',
@@ -37,13 +37,13 @@ export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void
 }
 
 /** Explains why a store that was just restored from a backup accepts no clients yet. */
-export const warnOfRestored = ({ settings }: Config, log: Pick<Logger, 'warn'>): void => {
+export const warnIfRestored = ({ settings }: Config, log: Pick<Logger, 'warn'>): void => {
   const peers = Object.keys(settings.peers)
   if (settings.restoredDangerouslyServeAtOnce) return
   log.warn(
     { peers },
     peers.length === 0
-      ? `accepts no clients yet: ${NOBODY_KNOWS}`
+      ? `accepts no clients yet: ${RESTORED_WITHOUT_PEERS}`
       : 'accepts no clients yet: restored from a backup, and every peer must first report what ended since',
   )
 }

@@ -82,7 +82,7 @@ export const actAsCreator = async (directory: string): Promise<() => void> => {
 }
 
 /** Rethrows an error. If it is a permission error after a switch of user, the message explains the switch. */
-export const nameUser = (error: unknown): never => {
+export const rethrowWithUserHint = (error: unknown): never => {
   const user = switchCount > 0 && process.geteuid!()
   // Match the message, because sinks keep only the text of the system's error.
   if (!user || !isSojournError(error) || !/\bEACCES\b/.test(error.message)) throw error

@@ -11,7 +11,7 @@ import { holdsSessions } from '@sojourn/store'
 import type { AdminCall, AdminRequest } from '@sojourn/wire'
 import type { Invocation } from '../commands/command.js'
 import { refused } from '../flags/flags.js'
-import { isDatabase, type LOCATION_FLAGS, nameFlag } from '../flags/location-flags.js'
+import { isDatabase, type LOCATION_FLAGS, rethrowWithFlagHint } from '../flags/location-flags.js'
 import { configInput } from '../flags/settings-flags.js'
 import { type AdminFlags, credentialsOf, NAMES } from './admin-client.js'
 import { actAsOwner } from './directory-owner.js'
@@ -40,7 +40,7 @@ export class LocationClient extends AdminClient {
   readonly #location: string
   readonly #options: Parameters<typeof AttachedRegion.join>[0]
   #joining: Promise<AttachedRegion> | undefined
-  #guest: AttachedRegion | undefined
+  #attached: AttachedRegion | undefined
   readonly #cleanups: (() => void)[] = []
 
   /** @param all the clients of the command, to which this one is added later */
@@ -52,7 +52,7 @@ export class LocationClient extends AdminClient {
     this.#options = {
       visit: { ...secretsOf(call), location: storeAt(location) },
       showData: call.flags.showData?.split(',').map((pointer) => pointer.trim()) ?? [],
-      others: () => all.flatMap((client) => client.#guest ?? []),
+      others: () => all.flatMap((client) => client.#attached ?? []),
       failed: (error) => call.out.aside(`sojourn: ${error instanceof Error ? error.stack : error}`),
     }
   }
@@ -77,7 +77,7 @@ export class LocationClient extends AdminClient {
 
   /** Attaches to the region, once. */
   join(): Promise<AttachedRegion> {
-    this.#joining ??= this.#join().catch(nameFlag)
+    this.#joining ??= this.#join().catch(rethrowWithFlagHint)
     return this.#joining
   }
 
@@ -88,12 +88,12 @@ export class LocationClient extends AdminClient {
     alive.hold()
     this.#cleanups.push(alive.cancel)
     if (!isDatabase(this.#location)) this.#cleanups.push(await actAsOwner(String(this.#options.visit.location)))
-    this.#guest = await AttachedRegion.join(this.#options)
-    return this.#guest
+    this.#attached = await AttachedRegion.join(this.#options)
+    return this.#attached
   }
 
   override async open<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AsyncIterable<Buffer>> {
-    return bodyOf(await (await this.join()).answer(name, request).catch(nameFlag))
+    return bodyOf(await (await this.join()).answer(name, request).catch(rethrowWithFlagHint))
   }
 
   /** Detaches from the region, hands back any shards that this command ran, and restores the user. */

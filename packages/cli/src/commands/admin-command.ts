@@ -3,7 +3,7 @@
  * or attaches to the region itself (`--location`). This file adds those flags and creates the clients.
  */
 import { type AdminClient, adminClients } from '../admin/admin-client.js'
-import { nameUser } from '../admin/directory-owner.js'
+import { rethrowWithUserHint } from '../admin/directory-owner.js'
 import type { LocationCall, LocationClient } from '../admin/location-client.js'
 import { exitOfSignal } from '../exit-codes.js'
 import { ADMIN_FLAGS } from '../flags/admin-flags.js'
@@ -14,7 +14,7 @@ const FLAGS = { ...ADMIN_FLAGS, ...LOCATION_FLAGS }
 const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
 /** Runs a command with a client for each `--location`, and detaches afterwards, even after a signal. */
-export const atLocations = async <T>(
+export const withLocationClients = async <T>(
   call: LocationCall,
   run: (clients: LocationClient[]) => Promise<T>,
 ): Promise<T> => {
@@ -28,7 +28,7 @@ export const atLocations = async <T>(
   }
   for (const signal of SIGNALS) process.on(signal, interrupt)
   try {
-    return await run(clients).catch(nameUser)
+    return await run(clients).catch(rethrowWithUserHint)
   } finally {
     // After a signal this never resolves, so calls that were aborted by detaching are not reported as errors.
     await (interrupted ?? detach())
@@ -52,6 +52,6 @@ export const adminCommand = <const F extends Flags>(
       const { flags, env } = call
       const run = (clients: readonly AdminClient[]) => declared.run(call as never, clients as Clients)
       if (flags.location === undefined && flags.locationFile === undefined) return run(adminClients(flags, env))
-      return atLocations(call, (clients) => run([...clients, ...(flags.admin ? adminClients(flags, env) : [])]))
+      return withLocationClients(call, (clients) => run([...clients, ...(flags.admin ? adminClients(flags, env) : [])]))
     },
   })

@@ -38,7 +38,7 @@ export const backup = adminCommand({
   },
 })
 
-export const restoring = command({
+export const restoreCommand = command({
   name: 'restore',
   about: 'Restore a stopped region from a backup, or from a Kafka topic',
   arguments: [{ name: 'file', about: 'A backup that `sojourn backup` wrote', files: 'file', isOptional: true }],

@@ -10,7 +10,7 @@ import { count, refused, text } from '../flags/flags.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
 import { inspectSession } from '../sessions/session.js'
 import { activityText, historyText } from '../status/activity.js'
-import { adminCommand, atLocations } from './admin-command.js'
+import { adminCommand, withLocationClients } from './admin-command.js'
 import { command } from './command.js'
 
 /** How long to wait for the first samples. An app only starts sampling its calls when it is first asked. */
@@ -63,7 +63,7 @@ export const webConsole = command({
     does: 'The command prints a link that signs in once, and serves the console until Ctrl-C',
   },
   run: (call) =>
-    atLocations(call, async (clients) => {
+    withLocationClients(call, async (clients) => {
       const { flags, out } = call
       if (clients.length === 0)
         refuseOption(

@@ -8,7 +8,7 @@ import { openPostgres } from '../import/postgres.js'
 import { openRedis } from '../import/redis.js'
 import type { ImportSource } from '../import/source.js'
 import { limitsAt, openTarget, TARGET_FLAGS } from '../import/target.js'
-import { givenOrRead } from '../terminal/standard-input.js'
+import { argumentOrStdin } from '../terminal/standard-input.js'
 import { command, type Invocation } from './command.js'
 
 const SUBJECT = text(
@@ -53,7 +53,7 @@ const ADDRESS = {
  */
 const addressOf = async ({ args, input }: Pick<Invocation, 'args' | 'input'>, protocol: RegExp): Promise<string> => {
   const words = { what: 'address', option: 'address', maxChars: MAX_ADDRESS_CHARS }
-  const address = await givenOrRead(args[0]!, input, words)
+  const address = await argumentOrStdin(args[0]!, input, words)
   if (protocol.test(address)) return address
   throw new SojournError('INVALID_OPTION', 'the address is none of this database. `--help` shows an example', {
     option: 'address',
@@ -139,7 +139,7 @@ ${MORE.trimStart()}`,
   run: (call) => runImport(call, openJsonLines(call.args[0]!, call.input)),
 })
 
-export const importing = {
+export const importCommand = {
   name: 'import',
   about: 'Import the sessions of another store',
   commands: [redis, postgres, mongodb, jsonl],

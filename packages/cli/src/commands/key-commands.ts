@@ -24,7 +24,7 @@ The line is secret, but for the id. Keep each key for as long as a backup needs 
   },
 })
 
-export const rekeying = command({
+export const rekeyCommand = command({
   name: 'rekey',
   about: 'Encrypt a running region with the active key',
   flags: { ...ADMIN_FLAGS, ...QUIET_FLAG },

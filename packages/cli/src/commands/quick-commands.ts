@@ -3,7 +3,7 @@
  * server's code halves their start time.
  */
 import type { CommandEntry } from './command.js'
-import { region, status, top, verifying } from './region-commands.js'
+import { region, status, top, verifyCommand } from './region-commands.js'
 import { end, get, sessions, touch } from './session-commands.js'
 
-export const QUICK_COMMANDS: readonly CommandEntry[] = [status, top, get, touch, sessions, end, verifying, region]
+export const QUICK_COMMANDS: readonly CommandEntry[] = [status, top, get, touch, sessions, end, verifyCommand, region]

@@ -40,7 +40,7 @@ export const top = adminCommand({
     showTop(clients, { isJson: flags.json, intervalMs: flags.interval, times: flags.times, ...REAL_TIME }, out),
 })
 
-export const verifying = adminCommand({
+export const verifyCommand = adminCommand({
   name: 'verify',
   about: 'Compare the records of all regions',
   flags: {

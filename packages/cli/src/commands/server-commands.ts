@@ -39,9 +39,9 @@ export const serve = command({
   },
   more: SERVE_MORE,
   async run({ flags, env, out }) {
-    const { serveHere } = await import('../serve/serve-command.js')
+    const { runServer } = await import('../serve/serve-command.js')
     out.isLog()
-    await serveHere(configInput(flags, env))
+    await runServer(configInput(flags, env))
     return undefined
   },
 })

@@ -21,7 +21,7 @@ import { endAll, endHandle, endSubject } from '../sessions/ends.js'
 import { listRecent } from '../sessions/recent-sessions.js'
 import { callSession } from '../sessions/session.js'
 import { listSessions } from '../sessions/subject-sessions.js'
-import { givenOrRead } from '../terminal/standard-input.js'
+import { argumentOrStdin } from '../terminal/standard-input.js'
 import { adminCommand } from './admin-command.js'
 import { type CliCommand, flagName, type Invocation } from './command.js'
 
@@ -45,10 +45,10 @@ const SUBJECT = {
 const exampleOf = (name: string, does: string) => ({ line: `printf %s "$ID" | sojourn ${name} -`, does })
 
 const readId = (given: string, input: Invocation['input']): Promise<string> =>
-  givenOrRead(given, input, { what: 'session id', option: 'id', maxChars: MAX_ID_CHARS })
+  argumentOrStdin(given, input, { what: 'session id', option: 'id', maxChars: MAX_ID_CHARS })
 
 export const readSubject = (given: string, input: Invocation['input']): Promise<string> =>
-  givenOrRead(given, input, { what: 'subject', option: 'subject', maxChars: MAX_SUBJECT_CHARS })
+  argumentOrStdin(given, input, { what: 'subject', option: 'subject', maxChars: MAX_SUBJECT_CHARS })
 
 export const get = adminCommand({
   name: 'get',

@@ -5,15 +5,15 @@
 
 import { EXIT } from '../exit-codes.js'
 import { archive } from './archive-commands.js'
-import { backup, restoring } from './backup-commands.js'
+import { backup, restoreCommand } from './backup-commands.js'
 import { type CommandEntry, command } from './command.js'
 import { completionScript, SHELLS, type Shell } from './completion.js'
 import { activity, history, inspect, webConsole } from './console-commands.js'
 import { events } from './event-commands.js'
-import { importing } from './import-commands.js'
-import { keygen, rekeying } from './key-commands.js'
+import { importCommand } from './import-commands.js'
+import { keygen, rekeyCommand } from './key-commands.js'
 import { move } from './move-commands.js'
-import { region, status, top, verifying } from './region-commands.js'
+import { region, status, top, verifyCommand } from './region-commands.js'
 import { configCheck, dev, serve, settings } from './server-commands.js'
 import { end, get, sessions, touch } from './session-commands.js'
 
@@ -50,13 +50,13 @@ export const COMMANDS: readonly CommandEntry[] = [
   inspect,
   end,
   events,
-  verifying,
+  verifyCommand,
   backup,
-  restoring,
-  importing,
+  restoreCommand,
+  importCommand,
   archive,
   keygen,
-  rekeying,
+  rekeyCommand,
   region,
   move,
   { name: 'config', about: 'Look at the settings of a server without starting it', commands: [configCheck] },

@@ -13,7 +13,7 @@ const FORMER: { readonly [command: string]: { readonly [flag: string]: string } 
 }
 
 /** Replaces the former names of flags, and calls `warn` for each. @throws INVALID_OPTION if both names are given */
-export const withPresentFlags = (argv: readonly string[], warn: (text: string) => void): readonly string[] => {
+export const withCurrentFlags = (argv: readonly string[], warn: (text: string) => void): readonly string[] => {
   const flags = FORMER[argv[2] ?? ''] ?? {}
   const nameOf = (arg: string): string => arg.split('=')[0]!
   return argv.map((arg) => {

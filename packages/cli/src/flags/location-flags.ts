@@ -56,7 +56,7 @@ const messageWithAdvice = (error: SojournError): string | undefined => {
 }
 
 /** Rethrows an error of a region. If a secret or key is missing, the message names the flag to give. */
-export const nameFlag = (error: unknown): never => {
+export const rethrowWithFlagHint = (error: unknown): never => {
   if (!isSojournError(error)) throw error
   const text = messageWithAdvice(error)
   if (text === undefined) throw error

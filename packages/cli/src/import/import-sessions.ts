@@ -15,7 +15,7 @@ import {
 } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
-import { type MovedSession, movedSession } from './moved-session.js'
+import { type ImportedSession, normalizeSession } from './moved-session.js'
 import type { Foreign, ImportSource } from './source.js'
 
 export interface ImportOptions {
@@ -59,7 +59,7 @@ export const importSessions = async (
   const problems: string[] = []
   const importOne = async (entry: Foreign): Promise<Outcome> => {
     try {
-      const moved = movedSession(entry, subject, clock.now())
+      const moved = normalizeSession(entry, subject, clock.now())
       if (moved.leftMs !== undefined && moved.leftMs <= 0) return 'expired'
       if (sessions === undefined) return check(moved, limits)
       const lifeMs = moved.leftMs ?? idleTimeout
@@ -67,8 +67,8 @@ export const importSessions = async (
       return await create(sessions, moved, lifeMs && Math.ceil(lifeMs))
     } catch (error) {
       if (!isSojournError(error) || !PER_SESSION_ERRORS.includes(error.code)) throw error
-      const { position: place = typeof entry.id === 'string' ? `session ${sessionKey(entry.id)}` : 'a session' } = entry
-      if (problems.length < MAX_SHOWN_PROBLEMS) problems.push(`${place}: ${messageOf(error)}`)
+      const { position = typeof entry.id === 'string' ? `session ${sessionKey(entry.id)}` : 'a session' } = entry
+      if (problems.length < MAX_SHOWN_PROBLEMS) problems.push(`${position}: ${messageOf(error)}`)
       return 'failed'
     }
   }
@@ -141,7 +141,7 @@ const checkLifetime = async (sessions: SessionApi, id: string, lifeMs = 0): Prom
 
 const create = async (
   sessions: SessionApi,
-  { id, data, subject }: MovedSession,
+  { id, data, subject }: ImportedSession,
   idleTimeout: number | undefined,
 ): Promise<Outcome> => {
   try {
@@ -155,7 +155,7 @@ const create = async (
 }
 
 /** Checks a session as a region with these limits would, for a dry run. @throws INVALID_DATA, SESSION_TOO_LARGE */
-const check = ({ data }: MovedSession, limits: ImportOptions['limits']): Outcome => {
+const check = ({ data }: ImportedSession, limits: ImportOptions['limits']): Outcome => {
   const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = { ...DEFAULT_LIMITS, ...limits }
   const { length } = createDocument(data, DRY_RUN_ACTOR, { maxDepth, maxKeyBytes, maxBytes })
   if (length <= maxBytes) return 'imported'

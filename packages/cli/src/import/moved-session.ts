@@ -15,7 +15,7 @@ import { toPlain } from '@sojourn/middleware'
 import { jsonIn } from '@sojourn/net'
 import type { Foreign } from './source.js'
 
-export interface MovedSession {
+export interface ImportedSession {
   readonly id: string
   readonly data: Readonly<Record<string, unknown>>
   readonly subject: string | undefined
@@ -36,7 +36,7 @@ const refuse = (why: string): never => {
  * @param subject a JSON pointer to the id of the user
  * @throws INVALID_DATA, with a message that shows neither the id nor the data
  */
-export const movedSession = (foreign: Foreign, subject: string | undefined, now: number): MovedSession => {
+export const normalizeSession = (foreign: Foreign, subject: string | undefined, now: number): ImportedSession => {
   const { id, fault } = foreign
   if (fault !== undefined) return refuse(fault)
   // `toPlain` converts MongoDB's own types, such as ObjectId.

@@ -9,7 +9,7 @@ import { secretsOf } from '../admin/location-client.js'
 import type { Invocation } from '../commands/command.js'
 import { ADMIN_FLAGS } from '../flags/admin-flags.js'
 import { directory, duration, text } from '../flags/flags.js'
-import { isDatabase, nameFlag, SECRET_FLAGS } from '../flags/location-flags.js'
+import { isDatabase, rethrowWithFlagHint, SECRET_FLAGS } from '../flags/location-flags.js'
 import { configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 
 const { tokenFile, caFile, certFile, keyFile } = ADMIN_FLAGS
@@ -68,7 +68,9 @@ export const openTarget = async ({
     const needsName =
       flags.region !== undefined || env.SOJOURN_REGION || env.SOJOURN_CONFIG || !(await regionAt(location!))
     const { region, keys = options.encryption } = needsName ? loadPart(configInput(flags, env)) : {}
-    const sessions = await visitRegion({ ...options, encryption: keys, region, location: location! }).catch(nameFlag)
+    const sessions = await visitRegion({ ...options, encryption: keys, region, location: location! }).catch(
+      rethrowWithFlagHint,
+    )
     return {
       sessions,
       isLifetimeGuessed:

@@ -10,7 +10,7 @@ import { ENDS_WITH_PARENT, OTHER_VARIABLES, type ParentMessage } from '../flags/
 import { logWarnings } from './process-warnings.js'
 
 /** Starts the server, and resolves once its store is open. A signal stops it later. @throws the errors of `serve` */
-export const serveHere = async (input: ConfigInput): Promise<void> => {
+export const runServer = async (input: ConfigInput): Promise<void> => {
   const config = loadConfig(input)
   const { settings } = config
   const log = openLog(settings.log.level, settings.region)

@@ -82,7 +82,7 @@ export const processOutput = (env: NodeJS.ProcessEnv): Output => {
  * such as a full disk, are thrown.
  * @returns a function that waits until everything is written, and removes the listeners
  */
-export const endWithReader = (): (() => Promise<void>) => {
+export const exitOnClosedPipe = (): (() => Promise<void>) => {
   const { stdout, stderr } = process
   const stdoutFailed = (error: NodeJS.ErrnoException): void => {
     if (isLog) return

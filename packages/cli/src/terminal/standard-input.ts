@@ -5,7 +5,7 @@ import { STANDARD_INPUT } from '../flags/flags.js'
 /** The maximum size of one UTF-8 character. */
 const MAX_BYTES_PER_CHAR = 4
 
-export interface LineWords {
+export interface StdinValue {
   /** Names the value in errors, such as `session id`. */
   readonly what: string
   /** The option that the error names. */
@@ -17,10 +17,10 @@ export interface LineWords {
  * Returns the argument, or for `-` the first line of standard input.
  * @throws INVALID_OPTION, without the value
  */
-export const givenOrRead = async (
+export const argumentOrStdin = async (
   given: string,
   input: AsyncIterable<Uint8Array>,
-  { what, option, maxChars }: LineWords,
+  { what, option, maxChars }: StdinValue,
 ): Promise<string> => {
   if (given !== STANDARD_INPUT) return given
   const chunks: Uint8Array[] = []

@@ -29,7 +29,7 @@ import { until } from '../../../../test/support/until.js'
 const MINUTE = 60_000
 const WEEK = 7 * 24 * 60 * MINUTE
 
-/** A clock that moves only when the test says so. Pauses under a second pass by themselves. */
+/** A clock that only the test advances. Pauses under a second still pass by themselves. */
 const manualClock = (now = Date.UTC(2030, 0, 1)) => {
   const timers = new Set<{ readonly at: number; readonly run: () => void }>()
   const clock: Clock = {
@@ -103,7 +103,7 @@ const signIn = async (server: Server, token: string) => {
 const mayRead = async (server: Server, page: Flags) =>
   (await statusOf(server, 'GET', '/console/api/history', page)) === 200
 
-/** The first event about a region. */
+/** Returns the first event of the live stream about a region. */
 const updateOf = async (server: Server, region: string, headers: Flags) => {
   let id = ''
   for await (const line of readLines(await send(server, 'GET', '/live', headers))) {

@@ -63,8 +63,8 @@ export class ActivityPart implements Part {
 
   /** Servers on a database have no history file. They load it from each other, so it survives a rolling restart. */
   async #load(): Promise<void> {
-    const { paths: places, opened } = this.#options
-    if (places.history !== undefined) this.#history.add(jsonIn(readIfThere(places.history) ?? ''))
+    const { paths, opened } = this.#options
+    if (paths.history !== undefined) this.#history.add(jsonIn(readIfThere(paths.history) ?? ''))
     else this.#history.add([...(await opened().whole.onProcesses('history')).values()].flat())
   }
 
@@ -78,7 +78,7 @@ export class ActivityPart implements Part {
   }
 
   async #record(at: number): Promise<void> {
-    const { paths: places, opened } = this.#options
+    const { paths, opened } = this.#options
     const { whole, region } = opened()
     const { samples } = joinActivities([...(await whole.onProcesses('activity', 0)).values()])
     const step = samples.filter((sample) => sample.at > at - STEP_MS && sample.at <= at)
@@ -88,8 +88,8 @@ export class ActivityPart implements Part {
     const live = addUp([...(await whole.onShards('status', [])).values()].map(({ sessions }) => sessions))
     this.#history.add([[at, { live, created, ended, expired }]])
     // Servers may share the directory, so only the owner of the first shard writes.
-    if (places.history !== undefined && region.replicas.has(0))
-      await writeUnsynced(places.history, JSON.stringify(this.#history.entries))
+    if (paths.history !== undefined && region.replicas.has(0))
+      await writeUnsynced(paths.history, JSON.stringify(this.#history.entries))
   }
 
   readonly #logFailure = (error: unknown): void => {

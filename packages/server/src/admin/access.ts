@@ -6,7 +6,7 @@ import type { IncomingHttpHeaders } from 'node:http'
 import { SojournError } from '@sojourn/core/internal'
 import { allows, type Bearer, type TokenBook, type TokenScope } from '@sojourn/region/clients'
 import type { ServerSettings } from '../config/schema.js'
-import { isLoopback, namesThisMachine } from './hosts.js'
+import { isLocalHostHeader, isLoopback } from './hosts.js'
 
 interface Admission {
   /** False if the call passes only because the listener is on loopback. It then still counts as unauthenticated. */
@@ -39,7 +39,7 @@ export const admitToken = (tokens: TokenBook, token: string | undefined, scope: 
 }
 
 /** Authorizes API clients by their `Authorization` header, or without a token if the settings allow it. */
-export const admitPrograms =
+export const admitApiClients =
   (tokens: TokenBook, admin: ServerSettings['admin']): Admit =>
   (scope, headers) => {
     try {
@@ -57,7 +57,7 @@ export const admitPrograms =
  * @throws SCOPE_REFUSED
  */
 const checkHost = (header: string | undefined, { host, allowedHosts }: ServerSettings['admin']): void => {
-  if (!isLoopback(host) || namesThisMachine(header, allowedHosts)) return
+  if (!isLoopback(host) || isLocalHostHeader(header, allowedHosts)) return
   throw new SojournError(
     'SCOPE_REFUSED',
     'without a token, this listener answers only for localhost, 127.0.0.1, [::1] and the names in admin.allowedHosts',

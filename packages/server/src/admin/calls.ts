@@ -48,7 +48,7 @@ type Answer<N extends AdminCall> = (typeof ADMIN_ROUTES)[N]['answer'] extends in
     : AdminAnswer<N>
 
 /** An entry of the audit log. It contains no session ids, subjects or tokens. */
-export interface AdminCallMade {
+export interface AuditEntry {
   readonly call: AdminCall | 'signIn'
   /** The variant of the call, such as `add`. */
   readonly what?: string | undefined
@@ -63,7 +63,7 @@ export interface AdminCallOptions {
   readonly clock: Clock
   readonly maxStreams: number
   /** Called with the audit entry of each finished request to a logged route. */
-  readonly called: (made: AdminCallMade) => void
+  readonly called: (made: AuditEntry) => void
   /** Called with unexpected errors. */
   readonly failed: (error: unknown) => void
 }

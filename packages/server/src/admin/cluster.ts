@@ -6,7 +6,7 @@ import { type Clock, isSojournError, messageOf, SojournError, sleep } from '@soj
 import type { TlsOptions } from '@sojourn/net'
 import type { AdminAnswer, AdminRequest, MemberStatus, RegionUpdate } from '@sojourn/wire'
 import { AdminClient, type SettingNames } from './client.js'
-import { type AskedRegion, compareRegions, verdictOf } from './compare.js'
+import { compareRegions, type RegionTarget, verdictOf } from './compare.js'
 
 const NAMES: SettingNames = { address: 'admin.peers', authorities: 'admin.tls.caFile' }
 /** How long `verify` waits by default for differences that may only be writes in flight. */
@@ -17,14 +17,14 @@ export const otherRegions = (
   members: readonly MemberStatus[],
   token: string | undefined,
   tls: TlsOptions,
-): AskedRegion[] =>
+): RegionTarget[] =>
   members.map(({ region, admin }) => ({
     region,
     client: admin === undefined ? NO_ADDRESS : peerClient(region, new AdminClient(new URL(admin), token, tls, NAMES)),
   }))
 
 /** Reports a peer's errors as UNAVAILABLE. Otherwise a token refused by a peer would sign the console out. */
-const peerClient = (region: string, client: AdminClient): AskedRegion['client'] => ({
+const peerClient = (region: string, client: AdminClient): RegionTarget['client'] => ({
   ask: (name, request) =>
     client.ask(name, request).catch((cause: unknown) => {
       if (!isSojournError(cause) || cause.code === 'UNAVAILABLE') throw cause
@@ -37,7 +37,7 @@ const NO_ADDRESS = {
 }
 
 /** Returns the status of a region, or the reason why it is unavailable. */
-export const askStatus = async ({ region, client }: AskedRegion): Promise<RegionUpdate> => {
+export const askStatus = async ({ region, client }: RegionTarget): Promise<RegionUpdate> => {
   try {
     const status = await client.ask('status', {})
     if (status.region === region) return { region, status }
@@ -50,7 +50,7 @@ export const askStatus = async ({ region, client }: AskedRegion): Promise<Region
 
 /** Compares the records of the reachable regions. The first region is this one, and always takes part. */
 export const verifyCluster = async (
-  regions: readonly AskedRegion[],
+  regions: readonly RegionTarget[],
   { repair = false, waitMs = VERIFY_WAIT_MS }: AdminRequest<'verify'>,
   clock: Clock,
 ): Promise<AdminAnswer<'verify'>> => {

@@ -13,7 +13,7 @@ interface Progress {
   report(text: () => string): void
 }
 
-export interface AskedRegion {
+export interface RegionTarget {
   readonly region: string
   readonly client: Pick<AdminClient, 'ask'>
 }
@@ -39,7 +39,7 @@ const PAUSE_MS = 500
 /** One pass compares the records of at most this many differing slices. */
 const MAX_SLICES = 64
 
-const compareOnce = async (regions: readonly AskedRegion[], progress: Progress): Promise<Pass> => {
+const compareOnce = async (regions: readonly RegionTarget[], progress: Progress): Promise<Pass> => {
   const [first, ...rest] = regions
   const own = await first!.client.ask('digests', {})
   const others = await Promise.all(rest.map(({ client }) => client.ask('digests', { asOf: own.asOf })))
@@ -84,7 +84,7 @@ interface Comparison {
  * each pass. One that differs in the same way in the first and last pass is a real difference.
  */
 export const compareRegions = async (
-  regions: readonly AskedRegion[],
+  regions: readonly RegionTarget[],
   options: CompareOptions,
   progress: Progress,
 ): Promise<Comparison> => {

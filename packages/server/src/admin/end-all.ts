@@ -21,7 +21,7 @@ export interface EndAllHost extends ReceiptHost {
  * Ends all sessions and yields progress lines. The work continues even if the caller disconnects.
  * @throws the errors of the session API's `endAll`
  */
-export const endAllInLines = async function* (
+export const streamEndAll = async function* (
   { region, shards, sessions, clock, receiptWaitMs }: EndAllHost,
   { write, reason = ADMIN_END_REASON }: AdminRequest<'endAll'>,
 ): AsyncGenerator<AdminLine<'endAll'>> {
@@ -36,7 +36,7 @@ export const endAllInLines = async function* (
   let regions: AdminReceipt['regions'] = {}
   for await (const delivery of deliveries({ region, shards, clock }, receiptWaitMs)) {
     regions = delivery.regions
-    if (!delivery.isOnItsWay) break
+    if (!delivery.isInFlight) break
   }
   yield { ended, regions }
 }

@@ -16,7 +16,7 @@ const HOST = /^(?:\[([0-9a-f:.]+)\]|([^\s:/?#@\\[\]]+))(?::\d+)?$/i
  * @param header the request's `Host` header
  * @param names without a port, in any case
  */
-export const namesThisMachine = (header: string | undefined, names: readonly string[]): boolean => {
+export const isLocalHostHeader = (header: string | undefined, names: readonly string[]): boolean => {
   const [, address, name] = HOST.exec(header ?? '') ?? []
   const host = (address ?? name)?.toLowerCase()
   return host !== undefined && (isLoopback(host) || names.some((each) => each.toLowerCase() === host))

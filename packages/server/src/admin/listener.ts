@@ -15,9 +15,9 @@ import { type HttpListener, listenForHttp } from '../http-listener.js'
 import type { Logger } from '../log.js'
 import type { RegionList } from '../members/regions.js'
 import type { OpenedRegion } from '../shards/open-region.js'
-import { admitPrograms } from './access.js'
+import { admitApiClients } from './access.js'
 import { refusal } from './answers.js'
-import { type AdminCallMade, AdminCalls, type AdminHandlers } from './calls.js'
+import { AdminCalls, type AdminHandlers, type AuditEntry } from './calls.js'
 import { otherRegions } from './cluster.js'
 import { consoleRoutes, NOT_FOUND, pageOr404 } from './console.js'
 import { adminHandlers, type OwnHandlers } from './routes.js'
@@ -90,10 +90,10 @@ export const listenForAdmin = async (options: AdminOptions): Promise<HttpListene
   const { config, tls, tokens, clock, log, failed } = options
   const { region, admin, console } = config.settings
   const { host, port, limits } = admin
-  const called = (entry: AdminCallMade) => log.info(entry, 'admin call')
+  const called = (entry: AuditEntry) => log.info(entry, 'admin call')
   const handlers = serverHandlers(options)
   const calls = new AdminCalls({ clock, maxStreams: limits.maxStreams, called, failed })
-  const admit = admitPrograms(tokens, admin)
+  const admit = admitApiClients(tokens, admin)
   const names = Object.keys(ADMIN_ROUTES) as AdminCall[]
   const signIns = new SignIns(console, clock, systemRandom)
   return listenForHttp({

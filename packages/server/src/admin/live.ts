@@ -8,11 +8,11 @@ import type { RegionUpdate } from '@sojourn/wire'
 import type { ServerSentEvent } from './answers.js'
 import type { AdminCaller } from './calls.js'
 import { askStatus } from './cluster.js'
-import type { AskedRegion } from './compare.js'
+import type { RegionTarget } from './compare.js'
 
 const INTERVAL_MS = 1_000
 
-const fetchUpdate = async (target: AskedRegion, after: number): Promise<RegionUpdate> => {
+const fetchUpdate = async (target: RegionTarget, after: number): Promise<RegionUpdate> => {
   // Older versions lack the activity call, and the status is useful without it.
   const activity = target.client.ask('activity', { after }).catch(() => undefined)
   const update = await askStatus(target)
@@ -24,7 +24,7 @@ const fetchUpdate = async (target: AskedRegion, after: number): Promise<RegionUp
  * each region's last sample, so a caller can resume at any server.
  */
 export const liveUpdates = async function* (
-  regions: () => readonly AskedRegion[],
+  regions: () => readonly RegionTarget[],
   { lastEventId, signal }: AdminCaller,
   clock: Clock,
 ): AsyncGenerator<ServerSentEvent> {

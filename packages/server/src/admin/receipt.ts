@@ -23,7 +23,7 @@ export interface ReceiptHost {
 
 interface Delivery extends Pick<AdminReceipt, 'regions'> {
   /** True if a pending region is connected, so that waiting for it can succeed. */
-  readonly isOnItsWay: boolean
+  readonly isInFlight: boolean
 }
 
 /** Yields the state immediately, and then on every poll until all regions hold the commits or the time is up. */
@@ -47,17 +47,14 @@ export const deliveries = async function* (
     const regions: Record<string, 'held' | 'pending'> = { [region]: 'held' }
     for (const { peer } of links) regions[peer] = 'held'
     for (const { peer } of pending) regions[peer] = 'pending'
-    yield { regions, isOnItsWay: pending.some(({ state }) => state !== 'down') }
+    yield { regions, isInFlight: pending.some(({ state }) => state !== 'down') }
     if (pending.length === 0 || clock.monotonic() >= deadline) return
     await sleep(clock, POLL_MS)
   }
 }
 
 /** Yields a line whenever the receipt changes, and repeats it as a keep-alive. */
-export const receiptInLines = async function* (
-  host: ReceiptHost,
-  waitMs: number,
-): AsyncGenerator<AdminLine<'receipt'>> {
+export const streamReceipt = async function* (host: ReceiptHost, waitMs: number): AsyncGenerator<AdminLine<'receipt'>> {
   let last = { text: '', at: 0 }
   for await (const { regions } of deliveries(host, waitMs)) {
     const line = { text: JSON.stringify(regions), at: host.clock.monotonic() }

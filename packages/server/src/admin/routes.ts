@@ -16,11 +16,11 @@ import { BackupCipher } from '../backup/cipher.js'
 import { encodeBackup } from '../backup/format.js'
 import type { AdminCaller, AdminHandlers } from './calls.js'
 import { verifyCluster } from './cluster.js'
-import type { AskedRegion } from './compare.js'
-import { endAllInLines } from './end-all.js'
+import type { RegionTarget } from './compare.js'
+import { streamEndAll } from './end-all.js'
 import { replayEvents, streamEvents } from './events.js'
 import { liveUpdates } from './live.js'
-import { receiptInLines } from './receipt.js'
+import { streamReceipt } from './receipt.js'
 import { recentSessions } from './recent.js'
 
 export interface AdminHost {
@@ -36,7 +36,7 @@ export interface AdminHost {
   /** Reads the key ring, which encrypts backups. */
   readonly readKeys: () => Encryption | undefined
   /** Returns clients for the other regions that use this caller's credentials. */
-  readonly others: (caller: AdminCaller) => readonly AskedRegion[]
+  readonly others: (caller: AdminCaller) => readonly RegionTarget[]
   readonly log: { info(fields: object, message: string): void }
 }
 
@@ -49,7 +49,7 @@ export type OwnHandlers = Pick<
 export const adminHandlers = (host: AdminHost, own: OwnHandlers): AdminHandlers => {
   const { region, whole, sessions, clock, showData, receiptWaitMs } = host
   const shards = () => whole.onShards('status', [])
-  const cluster = (caller: AdminCaller): AskedRegion[] => [
+  const cluster = (caller: AdminCaller): RegionTarget[] => [
     { region, client: { ask: async (name, request) => handlers[name](request, caller) as never } },
     ...host.others(caller),
   ]
@@ -65,8 +65,8 @@ export const adminHandlers = (host: AdminHost, own: OwnHandlers): AdminHandlers 
     sessions: ({ subject }) => sessions.sessionsOf(subject),
     recent: (request) => recentSessions(whole, request),
     end: (request) => endSessions(sessions, request),
-    endAll: (request) => endAllInLines({ region, shards, sessions, clock, receiptWaitMs }, request),
-    receipt: ({ waitMs = 0 }) => receiptInLines({ region, shards, clock }, waitMs),
+    endAll: (request) => streamEndAll({ region, shards, sessions, clock, receiptWaitMs }, request),
+    receipt: ({ waitMs = 0 }) => streamReceipt({ region, shards, clock }, waitMs),
     verify: (request, caller) => verifyCluster(cluster(caller), request, clock),
     digests: async ({ asOf = clock.now() }) => {
       const digests = [...(await whole.onShards('digests', [asOf])).values()].flat()
@@ -100,10 +100,10 @@ const backUp = async (host: AdminHost, { seal: wanted = 'ring', corrupt }: Admin
   const isEncrypted = statuses.some(({ encryption }) => encryption)
   if (isEncrypted && wanted === 'none') log.info({}, 'an encrypted store is backed up without the seal of its ring')
   else if (isEncrypted && keys === undefined) throw keyRefused('the region is encrypted, so its backup needs the keys')
-  const seal = keys && wanted === 'ring' ? await BackupCipher.begin(keys, systemRandom, about) : undefined
+  const cipher = keys && wanted === 'ring' ? await BackupCipher.begin(keys, systemRandom, about) : undefined
   const shards = statuses.length
   const rows = whole.rows(shards, corrupt === 'skip')
-  return { stream: encodeBackup({ ...about, ...(shards > 1 && { shards }) }, rows, seal) }
+  return { stream: encodeBackup({ ...about, ...(shards > 1 && { shards }) }, rows, cipher) }
 }
 
 const callSession = async (

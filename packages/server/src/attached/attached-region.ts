@@ -9,11 +9,12 @@ import { AppProcess, regionStatus, WholeRegion } from '@sojourn/region/admin'
 import { ADMIN_ROUTES, type AdminCall, type AdminRoute, type AdminStatus, checkJson } from '@sojourn/wire'
 import { ActivityHistory } from '../activity/history.js'
 import { type AdminHandlers, answerCall } from '../admin/calls.js'
-import type { AskedRegion } from '../admin/compare.js'
+import type { RegionTarget } from '../admin/compare.js'
 import { adminHandlers } from '../admin/routes.js'
 import type { ServerCalls } from '../shards/server-calls.js'
 
 export interface AttachedRegionOptions {
+  /** The location, secrets and keys with which the command attaches to the region. */
   readonly visit: Parameters<typeof visitRegion>[0]
   /** The fields of session data that `inspect` may show. */
   readonly showData: readonly string[]
@@ -31,7 +32,7 @@ const onlyServers = (): never =>
 
 /**
  * @internal A command's attachment to one region.
- * @example const guest = await Guest.join({ visit: { location: './data/eu' }, ...options })
+ * @example const attached = await AttachedRegion.join({ visit: { location: './data/eu' }, ...options })
  */
 export class AttachedRegion {
   readonly handlers: AdminHandlers
@@ -88,17 +89,17 @@ export class AttachedRegion {
         return AppProcess.of(region, 'command').answer(request)
       },
     })
-    const guest = new AttachedRegion(region, options)
+    const attached = new AttachedRegion(region, options)
     try {
       // Make a first call now. Only that distinguishes a wrong secret from a process that does not answer.
       await AppProcess.of(region).whole.onShards('status', [], [0])
     } catch (error) {
       // An app of an earlier version lacks this call, but still answers session calls.
-      if (isSojournError(error, 'LINK_VERSION')) return guest
-      await guest.close()
+      if (isSojournError(error, 'LINK_VERSION')) return attached
+      await attached.close()
       throw error
     }
-    return guest
+    return attached
   }
 
   get region(): string {
@@ -128,11 +129,11 @@ export class AttachedRegion {
     return regionStatus({ ...all[0]!, ready: reasons.length === 0, reasons }, reports, whole.count)
   }
 
-  #other(region: string): AskedRegion {
-    const guest = this.#options.others().find((each) => each.region === region)
-    const ask: AskedRegion['client']['ask'] = async (name, request) => {
-      if (guest === undefined) throw new SojournError('UNAVAILABLE', 'the command was not given its --location')
-      return guest.handlers[name](request, this.#caller) as never
+  #other(region: string): RegionTarget {
+    const attached = this.#options.others().find((each) => each.region === region)
+    const ask: RegionTarget['client']['ask'] = async (name, request) => {
+      if (attached === undefined) throw new SojournError('UNAVAILABLE', 'the command was not given its --location')
+      return attached.handlers[name](request, this.#caller) as never
     }
     return { region, client: { ask } }
   }

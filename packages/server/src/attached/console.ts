@@ -23,7 +23,7 @@ const newToken = (): string => Buffer.from(systemRandom.bytes(32)).toString('bas
 
 /**
  * @internal Serves the console, without the token-based admin API.
- * @example const { link } = await serveConsole(() => Guest.join(options), 0, console.error)
+ * @example const { link } = await serveConsole(() => AttachedRegion.join(options), 0, console.error)
  * @param join attaches to the region. It is called after the pages are loaded, because it may drop privileges
  * @returns a link that signs in once. Its code is in the fragment, which browsers do not send
  * @throws INVALID_OPTION if the port cannot be listened on, and the errors of `join`

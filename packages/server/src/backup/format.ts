@@ -18,7 +18,7 @@ import { ENCRYPTION_OVERHEAD_BYTES, type Encryption } from '@sojourn/store/keys'
 import { BackupCipher, type BackupIdentity, type EncryptionHeader } from './cipher.js'
 
 /** The first line of an unencrypted and of an encrypted backup. */
-const MAGIC = { clear: Buffer.from('sojourn-backup 1\n'), sealed: Buffer.from('sojourn-backup 2\n') } as const
+const MAGIC = { clear: Buffer.from('sojourn-backup 1\n'), encrypted: Buffer.from('sojourn-backup 2\n') } as const
 const MAX_HEADER_BYTES = 4_096
 /** A chunk ends when it reaches this size. */
 const TARGET_CHUNK_BYTES = 1024 * 1024
@@ -58,24 +58,24 @@ const bigEndian = (bytes: 4 | 8, value: number): Buffer => {
   return out
 }
 
-/** Encodes rows as a backup file. Without the third argument, the backup is not encrypted. */
+/** Encodes rows as a backup file. Without a cipher, the backup is not encrypted. */
 export const encodeBackup = async function* (
   head: BackupAbout,
   rows: AsyncIterable<readonly Row[]>,
-  seal?: BackupCipher,
+  cipher?: BackupCipher,
 ): AsyncGenerator<Buffer> {
   const checksum = createHash('sha256')
   const emit = (bytes: Buffer): Buffer => {
     checksum.update(bytes)
     return bytes
   }
-  const header: BackupHeader = { ...head, ...(seal && { sealed: seal.header }) }
-  yield emit(Buffer.concat([seal ? MAGIC.sealed : MAGIC.clear, Buffer.from(`${JSON.stringify(header)}\n`)]))
+  const header: BackupHeader = { ...head, ...(cipher && { sealed: cipher.header }) }
+  yield emit(Buffer.concat([cipher ? MAGIC.encrypted : MAGIC.clear, Buffer.from(`${JSON.stringify(header)}\n`)]))
   let count = 0
   let chunk = new ByteWriter()
   let bytes = 0
   const flush = (): Buffer => {
-    const payload = seal ? seal.encrypt(chunk.finish()) : chunk.finish()
+    const payload = cipher ? cipher.encrypt(chunk.finish()) : chunk.finish()
     chunk = new ByteWriter()
     bytes = 0
     return emit(Buffer.concat([bigEndian(4, payload.length), payload]))
@@ -88,7 +88,7 @@ export const encodeBackup = async function* (
       if (bytes >= TARGET_CHUNK_BYTES) yield flush()
     }
   if (bytes > 0) yield flush()
-  yield emit(Buffer.concat([bigEndian(4, 0), bigEndian(8, count), ...(seal ? [seal.end(count)] : [])]))
+  yield emit(Buffer.concat([bigEndian(4, 0), bigEndian(8, count), ...(cipher ? [cipher.end(count)] : [])]))
   yield checksum.digest()
 }
 
@@ -153,7 +153,7 @@ export const decodeBackup = async (
 ): Promise<{ readonly header: BackupHeader; readonly rows: AsyncGenerator<Row[], number> }> => {
   const reader = new StreamReader(stream)
   const magic = await reader.take(MAGIC.clear.length)
-  const isEncrypted = magic.equals(MAGIC.sealed)
+  const isEncrypted = magic.equals(MAGIC.encrypted)
   if (!isEncrypted && !magic.equals(MAGIC.clear))
     throw new SojournError(
       'STORE_FORMAT',
@@ -164,27 +164,30 @@ export const decodeBackup = async (
   const { sealed } = header
   if ((sealed !== undefined) !== isEncrypted) damaged('its header does not fit its version')
   if (sealed === undefined) return { header, rows: readRows(reader) }
-  const seal = encryption === 'closed' ? encryption : await BackupCipher.open(encryption, sealed, header)
-  return { header, rows: readRows(reader, seal) }
+  const cipher = encryption === 'closed' ? encryption : await BackupCipher.open(encryption, sealed, header)
+  return { header, rows: readRows(reader, cipher) }
 }
 
 /** Yields the rows of each chunk, and then verifies the end of the file. @returns the number of rows */
-const readRows = async function* (reader: StreamReader, seal?: BackupCipher | 'closed'): AsyncGenerator<Row[], number> {
-  const decryptor = seal === 'closed' ? undefined : seal
+const readRows = async function* (
+  reader: StreamReader,
+  cipher?: BackupCipher | 'closed',
+): AsyncGenerator<Row[], number> {
+  const decryptor = cipher === 'closed' ? undefined : cipher
   let count = 0
   for (;;) {
     const length = (await reader.take(4)).readUInt32BE()
     if (length === 0) break
     if (length > MAX_CHUNK_BYTES) damaged('a chunk is too long')
     const chunk = await reader.take(length)
-    if (seal === 'closed') continue
+    if (cipher === 'closed') continue
     const rows = rowsIn(decryptor ? decryptor.decrypt(chunk) : chunk)
     count += rows.length
     yield rows
   }
   const stated = Number((await reader.take(8)).readBigUInt64BE())
-  if (seal !== 'closed' && stated !== count) damaged('rows are missing')
-  const end = seal && (await reader.take(ENCRYPTION_OVERHEAD_BYTES))
+  if (cipher !== 'closed' && stated !== count) damaged('rows are missing')
+  const end = cipher && (await reader.take(ENCRYPTION_OVERHEAD_BYTES))
   if (end) decryptor?.checkEnd(stated, end)
   await verifyChecksum(reader)
   return stated

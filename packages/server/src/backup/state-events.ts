@@ -1,5 +1,5 @@
 /**
- * Converts the rows of a backup to `state` events, each of which carries a whole session record. `sojourn snapshot`
+ * Converts the rows of a backup to `state` events, each of which carries a whole session record. `events snapshot`
  * uses them to seed a topic, from which a region can later be restored.
  */
 import { base64, type CloudEvent, decodeRecord, isVisible, OWN_LIMITS, type Row } from '@sojourn/core/internal'

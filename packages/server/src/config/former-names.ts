@@ -9,19 +9,19 @@ const FORMER: ReadonlyMap<string, string> = new Map([['clients.limits.maxWalks',
 export const FORMER_VARIABLES = [...FORMER.keys()].map(envOf)
 
 /** Returns the current path of a setting in a file, and warns if the given one is deprecated. */
-export const presentPath = (path: string): string => {
+export const currentPathOf = (path: string): string => {
   const current = FORMER.get(path)
   if (current !== undefined) warnDeprecated(path, current)
   return current ?? path
 }
 
 /** Copies deprecated variables to their current names. @throws INVALID_OPTION if both are set and differ */
-export const withPresentNames = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => {
+export const withCurrentNames = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => {
   const renamed = { ...env }
   for (const [path, currentPath] of FORMER) {
     const [former, current] = [envOf(path), envOf(currentPath)]
     if (!env[former]) continue
-    if (env[current] && env[current] !== env[former]) throw refusedTwice(former, current)
+    if (env[current] && env[current] !== env[former]) throw duplicateSettingError(former, current)
     warnDeprecated(former, current)
     renamed[current] = env[former]
   }
@@ -29,7 +29,7 @@ export const withPresentNames = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => {
 }
 
 /** Builds the error for a setting with two different values. `other` is its former name, or the same name again. */
-export const refusedTwice = (other: string, current: string): SojournError =>
+export const duplicateSettingError = (other: string, current: string): SojournError =>
   new SojournError(
     'INVALID_OPTION',
     other === current

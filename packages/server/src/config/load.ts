@@ -22,7 +22,7 @@ import { isThere } from '../files.js'
 import { namesAt, SETTINGS, type Setting } from './catalogue.js'
 import { identityFaults } from './identity-faults.js'
 import { SERVER_OPTIONS, type ServerSettings } from './schema.js'
-import { type FormerLocation, needTokens, readKeyRing, readLocation, readMovedFrom, readSecret } from './secrets.js'
+import { type FormerLocation, readKeyRing, readLocation, readMovedFrom, readSecret, requireTokens } from './secrets.js'
 import { eventOptions, readArchiveUrl } from './sinks.js'
 import { fromEnvironment, fromFlags, fromYaml, type SettingsSource, type SourcedValue } from './sources.js'
 
@@ -145,7 +145,7 @@ export const loadConfig = (input: ConfigInput): Config => {
   attempt(readKeys)
   attempt(() => eventOptions(settings, from))
   const tokens = attempt(readTokens)
-  if (tokens) attempt(() => needTokens(settings, new Tokens(tokens).size))
+  if (tokens) attempt(() => requireTokens(settings, new Tokens(tokens).size))
   for (const check of input.checks?.(settings) ?? []) attempt(check)
   if (faults.length > 0) refuse(faults)
   return { settings, from, location, movedFrom, secret, acceptedSecret, subjectKey, readTokens, readKeys }

@@ -34,7 +34,7 @@ import {
 } from '@sojourn/replica/options'
 import { isKeyId, KEY_IDS } from '@sojourn/store/keys'
 import { CLIENT_DIALECT, isPeerUrl } from '@sojourn/wire'
-import { isLoopback, namesThisMachine } from '../admin/hosts.js'
+import { isLocalHostHeader, isLoopback } from '../admin/hosts.js'
 import { ADMIN_LIMITS, CONSOLE_OPTIONS } from '../admin/options.js'
 import { IDENTITY_LIMITS } from '../identity/limits.js'
 import { isKeyList, KEY_LIST } from '../key-list.js'
@@ -51,7 +51,7 @@ const ORIGINS = textsRule(
   (text) => URL.canParse(text) && new URL(text).origin === text,
 )
 const HOST_NAMES = textsRule('host names without a port, such as sojourn.test, separated by commas', (text) =>
-  namesThisMachine(text, [text]),
+  isLocalHostHeader(text, [text]),
 )
 const ADMIN_PEERS = addressesRule<{ readonly [region: string]: string }>(
   { allowed: 'an address', type: 'string', takes: (value) => isAddress(value, /^https?:$/) },

@@ -100,7 +100,7 @@ export const readMovedFrom = (
 }
 
 /** Checks that there is a token if an enabled listener requires one. @param tokens the number of tokens */
-export const needTokens = ({ clients, identity, redis, memcached }: ServerSettings, tokens: number): void => {
+export const requireTokens = ({ clients, identity, redis, memcached }: ServerSettings, tokens: number): void => {
   if (tokens > 0) return
   for (const [name, { port, dangerouslyAllowAnyone }] of Object.entries({ clients, redis, memcached }))
     if (port !== undefined && !dangerouslyAllowAnyone)

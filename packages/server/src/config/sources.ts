@@ -6,7 +6,7 @@ import { SojournError } from '@sojourn/core/internal'
 import { type Document, isScalar, parseDocument, visit } from 'yaml'
 import { isThere } from '../files.js'
 import { SETTINGS, type Setting } from './catalogue.js'
-import { FORMER_VARIABLES, presentPath, refusedTwice, withPresentNames } from './former-names.js'
+import { currentPathOf, duplicateSettingError, FORMER_VARIABLES, withCurrentNames } from './former-names.js'
 
 /** A value with its source for errors: `SOJOURN_REGION`, `--region`, or a file name. */
 export interface SourcedValue {
@@ -19,9 +19,9 @@ export type SettingsSource = ReadonlyMap<string, SourcedValue>
 
 /**
  * Removes surrounding spaces and quotes, which `docker --env-file` and Kubernetes keep, unlike a shell.
- * @example bareText('"eu" ') // 'eu'
+ * @example unquote('"eu" ') // 'eu'
  */
-export const bareText = (text: string): string => {
+export const unquote = (text: string): string => {
   const trimmed = text.trim()
   return /^(?:"([^"]*)"|'([^']*)')$/.exec(trimmed)?.slice(1).join('').trim() ?? trimmed
 }
@@ -31,7 +31,7 @@ const LITERAL: readonly string[] = ['secret', 'acceptedSecret', 'subjectKey']
 
 /** Strips quotes, except from secrets and from a data path that exists: an earlier start may have created it so. */
 const normalize = ({ path }: Setting, given: string): string =>
-  LITERAL.includes(path) || (path === 'data' && isThere(given)) ? given : bareText(given)
+  LITERAL.includes(path) || (path === 'data' && isThere(given)) ? given : unquote(given)
 
 /** Matches `7402`, `-1`, and also `4.194304e+06`, which is how Helm writes large numbers. */
 const WHOLE = /^-?\d+(\.\d+)?(e\+?\d+)?$/i
@@ -50,7 +50,7 @@ const fromText = ({ kind, option }: Setting, text: string): unknown => {
     case 'map':
       return mapFromText(text)
     case 'list':
-      return text === '' ? [] : text.split(',').map(bareText)
+      return text === '' ? [] : text.split(',').map(unquote)
     case 'text':
       return text
   }
@@ -60,15 +60,15 @@ const fromText = ({ kind, option }: Setting, text: string): unknown => {
 const mapFromText = (text: string): unknown => {
   const entries = text.split(',').flatMap((part): [string, string | null][] => {
     const separator = part.indexOf('=')
-    const value = bareText(part.slice(separator + 1))
-    return separator < 1 ? [] : [[bareText(part.slice(0, separator)), value === 'null' ? null : value]]
+    const value = unquote(part.slice(separator + 1))
+    return separator < 1 ? [] : [[unquote(part.slice(0, separator)), value === 'null' ? null : value]]
   })
   return text === '' ? {} : entries.length === text.split(',').length ? Object.fromEntries(entries) : text
 }
 
 /** Reads settings from the environment. Empty variables are ignored, because container tools often set them. */
 export const fromEnvironment = (given: NodeJS.ProcessEnv): SettingsSource => {
-  const env = withPresentNames(given)
+  const env = withCurrentNames(given)
   const source = new Map<string, SourcedValue>()
   for (const setting of SETTINGS) {
     const text = normalize(setting, env[setting.env] ?? '')
@@ -123,11 +123,11 @@ export const fromYaml = (text: string, file: string): { source: SettingsSource; 
   const scan = (object: Record<string, unknown>, prefix: string): void => {
     for (const [name, given] of Object.entries(object)) {
       const written = `${prefix}${name}`
-      const path = presentPath(written)
+      const path = currentPathOf(written)
       const setting = BY_PATH.get(path)
       const value = setting && typeof given === 'string' ? fromText(setting, given) : given
       // A file may contain both the current and the former name of a setting.
-      if (source.has(path) && source.get(path)!.value !== value) throw refusedTwice(written, path)
+      if (source.has(path) && source.get(path)!.value !== value) throw duplicateSettingError(written, path)
       if (setting && !setting.secret) source.set(path, { value, from: file })
       else if (!GROUPS.has(path)) refusedPaths.push(path)
       // An empty group sets nothing.

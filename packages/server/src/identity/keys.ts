@@ -23,7 +23,7 @@ export interface IdentityKeysOptions {
   /** Returns the sessions. It is only called once the store is open. */
   readonly sessions: () => TokenSessions
   /** Called after each attempt to fetch the provider's keys, with the error if it failed. */
-  readonly asked: (option: string, error?: SojournError) => void
+  readonly onFetched: (option: string, error?: SojournError) => void
 }
 
 const KEYS = 'identity.keysFile'
@@ -68,7 +68,7 @@ export class IdentityKeys {
   }
 
   #openLogouts(issuer: string): LogoutTokens {
-    const { settings, clock, sessions, asked } = this.#options
+    const { settings, clock, sessions, onFetched } = this.#options
     const { audience, keysUrl, algorithms, maxAge } = settings.logout
     const given = { issuer, audience, algorithms, maxAge, clock: storeClock(clock, sessions) }
     if (keysUrl === undefined) return logoutTokens({ ...given, keys: () => this.#providerKeys! })
@@ -78,7 +78,7 @@ export class IdentityKeys {
       clock,
       maxBytes: settings.limits.maxKeysBytes,
       timeoutMs: settings.limits.maxKeysMs,
-      asked: (error) => asked(LOGOUT_URL, error),
+      onFetched: (error) => onFetched(LOGOUT_URL, error),
     })
     return logoutTokens({ ...given, keys: (wanted) => remote.get(wanted) })
   }
@@ -117,7 +117,7 @@ export const checkKeyFiles = ({ identity }: ServerSettings): void => {
   const sessions = (): never => {
     throw new SojournError('REPLICA_CLOSED', 'no store is open')
   }
-  new IdentityKeys({ settings: identity, clock: systemClock, sessions, asked: () => {} })
+  new IdentityKeys({ settings: identity, clock: systemClock, sessions, onFetched: () => {} })
 }
 
 const isSame = (one: unknown, other: unknown): boolean => JSON.stringify(one) === JSON.stringify(other)

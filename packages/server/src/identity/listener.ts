@@ -23,7 +23,7 @@ export interface IdentityListenerOptions {
   /** Returns the public keys; undefined if JWTs are not configured. */
   readonly jwks: (() => object) | undefined
   /** True if logout tokens are accepted. */
-  readonly takesLogouts: boolean
+  readonly acceptsLogouts: boolean
   /** Returns true once the replica has caught up with its peers. Before that, live sessions may be missing. */
   readonly isReady: () => boolean
   /** Called with the outcome of each request, for the metrics. */
@@ -73,7 +73,7 @@ export const listenForIdentity = (options: IdentityListenerOptions): Promise<Htt
 }
 
 const endpointsOf = (options: IdentityListenerOptions): ReadonlyMap<string, Endpoint> => {
-  const { endpoints, jwks, takesLogouts, limits } = options
+  const { endpoints, jwks, acceptsLogouts, limits } = options
   /** Creates an endpoint that accepts a form with one parameter. */
   const post = (
     name: EndpointName,
@@ -101,7 +101,7 @@ const endpointsOf = (options: IdentityListenerOptions): ReadonlyMap<string, Endp
     const answer = async (request: IncomingMessage) => ({ outcome: 'ok', answer: answerJwks(request, jwks()) })
     routes.push(['/.well-known/jwks.json', endpointOf(options, 'jwks', 'GET', undefined, answer)])
   }
-  if (takesLogouts) {
+  if (acceptsLogouts) {
     const end = async (token: string) => ({ outcome: await endpoints.logout(token), answer: DONE })
     routes.push(['/backchannel-logout', post('logout', undefined, 'logout_token', end)])
   }

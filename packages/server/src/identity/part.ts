@@ -25,7 +25,7 @@ export interface IdentityOptions {
   readonly sessions: () => SessionApi
   /** Returns true once the replica has caught up with its peers. */
   readonly mayOpen: () => boolean
-  readonly metrics: Pick<Metrics, 'askedOfTokens' | 'reloaded'>
+  readonly metrics: Pick<Metrics, 'countIdentityRequest' | 'reloaded'>
   readonly throttle: LogThrottle
   readonly failed: (error: unknown) => void
 }
@@ -41,8 +41,8 @@ export class IdentityPart implements Part {
   constructor(options: IdentityOptions) {
     const { settings, clock, replica } = options
     this.#options = options
-    const asked = (option: string, error?: SojournError) => error && this.#keysFailed(option, error)
-    this.#keys = new IdentityKeys({ settings, clock, sessions: replica, asked })
+    const onFetched = (option: string, error?: SojournError) => error && this.#keysFailed(option, error)
+    this.#keys = new IdentityKeys({ settings, clock, sessions: replica, onFetched })
   }
 
   /** The key files that the reloader watches. */
@@ -64,13 +64,13 @@ export class IdentityPart implements Part {
       tokens: callers,
       createServer,
       failed,
-      answered: (endpoint, outcome) => metrics.askedOfTokens(endpoint, outcome),
+      answered: (endpoint, outcome) => metrics.countIdentityRequest(endpoint, outcome),
       host,
       port,
       limits,
       endpoints: new Endpoints({ sessions: sessions(), tokens, logouts, issuer }),
       jwks: tokens && (() => tokens.jwks()),
-      takesLogouts: logouts !== undefined,
+      acceptsLogouts: logouts !== undefined,
       isReady: () => this.#mayOpen(),
     })
   }

@@ -20,7 +20,7 @@ export interface RemoteKeysOptions {
   readonly maxBytes: number
   readonly timeoutMs: number
   /** Called after each request, with the error if it failed. */
-  readonly asked: (error?: SojournError) => void
+  readonly onFetched: (error?: SojournError) => void
 }
 
 /** Sends one request at a time, and at most one in ten seconds. */
@@ -56,7 +56,7 @@ export class RemoteKeys {
   }
 
   async #fetchAndCache(): Promise<void> {
-    const { clock, asked } = this.#options
+    const { clock, onFetched } = this.#options
     try {
       const text = await this.#request()
       // An unchanged key set keeps its object, so that it is not parsed again.
@@ -65,9 +65,9 @@ export class RemoteKeys {
         text,
         fetchedAt: clock.monotonic(),
       }
-      asked()
+      onFetched()
     } catch (error) {
-      asked(
+      onFetched(
         isSojournError(error) ? error : new SojournError('UNAVAILABLE', `no answer from the issuer (${codeOf(error)})`),
       )
     }

@@ -79,7 +79,7 @@ export class Members {
   }
 
   /** True if adding the region would change the list. @throws INVALID_OPTION */
-  isNews(region: string, url: string | null, admin: string | undefined): boolean {
+  wouldChange(region: string, url: string | null, admin: string | undefined): boolean {
     const { own } = this.#options
     checkMember(region, url, admin)
     if (region === own)
@@ -90,7 +90,7 @@ export class Members {
 
   /** Adds a region. @throws INVALID_OPTION, STORE_FAILED, and then leaves the list unchanged */
   add(region: string, url: string | null, admin: string | undefined): void {
-    if (!this.isNews(region, url, admin)) return
+    if (!this.wouldChange(region, url, admin)) return
     this.#change({ region, url, present: true, ...(admin !== undefined && { admin }) })
   }
 

@@ -99,7 +99,7 @@ export class RegionList implements Part {
    * @throws UNAVAILABLE; INVALID_OPTION if another region or listener has the address, or if TLS fails
    */
   async reach(region: string, url: string | null, admin: string | undefined): Promise<void> {
-    if (!this.members.isNews(region, url, admin) || url === null) return
+    if (!this.members.wouldChange(region, url, admin) || url === null) return
     const { clock, credentials } = this.#options
     const { host } = new URL(url)
     const refuse = (why: string): never => {

@@ -23,7 +23,7 @@ const NO_CLIENTS: ClientsStatus = {
 }
 
 /** Adds the metrics to `instruments`. @param getStatus returns undefined without a client listener */
-export const readClients = (instruments: Instruments, getStatus: () => ClientsStatus | undefined): void => {
+export const defineClientMetrics = (instruments: Instruments, getStatus: () => ClientsStatus | undefined): void => {
   const gauge = (name: string, help: string, read: (status: ClientsStatus) => number) =>
     instruments.gauge(name, help, () => read(getStatus() ?? NO_CLIENTS))
   gauge('sojourn_client_connections', 'Open client connections', ({ connections }) => connections)

@@ -13,7 +13,7 @@ import type { ServerSettings } from '../config/schema.js'
 import type { LogThrottle } from '../log-throttle.js'
 import type { Metrics } from '../metrics.js'
 import type { OpenedRegion } from '../shards/open-region.js'
-import { readProtocols } from './metrics.js'
+import { defineProtocolMetrics } from './metrics.js'
 import { askOwners } from './owner-requests.js'
 
 const DIALOGUES = { redis: RedisDialogue, memcached: MemcachedDialogue }
@@ -51,7 +51,7 @@ export class ProtocolListeners {
 
   constructor(options: ProtocolsOptions) {
     this.#options = options
-    readProtocols(options.metrics.instruments, () => this.status())
+    defineProtocolMetrics(options.metrics.instruments, () => this.status())
   }
 
   /** Starts listening. It is called once the region is ready for clients. @throws INVALID_OPTION */

@@ -11,7 +11,7 @@ const INITIAL_LABELS = {
 }
 
 /** Adds the metrics to `instruments`. @param getStatus returns undefined if neither listener is open */
-export const readProtocols = (instruments: Instruments, getStatus: () => AdminStatus['protocols']): void => {
+export const defineProtocolMetrics = (instruments: Instruments, getStatus: () => AdminStatus['protocols']): void => {
   const listeners = () => Object.entries({ redis: IDLE, memcached: IDLE, ...getStatus()?.listeners })
   const gauge = (name: string, help: string, field: 'connections' | 'heldBytes') =>
     instruments.gauge(name, help, (set) => {

@@ -23,7 +23,7 @@ export class OwnerReadiness {
   }
 
   /** Returns the last known reasons why the owners are not ready. Undefined if this server runs a shard itself. */
-  missing(): readonly string[] | undefined {
+  notReadyReasons(): readonly string[] | undefined {
     if (this.#region.replicas.size > 0) return undefined
     if (!this.#isPolling) {
       this.#isPolling = true

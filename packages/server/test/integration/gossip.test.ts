@@ -1,11 +1,11 @@
-/** Requests about the list of regions. */
+/** The exchange of member lists between regions. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { deferred, systemClock } from '@sojourn/core/internal'
 import { expect, it, onTestFinished } from 'vitest'
 import { SECRET } from '../../../../test/support/regions/region.js'
-// Internal to their package.
+// These classes are not exported by their package.
 import { Gossip } from '../../src/members/gossip.js'
 import { Members } from '../../src/members/members.js'
 

@@ -230,7 +230,7 @@ describe("[OAUTH-7] keys from a provider's URL", () => {
       clock,
       maxBytes: 2_000,
       timeoutMs: 5_000,
-      asked: (error) => error !== undefined && failures.push((error as { code: string }).code),
+      onFetched: (error) => error !== undefined && failures.push((error as { code: string }).code),
       ...more,
     })
     return { clock, failures, get: (fresh = false) => keys.get({ fresh }) }
