@@ -1,5 +1,13 @@
 /** A process as a member of a region in one place: its listener for the others, its shards, and the way of its calls. */
-import { Call, isSojournError, type SessionKey, type SharedStorage, type Storage } from '@sojourn/core/internal'
+import {
+  type Call,
+  isSojournError,
+  type Member,
+  type SessionKey,
+  type SharedStorage,
+  SojournError,
+  type Storage,
+} from '@sojourn/core/internal'
 import { type MoveHost, openShard } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
@@ -11,19 +19,18 @@ import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
 import { AllShards } from './routing/all-shards.js'
 import { Grants } from './routing/grants.js'
+import { forSuccessor, idOfShard } from './routing/open-writes.js'
 import type { AnswerRequest } from './routing/process-requests.js'
 import { Processes } from './routing/processes.js'
 import { Router } from './routing/router.js'
 import { ServedShards } from './routing/served-shards.js'
 import { SubjectLimit } from './routing/subject-limit.js'
-import type { NewLocation, Successors } from './routing/successors.js'
-import { idOfShard } from './shard-number.js'
-import { fingerprintsOf, withFingerprints } from './shards/fingerprints.js'
+import { withFingerprints } from './shards/fingerprints.js'
 import { NonOwners } from './shards/non-owners.js'
 import type { OwnShard } from './shards/own-shard.js'
-import { limitsOfShard } from './shards/shard-limits.js'
 import type { Reserved } from './shards/shard-state.js'
 import { Shards } from './shards/shards.js'
+import { limitsOfShard, successorsOf } from './shards/shares.js'
 
 export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard' | 'checkFilled'> {
   /** The current options for a shard that opens. */
@@ -40,133 +47,89 @@ export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | '
   readonly failed: (error: unknown) => void
 }
 
-/** The parts of a membership that exist before its storage is connected. */
-interface Joining {
-  readonly settings: RegionSettings
-  readonly where: FoundLocation
-  readonly host: RegionHost
-  readonly hooks: MemberHooks
-  readonly links: RegionLinks
-  readonly processes: Processes
-  readonly served: ServedShards
-  readonly grants: Grants
-  readonly nonOwners: NonOwners
-  readonly member: Shards['member']
-}
-
 /** A process that has crashed stays in the roster of a database for up to this many leases. */
 const LISTED_LEASES = 2
 
-export class Membership implements NewLocation {
+export class Membership {
   readonly where: FoundLocation
-  readonly shards: Shards
-  readonly processes: Processes
-  readonly links: RegionLinks
+  /** These five are set by {@link connect}. */
+  shards!: Shards
+  router!: Router
+  processes!: Processes
+  links!: RegionLinks
+  #grants!: Grants
   readonly nonOwners: NonOwners
-  readonly router: Router
-  readonly #joining: Joining
+  readonly #settings: RegionSettings
+  readonly #host: RegionHost
+  readonly #hooks: MemberHooks
+  readonly #served: ServedShards
   /** Undefined for a region of one shard. */
-  readonly #all: AllShards | undefined
+  #all: AllShards | undefined
   /** Undefined if there is none, or if a single replica keeps it. */
-  readonly #limit: SubjectLimit | undefined
+  #limit: SubjectLimit | undefined
   #closing: Promise<void> | undefined
 
-  private constructor(joining: Joining, storage: SharedStorage) {
-    const { settings, processes, hooks } = joining
-    this.#joining = joining
-    ;({ where: this.where, processes: this.processes, links: this.links, nonOwners: this.nonOwners } = joining)
-    const shards = this.#makeShards(storage)
-    const router = new Router({ ...settings, shards, processes })
-    this.shards = shards
-    this.router = router
-    if (shards.count === 1) return
-    const { maxPerSubject: max, atLimit, clock } = settings
-    const isRefusing = max !== undefined && atLimit === 'refuse'
-    const all = new AllShards({
-      shards,
-      router,
-      checkLogin: isRefusing ? (call) => this.#limit!.check(call) : undefined,
-    })
-    this.#all = all
-    if (max !== undefined)
-      this.#limit = new SubjectLimit({
-        max,
-        atLimit,
-        clock,
-        sessionsOf: (subject) => all.sessionsOf(subject),
-        end: async (handle, options) => all.perform(new Call('endHandle', [handle, options])),
-        failed: hooks.failed,
-      })
+  constructor(settings: RegionSettings, where: FoundLocation, host: RegionHost, hooks: MemberHooks) {
+    this.where = where
+    this.#settings = settings
+    this.#host = host
+    this.#hooks = hooks
+    this.#served = new ServedShards(settings, () => this.shards)
+    this.nonOwners = new NonOwners(settings, host, where.place.secret !== '', hooks.failed)
   }
 
   /** Listens for the other members, and connects to the storage. The process takes its first shards at {@link ready}. */
-  static async join(settings: RegionSettings, where: FoundLocation, host: RegionHost, hooks: MemberHooks) {
-    let joined: Membership | undefined
-    const { clock, random, maxFormat } = settings
-    const { place, arrival, target } = where
+  async connect(): Promise<void> {
+    const [settings, hooks, served] = [this.#settings, this.#hooks, this.#served]
+    const { place, arrival, target } = this.where
     const { failed } = hooks
-    const isCommand = host.isCommand === true
     // It is the host in the address of a local socket, where digits alone would be read as an IP address.
-    const id = randomId(random).replace(/^\d(?=\d*$)/, 'a')
+    const id = randomId(settings.random).replace(/^\d(?=\d*$)/, 'a')
     const path = (place.sockets?.hasPaths && arrival?.id) || ''
     const here = { ...settings, ...place, sockets: place.sockets?.at(path), hasMoved: arrival !== undefined }
-    const links = new RegionLinks(here, () => joined!.shards, hooks)
-    const processes = new Processes({
+    this.links = new RegionLinks(here, () => this.shards, hooks)
+    this.processes = new Processes({
       ...here,
-      sockets: links.sockets,
+      sockets: this.links.sockets,
       host: place.host(id),
       async *answer(request) {
         if (Object(request).linkPort === undefined) yield* hooks.answer(request)
         else yield Buffer.from(JSON.stringify(hooks.port.has(request as PortRequest)))
       },
-      changed: () => joined?.shards.poke(),
+      changed: () => this.shards?.poke(),
       failed,
     })
-    const served = new ServedShards(settings, () => joined?.shards)
-    const grants = new Grants(id, clock, settings.maxGrants, (key) => served.runs(key))
+    this.#grants = new Grants(id, settings.clock, settings.processes.maxGrants, (key) => served.runs(key))
+    const { watches, versionStamps } = this.#grants
     // The next owner of a shard does not know the copies, so they end before the lease.
-    const mayGrant = () => joined?.shards.isHeld(GRANT_MS) === true && joined.shards.all.every(({ isOpen }) => isOpen)
-    const listening = await processes.listen(served, {
-      watches: grants.watches,
-      versionStamps: grants.versionStamps,
-      mayGrant,
-    })
+    const mayGrant = () => this.shards?.isHeld(GRANT_MS) === true && this.shards.all.every(({ isOpen }) => isOpen)
+    const listening = await this.processes.listen(served, { watches, versionStamps, mayGrant })
     const member = { id, address: advertisedUrl(listening, place.advertise) + (path && `/${path}`) }
-    const marks = fingerprintsOf(settings.shared, isCommand)
-    const nonOwners = new NonOwners({
-      fingerprints: marks,
-      needsSecret: place.secret !== '',
-      isPatient: !!host.visit,
-      clock,
-      failed,
-    })
     // A region of one process has one shard, whatever its options say.
-    const maySplit = !isCommand && place.sockets !== undefined
-    const wish = { shards: (maySplit && settings.shards) || 0, isLeaving: !isCommand && target !== undefined }
+    const mayMove = !this.#host.isCommand && place.sockets !== undefined
+    const layout = { shards: (mayMove && settings.shards) || 0, isLeaving: mayMove && target !== undefined }
+    const listed = withFingerprints(member, this.nonOwners.fingerprints, settings.maxFormat, layout)
     const storage = await place.engine
-      .connect(String(place.location), {
-        ...here,
-        member: withFingerprints(member, marks, maxFormat, wish),
-        lost: failed,
-      })
-      .catch((error: unknown) => processes.close().then(() => Promise.reject(error)))
-    grants.versionStamps.use(storage.marks)
-    joined = new Membership(
-      { settings, where, host, hooks, links, processes, served, grants, nonOwners, member },
-      storage,
-    )
-    return joined
+      .connect(String(place.location), { ...here, member: listed, lost: failed })
+      .catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
+    versionStamps.use(storage.marks)
+    this.shards = this.#makeShards(storage, member)
+    this.router = new Router({ ...settings, shards: this.shards, processes: this.processes })
+    if (storage.shards === 1) return
+    if (settings.maxPerSubject !== undefined)
+      this.#limit = new SubjectLimit(settings, (call) => this.perform(call), failed)
+    this.#all = new AllShards(this.shards, this.router, this.#limit)
   }
 
-  #makeShards(storage: SharedStorage): Shards {
-    const { settings, host, hooks, processes, served, grants, nonOwners, member } = this.#joining
+  #makeShards(storage: SharedStorage, member: Member): Shards {
+    const [hooks, served] = [this.#hooks, this.#served]
     return new Shards({
       storage,
       member,
-      clock: settings.clock,
-      grants,
+      clock: this.#settings.clock,
+      grants: this.#grants,
       isMoving: hooks.isMoving,
-      rolesIn: (roster) => nonOwners.rolesIn(roster),
+      rolesIn: (roster) => this.nonOwners.rolesIn(roster),
       openReplica: (...opening) => this.#openReplica(...opening),
       opened: (own) => {
         own.replica.on('committed', (keys) => served.changed('committed', keys))
@@ -174,9 +137,9 @@ export class Membership implements NewLocation {
         hooks.opened(own)
         this.#limit?.watch(own.replica)
       },
-      leaving: () => this.router.isForwarding || host.leaving?.(),
+      leaving: () => this.router.isForwarding || this.#host.leaving?.(),
       changed: ({ members }) => {
-        processes.keep(this.router.isForwarding ? [] : members)
+        this.processes.keep(this.router.isForwarding ? [] : members)
         hooks.changed()
       },
       failed: (error) => isSojournError(error, 'STORE_MOVED') || hooks.failed(error),
@@ -184,7 +147,8 @@ export class Membership implements NewLocation {
   }
 
   #openReplica(shard: number, opening: Storage, isOwner: () => boolean, index: Reserved['index']) {
-    const { settings, where, host, hooks, links, grants, nonOwners } = this.#joining
+    const [settings, host, hooks] = [this.#settings, this.#host, this.#hooks]
+    const { where, links, nonOwners } = this
     const { around = (engine) => engine } = host
     const { count, fairShare, storage } = this.shards
     const checkStayed = async (attempt: string) => {
@@ -212,7 +176,7 @@ export class Membership implements NewLocation {
       {
         ...{ shard, shards: count, isOwner, archive: settings.archive, formatHost: nonOwners },
         isCutOff: others.length > 0 && others.every(({ replica }) => replica.states.catchUp.isCutOff),
-        copiesEnded: () => grants.ended(),
+        copiesEnded: () => this.#grants.ended(),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, hooks.failed),
         move: { moves: where.arrival?.moves ?? 0, index, checkStayed, checkFilled, isSplitting, heard },
@@ -223,7 +187,7 @@ export class Membership implements NewLocation {
   /** Resolves when all shards run. @throws INVALID_OPTION if the settings conflict with those of live processes */
   async ready(untilMs: number): Promise<void> {
     const { shards, nonOwners } = this
-    const { clock } = this.#joining.settings
+    const { clock } = this.#settings
     const waitMs = LISTED_LEASES * (shards.storage.leaseMs ?? 0)
     const refuseAt = clock.monotonic() + waitMs
     await shards.ready(untilMs)
@@ -237,11 +201,7 @@ export class Membership implements NewLocation {
 
   /** See `Served`. */
   runs(key: SessionKey): boolean {
-    return this.#joining.served.runs(key)
-  }
-
-  get count(): number {
-    return this.shards.count
+    return this.#served.runs(key)
   }
 
   /** It may answer with a value, or throw. */
@@ -249,17 +209,16 @@ export class Membership implements NewLocation {
     return this.#all ? this.#all.perform(call) : this.router.perform(0, call)
   }
 
-  performOn(numbers: readonly number[], call: Call): unknown {
-    return new AllShards({ shards: this.shards, router: this.router, checkLogin: undefined }, numbers).perform(call)
-  }
-
-  newId(shard: number): string {
-    return idOfShard(shard, this.count, this.#joining.settings.random)
-  }
-
-  /** The region has moved, so all calls go to the successors. */
-  forward(successors: Successors): void {
-    this.router.forward(successors)
+  /** Forwards all waiting and later calls after a move. @param next an error if this process cannot follow the region */
+  forwardTo(next: Membership | SojournError): void {
+    const { count } = this.shards
+    this.router.forward((shard, call) => {
+      if (next instanceof SojournError) throw next
+      const { shards, router } = next
+      if (call.declaration.about === 'one') return next.perform(forSuccessor(call, shards.count, this.#settings.random))
+      if (count === 1) return next.perform(call)
+      return new AllShards(shards, router, undefined, successorsOf(shard, count, shards.count)).perform(call)
+    })
     this.shards.notify()
   }
 

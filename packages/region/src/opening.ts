@@ -1,12 +1,12 @@
 /** Opens a region, with all that a process does beside its sessions: notes for commands, and answers to operators. */
 import { SojournError } from '@sojourn/core/internal'
-import { timedEngine } from './admin/timed-storage.js'
 import { WholeRegion } from './admin/whole-region.js'
 import { writeAppNotes } from './app-notes.js'
 import { EmptyStart, isExpected } from './empty-start.js'
 import type { RegionHost } from './host.js'
 import type { RegionOptions } from './options.generated.js'
 import { resolveRegion } from './options.js'
+import { timedEngine } from './probes.js'
 import { Region } from './region.js'
 
 /**

@@ -11,20 +11,30 @@ import {
   settingsReader,
   systemClock,
   systemRandom,
+  type Transport,
+  type TransportOptions,
 } from '@sojourn/core/internal'
 import { archiveSink } from '@sojourn/events'
-import { eventSettings, type Ports, type ReplicaOptions } from '@sojourn/replica'
+import {
+  type Certificates,
+  certificatesOf,
+  eventSettings,
+  type Ports,
+  type ReplicaOptions,
+  webSocketTransport,
+} from '@sojourn/replica'
 import { withinLifetime } from '@sojourn/replica/options'
 import { IN_MEMORY } from '@sojourn/store'
 import { LINK_DIALECT } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
-import { type LinkSettings, linkSettings } from './links/settings.js'
 import { REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
 import { networkSockets, type SharedSockets } from './process-sockets.js'
 import type { SharedSettings } from './shards/fingerprints.js'
 import { sharing } from './shared-listener.js'
 import { aboutMovedFrom, absolute, type StorageLocation, storageLocationOf } from './storage-location.js'
+
+type Options = ReturnType<typeof read>
 
 export interface RegionSettings {
   readonly region: string
@@ -36,14 +46,9 @@ export interface RegionSettings {
   readonly keepMs: number
   /** Undefined if the region keeps its number, or gets the default of its storage. */
   readonly shards: number | undefined
-  readonly port: number
+  readonly processes: Options['processes']
   readonly leaseMs: number
   readonly timeoutMs: number
-  /** Sessions of one other process of which this one keeps copies, and the bytes of their data. */
-  readonly maxGrants: number
-  readonly maxGrantBytes: number
-  /** Copies that all other processes may keep of the sessions of this one. */
-  readonly maxGrantsInAll: number
   readonly links: LinkSettings
   /** The sink of the option `archive`, which all shards share. */
   readonly archive: EventSink | undefined
@@ -78,17 +83,8 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
-  const {
-    location: _location,
-    movedFrom: _movedFrom,
-    region: _region,
-    shards: _shards,
-    processes: _processes,
-    ports: _ports,
-    expectEmpty: _expectEmpty,
-    ...replica
-  } = given
-  const { shared: _shared, movedFrom: _origin, processes: _sockets, storage: _storage, ...others } = given.ports ?? {}
+  const ownPorts = without(given.ports ?? {}, 'shared', 'movedFrom', 'processes', 'storage') as Partial<Ports>
+  const replica = without(given, 'location', 'movedFrom', 'region', 'shards', 'processes', 'expectEmpty')
   const links = linkSettings(settings, clock)
   const sockets = ports.processes ?? networkSockets(clock, host.tls ?? links.certificates?.files)
   return {
@@ -96,12 +92,9 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     shards,
     ...(await placesOf(settings, sharing(sockets), host)),
     keepMs: Math.min(MAX_KEEP_MS, settings.erasureInterval),
-    port: processes.port,
+    processes,
     leaseMs: processes.lease,
     timeoutMs: processes.timeout,
-    maxGrants: processes.maxGrants,
-    maxGrantBytes: processes.maxGrantBytes,
-    maxGrantsInAll: processes.maxGrantsInAll,
     links,
     archive,
     eventData: events.isOn ? dataOf([events, ...events.sinks]) : undefined,
@@ -118,9 +111,12 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     limits,
     clock,
     random,
-    replica: { ...replica, ports: others as Partial<Ports> },
+    replica: { ...replica, ports: ownPorts },
   }
 }
+
+const without = <T extends object, K extends keyof T>(options: T, ...names: K[]) =>
+  Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name as K))) as Omit<T, K>
 
 const dataOf = (readers: readonly Pick<EventSink, 'data'>[]): 'all' | string[] =>
   readers.some(({ data }) => data === 'all')
@@ -129,7 +125,7 @@ const dataOf = (readers: readonly Pick<EventSink, 'data'>[]): 'all' | string[] =
 
 /** @throws INVALID_OPTION */
 const placesOf = async (
-  settings: ReturnType<typeof read>,
+  settings: Options,
   sockets: SharedSockets,
   { engine, currentLocation }: RegionHost,
 ): Promise<Pick<RegionSettings, 'place' | 'movedFrom'>> => {
@@ -146,4 +142,32 @@ const placesOf = async (
     return origin
   }
   return { place, movedFrom: resolve }
+}
+
+interface LinkSettings {
+  /** Undefined if this process accepts no links. */
+  readonly listen: { readonly host: string; readonly port: number } | undefined
+  /** The secret of the region. Undefined without links. */
+  readonly secret: string | undefined
+  readonly certificates: Certificates | undefined
+  /** Connects the machines. All shards of the process share it. */
+  readonly transport: Transport
+  readonly transportOptions: TransportOptions
+}
+
+/** @throws INVALID_OPTION */
+const linkSettings = (options: Options, clock: Clock): LinkSettings => {
+  const { region, listen, peers, secret, tls, ports, links, limits } = options
+  if (tls && ports.transport) refuseOption('tls', 'the transport in ports.transport does not use it. Give one of them')
+  if (listen && secret === undefined)
+    refuseOption('secret', 'is not set, but listen is; give the secret of all regions')
+  const { maxFrameBytes, maxHandshakes, maxHandshakesPerAddress } = limits
+  const certificates = tls && certificatesOf(tls, region, Object.keys(peers))
+  return {
+    listen,
+    secret,
+    certificates,
+    transport: ports.transport ?? webSocketTransport(clock, certificates?.transport),
+    transportOptions: { maxFrameBytes, connectTimeoutMs: links.timeout, maxHandshakes, maxHandshakesPerAddress },
+  }
 }

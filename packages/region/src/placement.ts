@@ -11,7 +11,6 @@ import { type Departure, readArrival, readDeparture } from './moving/move-notes.
 import { OldLocation } from './moving/old-location.js'
 import type { RegionSettings } from './options.js'
 import { checkRestored } from './restored-region.js'
-import { Successors } from './routing/successors.js'
 import type { Reserved } from './shards/shard-state.js'
 
 /** How long the first opening of the shards may take, and how long closing keeps the process alive. */
@@ -42,7 +41,7 @@ export class Placement {
   readonly #host: RegionHost
   readonly #hooks: PlacementHooks
   #move: Move | undefined
-  #oldPlace: OldLocation | undefined
+  #oldLocation: OldLocation | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
   readonly #retiring = new OpenWork()
   /** Erases the old place. A start that waits for a move sleeps in it. */
@@ -87,7 +86,7 @@ export class Placement {
     const membership = await this.#join(where)
     const { storage, count } = membership.shards
     this.current = membership
-    this.#oldPlace = new OldLocation(this.#settings, membership, this.#host, where)
+    this.#oldLocation = new OldLocation(this.#settings, membership, this.#host, where)
     const [departure, arrival] = await Promise.all([readDeparture(storage), readArrival(storage)])
     if (departure || (arrival && !where.arrival)) return false
     await checkRestored(storage, String(where.place.location), this.#host.awaitsRestored)
@@ -111,11 +110,10 @@ export class Placement {
   async #join(where: FoundLocation): Promise<Membership> {
     const { clock } = this.#settings
     const host = this.#host
-    let joined: Membership | undefined
-    const move = () => (joined !== undefined && joined === this.current ? this.#move : undefined)
-    joined = await Membership.join(this.#settings, where, host, {
+    const move = () => (joined === this.current ? this.#move : undefined)
+    const joined: Membership = new Membership(this.#settings, where, host, {
       ...this.#hooks,
-      checkFilled: (mark) => this.#oldPlace!.checkFilled(mark),
+      checkFilled: (marker) => this.#oldLocation!.checkFilled(marker),
       isMoving: () => move()?.isActive === true || this.#isUnderWay,
       port: this.port,
       changed: () => {
@@ -136,6 +134,7 @@ export class Placement {
       heard: () => move()?.poke(),
       isSplitting: () => this.#move?.isSplitting === true || clock.monotonic() < this.#switchedAt + SPLIT_MS,
     })
+    await joined.connect()
     return joined
   }
 
@@ -144,9 +143,8 @@ export class Placement {
       settings: this.#settings,
       from,
       join: (where) => this.#join(where),
-      isCommand: this.#host.isCommand === true,
+      host: this.#host,
       encryption: () => this.#hooks.replicaOptions().encryption,
-      leaving: () => this.#host.leaving?.(),
       changed: () => this.#report(),
       switched: (...result) => this.#switch(...result),
       failed: this.#hooks.failed,
@@ -168,7 +166,7 @@ export class Placement {
 
   /** Undefined if no process wants to move, and this one has seen no move. */
   get move(): MoveStatus | undefined {
-    return this.#move?.status ?? this.#oldPlace?.status
+    return this.#move?.status ?? this.#oldLocation?.status
   }
 
   #report(): void {
@@ -178,7 +176,7 @@ export class Placement {
 
   #switch(next: Membership | SojournError, reserved: Map<number, Reserved>, arrived: Departure): void {
     const [old, move, last] = [this.current, this.#move, this.move]
-    old.forward(new Successors(old.shards.count, next))
+    old.forwardTo(next)
     this.#host.leaving?.()
     this.#move = undefined
     const retiring = Promise.all([move?.close(), old.close()]).catch(this.#hooks.failed)
@@ -192,7 +190,11 @@ export class Placement {
     this.#hooks.switched(old)
     this.current = next
     this.#switchedAt = this.#settings.clock.monotonic()
-    this.#oldPlace = new OldLocation(this.#settings, next, this.#host, { arrived, mustErase: true, total: last?.total })
+    this.#oldLocation = new OldLocation(this.#settings, next, this.#host, {
+      arrived,
+      mustErase: true,
+      total: last?.total,
+    })
     next.shards.start(reserved)
     if (this.#task.isClosed) return
     this.#move = this.#moveFrom(next)
@@ -208,12 +210,12 @@ export class Placement {
 
   /** Makes an attempt to erase the old place, if one is due and this process has closed its shards there. */
   #erase(): void {
-    const [task, oldPlace, erasure] = [this.#task, this.#oldPlace!, this.#erasure]
+    const [task, oldLocation, erasure] = [this.#task, this.#oldLocation!, this.#erasure]
     const now = this.#settings.clock.monotonic()
     const isBusy = task.isBusy || task.isClosed || this.#retiring.isBusy || this.gone
-    if (!oldPlace.isPending || isBusy || now < erasure.at || this.current.shards.missing >= 0) return
+    if (!oldLocation.isPending || isBusy || now < erasure.at || this.current.shards.missing >= 0) return
     erasure.at = now + backoffMs(++erasure.count, MIN_ERASE_RETRY_MS, MAX_ERASE_RETRY_MS)
-    void task.track(oldPlace.step(task.signal).catch(this.#hooks.failed)).then(() => task.isClosed || this.#report())
+    void task.track(oldLocation.step(task.signal).catch(this.#hooks.failed)).then(() => task.isClosed || this.#report())
   }
 
   /** See `Move.restartCopies`. */

@@ -1,7 +1,8 @@
 /** The places where a region can be measured. They cost nothing while nobody does. */
-import type { Call } from '@sojourn/core/internal'
+import type { Call, Clock, StorageEngine } from '@sojourn/core/internal'
+import { type CompleteStorage, completeStorage } from '@sojourn/store'
 
-export type DiskWork = 'append' | 'sync' | 'rows'
+type DiskWork = 'append' | 'sync' | 'rows'
 
 export interface Probes {
   /** Makes each call of the session API. */
@@ -10,4 +11,52 @@ export interface Probes {
   wrote: ((what: DiskWork, seconds: number, ok: boolean) => void) | undefined
   /** Called when the region has closed. */
   readonly closed: (() => void)[]
+}
+
+/** Wraps an engine to time its writes. @param probe returns undefined while nobody measures */
+export const timedEngine = (engine: StorageEngine, clock: Clock, probe: () => Probes['wrote']): StorageEngine => {
+  const timed = <T extends Promise<void> | undefined>(kind: DiskWork, write: () => T): T => {
+    const report = probe()
+    if (report === undefined) return write()
+    const start = clock.monotonic()
+    const ended = (ok: boolean) => () => report(kind, (clock.monotonic() - start) / 1_000, ok)
+    try {
+      const writing = write()
+      if (writing) writing.then(ended(true), ended(false))
+      else ended(true)()
+      return writing
+    } catch (error) {
+      ended(false)()
+      throw error
+    }
+  }
+  return {
+    async open(location, region): Promise<CompleteStorage> {
+      const storage = completeStorage(await engine.open(location, region))
+      const { journal, rows } = storage
+      return {
+        ...storage,
+        journal: {
+          get head() {
+            return journal.head
+          },
+          get bytes() {
+            return journal.bytes
+          },
+          append: (after, bytes) => timed('append', () => journal.append(after, bytes)),
+          sync: () => timed('sync', () => journal.sync()),
+          read: (after) => journal.read(after),
+          readsAnytime: journal.readsAnytime,
+          drop: (through) => journal.drop(through),
+        },
+        rows: {
+          get: (key) => rows.get(key),
+          scan: () => rows.scan(),
+          write: (writes, sync) => timed('rows', () => rows.write(writes, sync)),
+          compact: () => rows.compact(),
+          limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
+        },
+      }
+    },
+  }
 }

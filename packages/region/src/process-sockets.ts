@@ -32,7 +32,8 @@ interface LocalSockets extends SharedSockets {
   readonly restore: (member: string) => Promise<void>
 }
 
-const NOBODY = { connections: 0, evicted: 0 }
+/** The figures of a listener that has no unauthenticated connections. */
+export const NOBODY = { connections: 0, evicted: 0 }
 
 /** Not by `URL`, which refuses the name of an earlier version's process if it has only digits. */
 const hostIn = (url: string): string => /^ws:\/\/(\w*)/.exec(url)?.[1] ?? ''

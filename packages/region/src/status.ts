@@ -26,7 +26,8 @@ export interface RegionStatus {
 }
 
 /** By shard. @throws the errors of `Router.askOwners` */
-export const statusesIn = ({ shards, router, processes, count }: Membership, timeoutMs: number) => {
+export const statusesIn = ({ shards, router, processes }: Membership, timeoutMs: number) => {
+  const { count } = shards
   const ask: AskOwner<ReplicaStatus> = async (owner, numbers) =>
     owner === undefined
       ? Object.fromEntries(shards.all.map(({ number, replica }) => [number, replica.status()]))

@@ -2,11 +2,9 @@
 import { type Call, isSojournError, type Level, VERSION } from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
-import { type Counter, type Histogram, Instruments } from './metrics/instruments.js'
+import { byLabel, type Counter, type Histogram, Instruments } from './metrics/instruments.js'
 import { CALL_CODES, DISK_WORK, FAULT_CODES, isTimed, OPERATIONS } from './metrics/labels.js'
-import { readLinks } from './metrics/links.js'
-import { countEvents, readTraffic, readUsage } from './metrics/replica.js'
-import { readSinks } from './metrics/sinks.js'
+import { countEvents, readLinks, readSinks, readTraffic, readUsage } from './metrics/replica.js'
 import { OwnShards } from './own-shards.js'
 import { directoryBytes, directoryOf } from './resources.js'
 
@@ -130,7 +128,10 @@ const watchStorage = (instruments: Instruments, region: Region): void => {
 
 /** Metrics of the process and its listeners. */
 const readProcess = (instruments: Instruments, state: () => ProcessState): void => {
-  const listeners = () => Object.entries(state().unauthenticated)
+  const listeners = () => state().unauthenticated
+  const certificates = () => state().certificates
+  const expiries = byLabel('listener', certificates, (expiresAt) => expiresAt / 1_000)
+  const connections = byLabel('listener', listeners, (listener) => listener.connections)
   instruments.gauge(
     'sojourn_build_info',
     'Always 1, labelled with the version',
@@ -141,19 +142,13 @@ const readProcess = (instruments: Instruments, state: () => ProcessState): void 
   instruments.gauge(
     'sojourn_certificate_expiry_timestamp_seconds',
     'Expiry of the certificate of a listener, in seconds since 1970',
-    (set) => {
-      for (const [listener, expiresAt] of Object.entries(state().certificates)) set({ listener }, expiresAt / 1_000)
-    },
+    expiries,
     'min',
   )
-  instruments.gauge('sojourn_unauthenticated_connections', 'Unauthenticated connections, by listener', (set) => {
-    for (const [listener, { connections }] of listeners()) set({ listener }, connections)
-  })
+  instruments.gauge('sojourn_unauthenticated_connections', 'Unauthenticated connections, by listener', connections)
   instruments.total(
     'sojourn_unauthenticated_evicted_total',
     'Unauthenticated connections closed to make room for newer ones, by listener',
-    (set) => {
-      for (const [listener, { evicted }] of listeners()) set({ listener }, evicted)
-    },
+    byLabel('listener', listeners, ({ evicted }) => evicted),
   )
 }

@@ -1,11 +1,10 @@
 /** Takes the calls of operators to the shards and processes of the region, and answers those of other processes. */
-import { isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
+import { ByteReader, ByteWriter, isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { endsCopy } from '@sojourn/store'
 import type { Region } from '../region.js'
 import { type AskOwner, beginList, isMoved } from '../routing/router.js'
 import { moved } from '../shards/own-shard.js'
-import { encodeRows, rowsIn } from './row-chunks.js'
 import { SHARD_CALLS } from './shard-calls.js'
 
 /** How long a call waits for a shard that moves. */
@@ -226,3 +225,17 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
 
 /** Reaches the shards of a region, from any of its processes. */
 export type ShardCaller = Pick<WholeRegion<Calls>, 'count' | 'onShards' | 'rows'>
+
+const encodeRows = (rows: readonly Row[]): Uint8Array => {
+  const chunk = new ByteWriter()
+  for (const [key, value] of rows) chunk.bytes(key).bytes(value)
+  return chunk.finish()
+}
+
+/** Decodes rows that another process has sent. Backups use the same format. @throws STORE_CORRUPT */
+export const rowsIn = (chunk: Uint8Array): Row[] => {
+  const from = new ByteReader(chunk, 'STORE_CORRUPT')
+  const rows: Row[] = []
+  while (from.left > 0) rows.push([from.bytes(from.left), from.bytes(from.left)])
+  return rows
+}

@@ -9,7 +9,7 @@ import {
   type Timer,
 } from '@sojourn/core/internal'
 import { decodeMessage } from '@sojourn/wire'
-import { encodeHeader } from './relay-header.js'
+import { encodeHeader } from './relayed-links.js'
 
 /** The links of a process, and the ways to the others. */
 export interface IncomingLinkHost {
@@ -32,7 +32,7 @@ export class IncomingLink implements ConnectionHandler {
   readonly #host: IncomingLinkHost
   readonly #connection: Connection
   readonly #shard: number
-  readonly #patience: Timer
+  readonly #timeout: Timer
   #greeting: Uint8Array | undefined
   /** Takes the frames of the other side, once a process has answered its greeting. */
   #next: Pick<ConnectionHandler, 'received' | 'drained'> | undefined
@@ -45,7 +45,7 @@ export class IncomingLink implements ConnectionHandler {
     this.#connection = connection
     this.#shard = shard
     const { clock, timeoutMs } = host
-    this.#patience = clock.after(timeoutMs, () =>
+    this.#timeout = clock.after(timeoutMs, () =>
       this.#close(
         new SojournError('LINK_TIMEOUT', `no process answered for shard ${shard} within ${timeoutMs} ms`).message,
       ),
@@ -70,7 +70,7 @@ export class IncomingLink implements ConnectionHandler {
 
   closed(why: string, code?: ErrorCode, fault?: ConnectionFault): void {
     this.#isOver = true
-    this.#patience.cancel()
+    this.#timeout.cancel()
     const hangUp = this.#hangUp
     this.#hangUp = undefined
     hangUp?.(why, code, fault)
@@ -91,7 +91,7 @@ export class IncomingLink implements ConnectionHandler {
       const changed = this.#host.changed()
       const own = this.#host.accept(this.#shard, this.#connection)
       if (own) {
-        this.#patience.cancel()
+        this.#timeout.cancel()
         this.#next = own
         this.#hangUp = (...why) => own.closed(...why)
         own.received(greeting)
@@ -117,7 +117,7 @@ export class IncomingLink implements ConnectionHandler {
           if (frame.length === 0) peer.authenticated?.()
           else this.#pass(frame, owner!, peer)
           if (this.#next) return
-          this.#patience.cancel()
+          this.#timeout.cancel()
           this.#next = {
             received: (next) => this.#pass(next, peer, owner!),
             drained: () => this.#resume(owner!, peer),

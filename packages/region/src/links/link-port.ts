@@ -6,6 +6,7 @@ import { hostname } from 'node:os'
 import { type Connection, type ConnectionHandler, type Listener, type Member, Task } from '@sojourn/core/internal'
 import { CertificateWatch } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
+import { NOBODY } from '../process-sockets.js'
 import type { Processes } from '../routing/processes.js'
 
 /** How often a process tries to get the port. Milliseconds. */
@@ -15,14 +16,12 @@ const ANSWER_MS = 1_000
 /** Attempts to find the process that has the port, before we assume that another program has it. */
 const MAX_ATTEMPTS = 5
 
-export const NOBODY = { connections: 0, evicted: 0 }
-
 export interface PortRequest {
   readonly linkPort: number
   readonly machine: string
 }
 
-type Accept = (connection: Connection) => ConnectionHandler
+export type Accept = (connection: Connection) => ConnectionHandler
 
 export class LinkPort {
   readonly #settings: RegionSettings

@@ -11,18 +11,14 @@ import {
   shardUrl,
   splitProofIn,
 } from '@sojourn/wire'
-import type { RegionSettings } from '../options.js'
-import type { ProcessSockets } from '../process-sockets.js'
+import { NOBODY, type ProcessSockets } from '../process-sockets.js'
 import { IGNORED } from '../routing/process-requests.js'
-import { type ProcessToken, processToken } from '../routing/process-token.js'
+import { type ProcessSecrets, type ProcessToken, processToken } from '../routing/processes.js'
 import { moved } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 import { IncomingLink, type IncomingLinkHost } from './incoming-link.js'
-import { type LinkPort, NOBODY } from './link-port.js'
-import type { RelayHeader } from './relay-header.js'
-import { relayedConnection, withRelayedLinks } from './relayed-links.js'
-
-type Accept = (connection: Connection) => ConnectionHandler
+import type { Accept, LinkPort } from './link-port.js'
+import { type RelayHeader, relayedConnection, withoutUrl, withRelayedLinks } from './relayed-links.js'
 
 export interface LinkHooks {
   readonly port: LinkPort
@@ -31,22 +27,20 @@ export interface LinkHooks {
 }
 
 /** The settings of a region in one place. */
-interface LinksSettings extends RegionSettings {
+interface LinksSettings extends ProcessSecrets {
   readonly sockets: ProcessSockets | undefined
-  /** See `Place`. */
-  readonly secret: string
   /** True if the region may have had fewer shards, as its peers may still have. */
   readonly hasMoved: boolean
 }
 
-export class RegionLinks implements IncomingLinkHost {
+export class RegionLinks {
   readonly #settings: LinksSettings
   readonly #shards: () => Shards
   readonly #hooks: LinkHooks
   /** The replicas that run here, by the numbers of their shards. */
   readonly #replicas = new Map<number, Accept>()
   readonly #token: ProcessToken
-  readonly token: string
+  readonly #relaying: IncomingLinkHost
   /** The sockets between processes, which also carry links. Undefined for a region of one process. */
   readonly sockets: ProcessSockets | undefined
 
@@ -57,7 +51,22 @@ export class RegionLinks implements IncomingLinkHost {
     this.#settings = settings
     this.#shards = shards
     this.#token = processToken('links', settings)
-    this.token = this.#token.own
+    this.#relaying = {
+      clock: settings.clock,
+      timeoutMs: transportOptions.connectTimeoutMs,
+      maxFrameBytes: transportOptions.maxFrameBytes,
+      maxBufferedBytes: settings.limits.maxBufferedBytes,
+      token: this.#token.own,
+      accept: (shard, connection) => this.#replicas.get(shard)?.(connection),
+      dial(shard, handler) {
+        const owner = shards().roster.owners[shard]
+        return owner && sockets?.dial(owner.address, handler, { ...transportOptions, tls: {} })
+      },
+      changed() {
+        shards().poke()
+        return shards().changed()
+      },
+    }
     this.sockets =
       sockets &&
       withRelayedLinks(sockets, transportOptions.maxFrameBytes, (header, connection) =>
@@ -144,52 +153,23 @@ export class RegionLinks implements IncomingLinkHost {
     const refusal = shardRefusal(dialed, { shard: 0, shards: count })
     // A replica refuses the link, when it knows the region, so that its status shows the reason.
     const shard = dialed.shard < count ? dialed.shard : 0
-    const link = refusal === undefined ? forShard(connection) : forShard(connection, () => refusal)
-    return this.accept(shard, link) ?? new IncomingLink(this, link, shard)
-  }
-
-  accept(shard: number, connection: Connection): ConnectionHandler | undefined {
-    return this.#replicas.get(shard)?.(connection)
+    const link = withoutUrl(connection, {
+      pause: () => connection.pause?.(),
+      resume: () => connection.resume?.(),
+      authenticated: () => connection.authenticated?.(),
+      refusalOf: (region) => refusal ?? connection.refusalOf?.(region),
+    })
+    return this.#relaying.accept(shard, link) ?? new IncomingLink(this.#relaying, link, shard)
   }
 
   /** Accepts a link from another process of this region. */
   #takeRelayed(header: RelayHeader, connection: Connection): ConnectionHandler {
     const isKnown = this.#token.accepts(header.token)
     if (isKnown) connection.authenticated?.()
-    const handler = isKnown ? this.accept(header.shard, relayedConnection(connection, header)) : undefined
+    const handler = isKnown ? this.#relaying.accept(header.shard, relayedConnection(connection, header)) : undefined
     if (handler) return handler
     connection.close(isKnown ? moved(header.shard).message : 'TOKEN_REFUSED: this is no process of the region')
     return IGNORED
-  }
-
-  dial(shard: number, handler: ConnectionHandler): Connection | undefined {
-    const owner = this.#shards().roster.owners[shard]
-    if (owner === undefined || this.sockets === undefined) return undefined
-    const { maxFrameBytes } = this
-    return this.sockets.dial(owner.address, handler, { maxFrameBytes, connectTimeoutMs: this.timeoutMs, tls: {} })
-  }
-
-  changed(): Promise<void> {
-    const shards = this.#shards()
-    const changed = shards.changed()
-    shards.poke()
-    return changed
-  }
-
-  get clock() {
-    return this.#settings.clock
-  }
-
-  get timeoutMs(): number {
-    return this.#settings.links.transportOptions.connectTimeoutMs
-  }
-
-  get maxFrameBytes(): number {
-    return this.#settings.links.transportOptions.maxFrameBytes
-  }
-
-  get maxBufferedBytes(): number {
-    return this.#settings.limits.maxBufferedBytes
   }
 }
 
@@ -199,16 +179,3 @@ const secretOf = (secret: string, { shard, shards }: LinkShard): string =>
 
 const splitProofOf = (secret: string, shards: number): string =>
   createHmac('sha256', secret).update(`split into ${shards}`).digest('hex')
-
-/** A connection whose shard is known, so that a replica accepts it as its own. */
-const forShard = (connection: Connection, refusalOf = connection.refusalOf): Connection => ({
-  send: (frame) => connection.send(frame),
-  get bufferedBytes() {
-    return connection.bufferedBytes
-  },
-  close: (why) => connection.close(why),
-  pause: () => connection.pause?.(),
-  resume: () => connection.resume?.(),
-  authenticated: () => connection.authenticated?.(),
-  refusalOf: (region) => refusalOf?.call(connection, region),
-})

@@ -5,12 +5,9 @@
  *     sealing ──▶ over                without this process's word, the attempt cannot succeed
  */
 import { deferred, isSojournError, pause, SojournError, sleep, Task } from '@sojourn/core/internal'
-import type { RegionSettings } from '../options.js'
 import type { Reserved } from '../shards/shard-state.js'
-import type { Shards } from '../shards/shards.js'
 import type { Copies, Copy } from './copies.js'
 import { type Departure, decide } from './move-notes.js'
-import type { MoveTarget } from './target.js'
 
 /** After this time an attempt is given up, before the waiting calls reach their default timeout. Milliseconds. */
 export const ATTEMPT_MS = 3_000
@@ -21,50 +18,41 @@ const LINGER_MS = 200
 /** The pause while the storage does not answer. Milliseconds. */
 const RETRY_MS = 250
 
-export interface AttemptOptions {
-  readonly id: string
-  readonly settings: RegionSettings
-  readonly shards: Shards
-  readonly target: MoveTarget
-  readonly copies: Copies
-  /** See `RegionHost`. */
-  readonly leaving: () => void
-  /** The region has moved. */
-  readonly left: (departure: Departure) => void
-}
-
 export class SwitchAttempt {
   readonly id: string
   /** The numbers of the shards that are sealed. */
   readonly frozen: Promise<number[]>
-  readonly #options: AttemptOptions
-  readonly #limit: Task
+  readonly #copies: Copies
+  readonly #left: (departure: Departure) => void
+  readonly #timeout: Task
   /** Lets the copies go on. */
-  readonly #over = deferred()
-  #state: 'sealing' | 'sealed' | 'over' = 'sealing'
+  readonly #released = deferred()
+  #state: 'freezing' | 'frozen' | 'over' = 'freezing'
   #paused: readonly Copy[] = []
 
-  constructor(options: AttemptOptions) {
+  /** @param left called if this attempt finds out by itself that the region has moved */
+  constructor(id: string, copies: Copies, left: (departure: Departure) => void) {
     const vote = deferred<number[]>()
-    this.id = options.id
+    this.id = id
     this.frozen = vote.promise
-    this.#options = options
-    this.#limit = new Task(options.settings.clock)
-    this.#limit.after(ATTEMPT_MS, () => {
+    this.#copies = copies
+    this.#left = left
+    this.#timeout = new Task(copies.context.settings.clock)
+    this.#timeout.after(ATTEMPT_MS, () => {
       vote.reject(new SojournError('TIMEOUT', `the last changes were not copied within ${ATTEMPT_MS} ms`))
       void this.#giveUp()
     })
-    this.#limit.timer!.hold()
-    void options.copies.holding(async (copies) => {
+    this.#timeout.timer!.hold()
+    void copies.holding(async (held) => {
       try {
-        vote.resolve(await this.#seal(copies))
+        vote.resolve(await this.#freeze(held))
       } catch (error) {
         vote.reject(error)
         await this.stay()
         // A write may have failed in the middle.
-        if (!isSojournError(error, 'SHARD_MOVED')) await options.copies.dropAll()
+        if (!isSojournError(error, 'SHARD_MOVED')) await copies.dropAll()
       }
-      await this.#over.promise
+      await this.#released.promise
     })
   }
 
@@ -72,8 +60,9 @@ export class SwitchAttempt {
     return this.#state === 'over'
   }
 
-  async #seal(copies: readonly Copy[]): Promise<number[]> {
-    const { id, settings, shards, target, leaving } = this.#options
+  async #freeze(copies: readonly Copy[]): Promise<number[]> {
+    const { target, context } = this.#copies
+    const { settings, from, host } = context
     // All steps are awaited, so that none runs beside the next round of copying.
     const each = async (step: (copy: Copy) => Promise<unknown>) => {
       if (this.isOver) throw OVER
@@ -86,30 +75,30 @@ export class SwitchAttempt {
     if (!copies.every(({ own }) => own.isOpen)) throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
     this.#paused = copies
     const hurry = pause(settings.clock, QUORUM_MS)
-    void hurry.over.then(() => this.#state === 'sealing' && copies.map(({ shard }) => shard.hurry()))
+    void hurry.over.then(() => this.#state === 'freezing' && copies.map(({ shard }) => shard.hurry()))
     await each(({ own }) => {
       const pausing = own.pause()
-      leaving()
+      host.leaving?.()
       return pausing
     }).finally(() => hurry.timer.cancel())
-    const isLinked = target.desired.shards > shards.count && copies.some(({ shard }) => shard.hasPeers)
+    const isLinked = target.desired.shards > from.shards.count && copies.some(({ shard }) => shard.hasPeers)
     await each(({ shard }) => Promise.all([shard.drain(), isLinked && sleep(settings.clock, LINGER_MS, true)]))
-    await each(({ shard }) => shard.freeze(id))
-    this.#state = 'sealed'
+    await each(({ shard }) => shard.freeze(this.id))
+    this.#state = 'frozen'
     return copies.map(({ own }) => own.number)
   }
 
   /** Ends the attempt, unless it has succeeded. Until the storage answers, the shards must stay sealed. */
   async #giveUp(): Promise<void> {
-    while (!this.isOver && !this.#limit.isClosed) await this.#settle().catch(() => this.#limit.sleep(RETRY_MS))
+    while (!this.isOver && !this.#timeout.isClosed) await this.#settle().catch(() => this.#timeout.sleep(RETRY_MS))
   }
 
   async #settle(): Promise<void> {
-    const { shards, left } = this.#options
-    const departure = this.#state === 'sealed' ? await decide(shards.storage, this.id) : undefined
+    const { shards } = this.#copies.context.from
+    const departure = this.#state === 'frozen' ? await decide(shards.storage, this.id) : undefined
     if (departure) {
-      void this.#limit.close()
-      left(departure)
+      void this.#timeout.close()
+      this.#left(departure)
     } else await this.stay()
   }
 
@@ -122,8 +111,8 @@ export class SwitchAttempt {
         own.resume()
       }),
     )
-    this.#options.shards.notify()
-    this.#over.resolve()
+    this.#copies.context.from.shards.notify()
+    this.#released.resolve()
   }
 
   /**
@@ -131,11 +120,11 @@ export class SwitchAttempt {
    * @returns their successors, if it has moved in this attempt
    */
   leave(departure?: Departure): Map<number, Reserved> | undefined {
-    const isSealed = this.#state === 'sealed'
+    const isFrozen = this.#state === 'frozen'
     if (this.#end()) return undefined
     for (const { shard } of this.#paused) shard.retire()
-    const reserved = isSealed && departure?.attempt === this.id ? this.#options.copies.handOver() : undefined
-    this.#over.resolve()
+    const reserved = isFrozen && departure?.attempt === this.id ? this.#copies.handOver() : undefined
+    this.#released.resolve()
     return reserved
   }
 
@@ -143,7 +132,7 @@ export class SwitchAttempt {
   #end(): boolean {
     const wasOver = this.isOver
     this.#state = 'over'
-    void this.#limit.close()
+    void this.#timeout.close()
     return wasOver
   }
 

@@ -1,17 +1,19 @@
 /** The owner of shard 0 collects the progress of all processes, and begins the switch when all are ready (ADR 52). */
 import { type Member, pause, SojournError } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
-import type { RegionSettings } from '../options.js'
 import { isRestored } from '../restored-region.js'
+import { desiredLayoutOf, fingerprintsIn, withoutFingerprints } from '../shards/fingerprints.js'
 import type { OwnShard } from '../shards/own-shard.js'
-import type { Shards } from '../shards/shards.js'
 import { ATTEMPT_MS } from './attempt.js'
-import { type Copies, pauseAfter, textOf } from './copies.js'
+import type { Copies } from './copies.js'
+import { Failures, textOf } from './failures.js'
 import { type Departure, decide, randomId } from './move-notes.js'
-import type { MoveTarget } from './target.js'
+import type { MoveContext, MoveTarget } from './target.js'
 
 /** How long a process may take to report. Milliseconds. */
 const REPORT_MS = 2_000
+
+const RESTORED = 'the region was restored, and has not caught up with its peers. Restore it with --shards instead'
 
 /** The progress of the whole region. */
 export type Summary = Pick<MoveStatus, 'state' | 'copied' | 'total' | 'reasons'>
@@ -30,39 +32,32 @@ export type MoveRequest =
   | { readonly move: 'seal'; readonly attempt: string }
   | { readonly move: 'decided'; readonly attempt: string; readonly departure?: Departure | undefined }
 
-export interface CoordinatorOptions {
-  readonly settings: RegionSettings
-  readonly shards: Shards
-  /** Asks any process, also this one. */
-  readonly ask: (process: Member, request: MoveRequest) => Promise<unknown>
-  /** The reasons why the processes do not agree on the move. */
-  readonly disagreements: () => string[]
-  /** All processes that are not commands, and those that are. */
-  readonly processes: () => { readonly apps: readonly Member[]; readonly commands: readonly Member[] }
-  readonly failed: (error: unknown) => void
-}
-
 export class Coordinator {
-  readonly #options: CoordinatorOptions
-  /** The last attempt, if it has failed. */
-  #failure: { readonly count: number; readonly text: string; readonly until: number } | undefined
   summary: Summary | undefined
+  readonly #context: MoveContext
+  readonly #answerHere: (request: MoveRequest) => Promise<unknown>
+  readonly #failures: Failures
 
-  constructor(options: CoordinatorOptions) {
-    this.#options = options
+  constructor(context: MoveContext, answerHere: (request: MoveRequest) => Promise<unknown>) {
+    this.#context = context
+    this.#answerHere = answerHere
+    this.#failures = new Failures(context)
   }
 
   /** @param first shard 0, whose links speak for the region */
   async step(first: OwnShard, target: MoveTarget): Promise<void> {
-    const { settings, shards, processes } = this.#options
-    const { apps, commands } = processes()
+    const { from } = this.#context
+    const { shards } = from
+    const { apps, commands } = desiredStatesIn(from)
     const request = { move: 'report', summary: this.summary } as const
     for (const command of commands) this.#ask(command, request, REPORT_MS).catch(() => {})
     const answers = await Promise.allSettled(apps.map((app) => this.#ask(app, request, REPORT_MS) as Promise<Report>))
     const reports = answers.map((answer) => (answer.status === 'fulfilled' ? answer.value : undefined))
     const progress = reports.flatMap((report) => report?.shards ?? [])
     const ready = new Set(progress.flatMap(({ shard, isReady }) => (isReady ? shard : [])))
-    const reasons = [...apps.flatMap((app, at) => obstacleAt(app, reports[at], target)), ...(await this.#obstacles())]
+    const reasons = apps.flatMap((app, at) => obstacleAt(app, reports[at], target))
+    if (await isRestored(shards.storage)) reasons.push(RESTORED)
+    reasons.push(...desiredStatesIn(from).disagreements)
     if (!first.isOpen) return
     const isReady = reasons.length === 0 && ready.size === shards.count
     if (target.desired.shards > shards.count) {
@@ -70,7 +65,7 @@ export class Coordinator {
       split.tell(target.desired.shards, isReady)
       if (!reports.some((report) => report?.isBehind)) reasons.push(...split.obstacles(target.desired.shards))
     }
-    if (this.#failure && settings.clock.monotonic() < this.#failure.until) reasons.push(this.#failure.text)
+    if (this.#failures.isBackingOff) reasons.push(this.#failures.text!)
     const sumOf = (name: 'copied' | 'total') => progress.reduce((sum, each) => sum + each[name], 0)
     const mayBegin = isReady && reasons.length === 0
     const state = mayBegin ? 'switching' : ready.size < shards.count ? 'copying' : 'waiting'
@@ -79,58 +74,45 @@ export class Coordinator {
     if (mayBegin) await this.#switch(target, owners)
   }
 
-  async #obstacles(): Promise<string[]> {
-    const { shards, disagreements } = this.#options
-    const restored = 'the region was restored, and has not caught up with its peers. Restore it with --shards instead'
-    return [...((await isRestored(shards.storage)) ? [restored] : []), ...disagreements()]
-  }
-
-  async #switch({ id: to, desired: wish, storage }: MoveTarget, owners: readonly Member[]): Promise<void> {
-    const { settings, shards, processes } = this.#options
+  async #switch({ id: to, desired, storage }: MoveTarget, owners: readonly Member[]): Promise<void> {
+    const { settings, from } = this.#context
     const attempt = randomId(settings.random)
-    let proposal: Departure | undefined
+    let departure: Departure | undefined
+    let isProposed = false
     try {
       const votes = owners.map((owner) => this.#ask(owner, { move: 'seal', attempt }, ATTEMPT_MS) as Promise<number[]>)
-      const sealed = new Set((await Promise.all(votes)).flat())
-      if (sealed.size < shards.count) throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
+      const frozen = new Set((await Promise.all(votes)).flat())
+      if (frozen.size < from.shards.count) throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
       // A directory is synced before the switch, and no standby replaces it.
       const keptUntil = storage.leaseMs === undefined ? undefined : Math.ceil(settings.clock.now() + settings.keepMs)
-      proposal = { attempt, to, placeName: wish.place.placeName, shards: wish.shards, isSplit: wish.isSplit, keptUntil }
+      const { place, shards, isSplit } = desired
+      const proposal = { attempt, to, placeName: place.placeName, shards, isSplit, keptUntil }
+      isProposed = true
+      departure = await decide(from.shards.storage, attempt, proposal)
+      if (!departure) this.#fail(new SojournError('TIMEOUT', 'a process gave up before all had sealed'))
     } catch (error) {
       this.#fail(error)
+      // The proposal may have been stored, so each owner must read the outcome itself. Without one, the region stays.
+      if (isProposed) return
     }
-    let departure: Departure | undefined
-    try {
-      // Only this process can propose to move, so without a proposal the outcome is certain.
-      departure = proposal && (await decide(shards.storage, attempt, proposal))
-    } catch (error) {
-      // Each owner finds out by itself.
-      return this.#fail(error)
-    }
-    if (proposal && !departure) this.#fail(new SojournError('TIMEOUT', 'a process gave up before all had sealed'))
-    const { apps, commands } = processes()
+    const { apps, commands } = desiredStatesIn(from)
     for (const process of [...apps, ...commands])
       this.#ask(process, { move: 'decided', attempt, departure }, REPORT_MS).catch(() => {})
   }
 
   #fail(error: unknown): void {
-    const { settings, failed } = this.#options
-    const count = (this.#failure?.count ?? 0) + 1
     const text = `the switch failed, and is tried again: ${textOf(error)}`
-    this.#failure = { count, text, until: settings.clock.monotonic() + pauseAfter(count) }
     this.summary = this.summary && { ...this.summary, state: 'waiting', reasons: [text] }
-    failed(new SojournError('STORE_FAILED', text, { cause: error }))
+    this.#failures.add(new SojournError('STORE_FAILED', text, { cause: error }), text)
   }
 
   async #ask(process: Member, request: MoveRequest, timeoutMs: number): Promise<unknown> {
-    const { settings, ask } = this.#options
-    const late = pause(settings.clock, timeoutMs)
+    const { settings, from } = this.#context
+    const isSelf = process.id === from.shards.member.id
+    const timeout = pause(settings.clock, timeoutMs)
     const silent = () => Promise.reject(new SojournError('TIMEOUT', `process ${process.id} does not answer`))
-    try {
-      return await Promise.race([ask(process, request), late.over.then(silent)])
-    } finally {
-      late.timer.cancel()
-    }
+    const answer = isSelf ? this.#answerHere(request) : from.processes.askOnce(process, request)
+    return Promise.race([answer, timeout.over.then(silent)]).finally(() => timeout.timer.cancel())
   }
 }
 
@@ -139,4 +121,32 @@ const obstacleAt = ({ id }: Member, report: Report | undefined, target: MoveTarg
   if (report.failure !== undefined) return [`process ${id} cannot copy: ${report.failure}`]
   if (report.target === undefined) return [`process ${id} has not reached the new place yet`]
   return report.target === target.id ? [] : [`process ${id} has another location`]
+}
+
+/** Reads from the roster which processes want the region to move. */
+export const desiredStatesIn = ({ nonOwners: { members }, shards: { count } }: MoveContext['from']) => {
+  const all = members.map((member) => {
+    const layout = desiredLayoutOf(member)
+    const shards = Math.max(count, layout?.shards ?? count)
+    const isMoving = layout?.isLeaving === true || shards > count
+    const isApp = fingerprintsIn(member)?.role !== 'command'
+    return { member: withoutFingerprints(member), layout, shards, isMoving, isApp }
+  })
+  const apps = all.filter(({ isApp }) => isApp)
+  const first = apps.find(({ isMoving }) => isMoving)
+  const disagreements = apps.flatMap(({ member: { id }, layout, shards, isMoving }) => {
+    if (layout === undefined) return `process ${id} runs an earlier version`
+    if (!isMoving) return `process ${id} has not been restarted with the new options`
+    const isSame = shards === first!.shards && layout.isLeaving === first!.layout!.isLeaving
+    return isSame ? [] : `processes ${first!.member.id} and ${id} differ in shards or movedFrom`
+  })
+  return {
+    /** Commands count, too: a process that uses the location only for a move appears as one. */
+    isAnyoneMoving: all.some(({ isMoving }) => isMoving),
+    shards: first?.shards,
+    disagreements,
+    apps: apps.map(({ member }) => member),
+    /** The commands that can follow a move. They never delay it. */
+    commands: all.flatMap(({ member, layout, isApp, isMoving }) => (layout && !isApp && !isMoving ? member : [])),
+  }
 }

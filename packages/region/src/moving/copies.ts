@@ -1,17 +1,18 @@
 /** The copies of the shards that this process runs: one loop fills them in turns, and then keeps them up to date. */
-import { backoffMs, nextTick, type OpenedStorage, SojournError, Task } from '@sojourn/core/internal'
-import { ShardCopy } from '@sojourn/replica'
+import { nextTick, type OpenedStorage, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
+import { proveOwnership, ShardCopy } from '@sojourn/replica'
+import { wipe } from '@sojourn/store'
 import { shardOf } from '@sojourn/wire'
-import type { RegionSettings } from '../options.js'
 import type { OwnShard } from '../shards/own-shard.js'
 import type { Reserved } from '../shards/shard-state.js'
-import type { Shards } from '../shards/shards.js'
-import type { MoveTarget } from './target.js'
+import { successorsOf } from '../shards/shares.js'
+import { Failures } from './failures.js'
+import { withStorage } from './locate.js'
+import { readMoveNotes } from './move-notes.js'
+import type { MoveContext, MoveTarget } from './target.js'
 
 /** The pause while all copies have caught up. Its changes are copied while calls wait. Milliseconds. */
 const FOLLOW_MS = 100
-const MIN_RETRY_MS = 1_000
-const MAX_RETRY_MS = 60_000
 
 const MB = 1024 * 1024
 /** A copy leaves this much space, because the region may run on the same disk. */
@@ -19,19 +20,10 @@ const SPARE_BYTES = 32 * MB
 /** Compactions need space, too. */
 const SPACE_FACTOR = 1.5
 
-/** The pause after so many failures in a row. Milliseconds. */
-export const pauseAfter = (failures: number): number => backoffMs(failures, MIN_RETRY_MS, MAX_RETRY_MS)
-
 /** The check of long work for a shard. It throws REPLICA_CLOSED once the task is closed, or the shard leaves. */
-export const checkFor = (task: Task, own: OwnShard) => (): void => {
+const checkFor = (task: Task, own: OwnShard) => (): void => {
   if (task.isClosed || own.isLeaving) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
 }
-
-export const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
-
-/** The numbers of the shards that succeed one. */
-export const successorsOf = (shard: number, count: number, shards: number): number[] =>
-  Array.from({ length: shards / count }, (_, at) => (shard * shards) / count + at)
 
 export interface Copy {
   readonly own: OwnShard
@@ -41,42 +33,31 @@ export interface Copy {
   hasCaughtUp: boolean
 }
 
-export interface CopiesOptions {
-  readonly settings: RegionSettings
-  readonly shards: Shards
-  readonly target: MoveTarget
-  readonly encryption: () => RegionSettings['replica']['encryption']
-  /** Runs before anything is written for a shard. */
-  readonly beginning: (own: OwnShard) => Promise<void>
-  /** A copy has caught up, or has failed. */
-  readonly changed: () => void
-  readonly failed: (error: unknown) => void
-}
-
 export class Copies {
-  readonly #options: CopiesOptions
+  readonly context: MoveContext
+  readonly target: MoveTarget
+  readonly failures: Failures
+  readonly #changed: () => void
   readonly #copies = new Map<OwnShard, Copy>()
   readonly #task: Task
   /** The end of the running round, or of what holds the copies. */
-  #turn: Promise<unknown> = Promise.resolve()
-  #failure: { readonly count: number; readonly text: string } | undefined
+  #queue: Promise<unknown> = Promise.resolve()
   /** False while no copy may begin. */
   mayBegin = false
 
-  constructor(options: CopiesOptions) {
-    this.#options = options
-    this.#task = new Task(options.settings.clock)
+  /** @param changed called when a copy has caught up or failed */
+  constructor(context: MoveContext, target: MoveTarget, changed: () => void) {
+    this.context = context
+    this.target = target
+    this.failures = new Failures(context)
+    this.#changed = changed
+    this.#task = new Task(context.settings.clock)
     void this.#task.track(this.#run())
-  }
-
-  /** The reason why the last copy has failed, until all have caught up. */
-  get failure(): string | undefined {
-    return this.#failure?.text
   }
 
   /** One for each shard that this process runs. */
   get progress() {
-    return this.#options.shards.all.map((own) => {
+    return this.context.from.shards.all.map((own) => {
       const copy = this.#copies.get(own)
       const { copied, total } = copy?.shard.progress ?? { copied: 0, total: own.records }
       const isReady = copy?.hasCaughtUp === true && own.isOpen
@@ -86,43 +67,39 @@ export class Copies {
 
   /** Runs work between two rounds. */
   holding<T>(work: (copies: readonly Copy[]) => Promise<T>): Promise<T> {
-    const working = this.#turn.then(() => work([...this.#copies.values()]))
-    this.#turn = working.catch(() => {})
+    const working = this.#queue.then(() => work([...this.#copies.values()]))
+    this.#queue = working.catch(() => {})
     return working
   }
 
   /** Ends the pause. */
   wake(): void {
-    if (this.#failure === undefined) this.#task.wake()
+    if (this.failures.text === undefined) this.#task.wake()
   }
 
   async #run(): Promise<void> {
-    const { clock } = this.#options.settings
     while (!this.#task.isClosed) {
       const pauseMs = await this.holding(() => this.#round())
-      await (pauseMs > 0 ? this.#task.sleep(pauseMs) : nextTick(clock))
+      await (pauseMs > 0 ? this.#task.sleep(pauseMs) : nextTick(this.context.settings.clock))
     }
   }
 
   /** Returns the pause until the next round. */
   async #round(): Promise<number> {
-    const { shards, changed, failed } = this.#options
     for (const [own, copy] of this.#copies) if (own.isLeaving) await this.#drop(copy)
     let pauseMs = FOLLOW_MS
-    for (const own of shards.all)
+    for (const own of this.context.from.shards.all)
       try {
         if (!this.#task.isClosed && !own.isLeaving && !(await this.#step(own))) pauseMs = 0
       } catch (error) {
         const copy = this.#copies.get(own)
         if (copy) await this.#drop(copy)
         if (this.#task.isClosed || own.isLeaving) continue
-        const { text, count = 0 } = this.#failure ?? {}
-        this.#failure = { count: count + 1, text: textOf(error) }
-        if (text !== this.#failure.text) failed(error)
-        changed()
-        return pauseAfter(this.#failure.count)
+        this.failures.add(error)
+        this.#changed()
+        return this.failures.pauseMs
       }
-    if (this.progress.every(({ isReady }) => isReady)) this.#failure = undefined
+    if (this.progress.every(({ isReady }) => isReady)) this.failures.text = undefined
     return pauseMs
   }
 
@@ -133,51 +110,48 @@ export class Copies {
     const hadCaughtUp = copy.hasCaughtUp
     copy.hasCaughtUp = await copy.shard.step()
     await this.#checkSpace()
-    if (copy.hasCaughtUp && !hadCaughtUp) this.#options.changed()
+    if (copy.hasCaughtUp && !hadCaughtUp) this.#changed()
     return copy.hasCaughtUp
   }
 
   /** Undefined while a former owner of the shard has a successor. */
   async #begin(own: OwnShard): Promise<Copy | undefined> {
-    const { shards, target, encryption, beginning } = this.#options
-    const numbers = successorsOf(own.number, shards.count, target.desired.shards)
-    const openings = new Map<number, OpenedStorage>()
-    const check = checkFor(this.#task, own)
-    await beginning(own)
+    const { from, encryption } = this.context
+    const { storage, desired } = this.target
+    await eraseAbandonedSplit(this.context, this.#task, own, desired.isSplit ? desired.shards : undefined)
+    const numbers = successorsOf(own.number, from.shards.count, desired.shards)
+    const openings = await openAll(storage, numbers)
+    if (openings === undefined) return undefined
     try {
-      for (const number of numbers) {
-        const opening = await target.storage.open(number)
-        if (opening === undefined) return undefined
-        openings.set(number, opening)
-      }
       // The keys of cutoffs and of providers' sessions may be in the range of another shard.
-      const placeOf = (key: string) => shardOf(key, target.desired.shards) % numbers.length
+      const placeOf = (key: string) => shardOf(key, desired.shards) % numbers.length
+      const check = checkFor(this.#task, own)
       const options = { storages: [...openings.values()], placeOf, encryption: encryption(), check }
       const copy = { own, openings, hasCaughtUp: false, shard: await ShardCopy.begin(own.replica.runtime, options) }
       this.#copies.set(own, copy)
       return copy
     } finally {
-      if (!this.#copies.has(own)) await closeAll(openings)
+      if (!this.#copies.has(own)) await closeAll(openings.values())
     }
   }
 
   /** @throws STORE_FAILED */
   async #checkSpace(): Promise<void> {
-    const { shards, target } = this.#options
-    const free = await target.storage.freeBytes?.()
+    const { storage, desired } = this.target
+    const free = await storage.freeBytes?.()
     const left = [...this.#copies.values()].reduce((sum, { shard }) => sum + shard.progress.bytesLeft, 0)
-    const needed = SPARE_BYTES + (SPACE_FACTOR * left * shards.count) / this.#copies.size
+    const needed = SPARE_BYTES + (SPACE_FACTOR * left * this.context.from.shards.count) / this.#copies.size
     if (free === undefined || free >= needed) return
     throw new SojournError(
       'STORE_FAILED',
-      `the copy needs about ${Math.ceil(needed / MB)} MB in ${target.desired.place.placeName}, more than is free`,
+      `the copy needs about ${Math.ceil(needed / MB)} MB in ${desired.place.placeName}, more than is free`,
     )
   }
 
   async #drop({ own, shard, openings }: Copy): Promise<void> {
     this.#copies.delete(own)
     shard.close()
-    await closeAll(openings)
+    await closeAll(openings.values())
   }
 
   /** Drops all copies, which then begin again. Call it while {@link holding} them. */
@@ -209,6 +183,55 @@ const filled = (opening: OpenedStorage): OpenedStorage => {
 }
 
 /** A lease that cannot be released expires. */
-export const closeAll = async (openings: ReadonlyMap<number, Pick<OpenedStorage, 'close'>>): Promise<void> => {
-  await Promise.allSettled([...openings.values()].map((opening) => opening.close()))
+export const closeAll = (openings: Iterable<OpenedStorage>): Promise<unknown> =>
+  Promise.allSettled([...openings].map((opening) => opening.close()))
+
+/** Takes the leases of all given shards. Returns undefined, and holds none, if another process has one. */
+const openAll = async (storage: SharedStorage, numbers: readonly number[]) => {
+  const openings = new Map<number, OpenedStorage>()
+  try {
+    for (const number of numbers) {
+      const opening = await storage.open(number)
+      if (opening === undefined) return undefined
+      openings.set(number, opening)
+    }
+    return openings
+  } finally {
+    if (openings.size < numbers.length) await closeAll(openings.values())
+  }
+}
+
+/** Deletes a shard's sessions, and compacts its files. @param check throws to cancel the work */
+export const eraseShard = async (storage: OpenedStorage, check: () => void): Promise<void> => {
+  await wipe(storage, check)
+  await storage.rows.compact?.()
+  // A storage that closes ends its compaction early.
+  check()
+}
+
+/**
+ * Erases the copy of a shard that a cancelled split has left. The note `copy-N` records which split has a copy.
+ * @param wanted the number of shards of the split that begins now, if one does
+ */
+export const eraseAbandonedSplit = async (context: MoveContext, task: Task, own: OwnShard, wanted?: number) => {
+  const { shards, where } = context.from
+  const note = `copy-${own.number}`
+  const noted = Number((await shards.storage.notes?.read(note)) ?? 0)
+  if (noted === (wanted ?? 0)) return
+  const place = noted > shards.count ? where.place.split?.(noted) : undefined
+  const discard = async (storage: SharedStorage): Promise<boolean> => {
+    const openings = await openAll(storage, successorsOf(own.number, shards.count, noted))
+    if (openings === undefined) return false
+    try {
+      await proveOwnership(own.replica.runtime)
+      if ((await readMoveNotes(storage)).arrived) return false
+      for (const opening of openings.values()) await eraseShard(opening, checkFor(task, own))
+      return true
+    } finally {
+      await closeAll(openings.values())
+    }
+  }
+  if (place && (await place.exists()) && !(await withStorage(context.settings, place, discard)))
+    throw new SojournError('STORE_LOCKED', `another process still has the copy for ${noted} shards`)
+  await shards.storage.notes?.write(note, wanted?.toString())
 }

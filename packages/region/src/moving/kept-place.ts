@@ -52,11 +52,8 @@ export const settleMove = async (
     [...(await stopsFrom(settings, await settings.movedFrom?.())), ...stops].findLast((stop) => stop.departure) ??
     refuseOption('movedFrom', 'give the location that the region has left')
   if (!departure!.isSplit && departure!.placeName !== settings.place.placeName) throw movedAway(departure!)
-  if (
-    last &&
-    !last.departure &&
-    (await withStorage(settings, last.place, (storage) => storage.renew())).members.length > 1
-  )
+  const roster = last && !last.departure && (await withStorage(settings, last.place, (storage) => storage.renew()))
+  if (roster && roster.members.length > 1)
     refuseOption(
       'location',
       'the region is running. Stop its processes first. One that was killed counts for two leases',

@@ -41,9 +41,11 @@ const NO_ADDRESS = 'ws://127.0.0.1:0'
 const ORIGIN_MS = 5_000
 
 /** Renews the leases of a storage that runs no shards, until the task is closed. A lost one shows at the next write. */
-export const keepLeases = (storage: SharedStorage, task: Task): void => {
+export const keepLeases = (storage: SharedStorage, { clock }: RegionSettings): Task => {
+  const task = new Task(clock)
   const renew = () => task.isBusy || void task.track(storage.renew().catch(() => {}))
   if (storage.leaseMs !== undefined) task.every(storage.leaseMs / RENEWALS, renew)
+  return task
 }
 
 /**
@@ -53,17 +55,17 @@ export const keepLeases = (storage: SharedStorage, task: Task): void => {
 export const withStorage = async <T>(
   settings: RegionSettings,
   place: StorageLocation,
-  use: (storage: SharedStorage, keepLeases: () => void) => Promise<T>,
+  use: (storage: SharedStorage) => Promise<T>,
   shards?: number,
 ): Promise<T> => {
-  const { clock, random, maxFormat } = settings
+  const { random, maxFormat } = settings
   const visitor = { id: randomId(random), address: NO_ADDRESS }
   const member = withFingerprints(visitor, { role: 'command' }, maxFormat, { shards: 0, isLeaving: true })
   const { location, engine, currentLocation } = place
   const storage = await engine.connect(String(location), { ...settings, member, shards, currentLocation })
-  const renewing = new Task(clock)
+  const renewing = keepLeases(storage, settings)
   try {
-    return await use(storage, () => keepLeases(storage, renewing))
+    return await use(storage)
   } finally {
     await renewing.close()
     await storage.close()
@@ -96,6 +98,9 @@ const arrive = (settings: RegionSettings, place: StorageLocation, departure: Dep
     return { ...notes, arrived: departure }
   })
 
+export const isOriginUnerased = (stops: readonly Stop[]): boolean =>
+  stops[0]!.arrived !== undefined && !stops[0]!.isCleared && !stops.some(({ isReleased }) => isReleased)
+
 /** @throws STORE_MOVED if the region has left the location */
 const lastOf = (stops: readonly Stop[], includesOrigin: boolean): FoundLocation => {
   const { place, arrival, arrived, isCleared, departure } = stops.at(-1)!
@@ -114,7 +119,7 @@ export const locate = async (settings: RegionSettings): Promise<FoundLocation> =
       'STORE_MOVED',
       `a region is being moved to ${place.placeName}, and has not arrived yet. Set movedFrom to its present location. If the move was given up, give that as location. If it had arrived, this location has lost the switch. ${UNDO}`,
     )
-  return lastOf(stops, !stops.some(({ isReleased }) => isReleased))
+  return lastOf(stops, isOriginUnerased(stops))
 }
 
 const locateMoving = async (

@@ -1,8 +1,9 @@
 /** The place to which a region moves: checks it, joins it, and keeps the leases there until the switch. */
-import { refuseOption, type SharedStorage, SojournError, sleep, Task } from '@sojourn/core/internal'
+import { refuseOption, type SharedStorage, SojournError, sleep, type Task } from '@sojourn/core/internal'
 import { Successor } from '@sojourn/store'
-import type { Membership } from '../membership.js'
 import type { RegionSettings } from '../options.js'
+import type { RegionHost } from '../host.js'
+import type { Membership } from '../membership.js'
 import { RESTORED } from '../restored-region.js'
 import type { StorageLocation } from '../storage-location.js'
 import { type FoundLocation, keepLeases, withStorage } from './locate.js'
@@ -29,12 +30,15 @@ export interface DesiredState {
   readonly isSplit: boolean
 }
 
-export interface TargetOptions {
+/** Shared by all parts of a move. */
+export interface MoveContext {
   readonly settings: RegionSettings
   /** The present place. */
   readonly from: Membership
+  readonly host: RegionHost
   readonly encryption: () => RegionSettings['replica']['encryption']
   readonly join: (where: FoundLocation) => Promise<Membership>
+  readonly failed: (error: unknown) => void
 }
 
 /** True if a region has run in a place to which none is moving. */
@@ -50,7 +54,7 @@ const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promis
 }
 
 /** A shard that another process has open gets its mark from that one. */
-const markShards = async (storage: SharedStorage, { settings, encryption }: TargetOptions): Promise<void> => {
+const reserveShards = async (storage: SharedStorage, { settings, encryption }: MoveContext): Promise<void> => {
   for (let shard = 0; shard < storage.shards; shard++) {
     const opening = await storage.open(shard)
     if (opening)
@@ -60,15 +64,15 @@ const markShards = async (storage: SharedStorage, { settings, encryption }: Targ
 }
 
 /** Reserves the place for this region. @throws INVALID_OPTION, and the errors of the storage */
-const reserve = async (options: TargetOptions, { place, shards, isSplit }: DesiredState): Promise<Arrival> => {
-  const { settings, from } = options
+const reserve = async (context: MoveContext, { place, shards, isSplit }: DesiredState): Promise<Arrival> => {
+  const { settings, from } = context
   const { random } = settings
   // The place of a split is copied with its location.
   const source = isSplit ? undefined : from.where.place.identity()
   const fromId = await ensureId(from.shards.storage, random)
   // Each doubling counts, so that the place of a split gets the same number on every way to it.
-  const moves = (from.where.arrival?.moves ?? 0) + (isSplit ? Math.log2(shards / from.count) : 1)
-  const check = async (storage: SharedStorage, keepLeases: () => void) => {
+  const moves = (from.where.arrival?.moves ?? 0) + (isSplit ? Math.log2(shards / from.shards.count) : 1)
+  const check = async (storage: SharedStorage) => {
     const remedy = isSplit ? 'Give another number of shards' : 'Give an empty directory, or another ?prefix='
     const refuse = (why: string, more = '') => refuseOption('location', `${place.placeName} ${why}. ${remedy}${more}`)
     const id = await ensureId(storage, random)
@@ -85,8 +89,7 @@ const reserve = async (options: TargetOptions, { place, shards, isSplit }: Desir
       refuse('is reserved for another copy of the region in movedFrom', ', or give all processes the same movedFrom')
     if (storage.shards !== shards)
       refuse(`was prepared for ${storage.shards} shards, not for ${shards}`, ', or set that number')
-    keepLeases()
-    if (!isSplit && !arrived && !(await hasNote(storage, NOTE.reserved))) await markShards(storage, options)
+    if (!isSplit && !arrived && !(await hasNote(storage, NOTE.reserved))) await reserveShards(storage, context)
     return arrival
   }
   const arrival = await withStorage(settings, place, check, shards)
@@ -99,26 +102,23 @@ export class MoveTarget {
   readonly id: string
   /** It runs no shard yet. */
   readonly membership: Membership
-  readonly #renewing: Task
+  readonly storage: SharedStorage
+  /** Renews the leases. Close it when the membership starts or closes. */
+  readonly renewal: Task
 
-  private constructor(wish: DesiredState, id: string, membership: Membership, { clock }: RegionSettings) {
-    const { storage } = membership.shards
-    this.desired = wish
+  private constructor(desired: DesiredState, id: string, membership: Membership, settings: RegionSettings) {
+    this.desired = desired
     this.id = id
     this.membership = membership
-    this.#renewing = new Task(clock)
-    keepLeases(storage, this.#renewing)
+    this.storage = membership.shards.storage
+    this.renewal = keepLeases(this.storage, settings)
   }
 
   /** @param target see `Whereabouts` @throws INVALID_OPTION, and the errors of the storage */
-  static async join(options: TargetOptions, wish: DesiredState, target?: StorageLocation): Promise<MoveTarget> {
-    const arrival = await reserve(options, wish)
-    const membership = await options.join({ place: wish.place, arrival, target })
-    return new MoveTarget(wish, arrival.id, membership, options.settings)
-  }
-
-  get storage(): SharedStorage {
-    return this.membership.shards.storage
+  static async join(context: MoveContext, desired: DesiredState, target?: StorageLocation): Promise<MoveTarget> {
+    const arrival = await reserve(context, desired)
+    const membership = await context.join({ place: desired.place, arrival, target })
+    return new MoveTarget(desired, arrival.id, membership, context.settings)
   }
 
   /** False if the place has been emptied since it was joined. @throws STORE_FAILED */
@@ -132,10 +132,5 @@ export class MoveTarget {
     if (!isReserved) throw new SojournError('STORE_FENCED', 'the new place has been emptied')
     const lost = numbers.find((shard) => owners[shard]?.id !== this.membership.shards.member.id)
     if (lost !== undefined) throw new SojournError('STORE_FENCED', `the lease of the new shard ${lost} has expired`)
-  }
-
-  /** From now on, the membership renews its leases itself, or is closed. */
-  stop(): Promise<void> | undefined {
-    return this.#renewing.close()
   }
 }

@@ -18,32 +18,29 @@ import {
 import { shardOf } from '@sojourn/wire'
 import type { Shards } from '../shards/shards.js'
 import type { Router } from './router.js'
-
-export interface AllShardsOptions {
-  readonly shards: Shards
-  readonly router: Router
-  /** Runs before each login; undefined if no login is refused. @throws SUBJECT_LIMIT */
-  readonly checkLogin: ((login: Call) => Promise<void>) | undefined
-}
+import type { SubjectLimit } from './subject-limit.js'
 
 export class AllShards {
-  readonly #options: AllShardsOptions
+  readonly #shards: Shards
+  /** Set if logins beyond the limit are refused. */
+  readonly #limit: SubjectLimit | undefined
   readonly #router: Router
   readonly #numbers: readonly number[]
   /** By subject: resolves when the calls are answered for which its next login must wait. Each has a waiting caller. */
-  readonly #turns = new Map<string, Promise<unknown>>()
+  readonly #loginQueues = new Map<string, Promise<unknown>>()
   /** Sessions created by this process, to spread them evenly. */
   #created = 0
 
   /** @param numbers the shards that calls about many sessions go to. Default: all */
-  constructor(options: AllShardsOptions, numbers?: readonly number[]) {
-    this.#options = options
-    this.#router = options.router
-    this.#numbers = numbers ?? Array.from({ length: options.shards.count }, (_, shard) => shard)
+  constructor(shards: Shards, router: Router, limit?: SubjectLimit, numbers?: readonly number[]) {
+    this.#shards = shards
+    this.#limit = limit?.isRefusing ? limit : undefined
+    this.#router = router
+    this.#numbers = numbers ?? Array.from({ length: shards.count }, (_, shard) => shard)
   }
 
   get hasWaitingLogins(): boolean {
-    return this.#turns.size > 0
+    return this.#loginQueues.size > 0
   }
 
   perform(call: Call): unknown {
@@ -52,7 +49,7 @@ export class AllShards {
       case 'sessions':
         return this.#sessions(call)
       case 'sessionsOf':
-        return this.sessionsOf(call.subject!)
+        return this.#sessionsOf(call)
       case 'endOthers':
         return this.#router.track(this.#endOthers(call))
       case 'endSubject':
@@ -69,11 +66,11 @@ export class AllShards {
 
   #one(call: Call): unknown {
     const { key, subject } = call
-    const { checkLogin } = this.#options
     const shard = key === undefined ? this.#shardForNew() : shardOf(key, this.#numbers.length)
-    if (subject === undefined || !(checkLogin || this.#turns.has(subject))) return this.#router.perform(shard, call)
-    const ready = Promise.resolve(this.#turns.get(subject)).then(async () => {
-      await checkLogin?.(call)
+    if (subject === undefined || !(this.#limit || this.#loginQueues.has(subject)))
+      return this.#router.perform(shard, call)
+    const ready = Promise.resolve(this.#loginQueues.get(subject)).then(async () => {
+      await this.#limit?.check(call)
       return call
     })
     return this.#beforeLogins(subject, this.#router.track(this.#router.performLater(shard, call, ready)))
@@ -81,17 +78,17 @@ export class AllShards {
 
   /** New sessions go to shards that this process runs, if there are any. */
   #shardForNew(): number {
-    const { all, count } = this.#options.shards
+    const { all, count } = this.#shards
     this.#created++
     return all.length === 0 ? this.#created % count : all[this.#created % all.length]!.number
   }
 
   /** Makes later logins of a subject wait for an answer. */
   #beforeLogins<T>(subject: string, answer: Promise<T>): Promise<T> {
-    const turn = Promise.allSettled([this.#turns.get(subject), answer]).then(() => {
-      if (this.#turns.get(subject) === turn) this.#turns.delete(subject)
+    const tail = Promise.allSettled([this.#loginQueues.get(subject), answer]).then(() => {
+      if (this.#loginQueues.get(subject) === tail) this.#loginQueues.delete(subject)
     })
-    this.#turns.set(subject, turn)
+    this.#loginQueues.set(subject, tail)
     return answer
   }
 
@@ -121,7 +118,7 @@ export class AllShards {
   }
 
   /** The oldest login first. */
-  async *sessionsOf(subject: string): AsyncGenerator<SubjectSession> {
+  async *#sessionsOf({ subject }: Call): AsyncGenerator<SubjectSession> {
     const call = new Call('sessionsOf', [subject])
     const all: SubjectSession[] = []
     await this.#each(async (shard) => {
@@ -151,7 +148,7 @@ export class AllShards {
     const answer = hasSteps
       ? this.#endProviderSession(call)
       : this.#each<EndReceipt>((shard) => this.#router.perform(shard, call), hasAny).then(receiptOf)
-    const isAwaited = subject !== undefined && (hasSteps || this.#options.checkLogin)
+    const isAwaited = subject !== undefined && (hasSteps || this.#limit)
     return isAwaited ? this.#beforeLogins(subject, answer) : answer
   }
 

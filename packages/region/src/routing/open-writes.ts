@@ -1,5 +1,23 @@
 /** Gives ids to the writes that this process sends to the owner of a shard, so that the next owner recognises them. */
-import { type Call, WRITE_ID, type WriteId, writeIdOf } from '@sojourn/core/internal'
+import {
+  type Call,
+  newSessionId,
+  type Random,
+  SojournError,
+  sessionKey,
+  WRITE_ID,
+  type WriteId,
+  writeIdOf,
+} from '@sojourn/core/internal'
+import { shardOf } from '@sojourn/wire'
+
+/** Draws random ids until one hashes to the given shard. */
+export const idOfShard = (shard: number, shards: number, random: Random): string => {
+  for (;;) {
+    const id = newSessionId(random)
+    if (shards === 1 || shardOf(sessionKey(id), shards) === shard) return id
+  }
+}
 
 export class OpenWrites {
   readonly #caller: string
@@ -40,4 +58,17 @@ export class OpenWrites {
 export const repeated = (call: Call): Call => {
   const writeId = writeIdOf(call.options)
   return writeId ? call.with({ [WRITE_ID]: { ...writeId, isRepeated: true } }) : call
+}
+
+/**
+ * Adapts a call to a region that was split meanwhile: the id that was chosen for a login must stay in the login's shard.
+ * @throws CONNECTION_LOST if the login may have been applied with an id that now belongs to another shard
+ */
+export const forSuccessor = (call: Call, shards: number, random: Random): Call => {
+  const writeId = writeIdOf(call.options)
+  if (writeId?.newId === undefined || call.key === undefined) return call
+  const shard = shardOf(call.key, shards)
+  if (shardOf(sessionKey(writeId.newId), shards) === shard) return call
+  if (!writeId.isRepeated) return call.with({ [WRITE_ID]: { ...writeId, newId: idOfShard(shard, shards, random) } })
+  throw new SojournError('CONNECTION_LOST', 'the answer was lost while the region was split', { mayHaveApplied: true })
 }

@@ -1,13 +1,12 @@
 /** Requests between the processes of a region that are not session calls, such as those of operators. */
-import type { Dial } from '@sojourn/client'
 import {
   type Clock,
   type Connection,
   type ConnectionHandler,
   isSojournError,
   parseError,
+  pause,
   SojournError,
-  type Timer,
 } from '@sojourn/core/internal'
 import { jsonIn, type SocketConnection, type SocketHandler } from '@sojourn/net'
 
@@ -58,46 +57,6 @@ export interface ProcessAnswerOptions {
   readonly failed: (error: unknown) => void
 }
 
-class Answer implements SocketHandler {
-  readonly #socket: SocketConnection
-  readonly #parts: AsyncIterator<Uint8Array>
-  readonly #failed: (error: unknown) => void
-  #isBusy = false
-
-  constructor(socket: SocketConnection, parts: AsyncIterable<Uint8Array>, failed: (error: unknown) => void) {
-    this.#socket = socket
-    this.#parts = parts[Symbol.asyncIterator]()
-    this.#failed = failed
-    this.received()
-  }
-
-  received(): void {
-    if (this.#isBusy) {
-      this.#socket.destroy()
-      return
-    }
-    this.#isBusy = true
-    this.#next().catch((error: unknown) => {
-      if (!isSojournError(error)) this.#failed(error)
-      const text = isSojournError(error) ? error.message : 'STORE_FAILED: a process failed. Its log has the error'
-      this.#socket.send(framed(FAILED, Buffer.from(text)))
-    })
-  }
-
-  async #next(): Promise<void> {
-    const { done, value } = await this.#parts.next()
-    this.#isBusy = false
-    if (done) this.#socket.send(framed(END, NEXT))
-    else sendPart(this.#socket, value)
-  }
-
-  drained(): void {}
-
-  closed(): void {
-    this.#parts.return?.().catch(this.#failed)
-  }
-}
-
 /**
  * The handler of a connection that belongs to a client, unless its first frame shows otherwise.
  * @param take returns the handler of the further frames, or undefined for a client's frame
@@ -130,80 +89,63 @@ export const answering = (
     return IGNORED
   }
   socket.authenticated()
-  return new Answer(socket, answer(request), failed)
-}
-
-/** Receives the parts of an answer, one at a time. */
-class Asking implements ConnectionHandler {
-  readonly #clock: Clock
-  readonly #opened: () => void
-  #pieces: Uint8Array[] = []
-  #error: Error | undefined
-  #settle = { resolve: (_part: Uint8Array | undefined) => {}, reject: (_error: Error) => {} }
-
-  constructor(clock: Clock, opened: () => void) {
-    this.#clock = clock
-    this.#opened = opened
-  }
-
-  /** Undefined after the last part. */
-  async next(): Promise<Uint8Array | undefined> {
-    let silence: Timer | undefined
+  const parts = answer(request)[Symbol.asyncIterator]()
+  let isBusy = false
+  const sendNext = async () => {
+    if (isBusy) return socket.destroy()
+    isBusy = true
     try {
-      return await new Promise((resolve, reject) => {
-        this.#settle = { resolve, reject }
-        if (this.#error) reject(this.#error)
-        silence = this.#clock.after(SILENCE_MS, () => this.closed(`silent for ${SILENCE_MS} ms`))
-        silence.hold()
-      })
-    } finally {
-      silence?.cancel()
+      const { done, value } = await parts.next()
+      isBusy = false
+      if (done) socket.send(framed(END, NEXT))
+      else sendPart(socket, value)
+    } catch (error) {
+      if (!isSojournError(error)) failed(error)
+      const text = isSojournError(error) ? error.message : 'STORE_FAILED: a process failed. Its log has the error'
+      socket.send(framed(FAILED, Buffer.from(text)))
     }
   }
-
-  opened(): void {
-    this.#opened()
-  }
-
-  received(frame: Uint8Array): void {
-    const [kind] = frame
-    const body = frame.slice(1)
-    if (kind === END) this.#settle.resolve(undefined)
-    else if (kind === FAILED) this.closed(Buffer.from(body).toString())
-    else this.#pieces.push(body)
-    if (kind === PART) this.#settle.resolve(Buffer.concat(this.#pieces.splice(0)))
-  }
-
-  drained(): void {}
-
-  closed(why: string): void {
-    this.#error ??= parseError(why) ?? new SojournError('CONNECTION_LOST', `a process of the region left: ${why}`)
-    this.#settle.reject(this.#error)
-  }
+  void sendNext()
+  return { ...IGNORED, received: () => void sendNext(), closed: () => void parts.return?.().catch(failed) }
 }
 
-export interface AskOptions {
-  readonly dial: Dial
-  readonly clock: Clock
-  readonly token: string
-  readonly connectTimeoutMs: number
-}
+const errorOf = (reason: string): Error =>
+  parseError(reason) ?? new SojournError('CONNECTION_LOST', `a process of the region left: ${reason}`)
 
 /**
  * Sends a request to another process, and yields the parts of its answer.
  * @throws the error of the other process; CONNECTION_LOST
  */
 export const askProcess = async function* (
-  { dial, clock, token, connectTimeoutMs }: AskOptions,
-  address: string,
-  request: unknown,
+  dial: (handler: ConnectionHandler, maxFrameBytes: number) => Connection,
+  clock: Clock,
+  opening: Opening,
 ): AsyncGenerator<Uint8Array> {
-  const opening: Opening = { token, request }
-  const asking = new Asking(clock, () => connection.send(Buffer.from(JSON.stringify(opening))))
-  const connection = dial(address, asking, { maxFrameBytes: MAX_PIECE_BYTES + 1, connectTimeoutMs, tls: {} })
+  // At most the frames of one part, and then the reason why the connection has closed.
+  const inbox: (Uint8Array | string)[] = []
+  let wake = () => {}
+  const receive = (item: Uint8Array | string) => {
+    inbox.push(item)
+    wake()
+  }
+  const opened = () => connection.send(Buffer.from(JSON.stringify(opening)))
+  const connection = dial({ ...IGNORED, opened, received: receive, closed: receive }, MAX_PIECE_BYTES + 1)
+  const pieces: Uint8Array[] = []
   try {
-    for (let part = await asking.next(); part; part = await asking.next()) {
-      yield part
+    for (;;) {
+      if (inbox.length === 0) {
+        const silence = pause(clock, SILENCE_MS)
+        silence.timer.hold()
+        wake = silence.end
+        await silence.over
+      }
+      const frame = inbox.shift() ?? `silent for ${SILENCE_MS} ms`
+      if (typeof frame === 'string') throw errorOf(frame)
+      if (frame[0] === FAILED) throw errorOf(Buffer.from(frame.subarray(1)).toString())
+      if (frame[0] === END) return
+      pieces.push(frame.subarray(1))
+      if (frame[0] === MORE) continue
+      yield Buffer.concat(pieces.splice(0))
       connection.send(NEXT)
     }
   } finally {

@@ -1,6 +1,7 @@
 /** Connects this process with the others of its region. */
+import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
-import type { Clock, Member, Random } from '@sojourn/core/internal'
+import type { ConnectionHandler, Member } from '@sojourn/core/internal'
 import {
   type ClientListener,
   type Granting,
@@ -11,9 +12,9 @@ import {
 } from '@sojourn/gateway'
 import { jsonIn } from '@sojourn/net'
 import { GRANT_MS } from '@sojourn/wire'
+import type { RegionSettings } from '../options.js'
 import type { ProcessSockets } from '../process-sockets.js'
 import { type AnswerRequest, answering, askProcess, byFirstFrame } from './process-requests.js'
-import { type ProcessSecrets, type ProcessToken, processToken } from './process-token.js'
 import type { ServedShards } from './served-shards.js'
 
 /** Each `sessionsOf` counts as a scan, and a process makes as many at a time as it has requests. */
@@ -29,18 +30,34 @@ const LAST_ANSWERS_MS = 500
 /** Pings within the time of a grant, so that one that is late ends no grant. */
 const HEARTBEATS = 4
 
+export interface ProcessSecrets extends RegionSettings {
+  /** Empty if only the processes can reach the sockets. */
+  readonly secret: string
+}
+
+export interface ProcessToken {
+  /** Shown to the others. */
+  readonly own: string
+  accepts(shown: string): boolean
+}
+
+/** @param use tokens for one use are worthless for another */
+export const processToken = (use: 'processes' | 'links', { secret, replica }: ProcessSecrets): ProcessToken => {
+  const tokenOf = (each: string) => (secret === '' ? '' : hash('sha256', `${use} ${each}`, 'base64url'))
+  const accepted = [secret, replica.acceptedSecret ?? secret].map((each) => Buffer.from(tokenOf(each)))
+  return {
+    own: tokenOf(secret),
+    accepts(shown) {
+      const bytes = Buffer.from(shown)
+      return accepted.some((token) => token.length === bytes.length && timingSafeEqual(token, bytes))
+    },
+  }
+}
+
 export interface ProcessesOptions extends ProcessSecrets {
   /** Undefined for a region of one process. */
   readonly sockets: ProcessSockets | undefined
   readonly host: string
-  readonly port: number
-  readonly timeoutMs: number
-  /** See `RegionSettings`. */
-  readonly maxGrants: number
-  readonly maxGrantBytes: number
-  readonly maxGrantsInAll: number
-  readonly clock: Clock
-  readonly random: Random
   /** Answers requests of the other processes that are not session calls. */
   readonly answer: AnswerRequest
   /** A connection to another process opened or ended. */
@@ -53,7 +70,7 @@ export class Processes {
   readonly #token: ProcessToken
   readonly #clients = new Map<string, Client>()
   #listener: ClientListener | undefined
-  #marks: VersionStamps | undefined
+  #versionStamps: VersionStamps | undefined
 
   constructor(options: ProcessesOptions) {
     this.#options = options
@@ -62,9 +79,9 @@ export class Processes {
 
   /** Serves the shards of this process to the others. Returns the address of this process. @throws INVALID_OPTION */
   async listen(served: ServedShards, grants: Granting): Promise<string> {
-    const { sockets, host, port, maxGrantsInAll, clock, random, answer, failed } = this.#options
+    const { sockets, host, processes, clock, random, answer, failed } = this.#options
     if (sockets === undefined) return ''
-    this.#marks = grants.versionStamps
+    this.#versionStamps = grants.versionStamps
     const tokens: TokenBook = {
       check: (presented) => {
         const [, token = '', shard = ''] = TOKEN.exec(presented) ?? []
@@ -77,8 +94,8 @@ export class Processes {
       sessionsFor: ({ name }) => (name === '' ? served : served.shard(Number(name))),
       grants,
       tokens,
-      listen: { host, port },
-      limits: { ...SCANS, maxTokenPercent: 100, maxWatchedBytesInAll: maxGrantsInAll * WEIGHTS.watch },
+      listen: { host, port: processes.port },
+      limits: { ...SCANS, maxTokenPercent: 100, maxWatchedBytesInAll: processes.maxGrantsInAll * WEIGHTS.watch },
       listenForSockets: (options, accept) =>
         sockets.listen(options, (socket) =>
           byFirstFrame(accept(socket), (frame) => answering(socket, frame, { isMember, answer, failed })),
@@ -99,15 +116,15 @@ export class Processes {
     const name = shard === undefined ? id : `${id} ${shard}`
     const known = this.#clients.get(name)
     if (known) return known
-    const { sockets, timeoutMs, maxGrants, maxGrantBytes, clock, random, changed } = this.#options
-    const files = this.#marks?.files
+    const { sockets, timeoutMs, processes, clock, random, changed } = this.#options
+    const files = this.#versionStamps?.files
     const options: ClientOptions = {
       url: address,
       token: tokenFor(this.#token.own, shard),
       timeout: timeoutMs,
       // Another process may have taken the shard over, so the router decides where to wait.
       whenUnavailable: 'fail',
-      nearCache: { maxEntries: maxGrants, maxBytes: maxGrantBytes, maxStale: GRANT_MS },
+      nearCache: { maxEntries: processes.maxGrants, maxBytes: processes.maxGrantBytes, maxStale: GRANT_MS },
       connection: { heartbeat: GRANT_MS / HEARTBEATS },
       linkChanged: changed,
       ports: { clock, random, dial: sockets!.dial },
@@ -120,11 +137,9 @@ export class Processes {
   /** Sends a request to another process. @throws its error; CONNECTION_LOST */
   ask({ address }: Member, request: unknown): AsyncGenerator<Uint8Array> {
     const { sockets, timeoutMs, clock } = this.#options
-    return askProcess(
-      { dial: sockets!.dial, clock, token: this.#token.own, connectTimeoutMs: timeoutMs },
-      address,
-      request,
-    )
+    const dial = (handler: ConnectionHandler, maxFrameBytes: number) =>
+      sockets!.dial(address, handler, { maxFrameBytes, connectTimeoutMs: timeoutMs, tls: {} })
+    return askProcess(dial, clock, { token: this.#token.own, request })
   }
 
   /** Like {@link ask}, for an answer that is one JSON value. */
@@ -151,6 +166,6 @@ export class Processes {
   async close(): Promise<void> {
     await this.#listener?.close({ drainMs: this.#options.timeoutMs })
     await Promise.all([...this.#clients.values()].map((client) => client.close()))
-    this.#marks?.close()
+    this.#versionStamps?.close()
   }
 }

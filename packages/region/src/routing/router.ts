@@ -21,13 +21,11 @@ import {
   writeIdOf,
 } from '@sojourn/core/internal'
 import { firstKeyOf } from '@sojourn/wire'
-import { idOfShard } from '../shard-number.js'
 import { OwnShard } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
-import { OpenWrites, repeated } from './open-writes.js'
+import { idOfShard, OpenWrites, repeated } from './open-writes.js'
 import type { Processes } from './processes.js'
 import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
-import { Successors } from './successors.js'
 
 export interface RouterOptions {
   readonly shards: Shards
@@ -44,6 +42,9 @@ export interface RouterOptions {
  * @returns the results of the shards that it runs, by their number
  */
 export type AskOwner<T> = (owner: Member | undefined, shards: readonly number[]) => Promise<Record<number, T>>
+
+/** Performs a call for a former shard in the region's new location. */
+type Successors = (shard: number, call: Call) => unknown
 
 type Owner = OwnShard | Client | Successors | undefined
 
@@ -94,7 +95,7 @@ export class Router {
     // A call that waits for a turn must not delay the write of the holder.
     if (call.name === 'count' || call.name === 'turn') return this.performUnordered(shard, call)
     const owner = this.#ownerOf(shard)
-    if (owner === undefined || owner instanceof Successors || !this.#orders[shard]!.isClear(owner, call))
+    if (owner === undefined || typeof owner === 'function' || !this.#orders[shard]!.isClear(owner, call))
       return this.#route(ordered(shard, call))
     if (!(owner instanceof OwnShard)) {
       const copy = call.name === 'get' ? owner.kept(call.args[0] as string, call.options) : undefined
@@ -220,7 +221,7 @@ export class Router {
         const { changes } = shards
         const owner = this.#ownerOf(shard)
         if (place && !order.admit(place, owner) && attempt === undefined) {
-          await this.#turn(shard, place, until)
+          await this.#awaitPosition(shard, place, until)
           continue
         }
         // Later calls wait for a barrier until its owner is certain. A short read finds out sooner than the barrier itself.
@@ -228,8 +229,8 @@ export class Router {
         try {
           if (attempt || owner) {
             const result = await (attempt ??
-              (isProbe ? this.#probe(shard, owner as Client) : this.#make(routed, owner!)))
-            this.#heard(routed, owner)
+              (isProbe ? this.#probe(shard, owner as Client) : this.#send(routed, owner!)))
+            this.#confirmOwner(routed, owner)
             if (isProbe) continue
             return result
           }
@@ -249,7 +250,7 @@ export class Router {
   }
 
   /** Waits for an earlier call. Those about the same session have their own timeouts. @throws UNAVAILABLE */
-  async #turn(shard: number, place: CallPosition, until: number): Promise<void> {
+  async #awaitPosition(shard: number, place: CallPosition, until: number): Promise<void> {
     const { clock, timeoutMs } = this.#options
     const order = this.#orders[shard]!
     const leftMs = until - clock.monotonic()
@@ -263,9 +264,9 @@ export class Router {
     return owner.isLive(firstKeyOf(shard, this.#options.shards.count))
   }
 
-  #make(routed: RoutedCall, owner: NonNullable<Owner>): unknown {
+  #send(routed: RoutedCall, owner: NonNullable<Owner>): unknown {
     const { shard } = routed
-    if (owner instanceof Successors) return begun(routed.call, owner.perform(shard, routed.call))
+    if (typeof owner === 'function') return begun(routed.call, owner(shard, routed.call))
     if (owner instanceof OwnShard) return begun(routed.call, owner.perform(routed.call))
     const { shards, processes } = this.#options
     routed.call = this.#writes[shard]!.begin(routed.call)
@@ -278,15 +279,15 @@ export class Router {
   }
 
   /** An owner has made a call. */
-  #heard({ shard, position: place }: RoutedCall, owner: Owner): void {
+  #confirmOwner({ shard, position: place }: RoutedCall, owner: Owner): void {
     if (place && owner === this.#ownerOf(shard)) this.#orders[shard]!.confirm(owner)
   }
 
   /** @throws the error, unless the call was not made or may be repeated */
   #prepareRepeat(routed: RoutedCall, owner: Owner, error: unknown): void {
-    if (!isSojournError(error) || owner instanceof Successors) throw error
+    if (!isSojournError(error) || typeof owner === 'function') throw error
     const isUnmet = error.code === 'QUORUM_UNMET'
-    if (isUnmet) this.#heard(routed, owner)
+    if (isUnmet) this.#confirmOwner(routed, owner)
     if (!error.mayHaveApplied) {
       if (isMoved(error)) return
       throw error

@@ -1,62 +1,50 @@
 /** Keeps `session.maxPerSubject` over all shards, because each replica counts only its own sessions. */
-import {
-  type Call,
-  type Clock,
-  type EndHandleOptions,
-  isSojournError,
-  type SessionKey,
-  SojournError,
-  type SubjectSession,
-  Task,
-} from '@sojourn/core/internal'
+import { Call, isSojournError, type SessionKey, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
 import type { Replica, SessionEvent } from '@sojourn/replica'
+import type { RegionSettings } from '../options.js'
 
 /** The pause after a check has failed. Milliseconds. */
 const RETRY_MS = 1_000
 /** Subjects that are checked at the same time. Each check asks every shard. */
 const MAX_CHECKS = 16
 
-export interface SubjectLimitOptions {
-  readonly max: number
-  readonly atLimit: 'endOldest' | 'refuse'
-  readonly clock: Clock
-  /** The sessions of a subject in all shards, the oldest login first. */
-  readonly sessionsOf: (subject: string) => AsyncIterable<SubjectSession>
-  readonly end: (handle: SessionKey, options: EndHandleOptions) => Promise<unknown>
-  readonly failed: (error: unknown) => void
-}
-
 export class SubjectLimit {
-  readonly #options: SubjectLimitOptions
+  /** True to refuse further logins, and false to end the oldest ones. */
+  readonly isRefusing: boolean
+  readonly #max: number
+  readonly #perform: (call: Call) => unknown
+  readonly #report: (error: unknown) => void
   readonly #task: Task
   /** Subjects that may have too many sessions. Their number is limited by that of the sessions. */
   readonly #due = new Set<string>()
   #checks = 0
 
-  constructor(options: SubjectLimitOptions) {
-    this.#options = options
-    this.#task = new Task(options.clock)
+  constructor(settings: RegionSettings, perform: (call: Call) => unknown, failed: (error: unknown) => void) {
+    this.isRefusing = settings.atLimit === 'refuse'
+    this.#max = settings.maxPerSubject!
+    this.#perform = perform
+    this.#report = failed
+    this.#task = new Task(settings.clock)
   }
 
   /** Checks the limit after each login that reaches a replica, and after those that its previous owner may have left. */
   watch(replica: Replica): void {
     const loggedIn = ({ key }: Pick<SessionEvent, 'key'>) =>
-      replica.inspect(key).then(({ subject }) => this.#look(subject), this.#failed)
+      replica.inspect(key).then(({ subject }) => this.#enqueue(subject), this.#failed)
     replica.on('created', loggedIn).on('elevated', loggedIn)
     replica.recent.subjects().then((subjects) => {
-      for (const subject of subjects) this.#look(subject)
+      for (const subject of subjects) this.#enqueue(subject)
     }, this.#failed)
   }
 
   /** @throws SUBJECT_LIMIT if the login would be one too many */
   async check({ subject, key }: Call): Promise<void> {
-    const { max } = this.#options
-    const others = (await this.#listed(subject!)).filter((each) => each !== key)
-    if (others.length >= max)
+    const others = (await this.#handlesOf(subject!)).filter((each) => each !== key)
+    if (others.length >= this.#max)
       throw new SojournError(
         'SUBJECT_LIMIT',
         `the subject has ${others.length} sessions, and session.atLimit refuses more. End one of them first`,
-        { limit: max },
+        { limit: this.#max },
       )
   }
 
@@ -66,10 +54,10 @@ export class SubjectLimit {
   }
 
   readonly #failed = (error: unknown): void => {
-    if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) this.#options.failed(error)
+    if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) this.#report(error)
   }
 
-  #look(subject: string | undefined): void {
+  #enqueue(subject: string | undefined): void {
     if (subject !== undefined) this.#due.add(subject)
     this.#next()
   }
@@ -83,12 +71,12 @@ export class SubjectLimit {
   }
 
   async #displace(subject: string): Promise<void> {
-    const { max, atLimit, end } = this.#options
     this.#checks++
     try {
-      const listed = await this.#listed(subject)
-      const extra = atLimit === 'endOldest' ? listed.slice(0, -max) : listed.slice(max)
-      for (const handle of extra) await end(handle, { reason: 'displaced', write: 'local' })
+      const listed = await this.#handlesOf(subject)
+      const extra = this.isRefusing ? listed.slice(this.#max) : listed.slice(0, -this.#max)
+      for (const handle of extra)
+        await this.#perform(new Call('endHandle', [handle, { reason: 'displaced', write: 'local' }]))
     } catch (error) {
       this.#failed(error)
       this.#due.add(subject)
@@ -98,9 +86,10 @@ export class SubjectLimit {
     this.#next()
   }
 
-  async #listed(subject: string): Promise<SessionKey[]> {
+  async #handlesOf(subject: string): Promise<SessionKey[]> {
     const handles: SessionKey[] = []
-    for await (const { handle } of this.#options.sessionsOf(subject)) handles.push(handle)
+    const sessions = this.#perform(new Call('sessionsOf', [subject])) as AsyncIterable<SubjectSession>
+    for await (const { handle } of sessions) handles.push(handle)
     return handles
   }
 }

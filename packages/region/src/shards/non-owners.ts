@@ -5,11 +5,14 @@
  */
 import { type Clock, FORMATS, type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import type { FormatHost } from '@sojourn/replica'
+import type { RegionHost } from '../host.js'
+import type { RegionSettings } from '../options.js'
 import {
   conflictOf,
   differences,
   type Fingerprints,
   fingerprintsIn,
+  fingerprintsOf,
   formatOf,
   withoutFingerprints,
 } from './fingerprints.js'
@@ -35,11 +38,11 @@ const isCommand = (member: Member | undefined): boolean =>
 const groupsOf = (members: readonly Member[]): Group[] => {
   const groups: Group[] = []
   for (const member of members) {
-    const marks = fingerprintsIn(member)
-    if (marks?.role !== 'app') continue
-    const group = groups.find((each) => differences(each.fingerprints, marks).length === 0)
+    const fingerprints = fingerprintsIn(member)
+    if (fingerprints?.role !== 'app') continue
+    const group = groups.find((each) => differences(each.fingerprints, fingerprints).length === 0)
     if (group) group.ids.push(member.id)
-    else groups.push({ fingerprints: marks, ids: [member.id] })
+    else groups.push({ fingerprints, ids: [member.id] })
   }
   return groups
 }
@@ -50,11 +53,11 @@ const groupsOf = (members: readonly Member[]): Group[] => {
  */
 const rulingIn = ({ members, owners }: Roster, needsSecret: boolean): Group | undefined => {
   const shardsOf = ({ ids }: Group) => owners.filter((owner) => owner && ids.includes(owner.id)).length
-  const optionsOf = ({ fingerprints: marks }: Group) => differences(marks, {}).length
+  const optionsOf = ({ fingerprints }: Group) => differences(fingerprints, {}).length
   const [first, ...others] = groupsOf(members).sort((a, b) => shardsOf(b) - shardsOf(a) || optionsOf(b) - optionsOf(a))
   if (first === undefined || owners.length === 1) return first
   return others
-    .filter(({ fingerprints: marks }) => conflictOf(marks, first.fingerprints, needsSecret) === undefined)
+    .filter(({ fingerprints }) => conflictOf(fingerprints, first.fingerprints, needsSecret) === undefined)
     .reduce((largest, group) => (group.ids.length > largest.ids.length ? group : largest), first)
 }
 
@@ -72,19 +75,14 @@ const REPORT_AFTER_MS = 2_000
 /** How long an app may take to restart. */
 const RESTART_MS = 5_000
 
-export interface NonOwnersOptions {
-  /** Those of this process. */
-  readonly fingerprints: Fingerprints
-  /** True if the processes recognise each other by their secret. */
-  readonly needsSecret: boolean
-  /** True for a command that gives an app time to restart, before it takes its shards. */
-  readonly isPatient?: boolean
-  readonly clock: Clock
-  readonly failed: (error: unknown) => void
-}
-
 export class NonOwners implements FormatHost {
-  readonly #options: NonOwnersOptions
+  /** The fingerprints of this process's settings. */
+  readonly fingerprints: Fingerprints
+  /** True for a command that gives an app time to restart, before it takes its shards. */
+  readonly #isPatient: boolean
+  readonly #needsSecret: boolean
+  readonly #clock: Clock
+  readonly #failed: (error: unknown) => void
   /** The settings of the region, if they differ from those of this process. */
   #others: Fingerprints | undefined
   /** When to report the difference, monotonic. Infinite once it was reported. */
@@ -95,25 +93,32 @@ export class NonOwners implements FormatHost {
   /** When a roster last had an app, monotonic. */
   #appSeenAt = Number.NEGATIVE_INFINITY
 
-  constructor(options: NonOwnersOptions) {
-    this.#options = options
+  /** @param needsSecret true if the processes authenticate each other by their secret */
+  constructor(settings: RegionSettings, host: RegionHost, needsSecret: boolean, failed: (error: unknown) => void) {
+    this.fingerprints = fingerprintsOf(settings.shared, host.isCommand === true)
+    this.#isPatient = host.visit !== undefined
+    this.#needsSecret = needsSecret
+    this.#clock = settings.clock
+    this.#failed = failed
   }
 
   /** @param listed as the storage has it, with marks */
   rolesIn(listed: Roster): Roles {
-    const { fingerprints: marks, needsSecret } = this.#options
     this.#members = listed.members
-    const ruling = rulingIn(listed, needsSecret)
+    const ruling = rulingIn(listed, this.#needsSecret)
     const hasApp = this.#hasApp(listed)
     const runs = (member: Member) =>
       isCommand(member) ? !hasApp : fingerprintsIn(member) === undefined || ruling?.ids.includes(member.id) === true
-    const differs = marks.role === 'app' && ruling !== undefined && differences(marks, ruling.fingerprints).length > 0
+    const differs =
+      this.fingerprints.role === 'app' &&
+      ruling !== undefined &&
+      differences(this.fingerprints, ruling.fingerprints).length > 0
     this.#noteDifference(differs ? ruling.fingerprints : undefined)
     const among = (isMember: (member: Member) => boolean, isOwner = isMember): Roster => ({
       members: listed.members.filter(isMember).map(withoutFingerprints),
       owners: listed.owners.map((owner) => (owner && isOwner(owner) ? withoutFingerprints(owner) : undefined)),
     })
-    const isApp = marks.role === 'app'
+    const isApp = this.fingerprints.role === 'app'
     return {
       // The calls of an app wait until a command has given its shards away.
       roster: among(
@@ -126,9 +131,8 @@ export class NonOwners implements FormatHost {
   }
 
   #hasApp({ members }: Roster): boolean {
-    const { isPatient, clock } = this.#options
-    if (members.every(isCommand)) return isPatient === true && clock.monotonic() < this.#appSeenAt + RESTART_MS
-    this.#appSeenAt = clock.monotonic()
+    if (members.every(isCommand)) return this.#isPatient && this.#clock.monotonic() < this.#appSeenAt + RESTART_MS
+    this.#appSeenAt = this.#clock.monotonic()
     return true
   }
 
@@ -139,7 +143,7 @@ export class NonOwners implements FormatHost {
 
   obstacle(): string | undefined {
     // A command knows neither the peers of the app nor its `maxFormat`.
-    if (this.#options.fingerprints.role === 'command') return 'a command runs the region'
+    if (this.fingerprints.role === 'command') return 'a command runs the region'
     const behind = this.#members.find((member) => (formatOf(member) ?? 0) < FORMATS.newest)
     if (behind === undefined) return undefined
     return `process ${behind.id} ${formatOf(behind) ? 'has a lower maxFormat' : 'runs an earlier version'}`
@@ -150,19 +154,17 @@ export class NonOwners implements FormatHost {
   }
 
   #noteDifference(others: Fingerprints | undefined): void {
-    const { fingerprints: marks, clock, failed } = this.#options
     this.#others = others
-    this.#reportAt = others && (this.#reportAt ?? clock.monotonic() + REPORT_AFTER_MS)
-    if (others === undefined || clock.monotonic() < this.#reportAt!) return
+    this.#reportAt = others && (this.#reportAt ?? this.#clock.monotonic() + REPORT_AFTER_MS)
+    if (others === undefined || this.#clock.monotonic() < this.#reportAt!) return
     this.#reportAt = Number.POSITIVE_INFINITY
-    const text = `other processes of the region have other values for ${differences(marks, others).join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`
-    failed(new SojournError('OPTIONS_DIFFER', text))
+    const text = `other processes of the region have other values for ${differences(this.fingerprints, others).join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`
+    this.#failed(new SojournError('OPTIONS_DIFFER', text))
   }
 
   /** The reason why this process cannot be even a guest, by the last roster. */
   get refusal(): SojournError | undefined {
-    const { fingerprints: marks, needsSecret } = this.#options
-    const option = this.#others && conflictOf(marks, this.#others, needsSecret)
+    const option = this.#others && conflictOf(this.fingerprints, this.#others, this.#needsSecret)
     return option && new SojournError('INVALID_OPTION', `${option}: ${CONFLICTS[option]}`, { option })
   }
 }

@@ -1,5 +1,5 @@
 /** Divides the shards of a region evenly between its processes. Each process decides alone, from the same roster. */
-import { backoffMs, type Roster } from '@sojourn/core/internal'
+import { backoffMs, type Limits, type Roster } from '@sojourn/core/internal'
 import type { ShardState } from './shard-state.js'
 
 /** How often the roster is read if leases do not expire. Milliseconds. */
@@ -108,3 +108,33 @@ export class Handovers {
     this.#until = now + backoffMs(this.#returns, MIN_PAUSE_MS, MAX_PAUSE_MS)
   }
 }
+
+/** Returns the shards that replace one of `count` shards when the region is split into `shards`. */
+export const successorsOf = (shard: number, count: number, shards: number): number[] =>
+  Array.from({ length: shards / count }, (_, at) => (shard * shards) / count + at)
+
+/** The limits of caches and buffers that every replica fills, with the least that one needs. */
+const DIVIDED = {
+  maxCacheEntries: 1,
+  maxCacheBytes: 1,
+  maxRecentCommits: 256,
+  maxRecentBytes: 256 * 1024,
+  checkpointBytes: 1024 * 1024,
+  maxUncheckpointedBytes: 4 * 1024 * 1024,
+  maxWriteBufferBytes: 8 * 1024 * 1024,
+  maxHeldJournalBytes: 4 * 1024 * 1024,
+} as const satisfies Partial<Limits>
+
+/**
+ * The limits of one replica.
+ * @param parts how many replicas the process runs if all shards are evenly divided
+ */
+export const limitsOfShard = (limits: Limits, parts: number): Limits => ({
+  ...limits,
+  ...Object.fromEntries(
+    Object.entries(DIVIDED).map(([name, least]) => {
+      const whole = limits[name as keyof typeof DIVIDED]
+      return [name, Math.min(whole, Math.max(least, Math.floor(whole / parts)))]
+    }),
+  ),
+})

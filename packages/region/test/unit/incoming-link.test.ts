@@ -4,7 +4,7 @@ import { systemClock } from '@sojourn/core'
 import { encodeMessage, LINK_MAGIC, NONCE_BYTES } from '@sojourn/wire'
 import { describe, expect, it, vi } from 'vitest'
 import { IncomingLink, type IncomingLinkHost } from '../../src/links/incoming-link.js'
-import { headerIn } from '../../src/links/relay-header.js'
+import { headerIn } from '../../src/links/relayed-links.js'
 
 const GREETING = encodeMessage({
   type: 'greet',

@@ -1,6 +1,6 @@
 import { DEFAULT_LIMITS } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
-import { limitsOfShard } from '../../src/shards/shard-limits.js'
+import { limitsOfShard } from '../../src/shards/shares.js'
 
 describe('[PROC-5] the shards of a process share its memory', () => {
   it('evenly, and each has enough for the largest session', () => {

@@ -44,7 +44,7 @@ export const MOVE_MUTATIONS: readonly SeededBug[] = [
     'stay-without-the-note',
     'an owner that hears nothing gives the attempt up without writing its note',
     10,
-    edit(ATTEMPT, "this.#state === 'sealed' ? await decide(shards.storage, this.id) : undefined", 'undefined'),
+    edit(ATTEMPT, "this.#state === 'frozen' ? await decide(shards.storage, this.id) : undefined", 'undefined'),
   ),
   bug(
     'switch-to-an-unsynced-copy',
@@ -68,6 +68,6 @@ export const MOVE_MUTATIONS: readonly SeededBug[] = [
     'keep-the-old-sessions',
     'the old place is noted as erased, and keeps its rows',
     10,
-    edit('region/dist/moving/erase.js', 'await wipe(storage, check);', ''),
+    edit('region/dist/moving/copies.js', 'await wipe(storage, check);', ''),
   ),
 ]

@@ -9,7 +9,7 @@ import { describe, expect, test } from 'vitest'
 import { filesWith } from '../../../../test/support/stores/encrypted.js'
 import { lateEngine } from '../../../../test/support/stores/late-engine.js'
 // Internal modules: timing of the server, and the simulator's disk, randomness and time.
-import { timedEngine } from '../../../region/src/admin/timed-storage.js'
+import { timedEngine } from '../../../region/src/probes.js'
 import { Disk } from '../../../sim/src/machine/disk.js'
 import { Prng } from '../../../sim/src/machine/prng.js'
 import { WorldTime } from '../../../sim/src/machine/time.js'

@@ -141,3 +141,17 @@ const samplesOf = async (read: Read): Promise<Sample[]> => {
   const only = await read((labels, value) => void samples.push({ labels, value }))
   return typeof only === 'number' ? [{ labels: {}, value: only }] : samples
 }
+
+/** Reports one series for each entry of an object, with the key as a label. Undefined values are left out. */
+export const byLabel =
+  <T>(
+    label: string,
+    entries: () => { readonly [key: string]: T },
+    pick: (entry: T) => unknown = (entry) => entry,
+  ): Read =>
+  (set) => {
+    for (const [key, entry] of Object.entries(entries())) {
+      const value = pick(entry)
+      if (typeof value === 'number') set({ [label]: key }, value)
+    }
+  }

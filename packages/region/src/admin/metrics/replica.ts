@@ -1,15 +1,21 @@
 /** Metrics of a replica: session events, holdings and traffic. */
+import type { LinkStatus, SinkStatus } from '@sojourn/wire'
 import { endedSessionsOf } from '../joined-status.js'
 import type { OwnShards } from '../own-shards.js'
-import type { Instruments } from './instruments.js'
-import { EXPIRY_CAUSES, ORIGINS, PEER_CODES, REASONS, withZeros } from './labels.js'
+import { type Aggregator, byLabel, type Instruments } from './instruments.js'
+import { CONNECTION_FAULTS, EXPIRY_CAUSES, ORIGINS, PEER_CODES, REASONS, withZeros } from './labels.js'
 
 export const countEvents = (instruments: Instruments, replica: OwnShards) => {
-  const byOrigin = (name: string, help: string) => instruments.counter(name, `${help}, by origin`, { origin: ORIGINS })
-  const created = byOrigin('sojourn_sessions_created_total', 'Sessions created')
-  const updated = byOrigin('sojourn_sessions_updated_total', 'Commits that changed session data')
-  const elevated = byOrigin('sojourn_sessions_elevated_total', 'Logins, which give a session a subject and a new id')
-  const rotated = byOrigin('sojourn_sessions_rotated_total', 'Sessions that were given a new id')
+  const origin = (from: string) => (from === 'local' ? 'local' : 'remote')
+  const countByOrigin = (kind: 'created' | 'updated' | 'elevated' | 'rotated', name: string, help: string) => {
+    const counter = instruments.counter(name, `${help}, by origin`, { origin: ORIGINS })
+    replica.on(kind, (event) => counter.inc({ origin: origin(event.origin) }))
+    return counter
+  }
+  const created = countByOrigin('created', 'sojourn_sessions_created_total', 'Sessions created')
+  countByOrigin('updated', 'sojourn_sessions_updated_total', 'Commits that changed session data')
+  countByOrigin('elevated', 'sojourn_sessions_elevated_total', 'Logins, which give a session a subject and a new id')
+  countByOrigin('rotated', 'sojourn_sessions_rotated_total', 'Sessions that were given a new id')
   const ended = instruments.counter('sojourn_sessions_ended_total', 'Sessions ended, by reason and origin', {
     reason: REASONS,
     origin: ORIGINS,
@@ -22,11 +28,6 @@ export const countEvents = (instruments: Instruments, replica: OwnShards) => {
     'Sessions that expired younger than twice their idle timeout',
     () => replica.snapshot().totals.expiredYoung ?? 0,
   )
-  const origin = (from: string) => (from === 'local' ? 'local' : 'remote')
-  replica.on('created', (event) => created.inc({ origin: origin(event.origin) }))
-  replica.on('updated', (event) => updated.inc({ origin: origin(event.origin) }))
-  replica.on('elevated', (event) => elevated.inc({ origin: origin(event.origin) }))
-  replica.on('rotated', (event) => rotated.inc({ origin: origin(event.origin) }))
   replica.on('ended', (event) => ended.inc({ reason: event.reason, origin: origin(event.origin) }))
   replica.on('expired', (event) => expired.inc({ cause: event.cause }))
   return { created, ended, expired }
@@ -85,9 +86,11 @@ export const readUsage = (instruments: Instruments, replica: OwnShards): void =>
       set({ result: 'miss' }, misses)
     },
   )
-  instruments.gauge('sojourn_pending', 'Pending commits, quorum writes and quorum reads, by what', (set) => {
-    for (const [what, count] of Object.entries(status().pending)) set({ what }, count)
-  })
+  instruments.gauge(
+    'sojourn_pending',
+    'Pending commits, quorum writes and quorum reads, by what',
+    byLabel('what', () => status().pending),
+  )
 }
 
 /** Commits, refused items, repairs and catch-ups. */
@@ -108,9 +111,11 @@ export const readTraffic = (instruments: Instruments, replica: OwnShards): void 
     () => (status().clock.isTrusted ? 1 : 0),
     'min',
   )
-  instruments.total('sojourn_repairs_total', 'Records repaired, by cause', (set) => {
-    for (const [cause, count] of Object.entries(status().totals.repaired)) set({ cause }, count)
-  })
+  instruments.total(
+    'sojourn_repairs_total',
+    'Records repaired, by cause',
+    byLabel('cause', () => status().totals.repaired),
+  )
   instruments.total(
     'sojourn_sessions_reused_total',
     'Superseded ids that were shown after their grace',
@@ -131,4 +136,88 @@ export const readTraffic = (instruments: Instruments, replica: OwnShards): void 
     set({ kind: 'full' }, fullCatchUps)
     set({ kind: 'partial' }, catchUps - fullCatchUps)
   })
+}
+
+export const readLinks = (instruments: Instruments, replica: OwnShards): void => {
+  const links = () => replica.snapshot().links
+  const each = (name: string, help: string, read: (link: LinkStatus) => number | undefined, by?: Aggregator) =>
+    instruments.gauge(name, help, byLabel('peer', links, read), by)
+  each('sojourn_link_up', '1 if the peer is linked, else 0', ({ state }) => (state === 'down' ? 0 : 1), 'min')
+  each('sojourn_link_live', '1 if the link is in step, else 0', ({ state }) => (state === 'live' ? 1 : 0), 'min')
+  each(
+    'sojourn_link_lag_seconds',
+    'Age of the oldest commit that a peer has not acknowledged',
+    ({ lag }) => lag / 1_000,
+    'max',
+  )
+  each('sojourn_link_unacked_commits', 'Commits that a peer has not acknowledged', ({ unacked }) => unacked)
+  each('sojourn_link_to_receive_commits', 'Commits of a peer that have not arrived here', ({ toReceive }) => toReceive)
+  each(
+    'sojourn_link_rtt_seconds',
+    'Round-trip time of a link, in seconds',
+    ({ rtt }) => (rtt === undefined ? undefined : rtt / 1_000),
+    'max',
+  )
+  each(
+    'sojourn_link_clock_skew_seconds',
+    'Seconds that the clock of a peer is ahead',
+    ({ skew }) => skew / 1_000,
+    'average',
+  )
+  each(
+    'sojourn_link_differing_options',
+    'Options that must be the same in all regions, and differ at the peer',
+    ({ differingOptions }) => differingOptions?.length,
+    'max',
+  )
+  each('sojourn_link_buffered_bytes', 'Bytes that wait for the socket of a link', ({ bufferedBytes }) => bufferedBytes)
+  instruments.total('sojourn_link_bytes_total', 'Bytes of link frames, by peer and direction', (set) => {
+    for (const [peer, { bytes }] of Object.entries(links())) {
+      set({ peer, direction: 'sent' }, bytes.sent)
+      set({ peer, direction: 'received' }, bytes.received)
+    }
+  })
+  instruments.total('sojourn_link_failures_total', 'Links that failed or were lost, by peer and reason', (set) => {
+    for (const [peer, { failures }] of Object.entries(links()))
+      for (const [reason, count] of withZeros([...CONNECTION_FAULTS, ...PEER_CODES], failures))
+        set({ peer, reason }, count)
+  })
+}
+
+const SINK_TOTALS = [
+  ['delivered', 'sojourn_sink_delivered_total', 'Events that a sink has confirmed'],
+  ['failures', 'sojourn_sink_failures_total', 'Attempts to open a sink or to send a batch that failed'],
+  ['deadLetters', 'sojourn_sink_dead_letters_total', 'Events that a sink has rejected for good'],
+  ['gaps', 'sojourn_sink_gaps_total', 'Times that a sink fell so far behind that events were dropped'],
+] as const
+
+export const readSinks = (instruments: Instruments, replica: OwnShards): void => {
+  const sinks = () => replica.snapshot().events?.sinks ?? {}
+  const archive = () => replica.snapshot().events?.archive
+  const bySink = (read: (status: SinkStatus) => number) => byLabel('sink', sinks, read)
+  for (const [field, name, help] of SINK_TOTALS) {
+    const total = bySink((status) => status[field])
+    instruments.total(name, help, total)
+  }
+  const isUp = bySink(({ lastError }) => Number(lastError === undefined))
+  const lag = bySink(({ lagMs = 0 }) => lagMs / 1_000)
+  instruments.gauge('sojourn_sink_up', '0 while a sink fails, else 1', isUp, 'min')
+  instruments.gauge('sojourn_sink_lag_seconds', 'Age of the oldest commit that a sink has not received', lag, 'max')
+  instruments.gauge(
+    'sojourn_archive_purge_delay_seconds',
+    'How long the purge has waited for the archive',
+    () => (archive()?.purgeDelayMs ?? 0) / 1_000,
+    'max',
+  )
+  instruments.gauge(
+    'sojourn_archive_max_purge_delay_seconds',
+    'The setting archive.maxPurgeDelay',
+    () => (archive()?.maxPurgeDelayMs ?? 0) / 1_000,
+    'max',
+  )
+  instruments.total(
+    'sojourn_archive_missed_total',
+    'Sessions purged before they were archived',
+    () => archive()?.purgedUnarchived ?? 0,
+  )
 }
