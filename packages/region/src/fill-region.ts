@@ -13,6 +13,7 @@ import { copiesIn, type FillOptions, fillStore, levelEngine, reshard } from '@so
 import { shardOf } from '@sojourn/wire'
 import { directoryEngine } from './directory.js'
 import { databaseEngine } from './engines.js'
+import { keepLeases } from './moving/locate.js'
 import { readArrival } from './moving/move-notes.js'
 import { forgetRestored, isRestored, noteRestored } from './restored-region.js'
 import { refuseMistyped } from './storage-location.js'
@@ -35,18 +36,6 @@ export interface FillRegionOptions extends FillOptions {
 
 /** Long, because the database may take its time. Milliseconds. */
 const LEASE_MS = 60_000
-
-/** Renews the lease while the rows are copied. */
-const renewing = async function* (rows: AsyncIterable<readonly Row[]>, storage: SharedStorage) {
-  let renewedAt = systemClock.monotonic()
-  for await (const chunk of rows) {
-    if (systemClock.monotonic() - renewedAt > LEASE_MS / 3) {
-      renewedAt = systemClock.monotonic()
-      await storage.renew()
-    }
-    yield chunk
-  }
-}
 
 /** A store that was restored, and never opened, has rows but no journal. */
 const hasData = async ({ journal, rows }: Storage): Promise<boolean> => {
@@ -108,6 +97,7 @@ export const fillRegion = async (
     clock: systemClock,
     random: systemRandom,
   })
+  const renewal = keepLeases(storage, { clock: systemClock })
   try {
     if (hasNote) {
       await refuseUsed(storage)
@@ -121,8 +111,8 @@ export const fillRegion = async (
     }
     const count =
       newShards === shards
-        ? await fillEach(renewing(rows, storage), shards, engineOf, name, options)
-        : await reshard(renewing(rows, storage), {
+        ? await fillEach(rows, shards, engineOf, name, options)
+        : await reshard(rows, {
             ...{ from: shards, to: newShards, name, isForeign: options.isForeign === true },
             shardOf: (key) => shardOf(key, newShards),
             open: async (shard) => (await engineOf(shard)).open(name, options.region),
@@ -130,6 +120,7 @@ export const fillRegion = async (
     if (hasNote) await (servesAtOnce ? forgetRestored(storage) : noteRestored(storage, takenAt))
     return count
   } finally {
+    await renewal.close()
     await storage.close()
   }
 }

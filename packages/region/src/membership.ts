@@ -114,7 +114,7 @@ export class Membership {
       .catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
     versionStamps.use(storage.marks)
     this.shards = this.#makeShards(storage, member)
-    this.router = new Router({ ...settings, shards: this.shards, processes: this.processes })
+    this.router = new Router(settings, this.shards, this.processes)
     if (storage.shards === 1) return
     if (settings.maxPerSubject !== undefined)
       this.#limit = new SubjectLimit(settings, (call) => this.perform(call), failed)

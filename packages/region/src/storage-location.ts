@@ -97,10 +97,8 @@ const inDirectory = (root: string, location: string, engine: StorageEngine | und
     location,
     placeName: root,
     engine: directoryEngine(engine, sockets.restore),
-    currentLocation: undefined,
     sockets,
     host: (id) => id,
-    advertise: undefined,
     secret: '',
     async exists() {
       refuseServerDirectory(location)

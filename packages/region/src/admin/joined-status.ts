@@ -89,25 +89,16 @@ const joinLinks = (links: readonly LinkStatus[]): LinkStatus => {
 
 type Encryption = NonNullable<ReplicaStatus['encryption']>
 
-const joinEncryptions = (all: readonly Encryption[]): Encryption | undefined =>
-  all.length === 0
-    ? undefined
-    : {
-        ...addUp(all),
-        ringKeys: unique(all.flatMap(({ ringKeys }) => ringKeys)),
-        isRekeying: all.some(({ isRekeying }) => isRekeying),
-      }
-
-type Format = NonNullable<ReplicaStatus['format']>
+const joinEncryptions = (all: readonly Encryption[]): Encryption | undefined => {
+  const ringKeys = unique(all.flatMap(({ ringKeys }) => ringKeys))
+  return all[0] && { ...addUp(all), ringKeys, isRekeying: all.some(({ isRekeying }) => isRekeying) }
+}
 
 /** The earliest counts. */
-const joinFormats = (all: readonly Format[]): Format | undefined =>
-  all.length === 0
-    ? undefined
-    : {
-        current: Math.min(...all.map(({ current }) => current)),
-        reasons: unique(all.flatMap(({ reasons }) => reasons)),
-      }
+const joinFormats = (all: readonly NonNullable<ReplicaStatus['format']>[]): ReplicaStatus['format'] => {
+  const reasons = unique(all.flatMap(({ reasons }) => reasons))
+  return all[0] && { current: Math.min(...all.map(({ current }) => current)), reasons }
+}
 
 type Conflicts = NonNullable<ReplicaStatus['conflicts']>
 

@@ -1,5 +1,4 @@
 /** The shards that this process runs, as one replica for metrics, logs and probes. */
-
 import type { Replica, ReplicaEvents } from '@sojourn/replica'
 import type { ReplicaStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
@@ -21,36 +20,31 @@ const countersOf = ({ cache, store, unauthenticated, links, totals, events }: Re
 })
 
 export class OwnShards {
-  readonly #region: Region
+  readonly region: Region
   readonly #seen = new Set<Replica>()
   /** Counters of shards that other processes run now, because a metric must not decrease. */
   #past: ReturnType<typeof countersOf> | undefined
   #snapshot: ReplicaStatus | undefined
 
   constructor(region: Region) {
-    this.#region = region
+    this.region = region
   }
 
   /** The number of shards that this process runs. */
   get shards(): number {
-    return this.#region.replicas.size
-  }
-
-  /** The progress of a move of the whole region. */
-  get move(): Region['move'] {
-    return this.#region.move
+    return this.region.replicas.size
   }
 
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): void {
-    this.#region.on(name, listener)
+    this.region.on(name, listener)
   }
 
   status(): ReplicaStatus {
-    const replicas = new Set(this.#region.replicas.values())
+    const replicas = new Set(this.region.replicas.values())
     for (const replica of this.#seen) if (!replicas.has(replica)) this.#leave(replica)
     for (const replica of replicas) this.#seen.add(replica)
     const statuses = [...replicas].map((replica) => replica.status())
-    const now = joinStatuses(this.#region.region, statuses)
+    const now = joinStatuses(this.region.region, statuses)
     if (this.#past === undefined) return now
     const links = Object.fromEntries(Object.entries(this.#past.links).filter(([peer]) => peer in now.links))
     return addUp<Partial<ReplicaStatus>>([now, { ...this.#past, links } as Partial<ReplicaStatus>]) as ReplicaStatus

@@ -97,15 +97,6 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     return replica.rows()
   }
 
-  /** The number of a shard has another meaning after a split. @throws UNAVAILABLE */
-  #checkCount(of: number): void {
-    if (of === this.count) return
-    throw new SojournError(
-      'UNAVAILABLE',
-      `the region has changed from ${of} to ${this.count} shards meanwhile. Try again`,
-    )
-  }
-
   /**
    * Makes a call on some shards. Waits for shards that move.
    * @param numbers default: all
@@ -128,7 +119,9 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   /** Follows a move that keeps the number of shards. */
   async #askOwners<T>(numbers: readonly number[], of: number, ask: AskOwner<T>): Promise<ReadonlyMap<number, T>> {
     const { place } = this.#region
-    this.#checkCount(of)
+    const changed = `the region has changed from ${of} to ${this.count} shards meanwhile. Try again`
+    // A shard's number has another meaning after a split.
+    if (of !== this.count) throw new SojournError('UNAVAILABLE', changed)
     try {
       return await this.#region.askOwners(numbers, ask, MOVE_MS)
     } catch (error) {
@@ -194,8 +187,11 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
 
   /** If the shard moves meanwhile, its new owner copies it again. */
   async *#rowsOf(shard: number, of: number, skipsCorrupt: boolean): AsyncGenerator<readonly Row[]> {
+    const begin = async (owner: Member | undefined) => ({
+      [shard]: await beginList(owner ? this.#rowsAt(owner, shard, of) : this.#rowsHere(shard, of)),
+    })
     for (let attempt = 1; ; attempt++) {
-      const copy = await this.#beginRows(shard, of)
+      const copy = (await this.#askOwners([shard], of, begin)).get(shard)!
       let last: readonly Row[] = []
       try {
         for await (const rows of copy) {
@@ -209,13 +205,6 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
       // The state is in the last part, and only a whole copy may have it.
       return yield last
     }
-  }
-
-  async #beginRows(shard: number, of: number): Promise<AsyncIterable<readonly Row[]>> {
-    const begin = async (owner: Member | undefined) => ({
-      [shard]: await beginList(owner ? this.#rowsAt(owner, shard, of) : this.#rowsHere(shard, of)),
-    })
-    return (await this.#askOwners([shard], of, begin)).get(shard)!
   }
 
   async *#rowsAt(owner: Member, shard: number, of: number): AsyncGenerator<readonly Row[]> {

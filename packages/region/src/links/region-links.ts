@@ -13,7 +13,7 @@ import {
 } from '@sojourn/wire'
 import { NOBODY, type ProcessSockets } from '../process-sockets.js'
 import { IGNORED } from '../routing/process-requests.js'
-import { type ProcessSecrets, type ProcessToken, processToken } from '../routing/processes.js'
+import { type MemberSettings, type ProcessToken, processToken } from '../routing/processes.js'
 import { moved } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 import { IncomingLink, type IncomingLinkHost } from './incoming-link.js'
@@ -27,8 +27,7 @@ export interface LinkHooks {
 }
 
 /** The settings of a region in one place. */
-interface LinksSettings extends ProcessSecrets {
-  readonly sockets: ProcessSockets | undefined
+interface LinksSettings extends MemberSettings {
   /** True if the region may have had fewer shards, as its peers may still have. */
   readonly hasMoved: boolean
 }

@@ -41,7 +41,7 @@ const NO_ADDRESS = 'ws://127.0.0.1:0'
 const ORIGIN_MS = 5_000
 
 /** Renews the leases of a storage that runs no shards, until the task is closed. A lost one shows at the next write. */
-export const keepLeases = (storage: SharedStorage, { clock }: RegionSettings): Task => {
+export const keepLeases = (storage: SharedStorage, { clock }: Pick<RegionSettings, 'clock'>): Task => {
   const task = new Task(clock)
   const renew = () => task.isBusy || void task.track(storage.renew().catch(() => {}))
   if (storage.leaseMs !== undefined) task.every(storage.leaseMs / RENEWALS, renew)
@@ -141,7 +141,13 @@ const locateMoving = async (
     return lastOf(there, true)
   }
   const origin = await movedFrom()
-  if (!(await origin.exists().catch(aboutMovedFrom))) throw away ?? noRegionIn(origin, there?.[0])
+  if (!(await origin.exists().catch(aboutMovedFrom))) {
+    if (away) throw away
+    const moving = `the region is still moving, and ${origin.placeName} is not its old place. Start processes on other machines when the move is done`
+    if (there?.[0]?.arrival) throw new SojournError('STORE_MOVED', moving)
+    const advice = 'Give the former location, or remove the option to open location as it is'
+    refuseOption('movedFrom', `there is no region in ${origin.placeName}. ${advice}`)
+  }
   const stops = await stopsIn(settings, origin)
   const { departure, isLeaving } = stops.at(-1)!
   // A region that is moving goes on in the old place while the new one is away.
@@ -195,15 +201,3 @@ const checkOrigin = async (settings: RegionSettings, { arrived, arrival }: Stop)
       `the region in ${origin.placeName} has not moved to this location, which holds another copy, as after a rehearsal. To move it, give an empty location. If location has the present sessions, remove movedFrom`,
     )
 }
-
-const noRegionIn = ({ placeName }: StorageLocation, target: Stop | undefined): SojournError =>
-  target?.arrival
-    ? new SojournError(
-        'STORE_MOVED',
-        `the region is still moving, and ${placeName} is not its old place. Start processes on other machines when the move is done`,
-      )
-    : new SojournError(
-        'INVALID_OPTION',
-        `movedFrom: there is no region in ${placeName}. Give the former location, or remove the option to open location as it is`,
-        { option: 'movedFrom' },
-      )

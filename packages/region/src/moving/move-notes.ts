@@ -73,19 +73,10 @@ export const readDeparture = async ({ notes }: Noted): Promise<Departure | undef
 export const readArrival = async ({ notes }: Noted): Promise<Arrival | undefined> =>
   parsed<Arrival>(await notes?.read(NOTE.arrival), 'id')
 
-/** All that a place says about moves. */
-export interface MoveNotes {
-  readonly id: string | undefined
-  readonly isLeaving: boolean
-  readonly departure: Departure | undefined
-  readonly arrival: Arrival | undefined
-  /** The departure that led here, once it is decided. */
-  readonly arrived: Departure | undefined
-  readonly isReleased: boolean
-  readonly isCleared: boolean
-}
+export type MoveNotes = Awaited<ReturnType<typeof readMoveNotes>>
 
-export const readMoveNotes = async (storage: Noted): Promise<MoveNotes> => {
+/** Reads all notes of a location about moves. See {@link NOTE} for their meanings. */
+export const readMoveNotes = async (storage: Noted) => {
   const [id, isLeaving, departure, arrival, arrived, isReleased, isCleared] = await Promise.all([
     storage.notes?.read(NOTE.id),
     hasNote(storage, NOTE.leaving),

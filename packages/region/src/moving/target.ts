@@ -1,9 +1,9 @@
 /** The place to which a region moves: checks it, joins it, and keeps the leases there until the switch. */
 import { refuseOption, type SharedStorage, SojournError, sleep, type Task } from '@sojourn/core/internal'
 import { Successor } from '@sojourn/store'
-import type { RegionSettings } from '../options.js'
 import type { RegionHost } from '../host.js'
 import type { Membership } from '../membership.js'
+import type { RegionSettings } from '../options.js'
 import { RESTORED } from '../restored-region.js'
 import type { StorageLocation } from '../storage-location.js'
 import { type FoundLocation, keepLeases, withStorage } from './locate.js'

@@ -30,7 +30,10 @@ const LAST_ANSWERS_MS = 500
 /** Pings within the time of a grant, so that one that is late ends no grant. */
 const HEARTBEATS = 4
 
-export interface ProcessSecrets extends RegionSettings {
+/** The settings of a region, completed for one location. */
+export interface MemberSettings extends RegionSettings {
+  /** Undefined for a region of one process. */
+  readonly sockets: ProcessSockets | undefined
   /** Empty if only the processes can reach the sockets. */
   readonly secret: string
 }
@@ -42,7 +45,7 @@ export interface ProcessToken {
 }
 
 /** @param use tokens for one use are worthless for another */
-export const processToken = (use: 'processes' | 'links', { secret, replica }: ProcessSecrets): ProcessToken => {
+export const processToken = (use: 'processes' | 'links', { secret, replica }: MemberSettings): ProcessToken => {
   const tokenOf = (each: string) => (secret === '' ? '' : hash('sha256', `${use} ${each}`, 'base64url'))
   const accepted = [secret, replica.acceptedSecret ?? secret].map((each) => Buffer.from(tokenOf(each)))
   return {
@@ -54,9 +57,7 @@ export const processToken = (use: 'processes' | 'links', { secret, replica }: Pr
   }
 }
 
-export interface ProcessesOptions extends ProcessSecrets {
-  /** Undefined for a region of one process. */
-  readonly sockets: ProcessSockets | undefined
+export interface ProcessesOptions extends MemberSettings {
   readonly host: string
   /** Answers requests of the other processes that are not session calls. */
   readonly answer: AnswerRequest

@@ -9,32 +9,22 @@ import type { Client } from '@sojourn/client'
 import {
   asUncertain,
   type Call,
-  type Clock,
   type ErrorCode,
   isSojournError,
   type Member,
   OpenWork,
   pause,
-  type Random,
   SHARD,
   SojournError,
   writeIdOf,
 } from '@sojourn/core/internal'
 import { firstKeyOf } from '@sojourn/wire'
+import type { RegionSettings } from '../options.js'
 import { OwnShard } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 import { idOfShard, OpenWrites, repeated } from './open-writes.js'
 import type { Processes } from './processes.js'
 import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
-
-export interface RouterOptions {
-  readonly shards: Shards
-  readonly processes: Processes
-  readonly clock: Clock
-  readonly random: Random
-  /** How long a call waits for an owner. */
-  readonly timeoutMs: number
-}
 
 /**
  * Asks one process about some shards.
@@ -71,7 +61,9 @@ const MOVED: readonly ErrorCode[] = [
 export const isMoved = (error: unknown): error is SojournError => isSojournError(error) && MOVED.includes(error.code)
 
 export class Router {
-  readonly #options: RouterOptions
+  readonly #settings: RegionSettings
+  readonly #shards: Shards
+  readonly #processes: Processes
   readonly #orders: readonly ShardOrder[]
   readonly #writes: readonly OpenWrites[]
   /** Unanswered calls that may still need another process. */
@@ -80,12 +72,13 @@ export class Router {
   #successors: Successors | undefined
   #isClosed = false
 
-  constructor(options: RouterOptions) {
-    const { shards, random } = options
-    this.#options = options
+  constructor(settings: RegionSettings, shards: Shards, processes: Processes) {
+    this.#settings = settings
+    this.#shards = shards
+    this.#processes = processes
     this.#orders = Array.from({ length: shards.count }, () => new ShardOrder())
     this.#writes = this.#orders.map(
-      (_, shard) => new OpenWrites(shards.member.id, () => idOfShard(shard, shards.count, random)),
+      (_, shard) => new OpenWrites(shards.member.id, () => idOfShard(shard, shards.count, settings.random)),
     )
   }
 
@@ -102,7 +95,7 @@ export class Router {
       return copy ?? this.#route(ordered(shard, call))
     }
     const result = owner.perform(call)
-    const mayBeRefused = result instanceof Promise && this.#options.shards.mayLose
+    const mayBeRefused = result instanceof Promise && this.#shards.mayLose
     return mayBeRefused ? this.#route(ordered(shard, call), result) : result
   }
 
@@ -149,12 +142,11 @@ export class Router {
    * @throws SHARD_MOVED if the region has moved, so that the numbers may mean other shards; UNAVAILABLE, and the errors of `ask`
    */
   async askOwners<T>(numbers: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
-    const { shards, clock } = this.#options
-    const until = clock.monotonic() + timeoutMs
+    const until = this.#settings.clock.monotonic() + timeoutMs
     const results = new Map<number, T>()
     const askOne = async (group: readonly number[]) => {
       try {
-        const answer = await ask(shards.own(group[0]!) ? undefined : shards.otherOwner(group[0]!), group)
+        const answer = await ask(this.#shards.own(group[0]!) ? undefined : this.#shards.otherOwner(group[0]!), group)
         for (const shard of group) if (shard in answer) results.set(shard, answer[shard]!)
       } catch (error) {
         if (!isMoved(error)) throw error
@@ -163,7 +155,7 @@ export class Router {
     for (;;) {
       if (this.#successors)
         throw new SojournError('SHARD_MOVED', 'the region has moved meanwhile. Try again, at its present location')
-      const { changes } = shards
+      const { changes } = this.#shards
       await Promise.all(this.#byOwner(numbers.filter((shard) => !results.has(shard))).map(askOne))
       const moving = numbers.find((shard) => !results.has(shard))
       if (moving === undefined) return results
@@ -173,10 +165,9 @@ export class Router {
 
   /** Leaves out the shards that nobody runs. */
   #byOwner(numbers: readonly number[]): number[][] {
-    const { shards } = this.#options
     const groups = new Map<string, number[]>()
     for (const shard of numbers) {
-      const id = (shards.own(shard) ? shards.member : shards.otherOwner(shard))?.id
+      const id = (this.#shards.own(shard) ? this.#shards.member : this.#shards.otherOwner(shard))?.id
       if (id !== undefined) groups.set(id, [...(groups.get(id) ?? []), shard])
     }
     return [...groups.values()]
@@ -189,15 +180,14 @@ export class Router {
   }
 
   #ownerOf(shard: number): Owner {
-    const { shards, processes } = this.#options
     if (this.#successors) {
       this.#orders[shard]!.confirm(this.#successors)
       return this.#successors
     }
-    const own = shards.own(shard)
+    const own = this.#shards.own(shard)
     if (own === undefined) {
-      const other = this.#isClosed ? undefined : shards.otherOwner(shard)
-      return other && processes.sessionsAt(other)
+      const other = this.#isClosed ? undefined : this.#shards.otherOwner(shard)
+      return other && this.#processes.sessionsAt(other)
     }
     if (!own.isOpen) return undefined
     this.#orders[shard]!.confirm(own)
@@ -210,15 +200,15 @@ export class Router {
 
   /** @param first the result of the first attempt, if there was one */
   async #route(routed: RoutedCall, first?: Promise<unknown>): Promise<unknown> {
-    const { shards, clock, timeoutMs } = this.#options
     const { shard, position: place } = routed
-    const until = clock.monotonic() + timeoutMs
+    const { timeoutMs } = this.#settings
+    const until = this.#settings.clock.monotonic() + timeoutMs
     const order = this.#orders[shard]!
     this.#calls.enter()
     try {
       for (let attempt = first; ; attempt = undefined) {
         // Nearly every call succeeds at once, so none waits for a change in advance.
-        const { changes } = shards
+        const { changes } = this.#shards
         const owner = this.#ownerOf(shard)
         if (place && !order.admit(place, owner) && attempt === undefined) {
           await this.#awaitPosition(shard, place, until)
@@ -251,31 +241,30 @@ export class Router {
 
   /** Waits for an earlier call. Those about the same session have their own timeouts. @throws UNAVAILABLE */
   async #awaitPosition(shard: number, place: CallPosition, until: number): Promise<void> {
-    const { clock, timeoutMs } = this.#options
+    const { timeoutMs } = this.#settings
     const order = this.#orders[shard]!
-    const leftMs = until - clock.monotonic()
+    const leftMs = until - this.#settings.clock.monotonic()
     if (leftMs <= 0 && (!order.isSure || order.hasBarrier)) throw this.#unavailable(shard, timeoutMs)
-    const { over, end } = pause(clock, leftMs > 0 ? leftMs : timeoutMs)
+    const { over, end } = pause(this.#settings.clock, leftMs > 0 ? leftMs : timeoutMs)
     place.wake = end
     await over
   }
 
   #probe(shard: number, owner: Client): Promise<unknown> {
-    return owner.isLive(firstKeyOf(shard, this.#options.shards.count))
+    return owner.isLive(firstKeyOf(shard, this.#shards.count))
   }
 
   #send(routed: RoutedCall, owner: NonNullable<Owner>): unknown {
     const { shard } = routed
     if (typeof owner === 'function') return begun(routed.call, owner(shard, routed.call))
     if (owner instanceof OwnShard) return begun(routed.call, owner.perform(routed.call))
-    const { shards, processes } = this.#options
     routed.call = this.#writes[shard]!.begin(routed.call)
     const { call } = routed
-    if (call.declaration.about === 'one' || shards.count === 1) return begun(call, call.atOnce(owner))
+    if (call.declaration.about === 'one' || this.#shards.count === 1) return begun(call, call.atOnce(owner))
     // Calls on one connection take effect in their order. Other calls about many sessions name no shard, so each shard has
     // a connection for them.
     if (isBarrier(call) && owner.isRouting) return call.with({ [SHARD]: shard }).on(owner)
-    return begun(call, call.on(processes.sessionsAt(shards.otherOwner(shard)!, shard)))
+    return begun(call, call.on(this.#processes.sessionsAt(this.#shards.otherOwner(shard)!, shard)))
   }
 
   /** An owner has made a call. */
@@ -304,23 +293,21 @@ export class Router {
 
   /** @param changes of the shards, before the attempt that failed @throws UNAVAILABLE, REPLICA_CLOSED */
   #nextOwner(shard: number, changes: number, until: number, timeoutMs: number): Promise<void> | undefined {
-    const { shards, clock } = this.#options
     if (this.#successors) return undefined
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
-    if (clock.monotonic() >= until) throw this.#unavailable(shard, timeoutMs)
-    shards.poke()
-    return shards.changed(changes)
+    if (this.#settings.clock.monotonic() >= until) throw this.#unavailable(shard, timeoutMs)
+    this.#shards.poke()
+    return this.#shards.changed(changes)
   }
 
   #unavailable(shard: number, timeoutMs: number): SojournError {
-    const { shards } = this.#options
-    const owner = shards.mayLose ? shards.otherOwner(shard) : undefined
+    const owner = this.#shards.mayLose ? this.#shards.otherOwner(shard) : undefined
     if (owner)
       return new SojournError(
         'UNAVAILABLE',
-        `the process at ${owner.address} runs shard ${shard}, but did not answer within ${timeoutMs} ms. If that address cannot be reached from here, set its processes.host or processes.advertise`,
+        `the process at ${owner.address} runs shard ${shard}, but did not answer within ${timeoutMs} ms. If that address cannot be reached from here, set its this.#processes.host or this.#processes.advertise`,
       )
-    const cause = shards.errorOf(shard)
+    const cause = this.#shards.errorOf(shard)
     const why = cause instanceof Error ? `: ${cause.message}` : ''
     return new SojournError('UNAVAILABLE', `no process ran shard ${shard} within ${timeoutMs} ms${why}`, { cause })
   }

@@ -1,9 +1,7 @@
 /** Serves the shards that this process runs to the other processes of the region. */
 import {
   type Call,
-  type Level,
   type Lifetimes,
-  type Limits,
   type SessionApi,
   SessionCalls,
   type SessionKey,
@@ -19,6 +17,9 @@ type Changed = (keys: readonly SessionKey[]) => void
 
 /** A call about a shard that runs elsewhere fails with SHARD_MOVED, so that it is never passed around in circles. */
 export class ServedShards extends SessionCalls implements Served {
+  readonly region: string
+  readonly limits: RegionSettings['limits']
+  readonly levels: RegionSettings['levels']
   readonly #settings: RegionSettings
   /** Undefined until the storage is connected. Other processes may call earlier. */
   readonly #shards: () => Shards | undefined
@@ -26,6 +27,9 @@ export class ServedShards extends SessionCalls implements Served {
 
   constructor(settings: RegionSettings, shards: () => Shards | undefined) {
     super((call) => this.#perform(call))
+    this.region = settings.region
+    this.limits = settings.limits
+    this.levels = settings.levels
     this.#settings = settings
     this.#shards = shards
   }
@@ -57,18 +61,6 @@ export class ServedShards extends SessionCalls implements Served {
 
   override now(): number {
     return this.#settings.clock.now()
-  }
-
-  get region(): string {
-    return this.#settings.region
-  }
-
-  get limits(): Limits {
-    return this.#settings.limits
-  }
-
-  get levels(): { readonly read: Level; readonly write: Level } {
-    return this.#settings.levels
   }
 
   runs(key: SessionKey): boolean {

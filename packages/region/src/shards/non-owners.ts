@@ -51,7 +51,7 @@ const groupsOf = (members: readonly Member[]): Group[] => {
  * The processes whose settings are those of the region: those that run the most shards, or else have set the most
  * options. A larger group replaces them, so that the last process of a rolling restart does not get all shards.
  */
-const rulingIn = ({ members, owners }: Roster, needsSecret: boolean): Group | undefined => {
+const leadingGroupIn = ({ members, owners }: Roster, needsSecret: boolean): Group | undefined => {
   const shardsOf = ({ ids }: Group) => owners.filter((owner) => owner && ids.includes(owner.id)).length
   const optionsOf = ({ fingerprints }: Group) => differences(fingerprints, {}).length
   const [first, ...others] = groupsOf(members).sort((a, b) => shardsOf(b) - shardsOf(a) || optionsOf(b) - optionsOf(a))
@@ -78,8 +78,10 @@ const RESTART_MS = 5_000
 export class NonOwners implements FormatHost {
   /** The fingerprints of this process's settings. */
   readonly fingerprints: Fingerprints
+  /** The members of the last roster, with their fingerprints. */
+  members: readonly Member[] = []
   /** True for a command that gives an app time to restart, before it takes its shards. */
-  readonly #isPatient: boolean
+  readonly #awaitsRestart: boolean
   readonly #needsSecret: boolean
   readonly #clock: Clock
   readonly #failed: (error: unknown) => void
@@ -87,16 +89,15 @@ export class NonOwners implements FormatHost {
   #others: Fingerprints | undefined
   /** When to report the difference, monotonic. Infinite once it was reported. */
   #reportAt: number | undefined
-  #members: readonly Member[] = []
   /** True if a shard has the newest format. */
-  #isReached = false
+  #hasNewestFormat = false
   /** When a roster last had an app, monotonic. */
   #appSeenAt = Number.NEGATIVE_INFINITY
 
   /** @param needsSecret true if the processes authenticate each other by their secret */
   constructor(settings: RegionSettings, host: RegionHost, needsSecret: boolean, failed: (error: unknown) => void) {
     this.fingerprints = fingerprintsOf(settings.shared, host.isCommand === true)
-    this.#isPatient = host.visit !== undefined
+    this.#awaitsRestart = host.visit !== undefined
     this.#needsSecret = needsSecret
     this.#clock = settings.clock
     this.#failed = failed
@@ -104,53 +105,45 @@ export class NonOwners implements FormatHost {
 
   /** @param listed as the storage has it, with marks */
   rolesIn(listed: Roster): Roles {
-    this.#members = listed.members
-    const ruling = rulingIn(listed, this.#needsSecret)
+    this.members = listed.members
+    const leading = leadingGroupIn(listed, this.#needsSecret)
     const hasApp = this.#hasApp(listed)
     const runs = (member: Member) =>
-      isCommand(member) ? !hasApp : fingerprintsIn(member) === undefined || ruling?.ids.includes(member.id) === true
-    const differs =
-      this.fingerprints.role === 'app' &&
-      ruling !== undefined &&
-      differences(this.fingerprints, ruling.fingerprints).length > 0
-    this.#noteDifference(differs ? ruling.fingerprints : undefined)
+      isCommand(member) ? !hasApp : fingerprintsIn(member) === undefined || leading?.ids.includes(member.id) === true
+    const isApp = this.fingerprints.role === 'app'
+    const differs = isApp && leading !== undefined && differences(this.fingerprints, leading.fingerprints).length > 0
+    this.#noteDifference(differs ? leading.fingerprints : undefined)
     const among = (isMember: (member: Member) => boolean, isOwner = isMember): Roster => ({
       members: listed.members.filter(isMember).map(withoutFingerprints),
       owners: listed.owners.map((owner) => (owner && isOwner(owner) ? withoutFingerprints(owner) : undefined)),
     })
-    const isApp = this.fingerprints.role === 'app'
     return {
       // The calls of an app wait until a command has given its shards away.
       roster: among(
         () => true,
         (owner) => !(isApp && isCommand(owner)),
       ),
-      runners: among((member) => runs(member) && !(this.#isReached && formatOf(member) === undefined)),
+      runners: among((member) => runs(member) && !(this.#hasNewestFormat && formatOf(member) === undefined)),
       isNonOwner: isApp ? differs : hasApp,
     }
   }
 
   #hasApp({ members }: Roster): boolean {
-    if (members.every(isCommand)) return this.#isPatient && this.#clock.monotonic() < this.#appSeenAt + RESTART_MS
+    if (members.every(isCommand)) return this.#awaitsRestart && this.#clock.monotonic() < this.#appSeenAt + RESTART_MS
     this.#appSeenAt = this.#clock.monotonic()
     return true
-  }
-
-  /** Those of the last roster, with marks. */
-  get members(): readonly Member[] {
-    return this.#members
   }
 
   obstacle(): string | undefined {
     // A command knows neither the peers of the app nor its `maxFormat`.
     if (this.fingerprints.role === 'command') return 'a command runs the region'
-    const behind = this.#members.find((member) => (formatOf(member) ?? 0) < FORMATS.newest)
+    const behind = this.members.find((member) => (formatOf(member) ?? 0) < FORMATS.newest)
     if (behind === undefined) return undefined
     return `process ${behind.id} ${formatOf(behind) ? 'has a lower maxFormat' : 'runs an earlier version'}`
   }
 
   reached(): void {
-    this.#isReached = true
+    this.#hasNewestFormat = true
   }
 
   #noteDifference(others: Fingerprints | undefined): void {

@@ -67,6 +67,11 @@ export class Shards implements Tenure {
   /** This process. */
   readonly member: Member
   readonly storage: SharedStorage
+  readonly count: number
+  /** True if another process can take a shard over while this one runs. */
+  readonly mayLose: boolean
+  /** Counts the changes of the roster and of the shards. */
+  changes = 0
   readonly #options: ShardsOptions
   readonly #states: ShardState<OwnShard>[]
   /** See `Outlook`. */
@@ -86,7 +91,6 @@ export class Shards implements Tenure {
   #isPoked = false
   /** They are opened when a roster has confirmed their leases. */
   readonly #reserved = new Map<number, Reserved>()
-  #changes = 0
   /** Set while somebody waits for the next change. */
   #change: Deferred | undefined
 
@@ -94,22 +98,15 @@ export class Shards implements Tenure {
     this.#options = options
     this.member = options.member
     this.storage = options.storage
-    this.#states = Array.from({ length: options.storage.shards }, () => ELSEWHERE)
+    this.count = options.storage.shards
+    this.mayLose = options.storage.leaseMs !== undefined
+    this.#states = Array.from({ length: this.count }, () => ELSEWHERE)
     this.#task = new Task(options.clock)
   }
 
   /** The shards of each process if they are evenly divided. */
   get fairShare(): number {
     return Math.ceil(this.count / Math.max(1, this.#roles.runners.members.length))
-  }
-
-  get count(): number {
-    return this.#states.length
-  }
-
-  /** True if another process can take a shard over while this one runs. */
-  get mayLose(): boolean {
-    return this.storage.leaseMs !== undefined
   }
 
   get roster(): Roster {
@@ -173,14 +170,9 @@ export class Shards implements Tenure {
     if (state.name === 'leaving' && before.name !== 'leaving') void this.#leave(state.own)
   }
 
-  /** The number of changes of the roster and of shards. */
-  get changes(): number {
-    return this.#changes
-  }
-
   /** Resolves after the next change of the roster or of a shard. @param since an earlier number of changes */
-  changed(since = this.#changes): Promise<void> {
-    if (since !== this.#changes) return Promise.resolve()
+  changed(since = this.changes): Promise<void> {
+    if (since !== this.changes) return Promise.resolve()
     this.#change ??= deferred()
     this.#task.timer?.hold()
     return this.#change.promise
@@ -188,14 +180,14 @@ export class Shards implements Tenure {
 
   /** Wakes those who wait for a change. */
   notify(): void {
-    this.#changes++
+    this.changes++
     this.#change?.resolve()
     this.#change = undefined
-    this.#tell(() => this.#options.changed(this.roster))
+    this.#callHook(() => this.#options.changed(this.roster))
   }
 
   /** The error of a hook must not stop the loop, or leave a shard between two states. */
-  #tell(hook: () => void): void {
+  #callHook(hook: () => void): void {
     try {
       hook()
     } catch (error) {
@@ -214,10 +206,10 @@ export class Shards implements Tenure {
   poke(): void {
     if (this.#isPoked || this.#phase === 'joined') return
     this.#isPoked = true
-    if (!this.#task.isBusy) this.#later()
+    if (!this.#task.isBusy) this.#schedule()
   }
 
-  #later(): void {
+  #schedule(): void {
     const { clock, isMoving } = this.#options
     const { leaseMs = RENEWALS * ROSTER_MS } = this.storage
     const isAwaited =
@@ -245,7 +237,7 @@ export class Shards implements Tenure {
     this.#readAt = clock.monotonic()
     this.notify()
     this.#task.leave()
-    this.#later()
+    this.#schedule()
   }
 
   #reconcile({ roster, runners, isNonOwner: isGuest }: Roles, askedAt: number): void {
@@ -328,7 +320,7 @@ export class Shards implements Tenure {
   async #leave(own: OwnShard): Promise<void> {
     const { leaving, failed } = this.#options
     const draining = own.drain()
-    this.#tell(leaving)
+    this.#callHook(leaving)
     try {
       await draining
       await own.replica.close()

@@ -57,7 +57,7 @@ export const readUsage = (instruments: Instruments, replica: OwnShards): void =>
     'sojourn_move_progress',
     'The share of the records that a move or split has copied, by its state. No series without one',
     (set) => {
-      const { state, copied = 0, total = 0 } = replica.move ?? {}
+      const { state, copied = 0, total = 0 } = replica.region.move ?? {}
       if (state) set({ state }, total > 0 ? copied / total : Number(state !== 'waiting' && state !== 'copying'))
     },
     'max',
