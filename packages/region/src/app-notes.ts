@@ -1,4 +1,4 @@
-/** The settings with which an app runs a region, noted for commands that run it while the app does not. */
+/** Stores an app's settings in the region's storage, so that a command can run the shards like the app does. */
 import { type Limits, type SharedStorage, warnOnce } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import type { RegionOptions } from './options.generated.js'
@@ -7,17 +7,17 @@ import { changedIn, fingerprintsOf } from './shards/fingerprints.js'
 
 type Notes = SharedStorage['notes']
 
-/** Earlier versions have only the note `session`. */
+/** Each field is one note: a named text in the storage. Earlier versions write only `session`. */
 export interface AppNotes {
   /** The options of `session` that differ from their defaults. */
   readonly session?: RegionOptions['session']
   readonly app?: {
     readonly peers: readonly string[]
-    /** The mark of the last key, if there was one. */
+    /** The fingerprint of the last `subjectKey`, if there was one. */
     readonly subjectKey?: string | undefined
-    /** The data that any of the sinks gets. Undefined if no events are recorded. */
+    /** The session data that any of the sinks receives. Undefined if no events are recorded. */
     readonly eventData?: 'all' | readonly string[] | undefined
-    /** Those that decide which sessions fit. Earlier versions do not note them. */
+    /** The limits that decide which sessions fit. Earlier versions do not store them. */
     readonly limits?: Partial<Limits>
   }
 }
@@ -26,26 +26,22 @@ const KEY_CHANGED =
   'subjectKey has changed since the last start, so sessionsOf and endSubject miss the sessions from before. ' +
   'If that is a mistake, set subjectKey to the previous key. Its default is the secret'
 
-/**
- * Warns of another key for subjects. It is not refused, because apps in development make one at each start.
- * @throws STORE_FAILED
- */
+/** Also warns if `subjectKey` has changed. That is no error, because apps in development generate it at each start. */
 export const writeAppNotes = async (notes: Notes, settings: RegionSettings): Promise<void> => {
   const { shared, replica, eventData } = settings
   const { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth } = settings.limits
-  const noted = await readAppNotes(notes)
-  const previous = noted.app?.subjectKey
+  const stored = await readAppNotes(notes)
+  const previous = stored.app?.subjectKey
   const { subjectKey = previous } = fingerprintsOf(shared, false)
   if (previous !== undefined && subjectKey !== previous) warnOnce('SOJOURN_SUBJECT_KEY_CHANGED', KEY_CHANGED)
   const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
   const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData, limits }
   for (const [name, note] of Object.entries({ session: changedIn(shared.session), app })) {
     const text = JSON.stringify(note)
-    if (text !== JSON.stringify(noted[name as keyof AppNotes])) await notes?.write(name, text)
+    if (text !== JSON.stringify(stored[name as keyof AppNotes])) await notes?.write(name, text)
   }
 }
 
-/** @throws STORE_FAILED */
 export const readAppNotes = async (notes: Notes): Promise<AppNotes> => {
   const read = async (name: keyof AppNotes) => jsonIn((await notes?.read(name)) ?? '')
   return { session: await read('session'), app: await read('app') } as AppNotes

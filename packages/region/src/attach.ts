@@ -1,4 +1,7 @@
-/** Joins a region as a command: a guest while an app runs, and otherwise a stand-in that changes little (ADR 55). */
+/**
+ * Attaches a command, such as `sojourn status --location`, to a region (ADR 55). While an app runs, the command only
+ * makes calls. Otherwise it runs the shards itself, with the app's stored settings, and changes as little as possible.
+ */
 import { refuseOption, type SharedStorage, systemClock, systemRandom } from '@sojourn/core/internal'
 import { type AppNotes, readAppNotes } from './app-notes.js'
 import { notesIn, regionInDirectory, splitDirectory } from './directory.js'
@@ -12,21 +15,21 @@ import { fingerprintOf } from './shards/fingerprints.js'
 
 type Location = RegionOptions['location']
 
-/** A mistyped address of a database. */
+/** Matches a mistyped database address, which must not be printed. */
 const MAY_HAVE_PASSWORD = /:.*@|password=/i
 
 const PORTS = { clock: systemClock, random: systemRandom }
-/** For a connection that takes no lease. */
+/** The options of a connection that only reads notes. */
 const READER = { ...PORTS, member: { id: 'command', address: '' }, shards: undefined, leaseMs: 60_000 }
 
-/** A command neither erases files nor shortens the journal, which the sinks of the app may still need. */
+/** These two keep a command from erasing files and shortening the journal, which the app's sinks may still need. */
 const NEVER_MS = 1e12
 const ALL_BYTES = 2 ** 46
-/** Longer than a command waits for an app that has left. */
+/** Longer than the time that a command gives an app to restart. */
 const CALL_TIMEOUT_MS = 15_000
 
 /**
- * @internal The name of the region in a location; undefined if there is none. Creates nothing.
+ * @internal Returns the name of the region in a location, or undefined if there is none. Creates nothing.
  * @example await regionAt('./data/eu') // 'eu'
  * @throws INVALID_OPTION, STORE_FAILED
  */
@@ -35,7 +38,7 @@ export const regionAt = async (location: Location): Promise<string | undefined> 
   return database ? database.regionAt?.(String(location), PORTS) : regionInDirectory(String(location))
 }
 
-/** Those of the place in which the region is now, or else of the last one that has any. */
+/** Follows the region's splits, and returns the app's notes from the latest location that has any. */
 const notesAt = async (root: Location, region: string | undefined): Promise<AppNotes> => {
   const database = await databaseEngine(root)
   if (database && region === undefined) return {}
@@ -55,7 +58,7 @@ const notesAt = async (root: Location, region: string | undefined): Promise<AppN
 }
 
 /**
- * @internal The options of the app that has last run the region. Empty if there was none of this version.
+ * @internal Returns the options of the app that last ran the region. Empty if only earlier versions have run it.
  * @example (await notedOptions('./data/eu')).session?.maxLifetime
  * @throws STORE_FAILED
  */
@@ -67,7 +70,7 @@ export const notedOptions = async (location: Location): Promise<AppNotes> => not
  */
 export const notedSession = async (location: Location) => (await notedOptions(location)).session
 
-/** The options with which the shards behave as the app's, as far as a command can know. */
+/** Returns options that make the shards behave like the app's, as far as its notes tell. */
 const optionsLike = ({ session, app }: AppNotes, secret: string | undefined): Partial<RegionOptions> => ({
   session,
   erasureInterval: NEVER_MS,

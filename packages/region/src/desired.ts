@@ -1,4 +1,4 @@
-/** The peers and keys that the app wants now. Every shard gets them, whenever it opens in this process. */
+/** Holds the peers and encryption keys that the app has set at run time, and applies them to each shard that opens. */
 import { isSojournError, SojournError, sleep } from '@sojourn/core/internal'
 import { checkPeer, checkRekey, checkRemoval, type Encryption } from '@sojourn/replica'
 import type { Membership } from './membership.js'
@@ -6,14 +6,14 @@ import type { RegionSettings } from './options.js'
 import type { OwnShard } from './shards/own-shard.js'
 import { statusesIn } from './status.js'
 
-/** How often a rekey looks at shards that change their owner, or that other processes rekey. Milliseconds. */
+/** How often a rekey polls shards that are changing their owner, or that other processes rekey. */
 const POLL_MS = 100
 
 export class Desired {
-  /** The options of a shard that opens. */
+  /** The replica options for the next shard that opens. */
   replica: RegionSettings['replica']
   readonly #settings: RegionSettings
-  /** By shard, since the last call of `rekey`. Undefined before the first. */
+  /** The rekey of each shard since the last call of `Region.rekey`. Undefined before the first call. */
   #rekeys: WeakMap<OwnShard, Promise<boolean>> | undefined
 
   constructor(settings: RegionSettings) {
@@ -28,7 +28,7 @@ export class Desired {
     this.replica = { ...this.replica, peers: { ...this.replica.peers, [region]: url } }
   }
 
-  /** Returns false if it was not a peer. @throws INVALID_OPTION */
+  /** Returns false if the region was not a peer. @throws INVALID_OPTION */
   removePeer(region: string): boolean {
     const { peers: known = {} } = this.replica
     if (!Object.hasOwn(known, region)) return false
@@ -38,14 +38,14 @@ export class Desired {
     return true
   }
 
-  /** Brings a shard up to date. @param failed gets the error of a rekey that this begins */
+  /** Gives a shard the desired peers and keys. @param failed receives the error of a rekey that this call starts */
   apply(own: OwnShard, failed: (error: unknown) => void): void {
     const { replica } = own
     const { peers = {} } = this.replica
     const { links, encryption } = replica.status()
     for (const [region, url] of Object.entries(peers)) replica.addPeer(region, url)
     for (const known of Object.keys(links)) if (!Object.hasOwn(peers, known)) replica.removePeer(known)
-    // Its former owner has not finished a rekey, or was not asked for one.
+    // The shard's previous owner has not finished a rekey, or never started one.
     const hasOldKeys = encryption && (encryption.dataKeys > 1 || encryption.ringKeys[0] !== encryption.active)
     if (hasOldKeys && this.#rekeys && !this.#rekeys.has(own)) this.#rekey(own).catch(failed)
   }
@@ -57,7 +57,9 @@ export class Desired {
     this.#rekeys = new WeakMap()
   }
 
-  /** Resolves to false if the shard stopped taking calls meanwhile. It is then rekeyed again, here or by its next owner. */
+  /**
+   * Resolves to false if the shard stopped taking calls meanwhile. This process or the next owner then starts again.
+   */
   #rekey(own: OwnShard): Promise<boolean> {
     const rekeys = this.#rekeys!
     const interrupted = (error: unknown) => {
@@ -73,9 +75,9 @@ export class Desired {
   }
 
   /**
-   * Resolves when every shard has an owner, those of this process are rekeyed, and no other rekey is running. So the
-   * last of the processes' calls finds every shard done, wherever it has gone meanwhile.
-   * @param current throws if the process has left the region
+   * Resolves when every shard has an owner, this process's shards are rekeyed, and no other rekey is running. So when
+   * the call of the last process resolves, every shard is done, even one that changed its owner meanwhile.
+   * @param current returns the current membership, or throws if the process has left the region
    */
   async rekeyed(current: () => Membership): Promise<void> {
     const { clock, timeoutMs } = this.#settings

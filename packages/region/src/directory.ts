@@ -1,4 +1,8 @@
-/** Shares a directory between the processes of one machine. */
+/**
+ * The storage engine for a directory that the processes of one machine share. LevelDB's file lock decides which process
+ * runs a shard. The *roster*, the list of live processes and shard owners, is read from the sockets and files in
+ * `processes`. *Notes*, small named texts about the region, are files, too.
+ */
 import { existsSync, linkSync, readdirSync, rmSync, statfsSync, statSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import {
@@ -36,30 +40,28 @@ import {
 import { RESTORED } from './restored-region.js'
 import { STAMP_FILE, stampFilesIn } from './stamp-files.js'
 
-/** Contains the socket, the address and the marks of each process, and the name of the owner of each shard. */
+/** This folder has each process's socket, address and version stamps, and a file that names each shard's owner. */
 const PROCESSES = 'processes'
 const ADDRESS = /^([0-9a-f]+)\.address$/
 const SOCKET = /^([0-9a-f]+)\.sock$/
 
-/** A process that opens or closes a shard holds its lock for less. Beyond it, the holder is not of the region. */
+/** Opening or closing a shard takes less time. If a lock is held longer, its holder is no process of the region. */
 const LOCKED_MS = 10_000
-/** A new socket refuses connections until its process listens, so only an older one is removed. */
+/** A new socket refuses connections until its process listens, so only older sockets are removed. */
 const NEW_SOCKET_MS = 10_000
-/** A process without an address file after this time is of an earlier version. */
+/** A process that has no address file after this time runs an earlier version. */
 const STARTING_MS = 3_000
 
-/** The folder of a region's directory with the sockets of its processes. */
 export const processesIn = (location: string): string => join(location, PROCESSES)
 
-/** The folder in which a region goes on after a split. */
+/** Returns the folder in which a region continues after a split. */
 export const splitDirectory = (location: string, shards: number): string => join(location, `shards-${shards}`)
 
-/** The name of the region in a directory. Earlier versions record it only in the shards. */
+/** Returns the name of the region in a directory. Earlier versions record it only in the shards. */
 export const regionInDirectory = (location: string) => regionIn(location) ?? regionIn(join(location, 'shard-0'))
 
 /**
- * The lock of each store decides which process runs it. A process that ends loses its locks, so the leases do not
- * expire.
+ * The system releases a process's locks when it exits, so this engine needs no expiring leases.
  * @param engine stores the shards
  * @param restoreSocket lets a member listen again if its socket was deleted
  */
@@ -71,13 +73,13 @@ export const directoryEngine = (
     refuseServerDirectory(location)
     makePrivateDirectory(location)
     makePrivateDirectory(processesIn(location))
-    // By the time of a takeover, a deployment may have replaced the code.
+    // Load LevelDB now, because a deployment may have replaced its files by the time of a takeover.
     await loadLevel()
     return new SharedDirectory(location, shardsIn(location, options), { ...options, engine, restoreSocket })
   },
 })
 
-/** The notes of a region, as files in its directory. @param writer a name that no other process has */
+/** Stores a region's notes as files. @param writer a name for temporary files that no other process uses */
 export const notesIn = (location: string, writer?: string): NonNullable<SharedStorage['notes']> => {
   const pathOf = (name: string) => (name === RESTORED ? restoredNoteOf(location) : join(location, `${name}.note`))
   return {
@@ -88,7 +90,7 @@ export const notesIn = (location: string, writer?: string): NonNullable<SharedSt
   }
 }
 
-/** Writes a file unless it exists, and returns its text. @throws STORE_FAILED */
+/** Writes a file unless it exists, and returns the stored text. A hard link makes this atomic. @throws STORE_FAILED */
 const writeOnce = (file: string, text: string, writer = 'new'): string => {
   if (!existsSync(file)) {
     const draft = `${file}.${writer}`
@@ -100,15 +102,15 @@ const writeOnce = (file: string, text: string, writer = 'new'): string => {
     }
     rmSync(draft, { force: true })
   }
-  // The other process may not have done it yet.
+  // If another process created the file, it may not have synced the directory yet.
   syncDirectory(dirname(file))
   const stored = readIfThere(file)
   if (stored === undefined) throw new SojournError('STORE_FAILED', `${file} cannot be created as a hard link`)
   return stored
 }
 
-/** Storage that one process uses alone: in memory, or in an engine of the application. */
-export const aloneEngine = (engine: StorageEngine = levelEngine): SharedEngine => ({
+/** Adapts storage that only one process uses: memory, or an engine that the app supplies. */
+export const singleProcessEngine = (engine: StorageEngine = levelEngine): SharedEngine => ({
   async connect(location, { region, member }) {
     let isOpen = false
     return {
@@ -140,9 +142,9 @@ class SharedDirectory implements SharedStorage {
   readonly #identity: string | undefined
   readonly #options: DirectoryOptions
   readonly #member: Member
-  /** The shards that are locked although no process of the region runs them, and since when. */
+  /** For each shard that is locked without an owner in the region: the time at which this was first seen. */
   readonly #lockedSince = new Map<number, number>()
-  /** The other processes whose address was read. A process that closes removes its file before its socket. */
+  /** Caches the addresses of other processes, because a closing process removes its address before its socket. */
   readonly #known = new Map<string, Member>()
   /** The shards that this process has open. */
   readonly #own = new Set<number>()
@@ -155,12 +157,12 @@ class SharedDirectory implements SharedStorage {
     this.notes = notesIn(location, this.#member.id)
     this.marks = stampFilesIn(processesIn(location))
     this.#identity = identityOf(location)
-    refuseForeign(this.#placeOf(0), options.region)
+    refuseForeign(this.#directoryOf(0), options.region)
     if (shards > 1) markDivided(location, options.region, this.#member.id)
     this.#announce()
   }
 
-  /** Writes the files of this process that are missing: at its start, and if another program has deleted them. */
+  /** Writes this process's files if they are missing: at the start, or after another program has deleted them. */
   #announce(): void {
     const { id, address } = this.#member
     if (address !== '' && !existsSync(this.#addressFile(id))) this.#publish(this.#addressFile(id), address)
@@ -175,7 +177,7 @@ class SharedDirectory implements SharedStorage {
     return identityOf(this.#location) !== this.#identity
   }
 
-  /** @throws STORE_FAILED, so that this process keeps out of a new directory of the same name */
+  /** Keeps this process out of a new directory of the same name. @throws STORE_FAILED */
   #checkPresent(): void {
     if (!this.#isGone) return
     const text = `${this.#location} was deleted or replaced while this process had it open. Its sessions are lost when the process ends, and processes that start now do not share them. Restart all processes of the region`
@@ -183,7 +185,7 @@ class SharedDirectory implements SharedStorage {
     throw new SojournError('STORE_FAILED', text)
   }
 
-  #placeOf(shard: number): string {
+  #directoryOf(shard: number): string {
     return this.shards === 1 ? this.#location : join(this.#location, `shard-${shard}`)
   }
 
@@ -208,13 +210,13 @@ class SharedDirectory implements SharedStorage {
     const byId = new Map(members.flatMap((member) => (member ? [[member.id, member] as const] : [])))
     const named = Array.from({ length: this.shards }, (_, shard) => readIfThere(this.#ownerFile(shard)) ?? '')
     const owners = named.map((id) => byId.get(id))
-    // To a process of another machine, every socket looks dead. But it gets no shard.
+    // From another machine, every socket looks dead. A process there never gets a shard, so it removes nothing.
     if (this.#own.size > 0) this.#removeDead(files, byId, named)
     for (const [shard, owner] of owners.entries()) if (owner) this.#lockedSince.delete(shard)
     return { members: [...byId.values()].filter((each) => owners.includes(each) || !this.#isStarting(each)), owners }
   }
 
-  /** @param owners the ids in the files of the shards. The next owner needs the marks of the process that has lost one */
+  /** @param owners the ids in the owner files. Their version stamps stay, because the next owner needs them */
   #removeDead(files: readonly string[], live: ReadonlyMap<string, Member>, owners: readonly string[]): void {
     const idsOf = (pattern: RegExp) => files.flatMap((name) => pattern.exec(name)?.[1] ?? [])
     const isGone = (id: string) => !existsSync(this.#socketFile(id))
@@ -224,7 +226,7 @@ class SharedDirectory implements SharedStorage {
     for (const id of idsOf(STAMP_FILE)) if (isGone(id) && !owners.includes(id)) this.marks.remove(id)
   }
 
-  /** True until a new process has published its settings. It may be a guest, for which no shard should move. */
+  /** True until a new process has published its settings. It may be a non-owner, for which no shard should move. */
   #isStarting({ id }: Member): boolean {
     return id !== this.#member.id && !this.#known.has(id) && this.#ageOfSocket(id) < STARTING_MS
   }
@@ -239,7 +241,7 @@ class SharedDirectory implements SharedStorage {
     return (await isListening(this.#socketFile(id))) ? (this.#known.get(id) ?? this.#read(id)) : undefined
   }
 
-  /** A process of an earlier version has no address file, and one that starts has none yet. */
+  /** A process has no address file while it starts, or if it runs an earlier version. */
   #read(id: string): Member {
     const address = readIfThere(this.#addressFile(id))
     if (address === undefined) return { id, address: `ws://${id}:0` }
@@ -263,7 +265,7 @@ class SharedDirectory implements SharedStorage {
     this.#checkPresent()
     let storage: Storage
     try {
-      storage = await this.#options.engine.open(this.#placeOf(shard), this.#options.region)
+      storage = await this.#options.engine.open(this.#directoryOf(shard), this.#options.region)
     } catch (error) {
       const now = this.#options.clock.monotonic()
       const since = this.#lockedSince.get(shard) ?? now
@@ -284,7 +286,7 @@ class SharedDirectory implements SharedStorage {
     this.#own.add(shard)
     const close = async () => {
       this.#own.delete(shard)
-      // Removed while the store is still locked, so that it cannot be the next owner's.
+      // Remove the file while the store is still locked. Later, it could be the next owner's.
       if (!this.#isGone) rmSync(file, { force: true })
       await storage.close()
     }
@@ -303,13 +305,13 @@ class SharedDirectory implements SharedStorage {
   }
 }
 
-/** Differs in a copy of the directory. */
+/** Returns a value that differs between a directory and its copies. */
 export const identityOf = (location: string): string | undefined => {
   const stats = statSync(shardsFileOf(location), { bigint: true, throwIfNoEntry: false })
   return stats && `${stats.ino} ${stats.mtimeNs}`
 }
 
-/** The number of shards of a directory, recorded at the first opening. */
+/** Returns the number of shards of a directory, and records it at the first opening. */
 const shardsIn = (location: string, { shards: given, member }: SharedStorageOptions): number => {
   const file = shardsFileOf(location)
   if (!existsSync(file)) writeOnce(file, String(shardsAt(location) ?? given ?? 1), member.id)

@@ -1,8 +1,8 @@
 /**
- * Tells the operator of a new region that it has no sessions, in case its location was changed by mistake.
+ * Warns the operator if a region starts empty, in case its location was changed by mistake.
  *
- * Until the first session expires, a region has a record of every id that it has issued. So in that time, which a note
- * marks, a cookie without a record is from another store.
+ * Until its first session expires, a region has a record of every id that it has issued. A note in the storage marks
+ * that period. During it, a cookie without a record must come from another store.
  */
 import { quoted, type SharedStorage, sessionKey, sleep } from '@sojourn/core/internal'
 import { NOTE } from './moving/move-notes.js'
@@ -11,19 +11,19 @@ import type { RegionSettings } from './options.js'
 import type { Region } from './region.js'
 
 const DAY_MS = 86_400_000
-/** The note may be missing for this long after a start, because another process writes it. */
-const NOTED_MS = 5_000
-/** An app that adopts a session, or looks before it creates one, has done so after this time. */
+/** Another process writes the note, so it may be missing for this long after a start. */
+const NOTE_DELAY_MS = 5_000
+/** An app that adopts an id, or reads before it creates a session, has created the session after this time. */
 const CREATED_MS = 1_000
 
-/** An id that Sojourn has made. */
-const MADE_ID = /^[\w-]{22}\.[\w-]{22}$/
-/** One that another library has made for a cookie. Other keys have a prefix. */
-const RANDOM_ID = /^[\w-]{20,64}$/
+/** Matches the ids that Sojourn generates. */
+const SOJOURN_ID = /^[\w-]{22}\.[\w-]{22}$/
+/** Matches the ids that other libraries generate for cookies. Other keys have a prefix. */
+const FOREIGN_ID = /^[\w-]{20,64}$/
 
 const ADVICE = 'If its location has changed, open an empty one with movedFrom set to the previous location'
 
-/** True if an empty region is no surprise. Tests make many. */
+/** True if an empty region is no surprise, as in tests. */
 export const isExpected = (options: RegionOptions): boolean =>
   options.expectEmpty === true || options.movedFrom !== undefined || process.env.NODE_ENV === 'test'
 
@@ -31,10 +31,10 @@ export class EmptyStart {
   readonly #settings: RegionSettings
   readonly #notice: (text: string) => void
   readonly #openedAt: number
-  /** Undefined while it opens, and when nothing is left to report. */
+  /** Undefined while the region opens, and once nothing is left to report. */
   #region: Region | undefined
   #isChecking = false
-  /** True if the app has created a session under an id that it did not find. */
+  /** True if the app has created a session under an id that it did not find, so that such misses are normal. */
   #createsMissed = false
 
   constructor(settings: RegionSettings, notice = (text: string) => console.error(`sojourn: ${text}`)) {
@@ -43,11 +43,11 @@ export class EmptyStart {
     this.#openedAt = settings.clock.monotonic()
   }
 
-  /** Called in the process that creates the first shard. */
+  /** Announces the new region. Called in the process that creates the first shard. */
   async begin({ notes, leaseMs }: SharedStorage): Promise<void> {
     const { region, place, replica, clock } = this.#settings
     if (Object.keys(replica.peers ?? {}).length > 0) return
-    // The address of a database contains a password.
+    // A database's address is not printed, because it contains a password.
     this.#notice(
       `the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : place.location}`,
     )
@@ -61,7 +61,7 @@ export class EmptyStart {
 
   readonly #expired = (): void => void this.#end().catch(() => {})
 
-  /** Stops watching in all processes. Returns false if another one was faster. */
+  /** Stops the watch in all processes. Returns false if another process was faster. */
   async #end(): Promise<boolean> {
     const notes = this.#region?.off('expired', this.#expired).storage.notes
     this.#region = undefined
@@ -70,26 +70,26 @@ export class EmptyStart {
     return true
   }
 
-  /** A read has found no record. Checks one id at a time. */
+  /** Called when a read finds no record. Checks one id at a time. */
   missed(id: string): void {
     const region = this.#region
     if (region === undefined || this.#isChecking) return
-    const isMade = MADE_ID.test(id)
-    if (!isMade && (this.#createsMissed || !RANDOM_ID.test(id))) return
+    const isSojournId = SOJOURN_ID.test(id)
+    if (!isSojournId && (this.#createsMissed || !FOREIGN_ID.test(id))) return
     this.#isChecking = true
-    this.#check(region, isMade ? undefined : sessionKey(id))
-      // The calls of the app report a storage that fails.
+    this.#check(region, isSojournId ? undefined : sessionKey(id))
+      // If the storage fails, the app's own calls report it.
       .catch(() => {})
       .then(() => {
         this.#isChecking = false
       })
   }
 
-  /** @param handle of an id that the app may be about to use */
+  /** @param handle set for a foreign id, under which the app may be about to create a session */
   async #check(region: Region, handle: string | undefined): Promise<void> {
     const { clock, lifetimes } = this.#settings
     const note = await region.storage.notes?.read(NOTE.createdEmpty)
-    if (note === undefined && clock.monotonic() < this.#openedAt + NOTED_MS) return
+    if (note === undefined && clock.monotonic() < this.#openedAt + NOTE_DELAY_MS) return
     const isYoung = clock.now() - Number(note) < Math.min(lifetimes.idleTimeoutMs, DAY_MS)
     const isAlone = Object.keys(region.peers).length === 0
     if (isYoung && isAlone && handle !== undefined) {

@@ -1,4 +1,4 @@
-/** Finds the engine of a database by the scheme of its address. */
+/** Chooses the storage engine for a database address by its scheme, and names the database safely for messages. */
 import { refuseOption, type SharedEngine } from '@sojourn/core/internal'
 
 const SCHEME = /^\s*([a-z][a-z0-9+.-]+):\/\//i
@@ -8,7 +8,7 @@ const redis = () => import('@sojourn/engines/redis')
 const mongodb = () => import('@sojourn/engines/mongodb')
 const ignite = () => import('@sojourn/engines/ignite')
 
-/** The engines of databases, loaded when they are needed. */
+/** Engines are loaded on first use, because their drivers are optional. */
 const ENGINES: { readonly [scheme: string]: () => Promise<{ readonly engine: SharedEngine }> } = {
   postgres,
   postgresql: postgres,
@@ -22,11 +22,11 @@ const ENGINES: { readonly [scheme: string]: () => Promise<{ readonly engine: Sha
   ignites: ignite,
 }
 
-/** Undefined for a directory. */
+/** Returns undefined for a directory. */
 const schemeOf = (location: string | readonly string[]): string | undefined =>
   SCHEME.exec(typeof location === 'string' ? location : location[0]!)?.[1]?.toLowerCase()
 
-/** An address in which the password cannot be mistaken for the database's name or a parameter. */
+/** Matches an address in which the password cannot be mistaken for the database's name or a parameter. */
 const CLEAR_ADDRESS = /^[^/]+\/\/[^/?#]*(?:\/([\w.-]{0,64}))?(?:\?([^#@]*))?$/
 const NAME = /^[\w.:{}-]{1,64}$/
 
@@ -43,7 +43,7 @@ export const databaseNameOf = (location: string | readonly string[]): string | u
   return `the ${scheme} database${name ? ` ${name}` : ''}${parts.length > 0 ? ` (${parts.join(', ')})` : ''}`
 }
 
-/** Undefined for a directory. @throws INVALID_OPTION for an unknown database */
+/** Returns undefined for a directory. @throws INVALID_OPTION for an unknown scheme */
 export const databaseEngine = async (location: string | readonly string[]): Promise<SharedEngine | undefined> => {
   const scheme = schemeOf(location)
   if (scheme === undefined) return undefined

@@ -1,4 +1,4 @@
-/** Creates a region from a copy of its shards. */
+/** Creates a region from a backup of its shards, for `sojourn restore`. It can also change the number of shards. */
 import {
   type Row,
   refuseOption,
@@ -26,25 +26,25 @@ export interface FillRegionOptions extends FillOptions {
   readonly newShards?: number | undefined
   /** Wraps the storage of each shard, for example to encrypt it. */
   readonly around: (engine: StorageEngine) => StorageEngine
-  /** For the note: the time of the copy, milliseconds since the epoch. */
+  /** The time of the backup, in milliseconds since the epoch. It is stored in the note `restored`. */
   readonly takenAt: number
-  /** True if a directory gets the note that it was restored, as a database always does. */
+  /** True to write that note in a directory, too. A database always gets it. */
   readonly isNoted?: boolean | undefined
-  /** True if the note goes once the copy is complete, although sessions that ended since are then live again. */
+  /** True to remove the note when the copy is complete, although this revives sessions that have ended since. */
   readonly servesAtOnce?: boolean | undefined
 }
 
-/** Long, because the database may take its time. Milliseconds. */
+/** The lease is long, because a database may be slow while it is filled. */
 const LEASE_MS = 60_000
 
-/** A store that was restored, and never opened, has rows but no journal. */
+/** Checks the rows, too: a store that was restored and never opened has no journal. */
 const hasData = async ({ journal, rows }: Storage): Promise<boolean> => {
   if (journal.head > 0) return true
   for await (const found of rows.scan()) if (found.length > 0) return true
   return false
 }
 
-/** Checked before anything is written. @throws INVALID_OPTION, STORE_CORRUPT */
+/** Refuses a location that holds a region, before anything is written. @throws INVALID_OPTION, STORE_CORRUPT */
 const refuseUsed = async (storage: SharedStorage): Promise<void> => {
   const { members, owners } = await storage.renew()
   const first = members.length > 1 || owners.some(Boolean) ? undefined : await storage.open(0)
@@ -87,7 +87,7 @@ export const fillRegion = async (
   if (database === undefined) refuseMistyped(`${location}`)
   const hasNote = database !== undefined || isNoted === true
   if (!hasNote && shards === 1 && newShards === 1) return fillStore(around(levelEngine), `${location}`, rows, options)
-  // The address of a database contains a password.
+  // A database's address is not printed, because it contains a password.
   const name = database ? 'the database' : `${location}`
   const storage = await (database ?? directoryEngine()).connect(`${location}`, {
     region: options.region,

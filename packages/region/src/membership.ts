@@ -1,4 +1,7 @@
-/** A process as a member of a region in one place: its listener for the others, its shards, and the way of its calls. */
+/**
+ * Wires up a process as a member of a region in one storage location: its listener for the other processes, its shards,
+ * its links to other regions, and the router for its calls. During a move, a process has two memberships.
+ */
 import {
   type Call,
   isSojournError,
@@ -33,26 +36,26 @@ import { Shards } from './shards/shards.js'
 import { limitsOfShard, successorsOf } from './shards/shares.js'
 
 export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard' | 'checkFilled'> {
-  /** The current options for a shard that opens. */
+  /** Returns the current options for a shard that opens. */
   readonly replicaOptions: () => RegionSettings['replica']
   readonly opened: (own: OwnShard) => void
-  /** The roster was read, or a shard was opened or closed. */
+  /** Called when the roster was read, or a shard was opened or closed. */
   readonly changed: () => void
-  /** See `ShardsOptions`. */
+  /** True while a move needs frequent calls of `changed`. */
   readonly isMoving: () => boolean
   /** Answers requests of the other processes that are not session calls. */
   readonly answer: AnswerRequest
-  /** The mark of a shard has shown that the region has moved. */
+  /** Called if a shard's move marker shows that the region has moved. */
   readonly left: (departure: Departure) => void
   readonly failed: (error: unknown) => void
 }
 
-/** A process that has crashed stays in the roster of a database for up to this many leases. */
+/** A crashed process stays in a database's roster for up to this many lease periods. */
 const LISTED_LEASES = 2
 
 export class Membership {
   readonly where: FoundLocation
-  /** These five are set by {@link connect}. */
+  /** This field and the next four are set by {@link connect}. */
   shards!: Shards
   router!: Router
   processes!: Processes
@@ -65,7 +68,7 @@ export class Membership {
   readonly #served: ServedShards
   /** Undefined for a region of one shard. */
   #all: AllShards | undefined
-  /** Undefined if there is none, or if a single replica keeps it. */
+  /** Undefined without `session.maxPerSubject`, or if the only replica enforces it. */
   #limit: SubjectLimit | undefined
   #closing: Promise<void> | undefined
 
@@ -78,12 +81,12 @@ export class Membership {
     this.nonOwners = new NonOwners(settings, host, where.place.secret !== '', hooks.failed)
   }
 
-  /** Listens for the other members, and connects to the storage. The process takes its first shards at {@link ready}. */
+  /** Listens for the other members, and connects to the storage. Shards are opened later, by {@link ready}. */
   async connect(): Promise<void> {
     const [settings, hooks, served] = [this.#settings, this.#hooks, this.#served]
     const { place, arrival, target } = this.where
     const { failed } = hooks
-    // It is the host in the address of a local socket, where digits alone would be read as an IP address.
+    // The id is the host name of a local socket's URL, where digits alone would be parsed as an IP address.
     const id = randomId(settings.random).replace(/^\d(?=\d*$)/, 'a')
     const path = (place.sockets?.hasPaths && arrival?.id) || ''
     const here = { ...settings, ...place, sockets: place.sockets?.at(path), hasMoved: arrival !== undefined }
@@ -101,7 +104,7 @@ export class Membership {
     })
     this.#grants = new Grants(id, settings.clock, settings.processes.maxGrants, (key) => served.runs(key))
     const { watches, versionStamps } = this.#grants
-    // The next owner of a shard does not know the copies, so they end before the lease.
+    // A shard's next owner does not know which copies were granted, so they must expire before the lease does.
     const mayGrant = () => this.shards?.isHeld(GRANT_MS) === true && this.shards.all.every(({ isOpen }) => isOpen)
     const listening = await this.processes.listen(served, { watches, versionStamps, mayGrant })
     const member = { id, address: advertisedUrl(listening, place.advertise) + (path && `/${path}`) }
@@ -184,7 +187,7 @@ export class Membership {
     )
   }
 
-  /** Resolves when all shards run. @throws INVALID_OPTION if the settings conflict with those of live processes */
+  /** Resolves when all shards have owners. @throws INVALID_OPTION if the settings conflict with a live process */
   async ready(untilMs: number): Promise<void> {
     const { shards, nonOwners } = this
     const { clock } = this.#settings
@@ -199,12 +202,12 @@ export class Membership {
     await shards.ready(untilMs + waitMs)
   }
 
-  /** See `Served`. */
+  /** True if this process runs the session's shard, and has caught up with its peers. */
   runs(key: SessionKey): boolean {
     return this.#served.runs(key)
   }
 
-  /** It may answer with a value, or throw. */
+  /** May return a value or throw synchronously. */
   perform(call: Call): unknown {
     return this.#all ? this.#all.perform(call) : this.router.perform(0, call)
   }
@@ -232,7 +235,7 @@ export class Membership {
     return this.router.close()
   }
 
-  /** Hands the shards over. @param closeLinks runs when they are closed */
+  /** Answers the open calls, and hands the shards over. @param closeLinks runs after the shards have closed */
   close(closeLinks?: () => Promise<void>): Promise<void> {
     this.#closing ??= this.#close(closeLinks)
     return this.#closing
@@ -240,7 +243,7 @@ export class Membership {
 
   async #close(closeLinks?: () => Promise<void>): Promise<void> {
     const answering = this.answerOpenCalls()
-    // Forwarded calls need no shard here.
+    // After a move, the open calls are forwarded, so the shards need not wait for them.
     if (!this.router.isForwarding) await answering
     try {
       await this.shards.close()

@@ -1,4 +1,4 @@
-/** The options of a region. */
+/** Declares the options of `openRegion`. Their types, validation and documentation are generated from this table. */
 import {
   DURATION_RULE,
   FLAG_RULE,

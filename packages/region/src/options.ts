@@ -1,4 +1,4 @@
-/** Turns the options of a region into settings. */
+/** Validates the options of `openRegion`, and resolves them into the settings that the rest of this package uses. */
 import {
   type Clock,
   type EventSink,
@@ -38,13 +38,13 @@ type Options = ReturnType<typeof read>
 
 export interface RegionSettings {
   readonly region: string
-  /** That of the option `location`. */
+  /** The storage that the option `location` names. */
   readonly place: StorageLocation
-  /** Resolved only when it is needed, because it may be gone. */
+  /** Resolved on demand, because the old location may be gone. */
   readonly movedFrom: (() => Promise<StorageLocation>) | undefined
-  /** How long the old place keeps its sessions after a switch to a database. */
+  /** How long the old location keeps its sessions after a switch to a database. */
   readonly keepMs: number
-  /** Undefined if the region keeps its number, or gets the default of its storage. */
+  /** Undefined if the region keeps its number of shards, or gets the default of its storage. */
   readonly shards: number | undefined
   readonly processes: Options['processes']
   readonly leaseMs: number
@@ -52,13 +52,12 @@ export interface RegionSettings {
   readonly links: LinkSettings
   /** The sink of the option `archive`, which all shards share. */
   readonly archive: EventSink | undefined
-  /** The session data in the events of any reader. Undefined if no events are recorded. */
+  /** The session data that any sink receives. Undefined if no events are recorded. */
   readonly eventData: 'all' | readonly string[] | undefined
   readonly shared: SharedSettings
-  /** The latest format that the options of this process allow. */
+  /** The latest data format that this process's options allow. */
   readonly maxFormat: number
   readonly lifetimes: Lifetimes
-  /** Undefined without a limit. */
   readonly maxPerSubject: number | undefined
   readonly atLimit: 'endOldest' | 'refuse'
   readonly levels: { readonly read: Level; readonly write: Level }
@@ -78,7 +77,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   const settings = read(given)
   const { to, keep, data } = settings.archive ?? {}
   const archive = to === undefined ? undefined : archiveSink({ to, keep, data })
-  // Checked here, too, because this process may get its first shard much later.
+  // A replica checks these, too, but this process may get its first shard much later.
   const events = eventSettings(settings, archive, 1)
   const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
@@ -90,7 +89,7 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   return {
     region,
     shards,
-    ...(await placesOf(settings, sharing(sockets), host)),
+    ...(await locationsOf(settings, sharing(sockets), host)),
     keepMs: Math.min(MAX_KEEP_MS, settings.erasureInterval),
     processes,
     leaseMs: processes.lease,
@@ -124,7 +123,7 @@ const dataOf = (readers: readonly Pick<EventSink, 'data'>[]): 'all' | string[] =
     : [...new Set(readers.flatMap(({ data }) => (Array.isArray(data) ? data : [])))]
 
 /** @throws INVALID_OPTION */
-const placesOf = async (
+const locationsOf = async (
   settings: Options,
   sockets: SharedSockets,
   { engine, currentLocation }: RegionHost,
@@ -150,7 +149,7 @@ interface LinkSettings {
   /** The secret of the region. Undefined without links. */
   readonly secret: string | undefined
   readonly certificates: Certificates | undefined
-  /** Connects the machines. All shards of the process share it. */
+  /** Carries the links to other regions. All shards of the process share it. */
   readonly transport: Transport
   readonly transportOptions: TransportOptions
 }

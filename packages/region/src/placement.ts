@@ -1,4 +1,7 @@
-/** Keeps a process a member of its region, wherever that is: joins the present place, and follows moves (ADR 52). */
+/**
+ * Keeps a process in its region, wherever the region is stored (ADR 52). It finds the current location at the start,
+ * joins it, replaces its `Membership` when the region switches to a new location, and then has the old one erased.
+ */
 import { backoffMs, isSojournError, OpenWork, refuseOption, SojournError, Task } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
@@ -13,21 +16,21 @@ import type { RegionSettings } from './options.js'
 import { checkRestored } from './restored-region.js'
 import type { Reserved } from './shards/shard-state.js'
 
-/** How long the first opening of the shards may take, and how long closing keeps the process alive. */
+/** How long the shards may take to open at the start, and how long closing keeps the process alive. */
 export const OPEN_TIMEOUT_MS = 60_000
-/** A lone process moves a region of up to so many records before it is open, which takes about a second. */
+/** A lone process moves a region up to this size before `openRegion` resolves. That takes about a second. */
 const SMALL_RECORDS = 10_000
-/** A region that moves again and again while a process starts is a fault. */
+/** A start fails if the region moves this often meanwhile. */
 const MAX_JOINS = 4
-/** For so long after a split, linked regions may still have the former number of shards. Milliseconds. */
+/** For this long after a split, linked regions may still have the previous number of shards. */
 const SPLIT_MS = 10_000
 const MIN_ERASE_RETRY_MS = 250
 const MAX_ERASE_RETRY_MS = 10_000
 
 export interface PlacementHooks extends Pick<MemberHooks, 'replicaOptions' | 'opened' | 'failed'> {
-  /** The status of a move may have changed. */
+  /** Called when the status of a move may have changed. */
   readonly moving: (status: MoveStatus | undefined) => void
-  /** The region has switched, and this membership forwards its calls. */
+  /** Called after a switch, with the previous membership, which now forwards its calls. */
   readonly switched: (former: Membership) => void
 }
 
@@ -35,7 +38,7 @@ export class Placement {
   readonly port: LinkPort
   /** Set by {@link open}. */
   current!: Membership
-  /** Set when the region has gone where this process cannot follow. */
+  /** Set if the region has moved to a location that this process cannot follow it to. */
   gone: SojournError | undefined
   readonly #settings: RegionSettings
   readonly #host: RegionHost
@@ -44,9 +47,9 @@ export class Placement {
   #oldLocation: OldLocation | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
   readonly #retiring = new OpenWork()
-  /** Erases the old place. A start that waits for a move sleeps in it. */
+  /** Erases the old location. A start that waits for a move also sleeps in this task. */
   readonly #task: Task
-  /** The attempts to erase the old place, and the time of the next one, monotonic. */
+  /** The number of attempts to erase the old location, and the monotonic time of the next one. */
   #erasure = { count: 0, at: Number.POSITIVE_INFINITY }
 
   constructor(settings: RegionSettings, host: RegionHost, hooks: PlacementHooks) {
@@ -57,7 +60,7 @@ export class Placement {
     this.port = new LinkPort(settings, (connection) => this.current.links.take(connection), hooks.failed)
   }
 
-  /** Call {@link close} also if it fails. @throws the errors of `openRegion` */
+  /** Call {@link close} even if this fails. @throws the errors of `openRegion` */
   async open(): Promise<void> {
     const settings = this.#settings
     let where: FoundLocation = settings.movedFrom ? await locate(settings) : { place: settings.place }
@@ -78,10 +81,10 @@ export class Placement {
       await this.#task.sleep(until - settings.clock.monotonic(), true)
   }
 
-  /** Returns false if the region is elsewhere. */
+  /** Joins a location, and waits for its shards. Returns false if the region turns out to be elsewhere. */
   async #enter(where: FoundLocation): Promise<boolean> {
     const { shards: wanted, clock } = this.#settings
-    // The switch may have been just before this start.
+    // The switch may have happened just before this start.
     if (where.arrival) this.#switchedAt = clock.monotonic()
     const membership = await this.#join(where)
     const { storage, count } = membership.shards
@@ -151,20 +154,20 @@ export class Placement {
     })
   }
 
-  /** False once a move is done, is delayed, or only keeps its old place. */
+  /** False once a move is done, is blocked, or only waits for the release of its old location. */
   get #isUnderWay(): boolean {
     const { move } = this
     return move !== undefined && move.state !== 'done' && !move.keptUntil && move.reasons.length === 0
   }
 
-  /** False while the storage does not answer, and if the region has gone where this process cannot follow. */
+  /** False while the storage does not answer, and if the region has moved where this process cannot follow. */
   get isMember(): boolean {
     const { shards, router } = this.current
-    // A membership reads its first roster right after the switch.
+    // Right after a switch, the new membership has not read a roster yet.
     return !router.isForwarding && (shards.isHeld() || shards.changes === 0)
   }
 
-  /** Undefined if no process wants to move, and this one has seen no move. */
+  /** The status of a move. Undefined if no process wants to move, and this process has seen no move. */
   get move(): MoveStatus | undefined {
     return this.#move?.status ?? this.#oldLocation?.status
   }
@@ -208,7 +211,7 @@ export class Placement {
     this.#erase()
   }
 
-  /** Makes an attempt to erase the old place, if one is due and this process has closed its shards there. */
+  /** Tries to erase the old location, if an attempt is due and this process has closed its shards there. */
   #erase(): void {
     const [task, oldLocation, erasure] = [this.#task, this.#oldLocation!, this.#erasure]
     const now = this.#settings.clock.monotonic()
@@ -218,7 +221,6 @@ export class Placement {
     void task.track(oldLocation.step(task.signal).catch(this.#hooks.failed)).then(() => task.isClosed || this.#report())
   }
 
-  /** See `Move.restartCopies`. */
   async restartCopies(): Promise<void> {
     await this.#move?.restartCopies()
   }

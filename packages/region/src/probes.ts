@@ -1,11 +1,11 @@
-/** The places where a region can be measured. They cost nothing while nobody does. */
+/** The hooks through which `admin/meter.ts` measures a region's calls and writes. Unset hooks cost nothing. */
 import type { Call, Clock, StorageEngine } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage } from '@sojourn/store'
 
 type DiskWork = 'append' | 'sync' | 'rows'
 
 export interface Probes {
-  /** Makes each call of the session API. */
+  /** Performs and times each call of the session API. */
   meter: { time(call: Call, perform: (call: Call) => unknown): unknown } | undefined
   /** Called after each journal append, sync and batch of rows. */
   wrote: ((what: DiskWork, seconds: number, ok: boolean) => void) | undefined
@@ -13,7 +13,7 @@ export interface Probes {
   readonly closed: (() => void)[]
 }
 
-/** Wraps an engine to time its writes. @param probe returns undefined while nobody measures */
+/** Wraps an engine to time its writes. @param probe returns undefined while no meter is attached */
 export const timedEngine = (engine: StorageEngine, clock: Clock, probe: () => Probes['wrote']): StorageEngine => {
   const timed = <T extends Promise<void> | undefined>(kind: DiskWork, write: () => T): T => {
     const report = probe()

@@ -1,4 +1,4 @@
-/** Connects the processes of a region: over Unix sockets on one machine, over the network otherwise. */
+/** The sockets between the processes of a region: Unix sockets for a directory, and WebSockets for a database. */
 import { join } from 'node:path'
 import type { Dial } from '@sojourn/client'
 import type { Clock } from '@sojourn/core/internal'
@@ -14,15 +14,15 @@ import {
 import { makePrivateDirectory } from '@sojourn/store'
 import { CLIENT_PROTOCOL } from '@sojourn/wire'
 
-/** The address that a listener reports reaches it from every process of the region. Moves need the `url` of connections. */
+/** Every process must be able to dial the address that `listen` reports. Moves also need the `url` of connections. */
 export interface ProcessSockets {
   readonly listen: ListenForSockets
   readonly dial: Dial
 }
 
-/** The sockets of a place. While a region moves, a process listens once for each place. */
+/** The sockets of a storage location. While a region moves, a process listens once for each location. */
 export interface SharedSockets {
-  /** True if places share a port, and addresses tell them apart by a path. */
+  /** True if the locations share a port, and are told apart by the URL's path. */
   readonly hasPaths: boolean
   at(path: string): ProcessSockets
 }
@@ -33,12 +33,12 @@ interface LocalSockets extends SharedSockets {
 }
 
 /** The figures of a listener that has no unauthenticated connections. */
-export const NOBODY = { connections: 0, evicted: 0 }
+export const NO_CONNECTIONS = { connections: 0, evicted: 0 }
 
-/** Not by `URL`, which refuses the name of an earlier version's process if it has only digits. */
+/** `URL` would refuse the id of an earlier version's process, if it has only digits. */
 const hostIn = (url: string): string => /^ws:\/\/(\w*)/.exec(url)?.[1] ?? ''
 
-/** @param directory only processes that may enter it can connect */
+/** @param directory holds the sockets. Its permissions keep other users out */
 export const localSockets = (directory: string): LocalSockets => {
   const listeners = new Map<string, LocalListener>()
   const pathOf = (name: string) => join(directory, `${name}.sock`)
@@ -48,14 +48,14 @@ export const localSockets = (directory: string): LocalSockets => {
       const listener = await listenLocally(pathOf(host), maxFrameBytes, accept)
       listeners.set(host, listener)
       const close = () => listener.close().finally(() => listeners.delete(host))
-      return { stop: listener.stop, close, address: { host, port: 0 }, unauthenticated: NOBODY }
+      return { stop: listener.stop, close, address: { host, port: 0 }, unauthenticated: NO_CONNECTIONS }
     },
     dial: (url, handler, { maxFrameBytes }) => dialLocally(pathOf(hostIn(url)), handler, maxFrameBytes),
   }
   return { hasPaths: false, at: () => sockets, restore: async (member) => listeners.get(member)?.restore() }
 }
 
-/** @param tls the certificates of links. All processes of a region have the same one */
+/** @param tls the certificates of links. All processes of a region present the same one */
 export const networkSockets = (clock: Clock, tls?: TlsFiles): ProcessSockets => ({
   listen: (options, accept) =>
     listenForWebSockets({ ...options, createServer: tls?.createServer, isBackground: true }, accept),

@@ -1,4 +1,4 @@
-/** The events of a region: those of the shards that this process runs, its own faults, and the progress of a move. */
+/** Implements `Region.on`: it emits the events of this process's shards, the region's faults, and a move's progress. */
 import {
   type Clock,
   checkOption,
@@ -12,7 +12,7 @@ import { EVENT_NAMES, type Replica, type ReplicaEvents } from '@sojourn/replica'
 import { type MoveStatus, moveText } from '@sojourn/wire'
 
 export interface RegionEventMap extends ReplicaEvents {
-  /** A move or split has another state or other reasons to wait, or has copied another tenth. */
+  /** A move or split has changed its state or its reasons to wait, or has copied another tenth of the records. */
   move: [MoveStatus]
 }
 
@@ -25,10 +25,10 @@ export class RegionEvents {
   readonly #listeners: Listener[] = []
   readonly #clock: Clock
   readonly #replicas: () => Iterable<Replica>
-  /** Stands for the last event `move`. */
-  #moveNews = ''
+  /** Summarizes the last `move` event, so that only changes are emitted. */
+  #lastMove = ''
 
-  /** @param replicas those that run now. Call {@link watch} for later ones */
+  /** @param replicas returns the replicas that run now. Call {@link watch} for each later one */
   constructor(clock: Clock, replicas: () => Iterable<Replica>) {
     this.#clock = clock
     this.#replicas = replicas
@@ -57,7 +57,7 @@ export class RegionEvents {
     this.#emit('fault', { code, message: error instanceof Error ? error.message : String(error) })
   }
 
-  /** Listeners run after the step that has caused the event, and their errors are thrown later, as a replica's are. */
+  /** Calls the listeners asynchronously, and rethrows their errors outside the region's code, as a replica does. */
   #emit<K extends keyof RegionEventMap>(name: K, event: RegionEventMap[K][0]): boolean {
     const listeners = this.#listeners.flatMap(([known, listener]) => (known === name ? listener : []))
     const rethrow = (error: unknown) =>
@@ -71,16 +71,16 @@ export class RegionEvents {
     return listeners.length > 0
   }
 
-  /** @param isPrinted true to print the first line of each state, unless somebody listens */
+  /** @param isPrinted true to print one line for each state, unless the app listens to `move` */
   moving(region: string, status: MoveStatus | undefined, isPrinted: boolean): void {
     if (status === undefined) return
     const { state, shards, copied, total, reasons } = status
-    const news = `${state} ${shards} ${reasons} ${state === 'copying' && Math.floor((TENTHS * copied) / (total || 1))}`
-    if (news === this.#moveNews) return
-    this.#moveNews = news
-    const isHeard = this.#emit('move', status)
+    const summary = `${state} ${shards} ${reasons} ${state === 'copying' && Math.floor((TENTHS * copied) / (total || 1))}`
+    if (summary === this.#lastMove) return
+    this.#lastMove = summary
+    const hasListeners = this.#emit('move', status)
     const isWorthALine = reasons.length > 0 || state === 'copying' || state === 'done' || status.keptUntil
-    if (isPrinted && isWorthALine && !isHeard)
+    if (isPrinted && isWorthALine && !hasListeners)
       warnOnce(`SOJOURN_MOVE: ${state} ${shards}`, `region ${quoted(region)}: ${moveText(status)}`, 'SojournNotice')
   }
 }

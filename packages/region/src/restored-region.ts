@@ -1,11 +1,11 @@
-/** The note in a region that was filled from a backup, because its sessions may have ended since. */
+/** Flags a region that was restored from a backup. It must not serve yet, because its sessions may have ended since. */
 import { type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { refuseRestored } from '@sojourn/store'
 
 export const RESTORED = 'restored'
 const INCOMPLETE = 'incomplete'
 
-/** Notes that the sessions are being restored, or, with the time of the backup, that they were. */
+/** Records that a restore has begun or, given the time of the backup, that it is complete. */
 export const noteRestored = async ({ notes }: SharedStorage, takenAt?: number): Promise<void> => {
   if (notes === undefined)
     throw new SojournError('INVALID_OPTION', 'location: this database cannot take backups', { option: 'location' })
@@ -26,13 +26,13 @@ export const isRestored = async ({ notes }: SharedStorage): Promise<boolean> => 
 export const forgetRestored = async ({ notes }: SharedStorage): Promise<void> => notes?.write(RESTORED, undefined)
 
 /**
- * Refuses a restored region to a process that would serve it at once.
- * @param awaits true for a process that accepts nobody until {@link forgetRestored}
+ * Keeps a process from serving a restored region.
+ * @param awaits true for a process that serves nobody until {@link forgetRestored}
  * @throws INVALID_OPTION, STORE_CORRUPT
  */
 export const checkRestored = async (storage: SharedStorage, location: string, awaits = false): Promise<void> => {
   if (!(await isRestored(storage)) || awaits) return
-  // For a directory, the error names its paths.
+  // For a directory, this throws an error that names its paths.
   refuseRestored(location)
   throw new SojournError(
     'INVALID_OPTION',

@@ -1,6 +1,6 @@
 /**
- * Lets the two memberships of a process share its port while the region moves. The path of a connection says which one
- * it is for, so a call that names a shard never reaches another division of the keys.
+ * Lets a process serve the old and the new location on one port while its region moves. The URL's path says which
+ * location a connection is for, so a call that names a shard never reaches a location with other shard numbers.
  */
 import type { ListenForSockets } from '@sojourn/gateway'
 import type { SocketConnection, SocketHandler } from '@sojourn/net'
@@ -9,7 +9,7 @@ import { IGNORED } from './routing/process-requests.js'
 
 type Listener = Awaited<ReturnType<ListenForSockets>>
 
-interface Door {
+interface Endpoint {
   readonly accept: Parameters<ListenForSockets>[1]
   readonly connections: Set<SocketConnection>
   isStopped: boolean
@@ -17,34 +17,34 @@ interface Door {
 
 interface Shared {
   readonly listening: Promise<Listener>
-  /** By path. */
-  readonly handlers: Map<string, Door>
+  /** The endpoint of each URL path. */
+  readonly endpoints: Map<string, Endpoint>
 }
 
 const PATH = /^\/?([^/?]*)/
 
-const accepted = (doors: Shared['handlers'], connection: SocketConnection): SocketHandler => {
-  const door = doors.get(PATH.exec(connection.url ?? '')![1]!) ?? onlyDoor(doors, connection)
-  if (door === undefined || door.isStopped) {
+const accepted = (endpoints: Shared['endpoints'], connection: SocketConnection): SocketHandler => {
+  const endpoint = endpoints.get(PATH.exec(connection.url ?? '')![1]!) ?? onlyEndpoint(endpoints, connection)
+  if (endpoint === undefined || endpoint.isStopped) {
     connection.close('SHARD_MOVED: the region has moved')
     return IGNORED
   }
-  const handler = door.accept(connection)
-  door.connections.add(connection)
+  const handler = endpoint.accept(connection)
+  endpoint.connections.add(connection)
   return {
     received: (frame) => handler.received(frame),
     receiving: (bytes) => handler.receiving?.(bytes),
     drained: () => handler.drained(),
-    closed(...why) {
-      door.connections.delete(connection)
-      handler.closed(...why)
+    closed(...reason) {
+      endpoint.connections.delete(connection)
+      handler.closed(...reason)
     },
   }
 }
 
-/** For sockets that do not tell the path. */
-const onlyDoor = (doors: Shared['handlers'], { url }: SocketConnection): Door | undefined =>
-  url === undefined && doors.size === 1 ? [...doors.values()][0] : undefined
+/** Serves sockets that do not report the URL, as long as there is only one endpoint. */
+const onlyEndpoint = (endpoints: Shared['endpoints'], { url }: SocketConnection): Endpoint | undefined =>
+  url === undefined && endpoints.size === 1 ? [...endpoints.values()][0] : undefined
 
 export const sharing = (sockets: ProcessSockets): SharedSockets => {
   const listeners = new Map<string, Shared>()
@@ -52,19 +52,19 @@ export const sharing = (sockets: ProcessSockets): SharedSockets => {
     (path: string): ListenForSockets =>
     async (options, accept) => {
       const name = `${options.host} ${options.port}`
-      const doors = listeners.get(name)?.handlers ?? new Map<string, Door>()
-      const door: Door = { accept, connections: new Set(), isStopped: false }
-      doors.set(path, door)
-      const listening = listeners.get(name)?.listening ?? sockets.listen(options, (each) => accepted(doors, each))
-      listeners.set(name, { listening, handlers: doors })
+      const endpoints = listeners.get(name)?.endpoints ?? new Map<string, Endpoint>()
+      const endpoint: Endpoint = { accept, connections: new Set(), isStopped: false }
+      endpoints.set(path, endpoint)
+      const listening = listeners.get(name)?.listening ?? sockets.listen(options, (each) => accepted(endpoints, each))
+      listeners.set(name, { listening, endpoints })
       const listener = await listening.catch((error: unknown) => {
         listeners.delete(name)
         throw error
       })
       const stop = () => {
-        door.isStopped = true
-        if (![...doors.values()].every(({ isStopped }) => isStopped)) return
-        if (listeners.get(name)?.handlers === doors) listeners.delete(name)
+        endpoint.isStopped = true
+        if (![...endpoints.values()].every(({ isStopped }) => isStopped)) return
+        if (listeners.get(name)?.endpoints === endpoints) listeners.delete(name)
         listener.stop()
       }
       return {
@@ -75,9 +75,9 @@ export const sharing = (sockets: ProcessSockets): SharedSockets => {
         stop,
         async close() {
           stop()
-          if (doors.get(path) === door) doors.delete(path)
-          if (doors.size === 0) await listener.close()
-          else for (const connection of door.connections) connection.destroy()
+          if (endpoints.get(path) === endpoint) endpoints.delete(path)
+          if (endpoints.size === 0) await listener.close()
+          else for (const connection of endpoint.connections) connection.destroy()
         },
       }
     }

@@ -1,30 +1,33 @@
-/** Keeps the marks of each process in a file beside its socket. */
+/**
+ * Stores a process's *version stamps* in a file beside its socket. A stamp is a number that changes with a session, so
+ * other processes on the machine can validate their cached copies with one read of this file (ADR 57).
+ */
 import { closeSync, constants, fstatSync, ftruncateSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { MarkFile, MarkFiles } from '@sojourn/core/internal'
 import { tried } from '@sojourn/store'
 import { STAMP_FILE_LENGTH } from '@sojourn/wire'
 
-const MARK_BYTES = Uint32Array.BYTES_PER_ELEMENT
+const STAMP_BYTES = Uint32Array.BYTES_PER_ELEMENT
 const { O_RDWR, O_CREAT, O_TRUNC, O_NOATIME = 0 } = constants
 
-/** The name of such a file, with the id of its process. */
-export const STAMP_FILE = /^([0-9a-f]+)\.marks$/
+/** Matches the name of a stamp file, and captures the id of its process. */
+export const STAMP_FILE = /^([0-9a-f]+)\.stamps$/
 
-/** The files are never synced, because no copy outlives the machine. */
+/** The files are never synced, because no cached copy survives a reboot. */
 export const stampFilesIn = (directory: string): MarkFiles => {
-  const pathOf = (member: string) => join(directory, `${member}.marks`)
-  const open = (member: string, flags: number): OpenMarkFile | undefined => {
-    const openWith = (more: number) => tried(() => new OpenMarkFile(openSync(pathOf(member), flags | more, 0o600)))
-    // Otherwise, the first read after each write updates the inode. Only the file's owner may ask for it.
+  const pathOf = (member: string) => join(directory, `${member}.stamps`)
+  const open = (member: string, flags: number): OpenStampFile | undefined => {
+    const openWith = (more: number) => tried(() => new OpenStampFile(openSync(pathOf(member), flags | more, 0o600)))
+    // Without O_NOATIME, the first read after each write updates the inode. Only the file's owner may set it.
     return openWith(O_NOATIME) ?? openWith(0)
   }
   const remove = (member: string) => tried(() => rmSync(pathOf(member), { force: true }) ?? true) === true
   return {
-    create(member, marks) {
+    create(member, stamps) {
       const file = open(member, O_RDWR | O_CREAT | O_TRUNC)
-      // Written whole, so that later writes need no new space.
-      if (file?.write(marks, 0, marks.length) && file.writeInode()) return file
+      // The whole file is written now, so that later writes succeed on a full disk.
+      if (file?.write(stamps, 0, stamps.length) && file.writeInode()) return file
       file?.close()
       remove(member)
       return undefined
@@ -41,7 +44,7 @@ export const stampFilesIn = (directory: string): MarkFiles => {
 
 const read = new Uint32Array(1)
 
-class OpenMarkFile implements MarkFile {
+class OpenStampFile implements MarkFile {
   readonly #fd: number
 
   constructor(fd: number) {
@@ -52,29 +55,31 @@ class OpenMarkFile implements MarkFile {
     return tried(() => Number(BigInt.asUintN(32, fstatSync(this.#fd, { bigint: true }).ino)))
   }
 
-  /** The number of its inode follows the marks. Returns false if it cannot be written. */
+  /** Appends the file's inode number to the stamps. Returns false if that fails. */
   writeInode(): boolean {
     const inode = Uint32Array.of(this.#inode ?? 0)
-    return tried(() => writeSync(this.#fd, inode, 0, MARK_BYTES, STAMP_FILE_LENGTH * MARK_BYTES)) === MARK_BYTES
+    return tried(() => writeSync(this.#fd, inode, 0, STAMP_BYTES, STAMP_FILE_LENGTH * STAMP_BYTES)) === STAMP_BYTES
   }
 
-  /** True if a tool has put a copy in its place, whose marks never change. An earlier version writes no inode. */
+  /** True if a tool has replaced the file with a copy, whose stamps never change. Earlier versions write no inode. */
   get isCopy(): boolean {
     const written = this.read(STAMP_FILE_LENGTH)
     return written !== undefined && written !== this.#inode
   }
 
   read(index: number): number | undefined {
-    return tried(() => readSync(this.#fd, read, 0, MARK_BYTES, index * MARK_BYTES)) === MARK_BYTES ? read[0] : undefined
+    return tried(() => readSync(this.#fd, read, 0, STAMP_BYTES, index * STAMP_BYTES)) === STAMP_BYTES
+      ? read[0]
+      : undefined
   }
 
-  write(marks: Uint32Array, index: number, count: number): boolean {
-    const [at, bytes] = [index * MARK_BYTES, count * MARK_BYTES]
-    return tried(() => writeSync(this.#fd, marks, at, bytes, at)) === bytes
+  write(stamps: Uint32Array, index: number, count: number): boolean {
+    const [at, bytes] = [index * STAMP_BYTES, count * STAMP_BYTES]
+    return tried(() => writeSync(this.#fd, stamps, at, bytes, at)) === bytes
   }
 
   truncate(count: number): boolean {
-    return tried(() => ftruncateSync(this.#fd, count * MARK_BYTES) ?? true) === true
+    return tried(() => ftruncateSync(this.#fd, count * STAMP_BYTES) ?? true) === true
   }
 
   close(): void {

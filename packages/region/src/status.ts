@@ -1,4 +1,4 @@
-/** Builds the status of a region, and asks the owners of its shards for theirs. */
+/** Builds the result of `Region.status`, and collects the status of each shard from the process that runs it. */
 import type { MoveStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Membership } from './membership.js'
 import type { AskOwner } from './routing/router.js'
@@ -6,9 +6,9 @@ import type { Shards } from './shards/shards.js'
 
 export interface ShardStatus {
   readonly number: number
-  /** The id of the process that runs it. Undefined while it moves. */
+  /** The id of the process that runs the shard. Undefined while it changes its owner. */
   readonly process: string | undefined
-  /** The replica, if it runs in this process. */
+  /** The status of its replica, if that runs in this process. */
   readonly replica?: ReplicaStatus
 }
 
@@ -17,7 +17,7 @@ export interface RegionStatus {
   /** The ids and addresses of all processes. */
   readonly processes: readonly { readonly id: string; readonly address: string }[]
   readonly shards: readonly ShardStatus[]
-  /** Unauthenticated connections to the link listener of this process, and those closed to make room for newer ones. */
+  /** Unauthenticated connections to this process's link listener, and the number evicted in favor of newer ones. */
   readonly unauthenticated: { readonly connections: number; readonly evicted: number }
   /** When the certificate of the links expires, milliseconds since 1970. Undefined without one. */
   readonly certificateExpiresAt: number | undefined
@@ -25,7 +25,7 @@ export interface RegionStatus {
   readonly move?: MoveStatus
 }
 
-/** By shard. @throws the errors of `Router.askOwners` */
+/** Returns the status of every shard, by its number. @throws the errors of `Router.askOwners` */
 export const statusesIn = ({ shards, router, processes }: Membership, timeoutMs: number) => {
   const { count } = shards
   const ask: AskOwner<ReplicaStatus> = async (owner, numbers) =>

@@ -1,4 +1,4 @@
-/** The places in which a region is kept: the storage at a location, and the sockets that fit it. */
+/** Resolves the option `location` or `movedFrom` into a storage engine, and the sockets that its processes use. */
 import { resolve } from 'node:path'
 import {
   isSojournError,
@@ -14,7 +14,7 @@ import {
   withoutPassword,
 } from '@sojourn/core/internal'
 import { IN_MEMORY, refuseServerDirectory, shardsAt } from '@sojourn/store'
-import { aloneEngine, directoryEngine, identityOf, processesIn, splitDirectory } from './directory.js'
+import { directoryEngine, identityOf, processesIn, singleProcessEngine, splitDirectory } from './directory.js'
 import { databaseEngine, databaseNameOf } from './engines.js'
 import type { REGION_OPTIONS } from './option-table.js'
 import { ownAddress } from './own-address.js'
@@ -23,44 +23,44 @@ import { fingerprintOf } from './shards/fingerprints.js'
 
 export interface StorageLocation {
   readonly location: string | readonly string[]
-  /** For messages and notes. It never contains a password. */
+  /** The name for messages and notes. It never contains a password. */
   readonly placeName: string
   readonly engine: SharedEngine
-  /** See `SharedStorageOptions`. */
+  /** Returns the database's address for each new connection, so that a rotated password is used. */
   readonly currentLocation?: (() => string) | undefined
   /** Undefined for a region of one process. */
   readonly sockets: SharedSockets | undefined
   readonly host: (id: string) => string
-  /** Undefined if the others dial the address of the listener. */
+  /** The address that other processes dial. Undefined if it is that of the listener. */
   readonly advertise?: string | undefined
   /** Authenticates the processes to each other. Empty if only they can reach the sockets. */
   readonly secret: string
-  /** True if a region was created here. It creates nothing. */
+  /** True if a region was created here. The check creates nothing. */
   readonly exists: () => Promise<boolean>
-  /** Differs in a copy, which has the same notes: the files of a directory, or the address of a database. */
+  /** Tells a location from its copies, which have the same notes: by a directory's inode, or a database's address. */
   readonly identity: () => string
-  /** The place of the region after a split. Undefined if the engine has none. */
+  /** Returns the location of the region after a split. Undefined if the engine cannot split in place. */
   readonly split?: ((shards: number) => StorageLocation) | undefined
 }
 
 export interface StorageLocationOptions
   extends Pick<SettingsOf<typeof REGION_OPTIONS>, 'processes' | 'ports' | 'secret'> {
-  /** Default: by the location. */
+  /** A custom engine. Default: the engine for the location's scheme. */
   readonly shared: SharedEngine | undefined
   /** Stores the shards of a directory. */
   readonly engine: StorageEngine | undefined
-  /** Between machines. */
+  /** The sockets between machines. */
   readonly sockets: SharedSockets
   readonly currentLocation?: (() => string) | undefined
 }
 
-/** A directory as an absolute path, at once, because the app may change its working directory. */
+/** Resolves a directory. Call it at once, because the app may change its working directory. */
 export const absolute = (location: StorageLocation['location']): string => resolve(String(location))
 
-/** A scheme, a login or a password: an address with quotes, say, or of which a path has kept one slash. */
+/** Matches a scheme, a login or a password: an address in quotes, say, or one that `path.join` has shortened. */
 const LIKE_ADDRESS = /:\/\/|[a-z]{2}:\/.*@|:[^/\\]*@|password\s*=/i
 
-/** A new directory would have the password in its name. @throws INVALID_OPTION */
+/** Refuses a mistyped address, which would become a directory with the password in its name. @throws INVALID_OPTION */
 export const refuseMistyped = (location: string): void => {
   if (LIKE_ADDRESS.test(location) && shardsAt(location) === undefined)
     refuseOption(
@@ -81,11 +81,11 @@ export const storageLocationOf = async (
   const { storage } = options.ports
   if (!storage) refuseMistyped(location)
   if (location !== IN_MEMORY && !storage) return inDirectory(directory, directory, options.engine)
-  const alone = { engine: aloneEngine(storage), sockets: undefined, host: (id: string) => id, secret: '' }
+  const alone = { engine: singleProcessEngine(storage), sockets: undefined, host: (id: string) => id, secret: '' }
   return { location, placeName: withoutPassword(location), ...alone, exists: async () => false, identity: () => '' }
 }
 
-/** Engines know only the option `location`. @throws the error, under the right name */
+/** Rethrows an engine's error about `location` as one about `movedFrom`, which engines do not know. */
 export const aboutMovedFrom = (error: unknown): never => {
   if (!isSojournError(error, 'INVALID_OPTION') || error.option !== 'location') throw error
   throw new SojournError('INVALID_OPTION', messageOf(error).replace(/^location/, 'movedFrom'), { option: 'movedFrom' })
@@ -109,7 +109,7 @@ const inDirectory = (root: string, location: string, engine: StorageEngine | und
   }
 }
 
-/** The hosts of an address, or a location that is none. Logins and parameters may change during a move. */
+/** Returns the hosts of an address, or any other text whole. Logins and parameters may change during a move. */
 const hostsIn = (address: string): string[] =>
   (/:\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(address)?.[1]?.toLowerCase() ?? address).split(',')
 

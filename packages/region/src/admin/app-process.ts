@@ -1,4 +1,4 @@
-/** Answers operators in a process that is no server. An app loads this file when it is first asked. */
+/** Gives an app or a command the status and metrics that a server has. An app loads this file at the first request. */
 import { refuseOption, SojournError, VERSION } from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
@@ -33,13 +33,13 @@ export class AppProcess {
     return known
   }
 
-  /** Servers ask all processes about their clients and settings, and leave out those that are unavailable. */
+  /** Refuses requests that only a server can answer, such as its list of clients. The caller skips this process. */
   answer(request: unknown): AsyncIterable<Uint8Array> {
     if (this.whole.isForServers(request)) throw new SojournError('UNAVAILABLE', 'this process is no server')
     return this.whole.answer(request)
   }
 
-  /** From the first use on, the calls of an app are timed. */
+  /** The first use starts timing the app's calls. */
   get meter(): Meter {
     return this.#measure().meter
   }
@@ -55,7 +55,7 @@ export class AppProcess {
     return this.#measuring
   }
 
-  /** A command counts as a process of the region only while it runs shards. */
+  /** Returns the meter and the recorder. A command counts as a process of the region only while it runs shards. */
   #ifListed() {
     if (this.#role === 'app' || this.#region.replicas.size > 0) return this.#measure()
     throw new SojournError('UNAVAILABLE', 'this process is a guest')

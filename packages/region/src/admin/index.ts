@@ -1,4 +1,4 @@
-/** The entry point `@sojourn/region/admin`: the answers to operators, which servers, commands and apps share. */
+/** The entry point `@sojourn/region/admin`: status, metrics and operator calls for servers, commands and apps. */
 export { AppProcess, registerMetrics } from './app-process.js'
 export { addUp, joinStatuses } from './joined-status.js'
 export { Meter, type ProcessState, REQUEST_BUCKETS } from './meter.js'

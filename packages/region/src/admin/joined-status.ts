@@ -1,9 +1,9 @@
-/** Joins the statuses of shards into one, in the form of a single replica's. */
+/** Merges the statuses of several shards into one, so that status pages and metrics can treat them as one replica. */
 import { DEFAULT_LIMITS } from '@sojourn/core/internal'
 import type { EventsStatus, LinkStatus, ReplicaStatus } from '@sojourn/wire'
 
 /** The status of a process that runs no shard. */
-const NOTHING: Omit<ReplicaStatus, 'region'> = {
+const EMPTY_STATUS: Omit<ReplicaStatus, 'region'> = {
   replica: '',
   isolated: false,
   takenAt: [],
@@ -57,18 +57,18 @@ export const addUp = <T>(all: readonly T[]): T => {
 
 const unique = <T>(values: readonly T[]): T[] => [...new Set(values)]
 
-/** The number that is farthest from 0. */
+/** Returns the number that is farthest from 0. */
 const farthest = (numbers: readonly number[]): number =>
   numbers.reduce((far, each) => (Math.abs(each) > Math.abs(far) ? each : far), 0)
 
-const known = (numbers: readonly (number | undefined)[]): number[] => numbers.filter((each) => each !== undefined)
+const defined = (numbers: readonly (number | undefined)[]): number[] => numbers.filter((each) => each !== undefined)
 
 const WORST = ['down', 'lagging', 'live'] as const
 
-/** The links of several shards with one region. The worst one counts. */
+/** Merges the links of several shards to one region. The worst state and the longest times count. */
 const joinLinks = (links: readonly LinkStatus[]): LinkStatus => {
-  const rtts = known(links.map(({ rtt }) => rtt))
-  const isHeard = links.every(({ toReceive }) => toReceive !== undefined)
+  const rtts = defined(links.map(({ rtt }) => rtt))
+  const areAllKnown = links.every(({ toReceive }) => toReceive !== undefined)
   const latest = links.reduce((last, each) => ((each.lastError?.at ?? 0) > (last.lastError?.at ?? 0) ? each : last))
   const differing = links.flatMap(({ differingOptions }) => differingOptions ?? [])
   const sums = addUp(links)
@@ -78,9 +78,9 @@ const joinLinks = (links: readonly LinkStatus[]): LinkStatus => {
     lag: Math.max(...links.map(({ lag }) => lag)),
     rtt: rtts.length > 0 ? Math.max(...rtts) : undefined,
     skew: farthest(links.map(({ skew }) => skew)),
-    toReceive: isHeard ? sums.toReceive : undefined,
-    held: isHeard ? sums.held : undefined,
-    version: known(links.map(({ version }) => version))[0],
+    toReceive: areAllKnown ? sums.toReceive : undefined,
+    held: areAllKnown ? sums.held : undefined,
+    version: defined(links.map(({ version }) => version))[0],
     differingOptions: differing.length > 0 ? unique(differing) : links[0]!.differingOptions,
     lastError: latest.lastError,
     nextTryAt: latest.nextTryAt,
@@ -94,7 +94,7 @@ const joinEncryptions = (all: readonly Encryption[]): Encryption | undefined => 
   return all[0] && { ...addUp(all), ringKeys, isRekeying: all.some(({ isRekeying }) => isRekeying) }
 }
 
-/** The earliest counts. */
+/** The earliest format counts. */
 const joinFormats = (all: readonly NonNullable<ReplicaStatus['format']>[]): ReplicaStatus['format'] => {
   const reasons = unique(all.flatMap(({ reasons }) => reasons))
   return all[0] && { current: Math.min(...all.map(({ current }) => current)), reasons }
@@ -102,7 +102,7 @@ const joinFormats = (all: readonly NonNullable<ReplicaStatus['format']>[]): Repl
 
 type Conflicts = NonNullable<ReplicaStatus['conflicts']>
 
-/** Keeps the most frequent pointers. */
+/** Keeps the JSON pointers with the most conflicts. */
 const joinConflicts = (all: readonly Conflicts[]): Conflicts =>
   Object.fromEntries(
     Object.entries(addUp(all))
@@ -110,11 +110,11 @@ const joinConflicts = (all: readonly Conflicts[]): Conflicts =>
       .slice(0, DEFAULT_LIMITS.maxConflictPointers),
   )
 
-/** Counters add up, and of times the longest counts. */
+/** Adds up the counters, and takes the longest of the delays. */
 const joinEvents = (all: readonly EventsStatus[]): EventsStatus | undefined => {
   if (all.length === 0) return undefined
   const { sinks, archive } = addUp(all)
-  const longest = (timeIn: (status: EventsStatus) => number | undefined) => Math.max(...known(all.map(timeIn)))
+  const longest = (timeIn: (status: EventsStatus) => number | undefined) => Math.max(...defined(all.map(timeIn)))
   return {
     sinks: Object.fromEntries(
       Object.entries(sinks).map(([name, sink]) => [
@@ -130,21 +130,21 @@ const joinEvents = (all: readonly EventsStatus[]): EventsStatus | undefined => {
   }
 }
 
-/** The tombstones without those that hold cutoffs. Unlike those, they add up over shards and processes. */
+/** Counts the tombstones of sessions. The others hold a subject's cutoff, which every shard stores. */
 export const endedSessionsOf = ({ tombstones, cutoffs = 0 }: ReplicaStatus): number => Math.max(0, tombstones - cutoffs)
 
 /**
- * The status of several shards, or of none.
+ * Merges the statuses of any number of shards.
  * @example joinStatuses('eu', [...region.replicas.values()].map((replica) => replica.status())).sessions
  */
 export const joinStatuses = (region: string, all: readonly ReplicaStatus[]): ReplicaStatus => {
-  if (all.length === 0) return { region, ...NOTHING }
+  if (all.length === 0) return { region, ...EMPTY_STATUS }
   if (all.length === 1) return all[0]!
   const peers = unique(all.flatMap(({ links }) => Object.keys(links)))
-  // Every shard remembers the same subjects.
+  // Every shard stores the same cutoffs, so they do not add up.
   const cutoffs = Math.max(...all.map((status) => status.cutoffs ?? 0))
   const losses = all.flatMap((status) => status.losses ?? [])
-  const expiries = known(all.map(({ certificateExpiresAt }) => certificateExpiresAt))
+  const expiries = defined(all.map(({ certificateExpiresAt }) => certificateExpiresAt))
   return {
     ...addUp(all),
     replica: all.map(({ replica }) => replica).join(' '),

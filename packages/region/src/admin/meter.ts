@@ -1,4 +1,4 @@
-/** Measures the calls, shards and links of one process of a region. */
+/** Collects the metrics of one process: its calls, shards, links and disk. Servers and apps export the same names. */
 import { type Call, isSojournError, type Level, VERSION } from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
@@ -8,7 +8,7 @@ import { countEvents, readLinks, readSinks, readTraffic, readUsage } from './met
 import { OwnShards } from './own-shards.js'
 import { directoryBytes, directoryOf } from './resources.js'
 
-/** Seconds: from a read in memory (microseconds) to a quorum between continents (tenths of a second). */
+/** In seconds: from a read in memory (microseconds) to a quorum between continents (tenths of a second). */
 export const REQUEST_BUCKETS = [
   0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5,
 ]
@@ -29,7 +29,7 @@ export class Meter {
   readonly #errors: Counter
   readonly #quorumUnmet: Counter
 
-  /** Calls count only if they pass {@link time}. */
+  /** Only calls that go through {@link time} are counted. */
   constructor(region: Region, state: () => ProcessState) {
     const { instruments } = this
     this.region = region
@@ -54,7 +54,7 @@ export class Meter {
     readProcess(instruments, state)
   }
 
-  /** Makes a call and times it. An answer without a promise stays one. */
+  /** Performs a call, and times it. A synchronous result stays synchronous. */
   time(call: Call, perform: (call: Call) => unknown): unknown {
     if (!isTimed(call.name)) return perform(call)
     const start = this.region.settings.clock.monotonic()
@@ -126,7 +126,7 @@ const watchStorage = (instruments: Instruments, region: Region): void => {
   )
 }
 
-/** Metrics of the process and its listeners. */
+/** Registers the metrics of the process and its listeners. */
 const readProcess = (instruments: Instruments, state: () => ProcessState): void => {
   const listeners = () => state().unauthenticated
   const certificates = () => state().certificates

@@ -1,10 +1,10 @@
-/** The shards that this process runs, as one replica for metrics, logs and probes. */
+/** Presents the shards that this process runs as one replica, for metrics, logs and health checks. */
 import type { Replica, ReplicaEvents } from '@sojourn/replica'
 import type { ReplicaStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
 import { addUp, joinStatuses } from './joined-status.js'
 
-/** The figures that only increase. */
+/** Returns the part of a status that only increases. */
 const countersOf = ({ cache, store, unauthenticated, links, totals, events }: ReplicaStatus) => ({
   cache: { hits: cache.hits, misses: cache.misses },
   store: { checkpoints: store.checkpoints },
@@ -22,7 +22,7 @@ const countersOf = ({ cache, store, unauthenticated, links, totals, events }: Re
 export class OwnShards {
   readonly region: Region
   readonly #seen = new Set<Replica>()
-  /** Counters of shards that other processes run now, because a metric must not decrease. */
+  /** The counters of shards that have left this process. They are kept, because a counter must not decrease. */
   #past: ReturnType<typeof countersOf> | undefined
   #snapshot: ReplicaStatus | undefined
 
@@ -50,7 +50,7 @@ export class OwnShards {
     return addUp<Partial<ReplicaStatus>>([now, { ...this.#past, links } as Partial<ReplicaStatus>]) as ReplicaStatus
   }
 
-  /** The same status for all metrics of a scrape, which are read at once. */
+  /** Returns one cached status for all metrics of a scrape, which are read in the same tick. */
   snapshot(): ReplicaStatus {
     if (this.#snapshot) return this.#snapshot
     this.#snapshot = this.status()

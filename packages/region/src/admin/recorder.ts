@@ -1,4 +1,4 @@
-/** Samples the meter of this process every second, so that recent activity is known without Prometheus. */
+/** Samples this process's meter every second, so that the console can show recent activity without Prometheus. */
 import type { Timer } from '@sojourn/core/internal'
 import type { Activity, ActivitySample } from '@sojourn/wire'
 import { addUp } from './joined-status.js'
@@ -6,15 +6,15 @@ import type { Meter } from './meter.js'
 import { directoryOf, diskUsage, givenMemory, processName } from './resources.js'
 
 export const SAMPLE_MS = 1_000
-/** Ten minutes. */
+/** Ten minutes of samples. */
 const MAX_SAMPLES = 600
 /** Measuring the disk reads every directory of the store, so the result is reused for this long. */
 const DISK_MS = 10_000
 
 export interface ActivityRecorderOptions {
-  /** The Redis and Memcached commands since the previous call. */
+  /** Returns the Redis and Memcached commands since its previous call. */
   readonly takeCommands?: () => ActivitySample['calls']
-  /** True to sample only while somebody asks at least every ten minutes. */
+  /** True to sample only while the samples are requested at least every ten minutes. */
   readonly isOnDemand?: boolean
 }
 
@@ -24,7 +24,7 @@ export class ActivityRecorder {
   /** The previous value of each series. Callers cannot create series, so their number is bounded. */
   readonly #previous = new Map<string, number>()
   #samples: readonly ActivitySample[] = []
-  /** The number of samples since the last question. */
+  /** The number of samples since the last request. */
   #unasked = 0
   #disk: { readonly until: number; readonly usage: ReturnType<typeof diskUsage> } | undefined
   #timer: Timer | undefined
@@ -35,7 +35,7 @@ export class ActivityRecorder {
   }
 
   start(): void {
-    // Earlier calls belong to no sample.
+    // This first sample is dropped, so that earlier calls count in no sample.
     this.#sample(0)
     this.#plan()
   }
@@ -58,7 +58,7 @@ export class ActivityRecorder {
     if (this.#options.isOnDemand) this.#samples = []
   }
 
-  /** @param time one in the future is from before the clock was set back, and gets all samples */
+  /** Returns the samples after a time. A time in the future means that the clock was set back, and gets all. */
   async after(time: number): Promise<Activity> {
     const now = this.#meter.region.settings.clock.now()
     this.#unasked = 0
@@ -96,7 +96,7 @@ export class ActivityRecorder {
     }
   }
 
-  /** How much a series has grown since the previous sample. */
+  /** Returns the growth of a series since the previous sample. */
   #increase(key: string, value: number): number {
     const previous = this.#previous.get(key) ?? 0
     this.#previous.set(key, value)
@@ -104,7 +104,7 @@ export class ActivityRecorder {
   }
 }
 
-/** Adds up the processes of a region, as far as all of them have sampled. Of their lags, the worst counts. */
+/** Adds up the samples of a region's processes, up to the last second that all have. The worst lag counts. */
 export const joinActivities = (all: readonly Activity[]): Activity => {
   const through = Math.min(...all.map(({ samples }) => samples.at(-1)?.at ?? 0))
   const joined = new Map<number, ActivitySample>()

@@ -1,13 +1,13 @@
-/** The reports that the processes of a region give about themselves, and the status of the region that follows. */
+/** Defines the report that each process gives about itself, and merges these reports into the region's status. */
 import { type Activity, type AdminStatus, connectionsOf } from '@sojourn/wire'
 import type { Region } from '../region.js'
 import { joinStatuses } from './joined-status.js'
 import { processName } from './resources.js'
 
 export interface ProcessReport {
-  /** The status of the process, and of its own shards. */
+  /** The status of the process and its shards. */
   readonly status: AdminStatus
-  /** The name of its machine, and the number of its process. */
+  /** The machine's name and the process id. */
   readonly host: string
   readonly shards: readonly number[]
 }
@@ -15,7 +15,7 @@ export interface ProcessReport {
 /** The calls that servers and apps answer. Arguments and results are sent as JSON. */
 export type ProcessCalls = {
   readonly report: () => ProcessReport
-  /** The samples after a time, in milliseconds since the epoch. */
+  /** Returns the samples after a time, in milliseconds since the epoch. */
   readonly activity: (after: number) => Promise<Activity>
 }
 
@@ -26,8 +26,8 @@ export const reportOf = ({ replicas }: Region, status: AdminStatus): ProcessRepo
 })
 
 /**
- * Completes the status of one process with the others.
- * @param reports those of all processes, by their ids
+ * Extends the status of one process to the whole region.
+ * @param reports the reports of all processes, by their ids
  * @param count the number of shards
  */
 export const regionStatus = (
@@ -46,10 +46,10 @@ export const regionStatus = (
     const figures = { uptimeSeconds, calls, clients: connectionsOf(status), sessions: replica.sessions, shards }
     return { id, host, role, version, ready, reasons, ...figures }
   })
-  // A process that has the new options knows most.
+  // Prefer a process that has the new options, because only it knows the target.
   const moves = [own, ...[...reports.values()].map(({ status }) => status)].flatMap(({ move }) => move ?? [])
   const move = moves.find(({ to }) => to !== undefined) ?? moves[0]
-  // Operators know a process by its machine and number, not by its id.
+  // Operators know a process by its machine and pid, not by its id in the roster.
   const named = (reason: string) => reason.replace(/\w+/g, (word) => reports.get(word)?.host ?? word)
   return { ...own, replica, shards, servers, move: move && { ...move, reasons: move.reasons.map(named) } }
 }

@@ -1,17 +1,17 @@
-/** The name, the memory and the disk of this process. */
+/** Reads this process's name, memory limits and disk usage from the system, for status reports and metrics. */
 import { readdir, stat, statfs } from 'node:fs/promises'
 import { hostname, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { getHeapStatistics } from 'node:v8'
 import type { Region } from '../region.js'
 
-/** Undefined for a region in a database or in memory. */
+/** Returns the region's directory. Undefined for a region in a database or in memory. */
 export const directoryOf = ({ place, storage }: Region): string | undefined =>
   place.sockets && storage.leaseMs === undefined ? String(place.location) : undefined
 
 export const processName = (): string => `${hostname()} (${process.pid})`
 
-/** The bytes available to this process, from its container, the machine and V8. */
+/** Returns the bytes available to this process: from its container or machine, and for V8's heap. */
 export const givenMemory = (): { readonly memory: number; readonly heap: number } => {
   // Without a limit, Node.js reports 0 or more than the machine has.
   const constrained = process.constrainedMemory?.() ?? 0
@@ -19,7 +19,7 @@ export const givenMemory = (): { readonly memory: number; readonly heap: number 
   return { memory, heap: getHeapStatistics().heap_size_limit }
 }
 
-/** The total size of a directory's files at any depth, ignoring files that are deleted meanwhile. */
+/** Returns the total size of a directory's files at any depth. Files that are deleted meanwhile are ignored. */
 export const directoryBytes = async (path: string): Promise<number> => {
   const names = await readdir(path).catch(() => [])
   const sizes = await Promise.all(
@@ -33,7 +33,7 @@ export const directoryBytes = async (path: string): Promise<number> => {
   return sizes.reduce((sum, size) => sum + size, 0)
 }
 
-/** The size of a directory and of its file system; undefined if the system does not report it. */
+/** Returns the size of a directory and of its file system. Undefined if the system does not report it. */
 export const diskUsage = async (path: string) => {
   const system = await statfs(path).catch(() => undefined)
   if (system === undefined) return undefined

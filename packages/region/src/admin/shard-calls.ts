@@ -1,9 +1,11 @@
-/** The calls of operators that each shard answers, wherever it runs. */
+/**
+ * The operator calls that each shard answers, such as status and repair. `whole-region.ts` routes them to its owner.
+ */
 import type { EventKind } from '@sojourn/core/internal'
 import type { EventPage, Replica, ReplicaStatus } from '@sojourn/replica'
 import { DIGEST_SLICES, type EventPosition, type RecentSession } from '@sojourn/wire'
 
-/** A shard by its number, and the number of shards. */
+/** A shard's number, and the total number of shards. */
 export interface ShardAt {
   readonly shard: number
   readonly shards: number
@@ -17,24 +19,24 @@ export interface SliceDigest {
 
 interface EventsAsked extends EventPosition {
   readonly kinds: readonly EventKind[] | undefined
-  /** A sink that also gets the events. */
+  /** A sink to which the events are also replayed. */
   readonly sink: string | undefined
 }
 
-/** Slices and shards both divide keys by their first bits. */
+/** Returns the shard of a digest slice. Slices and shards both divide keys by their first bits. */
 export const shardOfSlice = (slice: number, shards: number): number => Math.floor((slice * shards) / DIGEST_SLICES)
 
 export interface LatestSessions {
-  /** The latest first, each with the sequence of its last commit. */
+  /** The latest session first, each with the sequence number of its last commit. */
   readonly sessions: readonly { readonly sequence: number; readonly session: RecentSession }[]
-  /** Further sessions are below this sequence; 0 if there are none. */
+  /** The next page starts below this sequence number. 0 if there are no more sessions. */
   readonly rest: number
 }
 
-/** Records that are read beyond a page, because the index does not know that a subject's cutoff has ended them. */
+/** How many ended sessions a page may skip. The index does not know that a subject's cutoff has ended them. */
 const MAX_SKIPPED = 256
 
-/** @param before a sequence for each shard */
+/** Returns a page of the most recently written sessions. @param before a sequence number for each shard */
 const latest = async (
   replica: Replica,
   { shard }: ShardAt,

@@ -1,4 +1,4 @@
-/** Takes the calls of operators to the shards and processes of the region, and answers those of other processes. */
+/** Routes an operator's calls to all shards or processes of a region, and answers such calls from other processes. */
 import { ByteReader, ByteWriter, isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { endsCopy } from '@sojourn/store'
@@ -7,9 +7,9 @@ import { type AskOwner, beginList, isMoved } from '../routing/router.js'
 import { moved } from '../shards/own-shard.js'
 import { SHARD_CALLS } from './shard-calls.js'
 
-/** How long a call waits for a shard that moves. */
+/** How long a call waits for a shard that is changing its owner. */
 const MOVE_MS = 10_000
-/** Attempts to copy a shard that moves each time. */
+/** How often a backup starts a shard again, if the shard keeps changing its owner. */
 const MAX_COPIES = 5
 
 /** Calls by their names. Arguments and results are sent as JSON. */
@@ -17,11 +17,11 @@ interface Calls {
   readonly [name: string]: (...args: never) => unknown
 }
 
-/** The arguments of a shard's call, after the replica and its place. */
+/** The arguments of a shard's call, without the replica and its shard number. */
 type ArgumentsOf<F extends Calls[string]> = Parameters<F> extends [unknown, unknown?, ...infer A] ? A : never
 type ResultOf<F extends Calls[string]> = Awaited<ReturnType<F>>
 
-/** @param of the number of shards as the caller knows it, which earlier versions do not send */
+/** `of` is the number of shards that the caller expects. Earlier versions do not send it. */
 type Request =
   | { readonly server: string; readonly args: readonly unknown[] }
   | ShardRequest
@@ -54,34 +54,34 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   readonly #process: Calls
   readonly #shard: Calls
 
-  /** @param process lacks the calls that only other processes answer */
+  /** @param process this process's calls. An app lacks those that only servers answer */
   constructor(region: Region, process: Partial<P>, shard?: S) {
     this.#region = region
     this.#process = process as Calls
     this.#shard = shard ?? SHARD_CALLS
   }
 
-  /** The number of shards. Not by the roster, which is empty just after a move. */
+  /** The number of shards. It comes from the storage, because the roster is empty just after a move. */
   get count(): number {
     return this.#region.storage.shards
   }
 
-  /** True for a request about this process that it cannot answer. */
+  /** True for a request that only a server can answer, if this process is none. */
   isForServers(request: unknown): boolean {
-    const asked = request as Request
-    return 'server' in asked && !Object.hasOwn(this.#process, asked.server)
+    const received = request as Request
+    return 'server' in received && !Object.hasOwn(this.#process, received.server)
   }
 
   /** Answers another process of the region. */
   async *answer(request: unknown): AsyncGenerator<Uint8Array> {
-    const asked = request as Request
-    if ('server' in asked) yield json(await callIn(this.#process, asked.server)(...asked.args))
-    else if ('call' in asked) yield json(await this.#here(asked))
-    else for await (const rows of this.#rowsHere(asked.rowsOf, asked.of)) yield encodeRows(rows)
+    const received = request as Request
+    if ('server' in received) yield json(await callIn(this.#process, received.server)(...received.args))
+    else if ('call' in received) yield json(await this.#callHere(received))
+    else for await (const rows of this.#rowsHere(received.rowsOf, received.of)) yield encodeRows(rows)
   }
 
-  /** The results of the shards that run here. */
-  async #here({ call: name, shards: numbers, of: shards = this.count, args }: ShardRequest): Promise<unknown> {
+  /** Performs a call on those of the requested shards that run in this process. */
+  async #callHere({ call: name, shards: numbers, of: shards = this.count, args }: ShardRequest): Promise<unknown> {
     const { replicas } = this.#region
     const call = callIn(this.#shard, name)
     const answers = numbers.map(async (shard) => {
@@ -98,9 +98,9 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   }
 
   /**
-   * Makes a call on some shards. Waits for shards that move.
-   * @param numbers default: all
-   * @returns the results by the number of the shard
+   * Performs a call on some shards, and waits for those that are changing their owner.
+   * @param numbers default: all shards
+   * @returns the results by shard number
    * @throws UNAVAILABLE if no process runs a shard; LINK_VERSION
    */
   async onShards<N extends keyof S & string>(
@@ -111,12 +111,15 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     const of = this.count
     const ask = async (owner: Member | undefined, shards: readonly number[]) => {
       const request = { call, shards, of, args }
-      return (await (owner ? this.#answerOf(owner.id, request) : this.#here(request))) as Record<number, ResultOf<S[N]>>
+      return (await (owner ? this.#answerOf(owner.id, request) : this.#callHere(request))) as Record<
+        number,
+        ResultOf<S[N]>
+      >
     }
     return this.#askOwners(numbers, of, ask)
   }
 
-  /** Follows a move that keeps the number of shards. */
+  /** Asks the owners, and retries in the new location after a move that keeps the number of shards. */
   async #askOwners<T>(numbers: readonly number[], of: number, ask: AskOwner<T>): Promise<ReadonlyMap<number, T>> {
     const { place } = this.#region
     const changed = `the region has changed from ${of} to ${this.count} shards meanwhile. Try again`
@@ -148,7 +151,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     }
   }
 
-  /** Makes a call on one process. Undefined if it does not answer. */
+  /** Performs a call on one process. Returns undefined if it does not answer. */
   async onProcess<N extends keyof P & string>(
     id: string,
     name: N,
@@ -164,7 +167,9 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     }
   }
 
-  /** Makes a call on every process, this one first, including those that have just started. Silent ones are left out. */
+  /**
+   * Performs a call on every process, even one that has just started. This one comes first; silent ones are left out.
+   */
   async onProcesses<N extends keyof P & string>(
     name: N,
     ...args: Parameters<P[N]>
@@ -177,7 +182,8 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   }
 
   /**
-   * The rows of all shards, one after the other. Each ends with its state. Of rows with the same key, the last counts.
+   * Yields the rows of all shards for a backup. Each shard ends with its state row. If a key repeats, its last row
+   * counts.
    * @param of the number of shards that the caller expects
    * @throws UNAVAILABLE if that number changes, or a shard has no owner; STORE_CORRUPT if records are missing
    */
@@ -185,7 +191,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     for (let shard = 0; shard < of; shard++) yield* this.#rowsOf(shard, of, skipsCorrupt)
   }
 
-  /** If the shard moves meanwhile, its new owner copies it again. */
+  /** Yields one shard's rows. If the shard changes its owner meanwhile, the new owner starts again. */
   async *#rowsOf(shard: number, of: number, skipsCorrupt: boolean): AsyncGenerator<readonly Row[]> {
     const begin = async (owner: Member | undefined) => ({
       [shard]: await beginList(owner ? this.#rowsAt(owner, shard, of) : this.#rowsHere(shard, of)),
@@ -202,7 +208,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
         if (attempt < MAX_COPIES && (isMoved(error) || isSojournError(error, 'STORE_FAILED'))) continue
         if (!(skipsCorrupt && isSojournError(error, 'STORE_CORRUPT') && endsCopy(last))) throw error
       }
-      // The state is in the last part, and only a whole copy may have it.
+      // The last part has the state row, so it is held back until the copy is known to be complete.
       return yield last
     }
   }

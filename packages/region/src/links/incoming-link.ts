@@ -1,4 +1,7 @@
-/** A link for a shard that another process runs. Passes its frames on in both directions. */
+/**
+ * Relays a *link*, a connection from another region, to the process that runs its shard. A region has one address, so a
+ * link can arrive at any process. The relay finds the owner, and passes frames both ways with backpressure.
+ */
 import {
   type Clock,
   type Connection,
@@ -11,20 +14,20 @@ import {
 import { decodeMessage } from '@sojourn/wire'
 import { encodeHeader } from './relayed-links.js'
 
-/** The links of a process, and the ways to the others. */
+/** The access of a relay to this process's replicas, and to the other processes. */
 export interface IncomingLinkHost {
   readonly clock: Clock
-  /** How long it may take until the process that runs the shard has answered. */
+  /** How long the shard's owner may take to answer. */
   readonly timeoutMs: number
-  /** Bytes that wait in one direction before the process stops reading. */
+  /** The relay stops reading when this many bytes wait in one direction. */
   readonly maxBufferedBytes: number
   readonly maxFrameBytes: number
   readonly token: string
-  /** The replica of the shard, if this process runs it now. */
+  /** Hands the connection to the shard's replica. Returns undefined if this process does not run it. */
   accept(shard: number, connection: Connection): ConnectionHandler | undefined
-  /** Connects to the process that runs the shard. Undefined while there is none. */
+  /** Connects to the shard's owner. Returns undefined while there is none. */
   dial(shard: number, handler: ConnectionHandler): Connection | undefined
-  /** Reads the roster. Resolves after the next change of a shard or a process. */
+  /** Refreshes the roster, and resolves after the next change of a shard or a process. */
   changed(): Promise<void>
 }
 
@@ -34,9 +37,9 @@ export class IncomingLink implements ConnectionHandler {
   readonly #shard: number
   readonly #timeout: Timer
   #greeting: Uint8Array | undefined
-  /** Takes the frames of the other side, once a process has answered its greeting. */
+  /** Receives the other region's frames, once an owner has answered its greeting. */
   #next: Pick<ConnectionHandler, 'received' | 'drained'> | undefined
-  /** Ends the other connection of the relay. */
+  /** Closes the relay's connection to the owner. */
   #hangUp: ConnectionHandler['closed'] | undefined
   #isOver = false
 
@@ -68,24 +71,24 @@ export class IncomingLink implements ConnectionHandler {
     this.#next?.drained()
   }
 
-  closed(why: string, code?: ErrorCode, fault?: ConnectionFault): void {
+  closed(reason: string, code?: ErrorCode, fault?: ConnectionFault): void {
     this.#isOver = true
     this.#timeout.cancel()
     const hangUp = this.#hangUp
     this.#hangUp = undefined
-    hangUp?.(why, code, fault)
+    hangUp?.(reason, code, fault)
   }
 
-  /** Ends the connection to the other region, which dials again. */
-  #close(why: string): void {
+  /** Closes the connection to the other region, which then dials again. */
+  #close(reason: string): void {
     if (this.#isOver) return
-    this.closed(why)
-    // A connection that reads nothing would not notice the answer to the close.
+    this.closed(reason)
+    // A paused connection would not read the reply to its close frame.
     this.#connection.resume?.()
-    this.#connection.close(why)
+    this.#connection.close(reason)
   }
 
-  /** Tries the process that runs the shard, until one has answered. */
+  /** Offers the greeting to the shard's current owner, until one answers. */
   async #find(greeting: Uint8Array): Promise<void> {
     while (!this.#isOver) {
       const changed = this.#host.changed()
@@ -93,7 +96,7 @@ export class IncomingLink implements ConnectionHandler {
       if (own) {
         this.#timeout.cancel()
         this.#next = own
-        this.#hangUp = (...why) => own.closed(...why)
+        this.#hangUp = (...reason) => own.closed(...reason)
         own.received(greeting)
         return
       }
@@ -102,7 +105,7 @@ export class IncomingLink implements ConnectionHandler {
     }
   }
 
-  /** Resolves with true when the owner has answered, or with false when it ended before. */
+  /** Resolves to true when the owner has answered, or to false if the connection closed first. */
   #relay(greeting: Uint8Array): Promise<boolean> {
     const host = this.#host
     const peer = this.#connection
@@ -125,20 +128,20 @@ export class IncomingLink implements ConnectionHandler {
           resolve(true)
         },
         drained: () => this.#resume(peer, owner!),
-        closed: (why, _code, fault) => {
+        closed: (reason, _code, fault) => {
           this.#hangUp = undefined
-          const isAway = fault !== undefined || why.startsWith('SHARD_MOVED')
+          const isAway = fault !== undefined || reason.startsWith('SHARD_MOVED')
           if (this.#next || !isAway)
-            this.#close(isAway ? `LINK_CLOSED: the process of shard ${this.#shard} ended` : why)
+            this.#close(isAway ? `LINK_CLOSED: the process of shard ${this.#shard} ended` : reason)
           resolve(false)
         },
       })
       if (owner === undefined) return resolve(false)
-      this.#hangUp = (why, code) => owner.close(code === undefined ? why : `${code}: ${why}`)
+      this.#hangUp = (reason, code) => owner.close(code === undefined ? reason : `${code}: ${reason}`)
     })
   }
 
-  /** Sends a frame on, and stops reading while too much waits. */
+  /** Forwards a frame, and stops reading while too many bytes wait. */
   #pass(frame: Uint8Array, from: Connection, to: Connection): void {
     const { maxBufferedBytes, maxFrameBytes } = this.#host
     to.send(frame)
@@ -149,13 +152,13 @@ export class IncomingLink implements ConnectionHandler {
       this.#close('LINK_OVERLOADED: the other side of the link reads too slowly')
   }
 
-  /** Called when `to` has sent some data. */
+  /** Reads again once `to` has sent enough of its buffer. */
   #resume(from: Connection, to: Connection): void {
     if (to.bufferedBytes <= this.#host.maxBufferedBytes) from.resume?.()
   }
 }
 
-/** The region for which a greeting speaks. Empty for an invalid one, which the owner of the shard refuses. */
+/** Returns the region that a greeting names. Empty for an invalid greeting, which the shard's owner refuses. */
 const regionIn = (greeting: Uint8Array): string => {
   try {
     const message = decodeMessage(greeting, greeting.length)

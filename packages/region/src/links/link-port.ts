@@ -1,17 +1,17 @@
 /**
- * The port on which a process accepts links. It stays open while the region moves. The processes of a machine may be
- * given the same port: one has it, and another takes it over when that one ends.
+ * The port on which a process accepts links from other regions. It stays open while the region moves. The processes of
+ * a machine may be given the same port: one binds it, and another takes it over when that process exits.
  */
 import { hostname } from 'node:os'
 import { type Connection, type ConnectionHandler, type Listener, type Member, Task } from '@sojourn/core/internal'
 import { CertificateWatch } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
-import { NOBODY } from '../process-sockets.js'
+import { NO_CONNECTIONS } from '../process-sockets.js'
 import type { Processes } from '../routing/processes.js'
 
-/** How often a process tries to get the port. Milliseconds. */
+/** How often a process tries to bind the port. */
 const RETRY_MS = 200
-/** How long another process may take to say if it has the port. Milliseconds. */
+/** How long another process may take to say whether it has the port. */
 const ANSWER_MS = 1_000
 /** Attempts to find the process that has the port, before we assume that another program has it. */
 const MAX_ATTEMPTS = 5
@@ -31,7 +31,7 @@ export class LinkPort {
   readonly #task: Task
   #opening: Promise<void> | undefined
   #listener: Listener | undefined
-  /** The error while somebody else has the port. */
+  /** The error of the last attempt, while another process or program has the port. */
   #inUse: unknown
 
   constructor(settings: RegionSettings, accept: Accept, failed: (error: unknown) => void) {
@@ -48,12 +48,12 @@ export class LinkPort {
     return this.#listener?.address ?? this.#settings.links.listen
   }
 
-  /** Unauthenticated connections of other regions to this process, and those closed to make room for newer ones. */
+  /** Unauthenticated connections from other regions, and the number evicted in favor of newer ones. */
   get unauthenticated(): NonNullable<Listener['unauthenticated']> {
-    return this.#listener?.unauthenticated ?? NOBODY
+    return this.#listener?.unauthenticated ?? NO_CONNECTIONS
   }
 
-  /** @throws INVALID_OPTION if it cannot listen on the address, unless somebody else does */
+  /** Binds the port, or keeps retrying while it is in use. @throws INVALID_OPTION for any other failure */
   listen(): Promise<void> {
     this.#certificates.start()
     this.#opening ??= this.#task.track(this.#listen())
@@ -72,19 +72,19 @@ export class LinkPort {
     }
   }
 
-  /** Answers the question of {@link check}. */
+  /** Answers another process's {@link check}. */
   has({ linkPort, machine }: PortRequest): boolean {
     return machine === hostname() && this.#listener?.address.port === linkPort
   }
 
-  /** @param others the other processes of the region @throws INVALID_OPTION if another program uses the port */
+  /** Checks that a port in use belongs to one of the `others`. @throws INVALID_OPTION if another program has it */
   async check(others: () => readonly Member[], processes: Processes): Promise<void> {
-    // While one process takes the port over from another one, none has it.
+    // Retry, because no process has the port while one takes it over from another.
     for (let attempt = 1; this.#inUse !== undefined; attempt++) {
       const request: PortRequest = { linkPort: this.address!.port, machine: hostname() }
       const answers = others().map((other) => processes.askOnce(other, request).catch(() => undefined))
       const late = this.#task.sleep(ANSWER_MS).then(() => [undefined])
-      // A process that does not answer may have it.
+      // A process that does not answer may have the port.
       if ((await Promise.race([Promise.all(answers), late])).some((answer) => answer !== false)) return
       if (answers.length === 0 || attempt === MAX_ATTEMPTS) throw this.#inUse
       await this.#task.sleep(RETRY_MS, true)

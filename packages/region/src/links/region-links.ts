@@ -1,4 +1,7 @@
-/** Links the shards that this process runs to those of other regions, and passes on links for shards that it does not run. */
+/**
+ * Connects each shard to the same shard in other regions. All shards share one listener and one transport. The URL of a
+ * *link* names its shard, and a link for a shard that runs in another process is relayed there.
+ */
 import { createHmac } from 'node:crypto'
 import type { Connection, ConnectionHandler, Transport } from '@sojourn/core/internal'
 import type { ReplicaOptions } from '@sojourn/replica'
@@ -11,7 +14,7 @@ import {
   shardUrl,
   splitProofIn,
 } from '@sojourn/wire'
-import { NOBODY, type ProcessSockets } from '../process-sockets.js'
+import { NO_CONNECTIONS, type ProcessSockets } from '../process-sockets.js'
 import { IGNORED } from '../routing/process-requests.js'
 import { type MemberSettings, type ProcessToken, processToken } from '../routing/processes.js'
 import { moved } from '../shards/own-shard.js'
@@ -26,9 +29,8 @@ export interface LinkHooks {
   readonly met: (shards: number) => void
 }
 
-/** The settings of a region in one place. */
 interface LinksSettings extends MemberSettings {
-  /** True if the region may have had fewer shards, as its peers may still have. */
+  /** True after a move or split, when the region's peers may still have fewer shards. */
   readonly hasMoved: boolean
 }
 
@@ -36,7 +38,7 @@ export class RegionLinks {
   readonly #settings: LinksSettings
   readonly #shards: () => Shards
   readonly #hooks: LinkHooks
-  /** The replicas that run here, by the numbers of their shards. */
+  /** The accept function of each replica in this process, by its shard. */
   readonly #replicas = new Map<number, Accept>()
   readonly #token: ProcessToken
   readonly #relaying: IncomingLinkHost
@@ -77,23 +79,23 @@ export class RegionLinks {
     return { shard, shards: this.#shards().count }
   }
 
-  /** The options for the links of a shard's replica. */
+  /** Returns the options for the links of a shard's replica. */
   optionsOf(shard: number): Pick<ReplicaOptions, 'listen' | 'secret' | 'acceptedSecret' | 'subjectKey' | 'tls'> {
     const { replica, links } = this.#settings
     const { secret, listen } = links
     if (secret === undefined) return { tls: undefined }
     return {
-      // The transport has the certificates.
+      // The shared transport has the certificates.
       tls: undefined,
       secret: secretOf(secret, this.#nameOf(shard)),
       acceptedSecret: replica.acceptedSecret && secretOf(replica.acceptedSecret, this.#nameOf(shard)),
       subjectKey: replica.subjectKey ?? secret,
-      // Another process may accept links for this shard.
+      // The replica always listens, because another process may relay links to it.
       listen: listen ?? { port: 0 },
     }
   }
 
-  /** The transport of a shard's replica. */
+  /** Returns the view of the shared transport for one shard's replica. */
   transportOf(shard: number): Transport {
     const { transport } = this.#settings.links
     const replicas = this.#replicas
@@ -105,9 +107,9 @@ export class RegionLinks {
         const isFirst = () => replicas.get(shard) === accept && shard === Math.min(...replicas.keys())
         return {
           address: listener.address ?? at,
-          // The shards share the listener, so only one of them shows its figures.
+          // The shards share the listener, so only one of them reports its figures.
           get unauthenticated() {
-            return isFirst() ? listener.unauthenticated : NOBODY
+            return isFirst() ? listener.unauthenticated : NO_CONNECTIONS
           },
           async close() {
             if (replicas.get(shard) === accept) replicas.delete(shard)
@@ -123,21 +125,21 @@ export class RegionLinks {
     return shardUrl(url, name, hasMoved ? splitProofOf(links.secret!, name.shards) : undefined)
   }
 
-  /** The same handler of a dialed connection. A region that refuses it may have been split. */
+  /** Wraps the handler of a dialed connection, to learn from a refusal that the other region was split. */
   #watching(handler: ConnectionHandler): ConnectionHandler {
     return {
       opened: () => handler.opened(),
       received: (frame) => handler.received(frame),
       drained: () => handler.drained(),
-      closed: (why, code, fault) => {
-        const shards = refusingShards(why)
+      closed: (reason, code, fault) => {
+        const shards = refusingShards(reason)
         if (shards !== undefined) this.#hooks.met(shards)
-        handler.closed(why, code, fault)
+        handler.closed(reason, code, fault)
       },
     }
   }
 
-  /** True if a caller, who is not authenticated, proves that a region has been split into so many shards. */
+  /** True if the URL proves that the dialing region was split into `shards`. The caller is not authenticated yet. */
   #isSplit(url: string | undefined, shards: number): boolean {
     const proof = splitProofIn(url)
     const secrets = [this.#settings.links.secret, this.#settings.replica.acceptedSecret]
@@ -150,7 +152,7 @@ export class RegionLinks {
     const dialed = linkShard(connection.url)
     if (dialed.shards > count && this.#isSplit(connection.url, dialed.shards)) this.#hooks.met(dialed.shards)
     const refusal = shardRefusal(dialed, { shard: 0, shards: count })
-    // A replica refuses the link, when it knows the region, so that its status shows the reason.
+    // Even a link that must be refused goes to a replica, so that the replica's status shows the reason.
     const shard = dialed.shard < count ? dialed.shard : 0
     const link = withoutUrl(connection, {
       pause: () => connection.pause?.(),
@@ -161,7 +163,7 @@ export class RegionLinks {
     return this.#relaying.accept(shard, link) ?? new IncomingLink(this.#relaying, link, shard)
   }
 
-  /** Accepts a link from another process of this region. */
+  /** Accepts a link that another process of this region relays. */
   #takeRelayed(header: RelayHeader, connection: Connection): ConnectionHandler {
     const isKnown = this.#token.accepts(header.token)
     if (isKnown) connection.authenticated?.()
@@ -172,7 +174,7 @@ export class RegionLinks {
   }
 }
 
-/** The secret of a shard, so that no link can join different shards. That of an undivided region is the region's. */
+/** Derives a shard's secret, so that no link can join different shards. A single shard uses the region's secret. */
 const secretOf = (secret: string, { shard, shards }: LinkShard): string =>
   shards === 1 ? secret : createHmac('sha256', secret).update(`shard ${shard}/${shards}`).digest('base64url')
 

@@ -1,24 +1,24 @@
-/** Takes links from other processes of the region, over the sockets on which they also send calls. */
+/** The owner's side of a relayed link (see `incoming-link.ts`). It arrives on the socket for calls, behind a header. */
 import type { Connection } from '@sojourn/core/internal'
 import { jsonIn, type SocketConnection, type SocketHandler } from '@sojourn/net'
 import type { ProcessSockets } from '../process-sockets.js'
 import { byFirstFrame } from '../routing/process-requests.js'
 
-/** No client begins like this. */
+/** Tells a relay header from the first frame of a client. */
 const MAGIC = Buffer.from('sojourn-relay ')
 
 export interface RelayHeader {
-  /** Shows that the sender is a process of the region. */
+  /** Proves that the sender is a process of the region. */
   readonly token: string
   readonly shard: number
-  /** The reason why the other side must not speak for the region in its greeting. See `refusalOf` of `Connection`. */
+  /** Set if the relaying process has a reason to refuse the link, such as a certificate of another region. */
   readonly refusal?: string | undefined
 }
 
 export const encodeHeader = (header: RelayHeader): Uint8Array =>
   Buffer.concat([MAGIC, Buffer.from(JSON.stringify(header))])
 
-/** Undefined if the frame is no header. */
+/** Returns undefined if the frame is no relay header. */
 export const headerIn = (frame: Uint8Array): RelayHeader | undefined => {
   const bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength)
   if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return undefined
@@ -28,13 +28,13 @@ export const headerIn = (frame: Uint8Array): RelayHeader | undefined => {
   return isHeader ? { token, shard: shard!, refusal } : undefined
 }
 
-/** An empty frame from the owner of a shard: it has authenticated the other side. Links send none. */
+/** The owner sends this empty frame when it has authenticated the other region. Links send no empty frames. */
 const AUTHENTICATED = new Uint8Array()
 
-/** Returns the handler for a link that another process passes on. */
+/** Returns the handler for a link that another process relays. */
 type Take = (header: RelayHeader, connection: SocketConnection) => SocketHandler
 
-/** @param maxFrameBytes the limit of frames on links */
+/** Makes the sockets between processes accept relayed links, too. @param maxFrameBytes the limit for link frames */
 export const withRelayedLinks = (sockets: ProcessSockets, maxFrameBytes: number, take: Take): ProcessSockets => ({
   dial: sockets.dial,
   listen: (options, accept) =>
@@ -56,6 +56,6 @@ export const withoutUrl = (connection: Connection, more: Partial<Connection>): C
   ...more,
 })
 
-/** The owner's end of a link that another process accepted. */
+/** Wraps a relayed connection for the owner's replica. */
 export const relayedConnection = (connection: Connection, { refusal }: RelayHeader): Connection =>
   withoutUrl(connection, { authenticated: () => connection.send(AUTHENTICATED), refusalOf: () => refusal })

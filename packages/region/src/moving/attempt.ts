@@ -1,31 +1,32 @@
 /**
- * One attempt to switch, in a process that runs shards (ADR 52).
+ * One attempt at the *switch* of a move, in a process that runs shards (ADR 52). The process pauses its shards, copies
+ * their last changes, and freezes them. That is its vote in a two-phase commit, which the coordinator decides.
  *
- *     sealing ──▶ sealed ──▶ over     the note of the attempt decides: see `decide`
- *     sealing ──▶ over                without this process's word, the attempt cannot succeed
+ *     freezing ──▶ frozen ──▶ over    a write-once note in the old location has the outcome: see `decide`
+ *     freezing ──▶ over               without this process's vote, the attempt cannot succeed
  */
 import { deferred, isSojournError, pause, SojournError, sleep, Task } from '@sojourn/core/internal'
 import type { Reserved } from '../shards/shard-state.js'
 import type { Copies, Copy } from './copies.js'
 import { type Departure, decide } from './move-notes.js'
 
-/** After this time an attempt is given up, before the waiting calls reach their default timeout. Milliseconds. */
+/** An attempt is abandoned after this time, before the waiting calls reach their default timeout. */
 export const ATTEMPT_MS = 3_000
-/** How long open calls may wait for other regions. Milliseconds. */
+/** How long open calls may wait for other regions. */
 const QUORUM_MS = 1_000
-/** Linked regions begin at about the same time, and need each other for the quorums of their last calls. */
+/** Linked regions switch at about the same time. They stay linked this long, for the quorums of their last calls. */
 const LINGER_MS = 200
-/** The pause while the storage does not answer. Milliseconds. */
+/** The pause between attempts to reach the storage. */
 const RETRY_MS = 250
 
 export class SwitchAttempt {
   readonly id: string
-  /** The numbers of the shards that are sealed. */
+  /** The vote: it resolves to the numbers of the shards that this process has frozen. */
   readonly frozen: Promise<number[]>
   readonly #copies: Copies
   readonly #left: (departure: Departure) => void
   readonly #timeout: Task
-  /** Lets the copies go on. */
+  /** Resolved to let the copy loop continue. */
   readonly #released = deferred()
   #state: 'freezing' | 'frozen' | 'over' = 'freezing'
   #paused: readonly Copy[] = []
@@ -49,7 +50,7 @@ export class SwitchAttempt {
       } catch (error) {
         vote.reject(error)
         await this.stay()
-        // A write may have failed in the middle.
+        // A write may have failed halfway, so the copies start again.
         if (!isSojournError(error, 'SHARD_MOVED')) await copies.dropAll()
       }
       await this.#released.promise
@@ -63,7 +64,7 @@ export class SwitchAttempt {
   async #freeze(copies: readonly Copy[]): Promise<number[]> {
     const { target, context } = this.#copies
     const { settings, from, host } = context
-    // All steps are awaited, so that none runs beside the next round of copying.
+    // Waits for all steps even after a failure, so that none overlaps the next round of copying.
     const each = async (step: (copy: Copy) => Promise<unknown>) => {
       if (this.isOver) throw OVER
       const failed = (await Promise.allSettled(copies.map(step))).find(({ status }) => status === 'rejected')
@@ -88,7 +89,7 @@ export class SwitchAttempt {
     return copies.map(({ own }) => own.number)
   }
 
-  /** Ends the attempt, unless it has succeeded. Until the storage answers, the shards must stay sealed. */
+  /** Aborts the attempt, unless it has succeeded. The shards must stay frozen until the storage answers. */
   async #giveUp(): Promise<void> {
     while (!this.isOver && !this.#timeout.isClosed) await this.#settle().catch(() => this.#timeout.sleep(RETRY_MS))
   }
@@ -102,7 +103,7 @@ export class SwitchAttempt {
     } else await this.stay()
   }
 
-  /** The region stays, and the shards take calls again. */
+  /** Ends an attempt that has failed. The shards take calls again. */
   async stay(): Promise<void> {
     if (this.#end()) return
     await Promise.all(
@@ -116,8 +117,8 @@ export class SwitchAttempt {
   }
 
   /**
-   * The region has moved, or may have, so the shards never take calls again.
-   * @returns their successors, if it has moved in this attempt
+   * Ends an attempt after which the region has moved, or may have. The shards never take calls again.
+   * @returns the shards in the new location, if this attempt has moved the region
    */
   leave(departure?: Departure): Map<number, Reserved> | undefined {
     const isFrozen = this.#state === 'frozen'
@@ -128,7 +129,7 @@ export class SwitchAttempt {
     return reserved
   }
 
-  /** Returns true if it was over already. */
+  /** Returns true if the attempt was already over. */
   #end(): boolean {
     const wasOver = this.isOver
     this.#state = 'over'
@@ -136,7 +137,7 @@ export class SwitchAttempt {
     return wasOver
   }
 
-  /** If the outcome cannot be found out, the next owners of the shards do that. */
+  /** If the outcome cannot be read now, the shards' next owners read it. */
   async close(): Promise<void> {
     if (!this.isOver) await this.#settle().catch(() => this.leave())
   }

@@ -1,4 +1,7 @@
-/** The owner of shard 0 collects the progress of all processes, and begins the switch when all are ready (ADR 52). */
+/**
+ * Coordinates a move, in the process that runs shard 0 (ADR 52). It polls the progress of all processes. When every
+ * shard is copied, it asks the owners to freeze their shards, stores the decision to switch, and announces it.
+ */
 import { type Member, pause, SojournError } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
 import { isRestored } from '../restored-region.js'
@@ -10,7 +13,7 @@ import { Failures, textOf } from './failures.js'
 import { type Departure, decide, randomId } from './move-notes.js'
 import type { MoveContext, MoveTarget } from './target.js'
 
-/** How long a process may take to report. Milliseconds. */
+/** How long a process may take to report. */
 const REPORT_MS = 2_000
 
 const RESTORED = 'the region was restored, and has not caught up with its peers. Restore it with --shards instead'
@@ -19,11 +22,11 @@ const RESTORED = 'the region was restored, and has not caught up with its peers.
 export type Summary = Pick<MoveStatus, 'state' | 'copied' | 'total' | 'reasons'>
 
 export interface Report {
-  /** The id of the place that the process has joined. */
+  /** The id of the new location that the process has joined. */
   readonly target: string | undefined
   readonly shards: Copies['progress']
   readonly failure: string | undefined
-  /** True if it has met a region that has the wanted number of shards. */
+  /** True if the process has met a linked region that is already split, so that this region need not wait for it. */
   readonly isBehind: boolean
 }
 
@@ -44,7 +47,7 @@ export class Coordinator {
     this.#failures = new Failures(context)
   }
 
-  /** @param first shard 0, whose links speak for the region */
+  /** @param first shard 0, whose links tell the other regions that this one is ready to split */
   async step(first: OwnShard, target: MoveTarget): Promise<void> {
     const { from } = this.#context
     const { shards } = from
@@ -83,7 +86,7 @@ export class Coordinator {
       const votes = owners.map((owner) => this.#ask(owner, { move: 'seal', attempt }, ATTEMPT_MS) as Promise<number[]>)
       const frozen = new Set((await Promise.all(votes)).flat())
       if (frozen.size < from.shards.count) throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
-      // A directory is synced before the switch, and no standby replaces it.
+      // Only a database can lose the switch in a failover. A directory is synced, and has no standby.
       const keptUntil = storage.leaseMs === undefined ? undefined : Math.ceil(settings.clock.now() + settings.keepMs)
       const { place, shards, isSplit } = desired
       const proposal = { attempt, to, placeName: place.placeName, shards, isSplit, keptUntil }

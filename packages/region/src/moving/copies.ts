@@ -1,4 +1,7 @@
-/** The copies of the shards that this process runs: one loop fills them in turns, and then keeps them up to date. */
+/**
+ * Copies this process's shards to a move's new location while they serve. Each shard has one *successor* there, or
+ * several after a split. One loop fills the successors round-robin, and then keeps them up to date until the switch.
+ */
 import { nextTick, type OpenedStorage, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
 import { proveOwnership, ShardCopy } from '@sojourn/replica'
 import { wipe } from '@sojourn/store'
@@ -11,16 +14,16 @@ import { withStorage } from './locate.js'
 import { readMoveNotes } from './move-notes.js'
 import type { MoveContext, MoveTarget } from './target.js'
 
-/** The pause while all copies have caught up. Its changes are copied while calls wait. Milliseconds. */
+/** The pause between rounds once all copies have caught up. The switch must copy the changes of one such pause. */
 const FOLLOW_MS = 100
 
 const MB = 1024 * 1024
-/** A copy leaves this much space, because the region may run on the same disk. */
+/** A copy leaves this much space free, because the region may run on the same disk. */
 const SPARE_BYTES = 32 * MB
 /** Compactions need space, too. */
 const SPACE_FACTOR = 1.5
 
-/** The check of long work for a shard. It throws REPLICA_CLOSED once the task is closed, or the shard leaves. */
+/** Returns a function with which long work checks for cancellation. It throws once the task or the shard closes. */
 const checkFor = (task: Task, own: OwnShard) => (): void => {
   if (task.isClosed || own.isLeaving) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
 }
@@ -40,9 +43,9 @@ export class Copies {
   readonly #changed: () => void
   readonly #copies = new Map<OwnShard, Copy>()
   readonly #task: Task
-  /** The end of the running round, or of what holds the copies. */
+  /** Serializes the rounds of the loop, and the work passed to {@link holding}. */
   #queue: Promise<unknown> = Promise.resolve()
-  /** False while no copy may begin. */
+  /** False while the processes disagree about the move. */
   mayBegin = false
 
   /** @param changed called when a copy has caught up or failed */
@@ -55,7 +58,7 @@ export class Copies {
     void this.#task.track(this.#run())
   }
 
-  /** One for each shard that this process runs. */
+  /** The progress of each shard that this process runs. */
   get progress() {
     return this.context.from.shards.all.map((own) => {
       const copy = this.#copies.get(own)
@@ -65,14 +68,14 @@ export class Copies {
     })
   }
 
-  /** Runs work between two rounds. */
+  /** Runs `work` between two rounds of the loop, which waits for it. */
   holding<T>(work: (copies: readonly Copy[]) => Promise<T>): Promise<T> {
     const working = this.#queue.then(() => work([...this.#copies.values()]))
     this.#queue = working.catch(() => {})
     return working
   }
 
-  /** Ends the pause. */
+  /** Starts the next round now, unless the loop is backing off. */
   wake(): void {
     if (this.failures.text === undefined) this.#task.wake()
   }
@@ -84,7 +87,7 @@ export class Copies {
     }
   }
 
-  /** Returns the pause until the next round. */
+  /** Advances every copy by one step, and returns the pause until the next round. */
   async #round(): Promise<number> {
     for (const [own, copy] of this.#copies) if (own.isLeaving) await this.#drop(copy)
     let pauseMs = FOLLOW_MS
@@ -103,7 +106,7 @@ export class Copies {
     return pauseMs
   }
 
-  /** Returns false if more is to be copied at once. */
+  /** Returns false if more records are waiting to be copied. */
   async #step(own: OwnShard): Promise<boolean> {
     const copy = this.#copies.get(own) ?? (this.mayBegin && own.isOpen ? await this.#begin(own) : undefined)
     if (copy === undefined) return true
@@ -114,7 +117,7 @@ export class Copies {
     return copy.hasCaughtUp
   }
 
-  /** Undefined while a former owner of the shard has a successor. */
+  /** Returns undefined while the shard's previous owner still holds the lease of a successor. */
   async #begin(own: OwnShard): Promise<Copy | undefined> {
     const { from, encryption } = this.context
     const { storage, desired } = this.target
@@ -123,7 +126,7 @@ export class Copies {
     const openings = await openAll(storage, numbers)
     if (openings === undefined) return undefined
     try {
-      // The keys of cutoffs and of providers' sessions may be in the range of another shard.
+      // Hence the modulo: the keys of cutoffs and of providers' sessions may be in the range of another shard.
       const placeOf = (key: string) => shardOf(key, desired.shards) % numbers.length
       const check = checkFor(this.#task, own)
       const options = { storages: [...openings.values()], placeOf, encryption: encryption(), check }
@@ -154,12 +157,12 @@ export class Copies {
     await closeAll(openings.values())
   }
 
-  /** Drops all copies, which then begin again. Call it while {@link holding} them. */
+  /** Drops all copies, which then start again. Call it inside {@link holding}. */
   async dropAll(): Promise<void> {
     for (const copy of this.#copies.values()) await this.#drop(copy)
   }
 
-  /** Ends the copying, and gives the successors away. Call it while {@link holding} them. */
+  /** Stops copying, and returns the successors with their leases and indexes. Call it inside {@link holding}. */
   handOver(): Map<number, Reserved> {
     const reserved = new Map<number, Reserved>()
     for (const { shard, openings } of this.#copies.values())
@@ -176,13 +179,13 @@ export class Copies {
   }
 }
 
-/** Whatever the storage was when it was opened, it has a store now. */
+/** Removes the flags that describe the storage at its opening, such as `isEmptied`, because it is filled now. */
 const filled = (opening: OpenedStorage): OpenedStorage => {
   const { journal, rows, place } = opening
   return { journal, rows, place, close: () => opening.close() }
 }
 
-/** A lease that cannot be released expires. */
+/** Ignores errors, because a lease that cannot be released expires. */
 export const closeAll = (openings: Iterable<OpenedStorage>): Promise<unknown> =>
   Promise.allSettled([...openings].map((opening) => opening.close()))
 
@@ -205,7 +208,7 @@ const openAll = async (storage: SharedStorage, numbers: readonly number[]) => {
 export const eraseShard = async (storage: OpenedStorage, check: () => void): Promise<void> => {
   await wipe(storage, check)
   await storage.rows.compact?.()
-  // A storage that closes ends its compaction early.
+  // Closing a storage cuts its compaction short, so the erasure may be incomplete.
   check()
 }
 

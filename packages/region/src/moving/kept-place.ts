@@ -1,4 +1,6 @@
-/** An operator's two choices while the old place of a move is kept: to release it early, or to return to it. */
+/**
+ * Implements `sojourn move release` and `undo`, which erase a move's old location early, or return the region to it.
+ */
 import { isSojournError, refuseOption } from '@sojourn/core/internal'
 import { regionAt } from '../attach.js'
 import type { RegionOptions } from '../options.generated.js'
@@ -12,7 +14,7 @@ const SECRET = 'x'.repeat(32)
 
 type Location = RegionOptions['location']
 
-/** Unlike `stopsIn`, this accepts a place that is lost. */
+/** Like `stopsIn`, but stops at a location that is lost instead of failing. */
 const stopsFrom = async (settings: RegionSettings, root: StorageLocation | undefined): Promise<Stop[]> => {
   const stops: Stop[] = []
   for (let place = root; place && (await place.exists()); ) {
@@ -24,10 +26,10 @@ const stopsFrom = async (settings: RegionSettings, root: StorageLocation | undef
 }
 
 /**
- * @internal Writes the notes of either choice. The processes of the region do the rest.
+ * @internal Records the operator's choice in the storage. The region's processes then carry it out.
  * @example await settleMove('postgres://db/shop', 'undo', './data/eu')
  * @param movedFrom needed to undo a move to another location
- * @throws INVALID_OPTION if no old place is kept, or the region runs; STORE_MOVED, STORE_FAILED
+ * @throws INVALID_OPTION if no old location is kept, or the region runs; STORE_MOVED, STORE_FAILED
  */
 export const settleMove = async (
   location: Location,

@@ -1,4 +1,7 @@
-/** Finds the place in which a region is now, by the notes of its earlier places. */
+/**
+ * Finds the location in which a region is stored now. Each move or split leaves notes (`move-notes.ts`) that point to
+ * the next location. A starting process follows them, and refuses a location that holds an outdated copy.
+ */
 import { isSojournError, pause, refuseOption, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
 import type { RegionSettings } from '../options.js'
 import { withFingerprints } from '../shards/fingerprints.js'
@@ -17,30 +20,30 @@ import {
   UNDO,
 } from './move-notes.js'
 
-/** Where a process joins the region. */
+/** The location in which a process joins the region. */
 export interface FoundLocation {
   readonly place: StorageLocation
-  /** Set if the region has come here by a move. */
+  /** Set if the region has moved here. */
   readonly arrival?: Arrival | undefined
-  /** The decision that has brought it here, unless the old place is erased. */
+  /** The decision of that move. Undefined once the old location is erased. */
   readonly arrived?: Departure | undefined
   /** The option `location`, while the region is still at `movedFrom`. */
   readonly target?: StorageLocation | undefined
-  /** True if an earlier place may still have sessions. */
+  /** True if an earlier location may still have sessions. */
   readonly mustErase?: boolean | undefined
 }
 
-/** A place on the way of a region. */
+/** One of the locations that a region has used, with its notes. */
 export interface Stop extends MoveNotes {
   readonly place: StorageLocation
 }
 
-/** Nothing listens there. */
+/** The address of a member that accepts no connections. */
 const NO_ADDRESS = 'ws://127.0.0.1:0'
-/** How long a starting process waits for the old location, once the region has left it. Milliseconds. */
+/** How long a starting process waits for the old location, after the region has left it. */
 const ORIGIN_MS = 5_000
 
-/** Renews the leases of a storage that runs no shards, until the task is closed. A lost one shows at the next write. */
+/** Renews a storage's leases until the returned task is closed. A lost lease makes the next write fail. */
 export const keepLeases = (storage: SharedStorage, { clock }: Pick<RegionSettings, 'clock'>): Task => {
   const task = new Task(clock)
   const renew = () => task.isBusy || void task.track(storage.renew().catch(() => {}))
@@ -49,8 +52,8 @@ export const keepLeases = (storage: SharedStorage, { clock }: Pick<RegionSetting
 }
 
 /**
- * Uses a place without being one of its processes. To those, this one is a command, and a sign that the region moves.
- * @param shards the number if the place is created
+ * Connects to a location without running its shards. Its processes see a command, and a sign that the region moves.
+ * @param shards the number of shards, if the location is created
  */
 export const withStorage = async <T>(
   settings: RegionSettings,
@@ -72,7 +75,7 @@ export const withStorage = async <T>(
   }
 }
 
-/** A location, and the places of its splits. @throws STORE_CORRUPT if one is missing; STORE_FAILED, STORE_FOREIGN */
+/** Returns a location, followed by those of its splits. @throws STORE_CORRUPT if one is missing; STORE_FAILED */
 export const stopsIn = async (settings: RegionSettings, root: StorageLocation): Promise<Stop[]> => {
   const stops: Stop[] = [{ place: root, ...(await withStorage(settings, root, readMoveNotes)) }]
   for (let { departure } = stops[0]!; departure?.isSplit; { departure } = stops.at(-1)!) {
@@ -88,7 +91,7 @@ export const stopsIn = async (settings: RegionSettings, root: StorageLocation): 
   return stops
 }
 
-/** Notes a decided move in the new place, if a crash has kept it from there. Undefined if that is another place. */
+/** Records a decided move in the new location, if a crash has prevented that. Undefined for another location. */
 const arrive = (settings: RegionSettings, place: StorageLocation, departure: Departure) =>
   withStorage(settings, place, async (storage): Promise<MoveNotes | undefined> => {
     const notes = await readMoveNotes(storage)
@@ -102,14 +105,14 @@ export const isOriginUnerased = (stops: readonly Stop[]): boolean =>
   stops[0]!.arrived !== undefined && !stops[0]!.isCleared && !stops.some(({ isReleased }) => isReleased)
 
 /** @throws STORE_MOVED if the region has left the location */
-const lastOf = (stops: readonly Stop[], includesOrigin: boolean): FoundLocation => {
+const currentOf = (stops: readonly Stop[], includesOrigin: boolean): FoundLocation => {
   const { place, arrival, arrived, isCleared, departure } = stops.at(-1)!
   if (departure) throw movedAway(departure)
   const mustErase = stops.some((stop, at) => stop.arrived && !stop.isCleared && (at > 0 || includesOrigin))
   return { place, arrival, arrived: isCleared ? undefined : arrived, mustErase }
 }
 
-/** @throws STORE_MOVED, INVALID_OPTION, and the errors of the storage */
+/** Returns the location to join. @throws STORE_MOVED, INVALID_OPTION, and the errors of the storage */
 export const locate = async (settings: RegionSettings): Promise<FoundLocation> => {
   const { place, movedFrom } = settings
   if (movedFrom) return locateMoving(settings, movedFrom)
@@ -119,7 +122,7 @@ export const locate = async (settings: RegionSettings): Promise<FoundLocation> =
       'STORE_MOVED',
       `a region is being moved to ${place.placeName}, and has not arrived yet. Set movedFrom to its present location. If the move was given up, give that as location. If it had arrived, this location has lost the switch. ${UNDO}`,
     )
-  return lastOf(stops, isOriginUnerased(stops))
+  return currentOf(stops, isOriginUnerased(stops))
 }
 
 const locateMoving = async (
@@ -127,43 +130,48 @@ const locateMoving = async (
   movedFrom: () => Promise<StorageLocation>,
 ): Promise<FoundLocation> => {
   const { place: target } = settings
-  let there: Stop[] | undefined
-  let away: unknown
+  let targetStops: Stop[] | undefined
+  let targetError: unknown
   try {
-    if (await target.exists()) there = await stopsIn(settings, target)
+    if (await target.exists()) targetStops = await stopsIn(settings, target)
   } catch (error) {
     if (!isSojournError(error, 'STORE_FAILED')) throw error
-    away = error
+    targetError = error
   }
-  if (there?.at(-1)?.departure) return lastOf(there, true)
-  if (there?.[0]?.arrived) {
-    await checkOrigin(settings, there[0])
-    return lastOf(there, true)
+  if (targetStops?.at(-1)?.departure) return currentOf(targetStops, true)
+  if (targetStops?.[0]?.arrived) {
+    await checkOrigin(settings, targetStops[0])
+    return currentOf(targetStops, true)
   }
   const origin = await movedFrom()
   if (!(await origin.exists().catch(aboutMovedFrom))) {
-    if (away) throw away
+    if (targetError) throw targetError
     const moving = `the region is still moving, and ${origin.placeName} is not its old place. Start processes on other machines when the move is done`
-    if (there?.[0]?.arrival) throw new SojournError('STORE_MOVED', moving)
+    if (targetStops?.[0]?.arrival) throw new SojournError('STORE_MOVED', moving)
     const advice = 'Give the former location, or remove the option to open location as it is'
-    refuseOption('movedFrom', `there is no region in ${origin.placeName}. ${advice}`)
+    refuseOption('movedFrom', `targetStops is no region in ${origin.placeName}. ${advice}`)
   }
   const stops = await stopsIn(settings, origin)
   const { departure, isLeaving } = stops.at(-1)!
-  // A region that is moving goes on in the old place while the new one is away.
-  if (away && (departure || !isLeaving)) throw away
-  if (departure === undefined && there && there[0]!.id === stops[0]!.id && (await isSame(settings, origin, target)))
+  // Once a move has begun, the region keeps serving in the old location while the new one is unreachable.
+  if (targetError && (departure || !isLeaving)) throw targetError
+  if (
+    departure === undefined &&
+    targetStops &&
+    targetStops[0]!.id === stops[0]!.id &&
+    (await isSame(settings, origin, target))
+  )
     refuseOption('movedFrom', 'is the same place as location. Remove it')
-  if (departure === undefined) return { ...lastOf(stops, false), target }
+  if (departure === undefined) return { ...currentOf(stops, false), target }
   if (!(await target.exists()) || !(await arrive(settings, target, departure)))
     refuseOption(
       'movedFrom',
       `the region has left it for ${departure.placeName}, which is not this location, or has lost its data. If you have restored a backup into location, remove movedFrom. ${UNDO}`,
     )
-  return lastOf(await stopsIn(settings, target), true)
+  return currentOf(await stopsIn(settings, target), true)
 }
 
-/** True for two names of one place. A copy has the same notes, so a new one is written. */
+/** True if two names lead to one location. A copy has the same notes, so this writes a new one and looks for it. */
 const isSame = (settings: RegionSettings, one: StorageLocation, other: StorageLocation): Promise<boolean> =>
   withStorage(settings, one, async ({ notes }) => {
     const name = `probe-${randomId(settings.random)}`
@@ -173,12 +181,12 @@ const isSame = (settings: RegionSettings, one: StorageLocation, other: StorageLo
   })
 
 /**
- * Refuses the location while `movedFrom` holds a region that has not left for it. An old location may be shut down after
- * a move, so it need not answer, but only if the location was filled from that very address.
+ * Refuses the location while `movedFrom` holds a region that has not left for it. An old location may be shut down
+ * after a move, so it need not answer, but only if the location was filled from that very address.
  * @throws INVALID_OPTION, STORE_FAILED
  */
 const checkOrigin = async (settings: RegionSettings, { arrived, arrival }: Stop): Promise<void> => {
-  // Its driver may have been uninstalled.
+  // The old location's driver may have been uninstalled.
   const origin = await settings.movedFrom!().catch(() => undefined)
   if (origin === undefined) return
   const hasRival = async () => {

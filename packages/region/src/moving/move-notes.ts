@@ -1,47 +1,50 @@
-/** The notes by which places lead to each other, and by which a move is decided. Each is written once (ADR 52). */
+/**
+ * The notes that record a move (ADR 52). A *note* is a small named text in a region's storage. These are written with
+ * put-if-absent, so the first writer decides. They link the old and the new location to each other.
+ */
 import { type Random, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 
-type Noted = Pick<SharedStorage, 'notes'>
+type HasNotes = Pick<SharedStorage, 'notes'>
 
-/** In the old place: the decision to move. */
+/** The decision to move, which is stored in the old location. */
 export interface Departure {
   readonly attempt: string
-  /** The id of the new place, and its name for people. */
+  /** The id of the new location. `placeName` is its name for messages. */
   readonly to: string
   readonly placeName: string
   readonly shards: number
-  /** True if the new place is inside the same location. */
+  /** True if the new shards are inside the same directory or database. */
   readonly isSplit: boolean
-  /** Set if the new place can lose its last writes: the old one keeps its sessions until then. Milliseconds since 1970. */
+  /** Set if the new location can lose writes in a failover: the old one is kept until then (ms since the epoch). */
   readonly keptUntil?: number | undefined
 }
 
-/** In the new place, before anything is copied to it. */
+/** The reservation of the new location, which is stored there before anything is copied. */
 export interface Arrival {
   readonly id: string
-  /** The id of the old place. */
+  /** The id of the old location. */
   readonly from: string
-  /** See `Place.identity`, of the old place. Earlier versions did not record it. */
+  /** The old location's `StorageLocation.identity`. Earlier versions did not record it. */
   readonly source?: string | undefined
-  /** How often the region will have moved. */
+  /** The number of moves that the region will have made. */
   readonly moves: number
 }
 
 export const NOTE = {
-  /** A random name, by which a place is recognised however its location is spelt. */
+  /** A random id, which identifies a location however its address is spelled. */
   id: 'id',
-  /** In the old place: a new one was reached once, so it may be away for a while now. */
+  /** In the old location: the new one was reached once, so processes may now start while it is down. */
   leaving: 'leaving',
   departure: 'moved',
   arrival: 'arrival',
-  /** In the new place: all shards have their marks. */
+  /** In the new location: all shards have their move markers. */
   reserved: 'reserved',
-  /** In the new place: the departure. It precedes the first call there. */
+  /** In the new location: a copy of the departure, written before the first call there. */
   arrived: 'arrived',
-  /** In the new place: an operator has let the old one go early. */
+  /** In the new location: an operator has released the old one early. */
   released: 'released',
-  /** In the new place: the old one has no sessions any more. */
+  /** In the new location: the old one is erased. */
   cleared: 'cleared',
   /** The time at which a region was created empty, in milliseconds since 1970. See `empty-start.ts`. */
   createdEmpty: 'new',
@@ -52,14 +55,14 @@ const outcomeNote = (attempt: string): string => `outcome-${attempt}`
 
 export const randomId = (random: Random): string => Buffer.from(random.bytes(8)).toString('hex')
 
-/** @throws INVALID_OPTION if the engine cannot decide a move; STORE_FAILED */
-export const putIfAbsent = async ({ notes }: Noted, name: string, text = ''): Promise<string> =>
+/** Returns the text that the note has afterwards. @throws INVALID_OPTION if the engine cannot do this; STORE_FAILED */
+export const putIfAbsent = async ({ notes }: HasNotes, name: string, text = ''): Promise<string> =>
   notes?.claim ? notes.claim(name, text) : refuseOption('location', 'its engine cannot move a region (`notes.claim`)')
 
-export const hasNote = async ({ notes }: Noted, name: string): Promise<boolean> =>
+export const hasNote = async ({ notes }: HasNotes, name: string): Promise<boolean> =>
   (await notes?.read(name)) !== undefined
 
-/** @throws STORE_CORRUPT */
+/** Parses a note, which must have the string `field`. @throws STORE_CORRUPT */
 const parsed = <T>(text: string | undefined, field: keyof T): T | undefined => {
   if (text === undefined) return undefined
   const value = jsonIn(text) as T | undefined
@@ -67,16 +70,16 @@ const parsed = <T>(text: string | undefined, field: keyof T): T | undefined => {
   return value
 }
 
-export const readDeparture = async ({ notes }: Noted): Promise<Departure | undefined> =>
+export const readDeparture = async ({ notes }: HasNotes): Promise<Departure | undefined> =>
   parsed<Departure>(await notes?.read(NOTE.departure), 'to')
 
-export const readArrival = async ({ notes }: Noted): Promise<Arrival | undefined> =>
+export const readArrival = async ({ notes }: HasNotes): Promise<Arrival | undefined> =>
   parsed<Arrival>(await notes?.read(NOTE.arrival), 'id')
 
 export type MoveNotes = Awaited<ReturnType<typeof readMoveNotes>>
 
 /** Reads all notes of a location about moves. See {@link NOTE} for their meanings. */
-export const readMoveNotes = async (storage: Noted) => {
+export const readMoveNotes = async (storage: HasNotes) => {
   const [id, isLeaving, departure, arrival, arrived, isReleased, isCleared] = await Promise.all([
     storage.notes?.read(NOTE.id),
     hasNote(storage, NOTE.leaving),
@@ -89,45 +92,52 @@ export const readMoveNotes = async (storage: Noted) => {
   return { id, isLeaving, departure, arrival, arrived: parsed<Departure>(arrived, 'to'), isReleased, isCleared }
 }
 
-export const ensureId = (storage: Noted, random: Random): Promise<string> =>
+export const ensureId = (storage: HasNotes, random: Random): Promise<string> =>
   putIfAbsent(storage, NOTE.id, randomId(random))
 
-export const recordArrival = async (storage: Noted, arrival: Arrival): Promise<Arrival> =>
+export const recordArrival = async (storage: HasNotes, arrival: Arrival): Promise<Arrival> =>
   parsed<Arrival>(await putIfAbsent(storage, NOTE.arrival, JSON.stringify(arrival)), 'id')!
 
-export const noteDeparture = (storage: Noted, moved: Departure) =>
+export const noteDeparture = (storage: HasNotes, moved: Departure) =>
   putIfAbsent(storage, NOTE.departure, JSON.stringify(moved))
-export const noteArrived = (storage: Noted, moved: Departure) =>
+export const noteArrived = (storage: HasNotes, moved: Departure) =>
   putIfAbsent(storage, NOTE.arrived, JSON.stringify(moved))
 
 const outcomeIn = (text: string | undefined): Departure | undefined =>
   text === STAYED ? undefined : parsed<Departure>(text, 'to')
 
 /**
- * The point of commitment: proposes an outcome for an attempt, and returns the one that counts.
- * @param proposal undefined to stay
+ * The commit point of a move: proposes an outcome for an attempt, and returns the first one that was stored.
+ * @param proposal undefined to propose that the region stays
  */
-export const decide = async (storage: Noted, attempt: string, proposal?: Departure): Promise<Departure | undefined> =>
+export const decide = async (
+  storage: HasNotes,
+  attempt: string,
+  proposal?: Departure,
+): Promise<Departure | undefined> =>
   outcomeIn(await putIfAbsent(storage, outcomeNote(attempt), proposal ? JSON.stringify(proposal) : STAYED))
 
-/** True if the region has left this very storage, and not a copy of it, in that attempt. */
-export const hasLeftBy = async ({ notes }: Noted, { attempt }: Departure): Promise<boolean> =>
+/** True if that attempt has moved the region out of this very storage, and not out of a copy of it. */
+export const hasLeftBy = async ({ notes }: HasNotes, { attempt }: Departure): Promise<boolean> =>
   outcomeIn(await notes?.read(outcomeNote(attempt))) !== undefined
 
 /**
- * @internal Lets the processes erase the old place now, instead of keeping it. Give the storage of the new place.
- * @example await releaseOldPlace(region.storage)
+ * @internal Lets the processes erase the old location now. Pass the storage of the new location.
+ * @example await releaseOldLocation(region.storage)
  */
-export const releaseOldLocation = async (storage: Noted): Promise<void> =>
+export const releaseOldLocation = async (storage: HasNotes): Promise<void> =>
   void (await putIfAbsent(storage, NOTE.released))
 
-/** Decides between erasing an old place and returning to it. Returns false if the other was decided first. */
-export const decideFate = async (storage: Noted, { attempt }: Departure, fate: 'erased' | 'undone'): Promise<boolean> =>
-  (await putIfAbsent(storage, `fate-${attempt}`, fate)) === fate
+/** Decides between erasing the old location and returning to it. Returns false if the other was decided first. */
+export const decideFate = async (
+  storage: HasNotes,
+  { attempt }: Departure,
+  fate: 'erased' | 'undone',
+): Promise<boolean> => (await putIfAbsent(storage, `fate-${attempt}`, fate)) === fate
 
-/** Lets the region run in its old place again, as it was at the switch. Returns false if that is no longer kept. */
-export const undoMove = async (storage: Noted, departure: Departure): Promise<boolean> => {
-  // Earlier versions erase without deciding.
+/** Lets the region run in its old location again, as of the switch. Returns false if that is no longer kept. */
+export const undoMove = async (storage: HasNotes, departure: Departure): Promise<boolean> => {
+  // Earlier versions erase without calling `decideFate`.
   if (departure.keptUntil === undefined || (await hasNote(storage, 'erased-0'))) return false
   if (!(await decideFate(storage, departure, 'undone'))) return false
   // Sessions that were created since the switch are unknown here, which is no sign of a wrong location.
@@ -137,11 +147,11 @@ export const undoMove = async (storage: Noted, departure: Departure): Promise<bo
   return true
 }
 
-/** The remedy if the new place has lost what the switch gave it. */
+/** The remedy for errors in which the new location has lost the state of the switch. */
 export const UNDO =
   'If the region is lost there, stop its processes and run `sojourn move undo`, which returns to the sessions of the switch'
 
-/** The error for a process that cannot follow. */
+/** The error for a process that cannot follow the region. */
 export const movedAway = ({ placeName, shards, isSplit }: Departure): SojournError =>
   new SojournError(
     'STORE_MOVED',

@@ -1,8 +1,9 @@
 /**
- * A process's part in moving the region away from its present place (ADR 52).
+ * One process's part in moving the region to another location, or in splitting its shards (ADR 52).
  *
- * While nobody wants to move, nothing runs here. Otherwise the loop of the shards makes a step twice a second: it looks
- * for the note of a departure, joins the target, lets the copies begin, and coordinates if this process runs shard 0.
+ * While any process wants to move, the loop of `Shards` calls `step` twice a second. A step checks whether the region
+ * has already left, joins the new location (the *target*), and lets the copies begin. The owner of shard 0 also
+ * coordinates.
  */
 import { isSojournError, refuseOption, SojournError, Task } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
@@ -17,24 +18,24 @@ import { Failures } from './failures.js'
 import { type Departure, movedAway, noteArrived, noteDeparture, readDeparture, readMoveNotes } from './move-notes.js'
 import { type DesiredState, type MoveContext, MoveTarget } from './target.js'
 
-/** The pause while the new place does not answer, and calls wait for it. Milliseconds. */
+/** The pause between attempts to reach the new location after the switch, while calls wait. */
 const RETRY_MS = 100
-/** How often shards are checked for copies that were given up. Milliseconds. */
+/** How often the shards are checked for copies that a cancelled split has left. */
 const SWEEP_MS = 60_000
 
 export interface MoveOptions extends MoveContext {
-  /** The status may have changed. */
+  /** Called when the status may have changed. */
   readonly changed: () => void
-  /** The region has moved. @param next an error if this process cannot follow */
+  /** Called when the region has moved. @param next an error if this process cannot follow */
   readonly switched: (next: Membership | SojournError, reserved: Map<number, Reserved>, departure: Departure) => void
 }
 
-/** Undefined if the options describe the present place. @throws INVALID_OPTION */
+/** Returns the target that the options ask for. Undefined if they match the current location. @throws INVALID_OPTION */
 const desiredStateOf = ({ settings, from, host }: MoveOptions): DesiredState | undefined => {
   const { place, target } = from.where
   const { count } = from.shards
   const shards = Math.max(count, settings.shards ?? count)
-  // A region in memory, or in an engine of the application, has one shard.
+  // A command starts no move. A region in memory, or in an app's own engine, cannot move.
   if (host.isCommand || place.sockets === undefined) return undefined
   if (target) return { place: target, shards, isSplit: false }
   if (shards === count) return undefined
@@ -52,14 +53,13 @@ export class Move {
   #target: MoveTarget | undefined
   #copies: Copies | undefined
   #attempt: SwitchAttempt | undefined
-  /** The last attempts to join the target, which failed. */
   readonly #joinFailures: Failures
   readonly #stepFailures: Failures
-  /** As the coordinator has last reported it. */
+  /** The region's progress, as the coordinator last reported it. */
   #summary: Summary | undefined
   #following: Promise<void> | undefined
   #isStarted = false
-  /** When the next step is due, monotonic. 0 if it is due at once. */
+  /** The monotonic time at which the next step is due. 0 if it is due at once. */
   #dueAt = 0
   #isBehind = false
 
@@ -92,14 +92,14 @@ export class Move {
     return { state: this.#following ? 'switching' : state, shards, to, copied, total, reasons }
   }
 
-  /** Joins the target, so that a wrong one stops the first process that has it. @throws INVALID_OPTION, and the errors of the storage */
+  /** Joins the target at the start, so that a wrong location stops the first process. @throws INVALID_OPTION */
   async prepare(): Promise<void> {
     if (this.#desired === undefined) return
     const { isLeaving } = await readMoveNotes(this.#options.from.shards.storage)
     try {
       await this.#join(this.#desired)
     } catch (error) {
-      // Once a move has begun, the region goes on without its target.
+      // Once a move has begun, the region keeps serving while its target is down.
       if (!isLeaving || !isSojournError(error, 'STORE_FAILED')) throw error
       this.#joinFailures.add(error)
     }
@@ -119,7 +119,7 @@ export class Move {
     if (this.isActive) this.poke()
   }
 
-  /** True while it needs steps. */
+  /** True while the move needs calls of {@link step}. */
   get isActive(): boolean {
     return (
       this.#isStarted &&
@@ -128,24 +128,24 @@ export class Move {
     )
   }
 
-  /** Makes the next step soon. */
+  /** Requests the next step soon. */
   poke(): void {
     this.#dueAt = 0
     if (this.isActive) this.#options.from.shards.poke()
   }
 
-  /** A linked region has so many shards. If it has been split, this one must follow. */
+  /** Called with a linked region's number of shards. If that region is already split, this one must follow. */
   met(shards: number): void {
     if (this.#isBehind || shards !== this.#desired?.shards) return
     this.#isBehind = true
     this.poke()
   }
 
-  /** Makes a step, if one is due. */
+  /** Runs a step, if one is due. */
   async step(): Promise<void> {
     const now = this.#options.settings.clock.monotonic()
     if (!this.isActive || this.#task.isBusy || this.#task.isClosed || now < this.#dueAt) return
-    // The loop runs more often while calls wait, and its timer is not exact.
+    // The loop runs more often while calls wait, and its timer is not exact, so steps are limited to half its period.
     this.#dueAt = now + MOVE_STEP_MS / 2
     try {
       await this.#task.track(this.#step())
@@ -177,7 +177,7 @@ export class Move {
     this.#summary = this.#coordinator.summary
   }
 
-  /** Answers the coordinator. */
+  /** Answers a request of the coordinator. */
   async answer(request: MoveRequest): Promise<unknown> {
     if (request.move === 'seal') return this.#freeze(request.attempt)
     if (request.move === 'decided') {
@@ -199,7 +199,7 @@ export class Move {
     return this.#attempt.frozen
   }
 
-  /** The region has moved. This process follows it, if it can. */
+  /** Called when the region has moved. This process follows it, if it can. */
   left(departure: Departure): void {
     if (this.#isStarted) this.#following ??= this.#follow(departure, this.#attempt?.leave(departure) ?? new Map())
   }
@@ -207,9 +207,9 @@ export class Move {
   async #follow(departure: Departure, reserved: Map<number, Reserved>): Promise<void> {
     const { from, switched } = this.#options
     const note = () => noteDeparture(from.shards.storage, departure)
-    // The old location may be gone. Only the place of a split cannot be found without the note.
+    // The old location may be gone, so this write is optional. Only a split cannot be found without the note.
     if (!departure.isSplit) note().catch(() => {})
-    // A step may be joining the target.
+    // A running step may be joining the target.
     if (this.#target === undefined) await this.#task.idle()
     for (;;)
       try {
@@ -228,7 +228,7 @@ export class Move {
       }
   }
 
-  /** @throws STORE_MOVED if this process does not know the new place */
+  /** Joins the location that the region has moved to. @throws STORE_MOVED if this process does not know it */
   async #targetOf(departure: Departure): Promise<MoveTarget> {
     const { to, shards, isSplit } = departure
     if (this.#target?.id === to) return this.#target
@@ -250,7 +250,7 @@ export class Move {
     await target?.membership.close()
   }
 
-  /** Begins the copies again, so that they need none of the former keys. */
+  /** Starts the copies again, so that they need none of the previous encryption keys. */
   async restartCopies(): Promise<void> {
     const copies = this.#copies
     await copies?.holding(() => copies.dropAll())
@@ -263,13 +263,13 @@ export class Move {
         await eraseAbandonedSplit(this.#options, this.#task, own)
         this.#swept.add(own)
       } catch (error) {
-        // Tried again in a minute.
+        // The next sweep tries again.
         if (!this.#task.isClosed && !own.isLeaving) this.#options.failed(error)
       }
     }
   }
 
-  /** Ends a running attempt. If the region has moved in it, this process still follows. */
+  /** Ends a running attempt. If that has moved the region, this process still follows it. */
   async close(): Promise<void> {
     const closing = [this.#task.close(), this.#sweep.close()]
     await this.#attempt?.close()

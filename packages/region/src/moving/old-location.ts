@@ -1,6 +1,6 @@
 /**
- * The place that a region has left, as a process of the new place sees it. It keeps its sessions until it is released,
- * and is erased only while every shard of the new place runs (ADR 52).
+ * Erases the location that a region has left (ADR 52). A database can lose its last writes in a failover, so after a
+ * move to one, the old location is kept for a while. It is erased only while every shard of the new location runs.
  */
 import { refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import type { MoveMarker } from '@sojourn/store'
@@ -24,20 +24,20 @@ import {
   UNDO,
 } from './move-notes.js'
 
-/** In the new place: a shard lacks the state of the switch. */
+/** The name of the note that says that a shard in the new location lacks the state of the switch. */
 const lossNote = ({ attempt }: Departure): string => `incomplete-${attempt}`
 
 const LOSS = `the new place of the region has lost the state of the switch, as in a failover. ${UNDO}`
 
 export class OldLocation {
-  /** Undefined if there is nothing to say. */
+  /** The status of the finished move. Undefined if there is nothing to report. */
   status: MoveStatus | undefined
   readonly #settings: RegionSettings
   readonly #membership: Membership
-  /** Undefined once the old place is erased. */
+  /** The decision of the move. Undefined once the old location is erased. */
   #arrived: Departure | undefined
 
-  /** @param total the records that were copied */
+  /** @param total the number of records that were copied */
   constructor(
     settings: RegionSettings,
     membership: Membership,
@@ -69,16 +69,16 @@ export class OldLocation {
     return this.status?.state === 'erasing'
   }
 
-  /** Undefined if that time is over. */
+  /** The time until which the old location is kept. Undefined once it has passed. */
   get #keptUntil(): number | undefined {
     const { keptUntil = 0 } = this.#arrived ?? {}
     return this.#settings.clock.now() < keptUntil ? keptUntil : undefined
   }
 
-  /** See `StoreMove`. */
+  /** Refuses to open a shard that lacks the state of the switch. @throws STORE_CORRUPT */
   async checkFilled(marker: MoveMarker | undefined): Promise<void> {
     const arrived = this.#arrived
-    // Once the old place is gone, an emptied database is an empty region, which its peers fill.
+    // Once the old location is gone, an emptied database is just an empty region, which its peers fill.
     const mayBeEmpty = arrived?.keptUntil === undefined || (!this.isPending && this.#keptUntil === undefined)
     const isOfSwitch = !arrived || !marker?.filledFor || marker.filledFor === arrived.attempt
     if (marker ? marker.stateRow && isOfSwitch : mayBeEmpty) return
@@ -87,7 +87,7 @@ export class OldLocation {
     throw new SojournError('STORE_CORRUPT', LOSS)
   }
 
-  /** Erases the old place if it is released. Call it while all shards run. @throws an error that the status did not show yet */
+  /** Erases the old location if it is released. Call it while all shards run. @throws each new error once */
   async step(signal: AbortSignal): Promise<void> {
     const { keptUntil: _, ...before } = this.status!
     try {
@@ -103,7 +103,7 @@ export class OldLocation {
     }
   }
 
-  /** The time of the release; undefined if the old place is released. @throws STORE_CORRUPT if it is still needed */
+  /** Returns the time of the release, or undefined after it. @throws STORE_CORRUPT if the location is still needed */
   async #checkKept(): Promise<number | undefined> {
     const { storage } = this.#membership.shards
     if (this.#arrived && (await hasNote(storage, lossNote(this.#arrived))))
@@ -111,20 +111,21 @@ export class OldLocation {
     return this.#keptUntil && !(await hasNote(storage, NOTE.released)) ? this.#keptUntil : undefined
   }
 
-  /** Returns false if it must be tried again. */
+  /** Returns false if the erasure must be retried. */
   async #erase(signal: AbortSignal): Promise<boolean> {
     const settings = this.#settings
     const { shards, where } = this.#membership
-    // A failover may have lost this note alone.
+    // A failover may have lost just this note.
     if (this.#arrived) await noteArrived(shards.storage, this.#arrived)
     const check = () => signal.throwIfAborted()
-    // After a split at `movedFrom`, the region is not in its location yet.
-    if (where.target) return eraseFormers({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), check)
-    return eraseFormers(settings, settings.place, check)
+    // After a split inside `movedFrom`, the region is still there, so only that split is cleaned up.
+    if (where.target)
+      return erasePredecessors({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), check)
+    return erasePredecessors(settings, settings.place, check)
   }
 }
 
-/** Returns false if another process has a shard: one that erases it, or that has not closed it yet. */
+/** Returns false if another process holds a shard, because it is erasing it or has not closed it yet. */
 const eraseShards = async (storage: SharedStorage, check: () => void): Promise<boolean> => {
   let isDone = true
   for (let shard = 0; shard < storage.shards; shard++) {
@@ -140,14 +141,18 @@ const eraseShards = async (storage: SharedStorage, check: () => void): Promise<b
   return isDone
 }
 
-/** The places from which the region came to a stop. None if this process cannot see them. */
-const formersOf = async (settings: RegionSettings, stops: readonly Stop[], at: number): Promise<readonly Stop[]> => {
+/** Returns the locations from which the region came to `stops[at]`. Empty if this process cannot see them. */
+const predecessorsOf = async (
+  settings: RegionSettings,
+  stops: readonly Stop[],
+  at: number,
+): Promise<readonly Stop[]> => {
   if (at > 0) return [stops[at - 1]!]
   const origin = await settings.movedFrom?.()
   return origin && (await origin.exists()) ? stopsIn(settings, origin) : []
 }
 
-/** @throws STORE_FOREIGN unless the region has left this storage for good, and not a copy of it */
+/** Rules out an undo. @throws STORE_FOREIGN unless the region has left this very storage, and not a copy of it */
 const commitToErasure = async (storage: SharedStorage, departure: Departure): Promise<void> => {
   if (!(await hasLeftBy(storage, departure)) || !(await decideFate(storage, departure, 'erased')))
     throw new SojournError('STORE_FOREIGN', 'it holds a region that has not left by this move')
@@ -155,17 +160,21 @@ const commitToErasure = async (storage: SharedStorage, departure: Departure): Pr
 }
 
 /**
- * Erases the earlier places of the region in a location.
- * @returns false if it must be tried again
+ * Erases the locations that the region has used before it came to `root`, or to its latest split there.
+ * @returns false if the erasure must be retried
  * @throws the errors of the storage
  */
-const eraseFormers = async (settings: RegionSettings, root: StorageLocation, check: () => void): Promise<boolean> => {
+const erasePredecessors = async (
+  settings: RegionSettings,
+  root: StorageLocation,
+  check: () => void,
+): Promise<boolean> => {
   const stops = await stopsIn(settings, root)
   for (const [at, { place, arrived, isCleared }] of stops.entries()) {
-    const formers = arrived && !isCleared ? await formersOf(settings, stops, at) : []
-    if (formers.length === 0) continue
-    await withStorage(settings, formers.at(-1)!.place, (storage) => commitToErasure(storage, arrived!))
-    for (const former of formers)
+    const predecessors = arrived && !isCleared ? await predecessorsOf(settings, stops, at) : []
+    if (predecessors.length === 0) continue
+    await withStorage(settings, predecessors.at(-1)!.place, (storage) => commitToErasure(storage, arrived!))
+    for (const former of predecessors)
       if (!(await withStorage(settings, former.place, (storage) => eraseShards(storage, check)))) return false
     await withStorage(settings, place, (storage) => putIfAbsent(storage, NOTE.cleared))
   }

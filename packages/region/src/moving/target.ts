@@ -1,4 +1,4 @@
-/** The place to which a region moves: checks it, joins it, and keeps the leases there until the switch. */
+/** The location to which a region moves. This file reserves it, joins it, and renews its leases until the switch. */
 import { refuseOption, type SharedStorage, SojournError, sleep, type Task } from '@sojourn/core/internal'
 import { Successor } from '@sojourn/store'
 import type { RegionHost } from '../host.js'
@@ -19,21 +19,21 @@ import {
   recordArrival,
 } from './move-notes.js'
 
-/** Another process that checks the same place holds its first shard for less. Milliseconds. */
+/** Another process that checks the same location holds its first shard for less than this time. */
 const CHECK_MS = 2_000
 const RETRY_MS = 50
 
 export interface DesiredState {
   readonly place: StorageLocation
   readonly shards: number
-  /** True if the place is inside the present location. */
+  /** True if the new shards are inside the current directory or database. */
   readonly isSplit: boolean
 }
 
-/** Shared by all parts of a move. */
+/** The state and callbacks that all parts of a move share. */
 export interface MoveContext {
   readonly settings: RegionSettings
-  /** The present place. */
+  /** The membership in the current location. */
   readonly from: Membership
   readonly host: RegionHost
   readonly encryption: () => RegionSettings['replica']['encryption']
@@ -41,7 +41,7 @@ export interface MoveContext {
   readonly failed: (error: unknown) => void
 }
 
-/** True if a region has run in a place to which none is moving. */
+/** True if a region has run in this location, and no move has reserved it. */
 const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promise<boolean> => {
   if (await hasNote(storage, RESTORED)) return true
   for (const until = clock.monotonic() + CHECK_MS; !(await readArrival(storage)); await sleep(clock, RETRY_MS, true)) {
@@ -53,7 +53,7 @@ const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promis
   return false
 }
 
-/** A shard that another process has open gets its mark from that one. */
+/** Writes a move marker into each shard. If another process has a shard open, that process writes the marker. */
 const reserveShards = async (storage: SharedStorage, { settings, encryption }: MoveContext): Promise<void> => {
   for (let shard = 0; shard < storage.shards; shard++) {
     const opening = await storage.open(shard)
@@ -63,14 +63,14 @@ const reserveShards = async (storage: SharedStorage, { settings, encryption }: M
   await putIfAbsent(storage, NOTE.reserved)
 }
 
-/** Reserves the place for this region. @throws INVALID_OPTION, and the errors of the storage */
+/** Reserves the location for this region. @throws INVALID_OPTION, and the errors of the storage */
 const reserve = async (context: MoveContext, { place, shards, isSplit }: DesiredState): Promise<Arrival> => {
   const { settings, from } = context
   const { random } = settings
-  // The place of a split is copied with its location.
+  // A split needs no source: whoever copies the location also copies its splits.
   const source = isSplit ? undefined : from.where.place.identity()
   const fromId = await ensureId(from.shards.storage, random)
-  // Each doubling counts, so that the place of a split gets the same number on every way to it.
+  // Each doubling counts as a move, so that a split gets the same number by every route.
   const moves = (from.where.arrival?.moves ?? 0) + (isSplit ? Math.log2(shards / from.shards.count) : 1)
   const check = async (storage: SharedStorage) => {
     const remedy = isSplit ? 'Give another number of shards' : 'Give an empty directory, or another ?prefix='
@@ -100,7 +100,7 @@ const reserve = async (context: MoveContext, { place, shards, isSplit }: Desired
 export class MoveTarget {
   readonly desired: DesiredState
   readonly id: string
-  /** It runs no shard yet. */
+  /** The membership in the new location. It runs no shard before the switch. */
   readonly membership: Membership
   readonly storage: SharedStorage
   /** Renews the leases. Close it when the membership starts or closes. */
@@ -114,19 +114,19 @@ export class MoveTarget {
     this.renewal = keepLeases(this.storage, settings)
   }
 
-  /** @param target see `Whereabouts` @throws INVALID_OPTION, and the errors of the storage */
+  /** @param target see `FoundLocation.target` @throws INVALID_OPTION, and the errors of the storage */
   static async join(context: MoveContext, desired: DesiredState, target?: StorageLocation): Promise<MoveTarget> {
     const arrival = await reserve(context, desired)
     const membership = await context.join({ place: desired.place, arrival, target })
     return new MoveTarget(desired, arrival.id, membership, context.settings)
   }
 
-  /** False if the place has been emptied since it was joined. @throws STORE_FAILED */
+  /** False if the location has been emptied since it was joined. @throws STORE_FAILED */
   async isReserved(): Promise<boolean> {
     return (await readArrival(this.storage))?.id === this.id
   }
 
-  /** @throws STORE_FENCED unless this process has the leases of these shards; STORE_FAILED */
+  /** @throws STORE_FENCED unless this process holds the leases of these shards; STORE_FAILED */
   async check(numbers: readonly number[]): Promise<void> {
     const [{ owners }, isReserved] = await Promise.all([this.storage.renew(), this.isReserved()])
     if (!isReserved) throw new SojournError('STORE_FENCED', 'the new place has been emptied')

@@ -1,4 +1,4 @@
-/** Makes the calls of a region of several shards behave as those of one replica: chooses the shard, or asks all of them. */
+/** Makes several shards behave like one replica: it picks a call's shard, or asks all shards and merges the results. */
 import {
   asUncertain,
   Call,
@@ -26,9 +26,9 @@ export class AllShards {
   readonly #limit: SubjectLimit | undefined
   readonly #router: Router
   readonly #numbers: readonly number[]
-  /** By subject: resolves when the calls are answered for which its next login must wait. Each has a waiting caller. */
+  /** For each subject (user): settles after the calls that its next login must wait for. Bounded by the open calls. */
   readonly #loginQueues = new Map<string, Promise<unknown>>()
-  /** Sessions created by this process, to spread them evenly. */
+  /** Counts the sessions that this process has created, to spread them evenly. */
   #created = 0
 
   /** @param numbers the shards that calls about many sessions go to. Default: all */
@@ -76,14 +76,14 @@ export class AllShards {
     return this.#beforeLogins(subject, this.#router.track(this.#router.performLater(shard, call, ready)))
   }
 
-  /** New sessions go to shards that this process runs, if there are any. */
+  /** Prefers the shards that this process runs, so that a new session needs no other process. */
   #shardForNew(): number {
     const { all, count } = this.#shards
     this.#created++
     return all.length === 0 ? this.#created % count : all[this.#created % all.length]!.number
   }
 
-  /** Makes later logins of a subject wait for an answer. */
+  /** Makes the subject's later logins wait for `answer`. */
   #beforeLogins<T>(subject: string, answer: Promise<T>): Promise<T> {
     const tail = Promise.allSettled([this.#loginQueues.get(subject), answer]).then(() => {
       if (this.#loginQueues.get(subject) === tail) this.#loginQueues.delete(subject)
@@ -94,15 +94,15 @@ export class AllShards {
 
   /**
    * Asks all shards at once.
-   * @param isPartly true if an error leaves a part of a write applied, given the results of the other shards
+   * @param isPartial given the successful results, says whether an error leaves a write partly applied
    */
-  async #each<T>(ask: (shard: number) => unknown, isPartly = (_results: readonly T[]) => false): Promise<T[]> {
+  async #each<T>(ask: (shard: number) => unknown, isPartial = (_results: readonly T[]) => false): Promise<T[]> {
     const outcomes = await Promise.allSettled(this.#numbers.map(async (shard) => ask(shard) as T))
     const results = outcomes.flatMap((each) => (each.status === 'fulfilled' ? [each.value as T] : []))
     const errors: unknown[] = outcomes.flatMap((each) => (each.status === 'rejected' ? [each.reason] : []))
     if (errors.length === 0) return results
     const error = errors.find((each) => isSojournError(each) && each.mayHaveApplied) ?? errors[0]
-    throw isSojournError(error) && isPartly(results) ? asUncertain(error) : error
+    throw isSojournError(error) && isPartial(results) ? asUncertain(error) : error
   }
 
   async #recentEnds(call: Call): Promise<RecentEnds> {
@@ -117,7 +117,7 @@ export class AllShards {
     for (const shard of this.#numbers) yield* this.#router.perform(shard, call) as AsyncIterable<unknown>
   }
 
-  /** The oldest login first. */
+  /** Yields the oldest login first. */
   async *#sessionsOf({ subject }: Call): AsyncGenerator<SubjectSession> {
     const call = new Call('sessionsOf', [subject])
     const all: SubjectSession[] = []
@@ -127,7 +127,7 @@ export class AllShards {
     yield* all.sort((a, b) => loginOf(a) - loginOf(b) || (a.handle < b.handle ? -1 : 1))
   }
 
-  /** Later calls wait in every shard until the subject is known. */
+  /** Reads the session's subject first. Meanwhile, later calls wait in every shard. */
   async #endOthers(call: Call): Promise<EndReceipt> {
     const { options, args, key } = call
     checkCall('endOthers', options)
@@ -153,8 +153,8 @@ export class AllShards {
   }
 
   /**
-   * Ends the sessions of a provider's session, first in the shards that know it: the others would end all sessions of the
-   * subject. That is right only if no shard knows it.
+   * Ends the sessions that belong to one session of an identity provider. A shard that does not know it would end all
+   * sessions of the subject, which is right only if no shard knows it. So the shards that know it go first.
    */
   async #endProviderSession(call: Call): Promise<EndReceipt> {
     const ifKnown = call.with({ [IF_KNOWN]: true })
@@ -169,7 +169,7 @@ export class AllShards {
     const known = (await this.#each<number[]>(endKnown, (results) => results.some(hasAny))).flat()
     if (!hasAny(known) && isIfKnown(call.options!)) throw notFound().refusal
     const rest = hasAny(known) ? new Call('endSubject', [undefined, call.options]) : call.with({ sid: undefined })
-    // The first step came after all earlier calls, and later logins wait for this one.
+    // No ordering is needed: the first step came after all earlier calls, and later logins wait for this one.
     const receipts = await this.#each<EndReceipt>(
       (shard) => this.#router.performUnordered(shard, rest),
       (results) => hasAny(known) || hasAny(results),

@@ -1,4 +1,9 @@
-/** Answers calls about sessions of which other processes of the region may have copies. */
+/**
+ * Keeps the sessions that other processes have cached consistent: each cached copy is invalidated before any caller
+ * sees a newer state. On a directory, the owner changes the session's *version stamp* in a shared file, and nobody
+ * waits. Otherwise the copy is a *grant*, and answers wait until its holder has dropped it, or for `GRANT_MS` after the
+ * holder's last ping. No copy of either kind lasts longer.
+ */
 import { type Call, type Clock, deferred, type Session, type SessionKey } from '@sojourn/core/internal'
 import { VersionStamps, Watches } from '@sojourn/gateway'
 import type { HeldState, Replica } from '@sojourn/replica'
@@ -6,54 +11,49 @@ import { GRANT_MS } from '@sojourn/wire'
 
 type Shard = Pick<Replica, 'on' | 'off' | 'states'>
 
-/**
- * A process may keep a copy of a session, because the copy ends before anybody sees a newer state. On a directory, it
- * ends with its mark, and nobody waits. Any other copy is granted, and every answer waits while a process may still show
- * it: until it has dropped it, or for {@link GRANT_MS} after its last ping. No copy of either kind lasts longer.
- */
 export class Grants {
   readonly watches: Watches
   readonly versionStamps: VersionStamps
   readonly #clock: Clock
-  /** Each resolves when copies that are not known here are no longer used. */
-  readonly #taken = new Set<Promise<void>>()
-  /** One of them, after the marks have failed. All answers wait for it. */
-  #unmarked: Promise<void> | undefined
+  /** Each resolves when a set of copies that this process does not know has expired. */
+  readonly #unknownCopies = new Set<Promise<void>>()
+  /** One of those promises, set after the stamp file has failed. All answers wait for it. */
+  #stampFailure: Promise<void> | undefined
 
   /**
-   * @param maxGrants sessions of which one process may keep granted copies
-   * @param runs see `Served`
+   * @param maxGrants the number of sessions of which one process may hold granted copies
+   * @param runs true if this process runs the session's shard, and has caught up
    */
   constructor(member: string, clock: Clock, maxGrants: number, runs?: (key: SessionKey) => boolean) {
     this.#clock = clock
     this.watches = new Watches(maxGrants, runs)
     this.versionStamps = new VersionStamps(member, () => {
-      this.#unmarked = this.#outlast(() => {
-        this.#unmarked = undefined
+      this.#stampFailure = this.#awaitExpiry(() => {
+        this.#stampFailure = undefined
       })
     })
   }
 
-  /** Makes a call, and passes its result or error on when it may be seen. */
+  /** Performs a call, and delays its result or error until no older copy is in use. */
   run(shard: Replica, call: Call): unknown {
     const before = this.#followed(shard, call)
-    let made: unknown
+    let result: unknown
     try {
-      made = call.atOnce(shard)
+      result = call.atOnce(shard)
     } catch (error) {
       return this.#fail(shard, call, error)
     }
-    if (made instanceof Promise)
-      return made.then(
+    if (result instanceof Promise)
+      return result.then(
         (value) => this.#answer(shard, call, value, before),
         (error: unknown) => this.#fail(shard, call, error),
       )
     return call.declaration.gives === 'list'
-      ? this.#each(made as AsyncIterable<Listed>)
-      : this.#answer(shard, call, made, undefined)
+      ? this.#each(result as AsyncIterable<Listed>)
+      : this.#answer(shard, call, result, undefined)
   }
 
-  /** The state before a write whose change other processes are sent. */
+  /** Returns the session's state before a write, if other processes want to be sent its changes. */
   #followed(shard: Shard, call: Call): HeldState | undefined {
     const { changes, gives } = call.declaration
     const key =
@@ -75,16 +75,17 @@ export class Grants {
     return over.then(() => Promise.reject(error))
   }
 
-  /** Resolves when nobody shows an older state than the answer; undefined if that is now. */
+  /** Resolves when no process can show an older state than the answer. Undefined if that is already so. */
   #until(shard: Shard, call: Call, value: unknown): Promise<unknown> | undefined {
-    const { watches, versionStamps: marks } = this
+    const { watches, versionStamps: stamps } = this
     const { revocations } = watches
-    if (watches.count === 0 && revocations.size === 0 && this.#taken.size === 0 && !marks.hasGrants) return undefined
-    if (call.declaration.about === 'many') return this.#unmarked?.then(() => revocations.all()) ?? revocations.all()
+    if (watches.count === 0 && revocations.size === 0 && this.#unknownCopies.size === 0 && !stamps.hasGrants)
+      return undefined
+    if (call.declaration.about === 'many') return this.#stampFailure?.then(() => revocations.all()) ?? revocations.all()
     const key = keyOf(call, value)
     if (key === undefined) return undefined
-    // Copies end when a change is in the journal.
-    const hasCopies = marks.isGranted(key) || watches.has(key) || this.#taken.size > 0
+    // Copies are invalidated only when the change is in the journal.
+    const hasCopies = stamps.isGranted(key) || watches.has(key) || this.#unknownCopies.size > 0
     const written = hasCopies ? shard.states.written(key) : undefined
     return written ? this.#revokedAfter(written, key) : this.#revoked(key)
   }
@@ -94,10 +95,10 @@ export class Grants {
     return written.then(revoked, revoked)
   }
 
-  /** Resolves when the copies of a session's earlier commits are no longer used; undefined if that is now. */
+  /** Resolves when no copy of a session's earlier commits is in use. Undefined if that is already so. */
   #revoked(key: SessionKey): Promise<unknown> | undefined {
     const revoked = this.watches.revocations.of(key)
-    return this.#unmarked?.then(() => revoked) ?? revoked
+    return this.#stampFailure?.then(() => revoked) ?? revoked
   }
 
   async *#each(list: AsyncIterable<Listed>): AsyncIterable<Listed> {
@@ -108,9 +109,9 @@ export class Grants {
   }
 
   /**
-   * The process has opened a shard.
-   * @param hasCopies true if copies of a former owner may be in use. They are not known here, so for a while they count
-   * as granted for every session that changes
+   * Called when this process has opened a shard.
+   * @param hasCopies true if the previous owner's copies may be in use. They are unknown here, so until they expire,
+   * every change waits as if its session were granted
    */
   opened(number: number, shard: Shard, hasCopies: boolean): void {
     if (!hasCopies) {
@@ -121,39 +122,39 @@ export class Grants {
     const changed = (keys: readonly SessionKey[]) => {
       for (const key of keys) if (!created.has(key)) this.watches.revocations.add(key, over)
     }
-    // Emitted after `committed`, and before the call is answered.
+    // A new session has no copies. `created` is emitted after `committed`, and before the call is answered.
     const isNew = ({ key }: { readonly key: SessionKey }) => {
       created.add(key)
       this.watches.revocations.delete(key)
     }
     shard.on('committed', changed).on('created', isNew)
-    const over = this.#outlast(() => {
+    const over = this.#awaitExpiry(() => {
       shard.off('committed', changed).off('created', isNew)
       this.versionStamps.settle(number, true)
     })
   }
 
-  /** Resolves when the time of all copies that exist now is over. @param ended called just before */
-  #outlast(ended: () => void): Promise<void> {
+  /** Resolves when all copies that exist now have expired. @param ended called just before */
+  #awaitExpiry(ended: () => void): Promise<void> {
     const { promise: over, resolve } = deferred()
-    this.#taken.add(over)
+    this.#unknownCopies.add(over)
     const timer = this.#clock.after(GRANT_MS, () => {
       ended()
-      this.#taken.delete(over)
+      this.#unknownCopies.delete(over)
       resolve()
     })
-    // Answers wait for it.
+    // The timer keeps the process alive, because answers wait for it.
     timer.hold()
     return over
   }
 
-  /** Resolves when nobody shows a state from before the commits so far; undefined if that is now. */
+  /** Resolves when no process can show a state from before the latest commits. Undefined if that is already so. */
   ended(): Promise<unknown> | undefined {
     const revoked = this.watches.revocations.all()
-    return this.#taken.size === 0 ? revoked : Promise.all([revoked, ...this.#taken])
+    return this.#unknownCopies.size === 0 ? revoked : Promise.all([revoked, ...this.#unknownCopies])
   }
 
-  /** Another process will take a shard of this one over. Resolves when nobody uses a copy any more. */
+  /** Invalidates all copies before a handover. Resolves when none is in use. */
   async leaving(number: number): Promise<void> {
     this.versionStamps.changedAll()
     this.watches.changedAll()
@@ -164,7 +165,7 @@ export class Grants {
 
 type Listed = { readonly key: SessionKey } | { readonly handle: SessionKey }
 
-/** The session that an answer is about, without a hash if the answer has it. Undefined for a new one. */
+/** Returns the key of an answer's session, from the answer if that saves a hash. Undefined for a new session. */
 const keyOf = (call: Call, value: unknown): SessionKey | undefined => {
   const { gives } = call.declaration
   return value !== undefined && (gives === 'session' || gives === 'session?') ? (value as Session).handle : call.key

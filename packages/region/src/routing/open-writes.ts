@@ -1,4 +1,4 @@
-/** Gives ids to the writes that this process sends to the owner of a shard, so that the next owner recognises them. */
+/** Makes retries safe: each write sent to a shard's owner gets an id, by which the next owner recognizes a repeat. */
 import {
   type Call,
   newSessionId,
@@ -26,19 +26,19 @@ export class OpenWrites {
   readonly #open = new Set<number>()
   #number = 0
 
-  /** @param newId creates the id of a session of the shard */
+  /** @param newId generates a session id that belongs to the shard */
   constructor(caller: string, newId: () => string) {
     this.#caller = caller
     this.#newId = newId
   }
 
-  /** Returns the call with an id, if it must not be made twice. Then it must be {@link settle}d. */
+  /** Adds a write id to a call that must not be applied twice. Pass the result to {@link settle} when it is over. */
   begin(call: Call): Call {
     const { name, declaration, options } = call
     if (declaration.repeat !== 'same server' || declaration.about === 'many' || writeIdOf(options)) return call
     const number = ++this.#number
     const [settled = number] = this.#open
-    // The answer with a new id may be lost, so the id is chosen here.
+    // An answer with a new session id may be lost, so the caller chooses that id.
     const newId = name !== 'create' && declaration.gives === 'new session' ? this.#newId() : undefined
     const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }
     const isUnnamed = name === 'create' && options?.id === undefined
@@ -49,12 +49,12 @@ export class OpenWrites {
 
   settle(call: Call): void {
     const writeId = writeIdOf(call.options)
-    // A write from before a move has the id that it got there.
+    // A write that was forwarded after a move keeps the id from its previous membership.
     if (writeId?.caller === this.#caller) this.#open.delete(writeId.number)
   }
 }
 
-/** The call for another attempt, after one that may have been made. */
+/** Marks a call as a retry of an attempt that may have been applied. */
 export const repeated = (call: Call): Call => {
   const writeId = writeIdOf(call.options)
   return writeId ? call.with({ [WRITE_ID]: { ...writeId, isRepeated: true } }) : call

@@ -1,4 +1,8 @@
-/** Requests between the processes of a region that are not session calls, such as those of operators. */
+/**
+ * The protocol for requests between a region's processes that are not session calls, such as those of operators. Each
+ * request has its own connection, on the port of session calls. Its first frame is JSON, unlike that of a client. Every
+ * further frame asks for the next part of the answer, so nothing is read ahead.
+ */
 import {
   type Clock,
   type Connection,
@@ -10,24 +14,20 @@ import {
 } from '@sojourn/core/internal'
 import { jsonIn, type SocketConnection, type SocketHandler } from '@sojourn/net'
 
-/**
- * Each request has a connection. Its first frame is JSON, which no frame of a client is. Every further frame asks for
- * the next part of the answer, so nothing is read ahead.
- */
 const JSON_START = 0x7b
 const NEXT = new Uint8Array()
 
-/** The first byte of a frame of the answer. Long parts take several frames. */
+/** The first byte of each frame of an answer. A long part is sent as MORE frames and a final PART. */
 const [MORE, PART, FAILED, END] = [0, 1, 2, 3]
 
 const MAX_PIECE_BYTES = 512 * 1024
-/** A process that is silent for longer will not answer. */
+/** A request fails if the other process is silent for this long. */
 const SILENCE_MS = 30_000
 
-/** The handler of a connection that was refused. */
+/** A handler that ignores everything, for a connection that was refused. */
 export const IGNORED: ConnectionHandler = { opened() {}, received() {}, drained() {}, closed() {} }
 
-/** Answers a request in parts. The other process gets the code and message of an error. */
+/** Answers a request in parts. If it throws, the other process receives the error's code and message. */
 export type AnswerRequest = (request: unknown) => AsyncIterable<Uint8Array>
 
 interface Opening {
@@ -53,13 +53,13 @@ export interface ProcessAnswerOptions {
   /** Checks the token of the other process. */
   readonly isMember: (token: string) => boolean
   readonly answer: AnswerRequest
-  /** Reports an unexpected error, whose text the other process does not get. */
+  /** Reports an unexpected error. The other process does not receive its text. */
   readonly failed: (error: unknown) => void
 }
 
 /**
- * The handler of a connection that belongs to a client, unless its first frame shows otherwise.
- * @param take returns the handler of the further frames, or undefined for a client's frame
+ * Hands a connection to `client`, unless its first frame belongs to another protocol.
+ * @param take returns the handler for the further frames, or undefined for a client's frame
  */
 export const byFirstFrame = (client: SocketHandler, take: (frame: Uint8Array) => SocketHandler | undefined) => {
   let handler: SocketHandler | undefined
@@ -76,7 +76,7 @@ export const byFirstFrame = (client: SocketHandler, take: (frame: Uint8Array) =>
   } satisfies SocketHandler
 }
 
-/** Answers the request with which a connection begins. Undefined if it begins otherwise. */
+/** Answers the request in a connection's first frame. Returns undefined if the frame is no request. */
 export const answering = (
   socket: SocketConnection,
   frame: Uint8Array,
@@ -121,7 +121,7 @@ export const askProcess = async function* (
   clock: Clock,
   opening: Opening,
 ): AsyncGenerator<Uint8Array> {
-  // At most the frames of one part, and then the reason why the connection has closed.
+  // Holds at most the frames of one part, followed by the reason why the connection has closed.
   const inbox: (Uint8Array | string)[] = []
   let wake = () => {}
   const receive = (item: Uint8Array | string) => {

@@ -1,4 +1,4 @@
-/** Connects this process with the others of its region. */
+/** Connects a process with the others of its region: it serves its own shards, and keeps a client for each owner. */
 import { hash, timingSafeEqual } from 'node:crypto'
 import { type Client, type ClientOptions, openProcessClient } from '@sojourn/client'
 import type { ConnectionHandler, Member } from '@sojourn/core/internal'
@@ -17,17 +17,17 @@ import type { ProcessSockets } from '../process-sockets.js'
 import { type AnswerRequest, answering, askProcess, byFirstFrame } from './process-requests.js'
 import type { ServedShards } from './served-shards.js'
 
-/** Each `sessionsOf` counts as a scan, and a process makes as many at a time as it has requests. */
+/** The limits are high, because each `sessionsOf` counts as a scan, and every request of an app may make one. */
 const SCANS = { maxScans: 4_096, maxScansInAll: 32_768 }
 
-/** The secret of the processes, and the shard that a connection is for, if it is for one. */
+/** A connection's token: the token of the processes, and optionally the shard that the connection is for. */
 const TOKEN = /^([^ ]*)(?: (\d{1,3}))?$/
 const tokenFor = (secret: string, shard: number | undefined): string =>
   shard === undefined ? secret : `${secret} ${shard}`
 
-/** How long a process that has left may take to answer open calls. */
+/** How long a process that has left the roster may take to answer open calls. */
 const LAST_ANSWERS_MS = 500
-/** Pings within the time of a grant, so that one that is late ends no grant. */
+/** The number of pings within a grant's lifetime, so that one late ping does not end the grants. */
 const HEARTBEATS = 4
 
 /** The settings of a region, completed for one location. */
@@ -39,19 +39,19 @@ export interface MemberSettings extends RegionSettings {
 }
 
 export interface ProcessToken {
-  /** Shown to the others. */
+  /** The token that this process presents. */
   readonly own: string
-  accepts(shown: string): boolean
+  accepts(presented: string): boolean
 }
 
-/** @param use tokens for one use are worthless for another */
+/** Derives the token with which processes authenticate each other. @param use keeps the two kinds of tokens apart */
 export const processToken = (use: 'processes' | 'links', { secret, replica }: MemberSettings): ProcessToken => {
   const tokenOf = (each: string) => (secret === '' ? '' : hash('sha256', `${use} ${each}`, 'base64url'))
   const accepted = [secret, replica.acceptedSecret ?? secret].map((each) => Buffer.from(tokenOf(each)))
   return {
     own: tokenOf(secret),
-    accepts(shown) {
-      const bytes = Buffer.from(shown)
+    accepts(presented) {
+      const bytes = Buffer.from(presented)
       return accepted.some((token) => token.length === bytes.length && timingSafeEqual(token, bytes))
     },
   }
@@ -61,7 +61,7 @@ export interface ProcessesOptions extends MemberSettings {
   readonly host: string
   /** Answers requests of the other processes that are not session calls. */
   readonly answer: AnswerRequest
-  /** A connection to another process opened or ended. */
+  /** Called when a connection to another process has opened or closed. */
   readonly changed: () => void
   readonly failed: (error: unknown) => void
 }
@@ -78,7 +78,7 @@ export class Processes {
     this.#token = processToken('processes', options)
   }
 
-  /** Serves the shards of this process to the others. Returns the address of this process. @throws INVALID_OPTION */
+  /** Serves this process's shards to the others, and returns its address. @throws INVALID_OPTION */
   async listen(served: ServedShards, grants: Granting): Promise<string> {
     const { sockets, host, processes, clock, random, answer, failed } = this.#options
     if (sockets === undefined) return ''
@@ -109,10 +109,7 @@ export class Processes {
     return `ws://${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`
   }
 
-  /**
-   * The sessions that another process serves.
-   * @param shard for calls that do not name a session
-   */
+  /** Returns the client for another process. @param shard set for calls that do not name a session */
   sessionsAt({ id, address }: Member, shard?: number): Client {
     const name = shard === undefined ? id : `${id} ${shard}`
     const known = this.#clients.get(name)
@@ -135,7 +132,7 @@ export class Processes {
     return client
   }
 
-  /** Sends a request to another process. @throws its error; CONNECTION_LOST */
+  /** Sends a request to another process, and yields its answer. @throws that process's error; CONNECTION_LOST */
   ask({ address }: Member, request: unknown): AsyncGenerator<Uint8Array> {
     const { sockets, timeoutMs, clock } = this.#options
     const dial = (handler: ConnectionHandler, maxFrameBytes: number) =>
@@ -149,7 +146,7 @@ export class Processes {
     return undefined
   }
 
-  /** Closes the connections to processes that have left. Calls that they do not answer soon fail. */
+  /** Closes the clients of processes that are not in `members`. Their open calls fail after a short delay. */
   keep(members: readonly Member[]): void {
     const { clock, failed } = this.#options
     const live = new Set(members.map(({ id }) => id))
@@ -157,13 +154,13 @@ export class Processes {
       if (!live.has(name.split(' ')[0]!)) {
         this.#clients.delete(name)
         const close = () => client.close().catch(failed)
-        // A process that closes still answers what it has received.
+        // A closing process still answers the calls that it has received.
         if (client.status().inFlight > 0) clock.after(LAST_ANSWERS_MS, close)
         else close()
       }
   }
 
-  /** Lets the others leave first, so that none of them sends a call into a closed connection. */
+  /** Lets the others disconnect first, so that none of them sends a call into a closed connection. */
   async close(): Promise<void> {
     await this.#listener?.close({ drainMs: this.#options.timeoutMs })
     await Promise.all([...this.#clients.values()].map((client) => client.close()))

@@ -1,9 +1,9 @@
 /**
- * Sends each call to the process that runs its shard.
+ * Sends each call to the *owner* of its shard: the process that runs it.
  *
- * A call to a shard that runs here is made at once. Any other one is a loop: wait for earlier calls (`shard-order.ts`),
- * ask the owner, and after a refusal or a lost answer wait for the roster to change. A write whose answer was lost is
- * repeated under the same id (`open-writes.ts`), so it is made once.
+ * A call to a local shard is performed at once. Any other call loops: it waits for earlier calls (`shard-order.ts`),
+ * asks the owner, and after a refusal or a lost answer waits for the roster to change. A write whose answer was lost is
+ * retried under the same id (`open-writes.ts`), so it is applied once.
  */
 import type { Client } from '@sojourn/client'
 import {
@@ -38,13 +38,13 @@ type Successors = (shard: number, call: Call) => unknown
 
 type Owner = OwnShard | Client | Successors | undefined
 
-/** A call that is not answered at once. */
+/** A call that could not be answered synchronously. */
 interface RoutedCall {
   readonly shard: number
   call: Call
-  /** Undefined if its order does not matter. */
+  /** The call's position in the shard's order. Undefined if its order does not matter. */
   readonly position: CallPosition | undefined
-  /** True after an attempt that may have been made. */
+  /** True after an attempt that may have been applied. */
   wasLost: boolean
 }
 
@@ -57,7 +57,7 @@ const MOVED: readonly ErrorCode[] = [
   'STORE_FENCED',
 ]
 
-/** True if a process did not answer, or no longer runs a shard. */
+/** True if the error means that a process did not answer, or no longer runs a shard. */
 export const isMoved = (error: unknown): error is SojournError => isSojournError(error) && MOVED.includes(error.code)
 
 export class Router {
@@ -68,7 +68,7 @@ export class Router {
   readonly #writes: readonly OpenWrites[]
   /** Unanswered calls that may still need another process. */
   readonly #calls = new OpenWork()
-  /** Set when the region has moved. They take all calls, in their order. */
+  /** Set when the region has moved. All calls then go there, in their order. */
   #successors: Successors | undefined
   #isClosed = false
 
@@ -82,10 +82,10 @@ export class Router {
     )
   }
 
-  /** Makes a call on one shard, after earlier calls about its sessions. It may answer with a value, or throw. */
+  /** Performs a call on one shard, after earlier calls about its sessions. May return or throw synchronously. */
   perform(shard: number, call: Call): unknown {
     if (call.declaration.gives === 'list') return this.#list(shard, call)
-    // A call that waits for a turn must not delay the write of the holder.
+    // A call that waits for a session's lock (`turn`) must not delay the write of the lock's holder.
     if (call.name === 'count' || call.name === 'turn') return this.performUnordered(shard, call)
     const owner = this.#ownerOf(shard)
     if (owner === undefined || typeof owner === 'function' || !this.#orders[shard]!.isClear(owner, call))
@@ -99,7 +99,7 @@ export class Router {
     return mayBeRefused ? this.#route(ordered(shard, call), result) : result
   }
 
-  /** Keeps the place of a call that needs a step before it. @param ready resolves to the call to make */
+  /** Reserves a position for a call that needs a preparing step. @param ready resolves to the call to perform */
   async performLater(shard: number, call: Call, ready: Promise<Call>): Promise<unknown> {
     const routed = ordered(shard, call)
     const order = this.#orders[shard]!
@@ -113,12 +113,12 @@ export class Router {
     return this.#route(routed)
   }
 
-  /** Makes a call that neither waits for other calls, nor makes them wait. */
+  /** Performs a call that neither waits for other calls, nor makes them wait. */
   performUnordered(shard: number, call: Call): Promise<unknown> {
     return this.#route({ shard, call, position: undefined, wasLost: false })
   }
 
-  /** Call `Shards.notify` afterwards, for the calls that wait. */
+  /** Sends all calls to the new location. Call `Shards.notify` afterwards, to wake the waiting calls. */
   forward(successors: Successors): void {
     this.#successors = successors
     for (const order of this.#orders) order.confirm(successors)
@@ -132,14 +132,14 @@ export class Router {
     return this.#orders.some(({ hasWaiting }) => hasWaiting)
   }
 
-  /** Counts a call of several steps as open between its steps, too. */
+  /** Counts a call with several steps as open between its steps, so that {@link close} waits for it. */
   track<T>(steps: Promise<T>): Promise<T> {
     return this.#calls.track(steps)
   }
 
   /**
-   * Asks the owners of some shards, each process once, and again for shards that move meanwhile.
-   * @throws SHARD_MOVED if the region has moved, so that the numbers may mean other shards; UNAVAILABLE, and the errors of `ask`
+   * Sends one request to each owner of the given shards, and retries for shards that change their owner meanwhile.
+   * @throws SHARD_MOVED if the region has moved, which may renumber its shards; UNAVAILABLE, and the errors of `ask`
    */
   async askOwners<T>(numbers: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
     const until = this.#settings.clock.monotonic() + timeoutMs
@@ -163,7 +163,7 @@ export class Router {
     }
   }
 
-  /** Leaves out the shards that nobody runs. */
+  /** Groups shards by their owner, and leaves out those without one. */
   #byOwner(numbers: readonly number[]): number[][] {
     const groups = new Map<string, number[]>()
     for (const shard of numbers) {
@@ -198,24 +198,24 @@ export class Router {
     yield* (await this.performUnordered(shard, call)) as AsyncIterable<unknown>
   }
 
-  /** @param first the result of the first attempt, if there was one */
+  /** Retries a call until an owner answers. @param first the result of an attempt that has already begun */
   async #route(routed: RoutedCall, first?: Promise<unknown>): Promise<unknown> {
-    const { shard, position: place } = routed
+    const { shard, position } = routed
     const { timeoutMs } = this.#settings
     const until = this.#settings.clock.monotonic() + timeoutMs
     const order = this.#orders[shard]!
     this.#calls.enter()
     try {
       for (let attempt = first; ; attempt = undefined) {
-        // Nearly every call succeeds at once, so none waits for a change in advance.
+        // Read before the attempt, so that no change is missed. Waiting in advance would cost every call a promise.
         const { changes } = this.#shards
         const owner = this.#ownerOf(shard)
-        if (place && !order.admit(place, owner) && attempt === undefined) {
-          await this.#awaitPosition(shard, place, until)
+        if (position && !order.admit(position, owner) && attempt === undefined) {
+          await this.#awaitPosition(shard, position, until)
           continue
         }
-        // Later calls wait for a barrier until its owner is certain. A short read finds out sooner than the barrier itself.
-        const isProbe = !attempt && place !== undefined && isBarrier(place.call) && !order.isSure
+        // Later calls wait behind a barrier until its owner is confirmed. A cheap read confirms the owner sooner.
+        const isProbe = !attempt && position !== undefined && isBarrier(position.call) && !order.isSure
         try {
           if (attempt || owner) {
             const result = await (attempt ??
@@ -233,20 +233,20 @@ export class Router {
     } catch (error) {
       throw routed.wasLost ? afterLoss(error) : error
     } finally {
-      if (place) order.leave(place)
+      if (position) order.leave(position)
       this.#writes[shard]!.settle(routed.call)
       this.#calls.leave()
     }
   }
 
-  /** Waits for an earlier call. Those about the same session have their own timeouts. @throws UNAVAILABLE */
-  async #awaitPosition(shard: number, place: CallPosition, until: number): Promise<void> {
+  /** Waits for an earlier call. Calls about the same session have their own timeouts. @throws UNAVAILABLE */
+  async #awaitPosition(shard: number, position: CallPosition, until: number): Promise<void> {
     const { timeoutMs } = this.#settings
     const order = this.#orders[shard]!
     const leftMs = until - this.#settings.clock.monotonic()
     if (leftMs <= 0 && (!order.isSure || order.hasBarrier)) throw this.#unavailable(shard, timeoutMs)
     const { over, end } = pause(this.#settings.clock, leftMs > 0 ? leftMs : timeoutMs)
-    place.wake = end
+    position.wake = end
     await over
   }
 
@@ -261,18 +261,18 @@ export class Router {
     routed.call = this.#writes[shard]!.begin(routed.call)
     const { call } = routed
     if (call.declaration.about === 'one' || this.#shards.count === 1) return begun(call, call.atOnce(owner))
-    // Calls on one connection take effect in their order. Other calls about many sessions name no shard, so each shard has
-    // a connection for them.
+    // Calls on one connection take effect in order, so a barrier names its shard and shares the connection. Other calls
+    // about many sessions name no shard, so each shard has its own connection for them.
     if (isBarrier(call) && owner.isRouting) return call.with({ [SHARD]: shard }).on(owner)
     return begun(call, call.on(this.#processes.sessionsAt(this.#shards.otherOwner(shard)!, shard)))
   }
 
-  /** An owner has made a call. */
-  #confirmOwner({ shard, position: place }: RoutedCall, owner: Owner): void {
-    if (place && owner === this.#ownerOf(shard)) this.#orders[shard]!.confirm(owner)
+  /** Records that an owner has answered, so that later calls need not wait for each other. */
+  #confirmOwner({ shard, position }: RoutedCall, owner: Owner): void {
+    if (position && owner === this.#ownerOf(shard)) this.#orders[shard]!.confirm(owner)
   }
 
-  /** @throws the error, unless the call was not made or may be repeated */
+  /** Prepares a retry after an error. @throws the error, unless the call had no effect or is safe to repeat */
   #prepareRepeat(routed: RoutedCall, owner: Owner, error: unknown): void {
     if (!isSojournError(error) || typeof owner === 'function') throw error
     const isUnmet = error.code === 'QUORUM_UNMET'
@@ -291,7 +291,7 @@ export class Router {
     routed.call = repeated(routed.call)
   }
 
-  /** @param changes of the shards, before the attempt that failed @throws UNAVAILABLE, REPLICA_CLOSED */
+  /** Waits for a change of the roster. @param changes `Shards.changes` before the failed attempt */
   #nextOwner(shard: number, changes: number, until: number, timeoutMs: number): Promise<void> | undefined {
     if (this.#successors) return undefined
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
@@ -315,13 +315,13 @@ export class Router {
 
 const ordered = (shard: number, call: Call): RoutedCall => ({ shard, call, position: { call }, wasLost: false })
 
-/** The error of a write that an earlier attempt may have made. An update's function runs again only if none has. */
+/** Marks the error of a write as uncertain, because an earlier attempt may have applied it. */
 const afterLoss = (error: unknown): unknown => (isSojournError(error) ? asUncertain(error) : error)
 
 const begun = (call: Call, result: unknown): unknown =>
   call.declaration.gives === 'list' ? beginList(result as AsyncIterable<unknown>) : result
 
-/** Reads the first item of a list, so that an owner that has left is noticed while another one can still be asked. */
+/** Reads a list's first item now, so that a lost owner is noticed while the call can still be retried. */
 export const beginList = async <T>(list: AsyncIterable<T>): Promise<AsyncIterable<T>> => {
   const iterator = list[Symbol.asyncIterator]()
   const first = await iterator.next()

@@ -1,4 +1,4 @@
-/** Serves the shards that this process runs to the other processes of the region. */
+/** The session API that this process serves to the other processes of its region. It covers only its own shards. */
 import {
   type Call,
   type Lifetimes,
@@ -15,13 +15,13 @@ import type { Shards } from '../shards/shards.js'
 
 type Changed = (keys: readonly SessionKey[]) => void
 
-/** A call about a shard that runs elsewhere fails with SHARD_MOVED, so that it is never passed around in circles. */
+/** A call for a shard that runs elsewhere fails with SHARD_MOVED, so that calls are never forwarded in circles. */
 export class ServedShards extends SessionCalls implements Served {
   readonly region: string
   readonly limits: RegionSettings['limits']
   readonly levels: RegionSettings['levels']
   readonly #settings: RegionSettings
-  /** Undefined until the storage is connected. Other processes may call earlier. */
+  /** Returns undefined until the storage is connected. Other processes may call earlier. */
   readonly #shards: () => Shards | undefined
   readonly #listeners = { committed: new Set<Changed>(), refused: new Set<Changed>() }
 
@@ -34,7 +34,7 @@ export class ServedShards extends SessionCalls implements Served {
     this.#shards = shards
   }
 
-  /** @param shard that of the connection, if it has one */
+  /** @param shard the shard that the connection is for, if any */
   #perform(call: Call, shard = shardIn(call.options) ?? this.#shardOf(call)): unknown {
     const own = this.#shards()?.own(shard)
     if (own === undefined) throw moved(shard)
@@ -44,11 +44,11 @@ export class ServedShards extends SessionCalls implements Served {
   #shardOf(call: Call): number {
     const shards = this.#shards()
     if (shards === undefined || shards.count === 1) return 0
-    // A caller of an earlier version leaves the shard of a new session to this process.
+    // A caller of an earlier version leaves it to this process to choose a new session's shard.
     return call.key === undefined ? (shards.all[0]?.number ?? 0) : shardOf(call.key, shards.count)
   }
 
-  /** The sessions of one shard. */
+  /** Returns the session API of one shard. */
   shard(shard: number): SessionApi {
     return Object.assign(new SessionCalls((call) => this.#perform(call, shard)), {
       lifetimes: () => this.lifetimes(),

@@ -1,36 +1,35 @@
 /**
- * Keeps the calls to a shard in their order while the shard moves.
+ * Keeps the calls to a shard in order while the shard changes its owner.
  *
- * An owner that has answered takes calls in their order until it refuses all further ones, so they need not wait for each
- * other. Any other owner may refuse one call and take the next, so each session sends it one call at a time. An end of
- * many sessions is a barrier: it counts as a call about every session.
+ * A *confirmed* owner, one that has answered, takes calls in order until it refuses all further ones, so calls to it
+ * are pipelined. Any other owner may refuse one call and take the next, so it gets one call at a time for each session.
+ * A call that ends many sessions is a *barrier*: it counts as a call about every session.
  */
 import type { Call, SessionKey } from '@sojourn/core/internal'
 
-/** The shard in this process, or the client of another process. Undefined while nobody runs it. */
+/** The shard in this process, or the client of another process. Undefined while the shard has no owner. */
 export type Owner = object | undefined
 
-/** A call's place in the order. */
 export interface CallPosition {
   readonly call: Call
-  /** Set while it waits: rises in the order of the calls. */
+  /** Set while the call waits. Later calls have higher ranks. */
   rank?: number | undefined
-  /** Called when it may be its turn. */
+  /** Called when the call may be able to proceed. */
   wake?: () => void
 }
 
 export const isBarrier = ({ declaration }: Call): boolean => declaration.about === 'many' && declaration.changes
 
 export class ShardOrder {
-  /** The owner that has answered, and has refused nothing since. */
+  /** The confirmed owner: it has answered, and has refused nothing since. */
   #owner: Owner
-  /** Its open calls, in their order. Their keys are not needed, which saves a hash for each. */
+  /** The open calls sent to that owner, in order. They are not indexed by key, which saves a hash for each. */
   readonly #sent = new Set<CallPosition>()
-  /** The ends of subjects among them. */
+  /** The calls among them that end a subject's sessions. */
   readonly #sentEnds = new Set<CallPosition>()
-  /** All other open calls, in their order. */
+  /** All other open calls, in order. */
   readonly #waiting = new Set<CallPosition>()
-  /** The same calls by session, and the barriers among them. Only the first of a queue may be made. */
+  /** The waiting calls by session, and the barriers among them. Only the first of a queue may be sent. */
   readonly #queues = new Map<SessionKey, CallPosition[]>()
   readonly #barriers: CallPosition[] = []
   #rank = 0
@@ -47,21 +46,21 @@ export class ShardOrder {
     return this.#barriers.length > 0
   }
 
-  /** Notes that an owner runs the shard now. */
+  /** Records that an owner runs the shard now. */
   confirm(owner: Owner): void {
     if (owner === this.#owner) return
     this.expectRetries()
     this.#owner = owner
   }
 
-  /** The open calls may have to be repeated, before those that wait. */
+  /** Forgets the confirmed owner. The calls sent to it may need a retry, so they queue before the waiting ones. */
   expectRetries(): void {
     this.#owner = undefined
     if (this.#sent.size === 0) return
     const all = [...this.#sent, ...this.#waiting]
     for (const each of [this.#sent, this.#sentEnds, this.#waiting, this.#queues]) each.clear()
     this.#barriers.length = 0
-    for (const place of all) this.reserve(place)
+    for (const position of all) this.reserve(position)
   }
 
   /** True if a new call to this owner cannot overtake an earlier one. */
@@ -71,37 +70,37 @@ export class ShardOrder {
     return !this.hasBarrier && !isBarrier(call) && !this.#queues.has(call.key!)
   }
 
-  /** Makes later calls wait for one that is not ready yet. */
-  reserve(place: CallPosition): void {
-    place.rank = ++this.#rank
-    this.#waiting.add(place)
-    const { call } = place
-    if (isBarrier(call)) this.#barriers.push(place)
-    else if (this.#queues.has(call.key!)) this.#queueOf(place)!.push(place)
-    else if (call.key !== undefined) this.#queues.set(call.key, [place])
+  /** Queues a call, so that later calls wait for it. */
+  reserve(position: CallPosition): void {
+    position.rank = ++this.#rank
+    this.#waiting.add(position)
+    const { call } = position
+    if (isBarrier(call)) this.#barriers.push(position)
+    else if (this.#queues.has(call.key!)) this.#queueOf(position)!.push(position)
+    else if (call.key !== undefined) this.#queues.set(call.key, [position])
   }
 
-  /** True if the call may be made now. Otherwise, ask again when it is woken. Either way, it must {@link leave}. */
-  admit(place: CallPosition, owner: Owner): boolean {
+  /** True if the call may be sent now. Otherwise, ask again after `wake`. Either way, call {@link leave} at the end. */
+  admit(position: CallPosition, owner: Owner): boolean {
     if (owner !== this.#owner) this.expectRetries()
     const { isSure } = this
-    if (place.rank === undefined && !(isSure && this.#waiting.size === 0 && !this.#awaitsEnd(place)))
-      this.reserve(place)
-    if (place.rank !== undefined && !this.#isDue(place)) return false
+    if (position.rank === undefined && !(isSure && this.#waiting.size === 0 && !this.#awaitsEnd(position)))
+      this.reserve(position)
+    if (position.rank !== undefined && !this.#isDue(position)) return false
     if (isSure) {
-      this.#release(place)
-      this.#sent.add(place)
-      if (isBarrier(place.call) && place.call.name !== 'endAll') this.#sentEnds.add(place)
+      this.#release(position)
+      this.#sent.add(position)
+      if (isBarrier(position.call) && position.call.name !== 'endAll') this.#sentEnds.add(position)
     }
     return true
   }
 
-  leave(place: CallPosition): void {
-    if (!this.#sent.delete(place)) this.#release(place)
-    if (this.#sentEnds.delete(place)) this.#wakeDue()
+  leave(position: CallPosition): void {
+    if (!this.#sent.delete(position)) this.#release(position)
+    if (this.#sentEnds.delete(position)) this.#wakeDue()
   }
 
-  /** True for a login after an unanswered end of its subject, which would end the login if it had to be repeated. */
+  /** True for a login behind an unanswered end of its subject. A retry of that end would undo the login. */
   #awaitsEnd({ call }: CallPosition): boolean {
     if (this.#sentEnds.size === 0 || call.subject === undefined || isBarrier(call)) return false
     return [...this.#sentEnds].some((end) => (end.call.subject ?? call.subject) === call.subject)
@@ -111,32 +110,35 @@ export class ShardOrder {
     for (const next of this.#waiting) if (this.#isDue(next)) next.wake?.()
   }
 
-  #isDue(place: CallPosition): boolean {
-    if (isBarrier(place.call)) return place === this.#first
-    if (this.#awaitsEnd(place)) return false
+  #isDue(position: CallPosition): boolean {
+    if (isBarrier(position.call)) return position === this.#first
+    if (this.#awaitsEnd(position)) return false
     const [barrier] = this.#barriers
-    return (barrier === undefined || barrier.rank! > place.rank!) && (this.#queueOf(place)?.[0] ?? place) === place
+    return (
+      (barrier === undefined || barrier.rank! > position.rank!) &&
+      (this.#queueOf(position)?.[0] ?? position) === position
+    )
   }
 
   get #first(): CallPosition | undefined {
     return this.#waiting.values().next().value
   }
 
-  /** Undefined for a new session. */
+  /** Returns undefined for a call that creates a session. */
   #queueOf({ call }: CallPosition): CallPosition[] | undefined {
     return isBarrier(call) ? this.#barriers : this.#queues.get(call.key!)
   }
 
-  #release(place: CallPosition): void {
-    if (!this.#waiting.delete(place)) return
-    place.rank = undefined
-    const queue = this.#queueOf(place)
-    queue?.splice(queue.indexOf(place), 1)
+  #release(position: CallPosition): void {
+    if (!this.#waiting.delete(position)) return
+    position.rank = undefined
+    const queue = this.#queueOf(position)
+    queue?.splice(queue.indexOf(position), 1)
     if (queue === this.#barriers) {
       this.#wakeDue()
       return
     }
-    if (queue?.length === 0) this.#queues.delete(place.call.key!)
+    if (queue?.length === 0) this.#queues.delete(position.call.key!)
     queue?.[0]?.wake?.()
     if (this.hasBarrier && this.#first === this.#barriers[0]) this.#first!.wake?.()
   }

@@ -1,11 +1,11 @@
-/** Keeps `session.maxPerSubject` over all shards, because each replica counts only its own sessions. */
+/** Enforces `session.maxPerSubject` across all shards, because each replica counts only its own sessions. */
 import { Call, isSojournError, type SessionKey, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
 import type { Replica, SessionEvent } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
 
-/** The pause after a check has failed. Milliseconds. */
+/** The pause after a failed check. */
 const RETRY_MS = 1_000
-/** Subjects that are checked at the same time. Each check asks every shard. */
+/** How many subjects are checked at once. Each check asks every shard. */
 const MAX_CHECKS = 16
 
 export class SubjectLimit {
@@ -15,7 +15,7 @@ export class SubjectLimit {
   readonly #perform: (call: Call) => unknown
   readonly #report: (error: unknown) => void
   readonly #task: Task
-  /** Subjects that may have too many sessions. Their number is limited by that of the sessions. */
+  /** The subjects that may have too many sessions. The set is bounded by the number of sessions. */
   readonly #due = new Set<string>()
   #checks = 0
 
@@ -27,7 +27,7 @@ export class SubjectLimit {
     this.#task = new Task(settings.clock)
   }
 
-  /** Checks the limit after each login that reaches a replica, and after those that its previous owner may have left. */
+  /** Checks the limit after each login in a replica, and for recent logins that its previous owner may have missed. */
   watch(replica: Replica): void {
     const loggedIn = ({ key }: Pick<SessionEvent, 'key'>) =>
       replica.inspect(key).then(({ subject }) => this.#enqueue(subject), this.#failed)
@@ -37,7 +37,7 @@ export class SubjectLimit {
     }, this.#failed)
   }
 
-  /** @throws SUBJECT_LIMIT if the login would be one too many */
+  /** @throws SUBJECT_LIMIT if the login would exceed the limit */
   async check({ subject, key }: Call): Promise<void> {
     const others = (await this.#handlesOf(subject!)).filter((each) => each !== key)
     if (others.length >= this.#max)
@@ -48,7 +48,7 @@ export class SubjectLimit {
       )
   }
 
-  /** The next owners of the shards check the subjects that are due. */
+  /** Stops checking. The shards' next owners check the remaining subjects. */
   close(): void {
     this.#task.close()
   }

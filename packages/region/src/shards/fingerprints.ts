@@ -1,12 +1,15 @@
-/** Marks of the settings that all processes of a region must share. Each process shows its own in the roster. */
+/**
+ * A *fingerprint* is a short hash of a setting that all processes of a region must share. Each process publishes its
+ * fingerprints in the roster, as a query string behind its address, so that the others can detect differences.
+ */
 import { hash } from 'node:crypto'
 import { defaultsOf, type Member } from '@sojourn/core/internal'
 import { SESSION_OPTIONS } from '@sojourn/replica/options'
 
-/** By the name of the option, for those that are set. */
+/** The fingerprint of each option that is set, by the option's name. */
 export type Fingerprints = { readonly [option: string]: string | undefined }
 
-/** Enough to notice a difference, and too few to confirm a guess of a secret. */
+/** Enough digits to notice a difference, and too few to confirm a guessed secret. */
 const FINGERPRINT_DIGITS = 4
 
 export interface SharedSettings {
@@ -14,7 +17,7 @@ export interface SharedSettings {
   readonly acceptedSecret: string | undefined
   readonly subjectKey: string | undefined
   readonly encryption: unknown
-  /** With durations in milliseconds. */
+  /** The options of `session`, with durations in milliseconds. */
   readonly session: { readonly [option: string]: unknown }
   /** The names of the sinks, including the archive. Undefined if no events are recorded. */
   readonly sinks: readonly string[] | undefined
@@ -22,7 +25,7 @@ export interface SharedSettings {
 
 const textOf = (value: unknown): string | undefined => JSON.stringify(Array.isArray(value) ? value.toSorted() : value)
 
-/** The options of `session` that differ from their defaults. */
+/** Returns the options of `session` that differ from their defaults. */
 export const changedIn = (session: SharedSettings['session']): SharedSettings['session'] => {
   const defaults: SharedSettings['session'] = defaultsOf(SESSION_OPTIONS)
   return Object.fromEntries(Object.entries(session).filter(([name, value]) => textOf(value) !== textOf(defaults[name])))
@@ -35,19 +38,19 @@ export const fingerprintsOf = (settings: SharedSettings, isCommand: boolean): Fi
   if (isCommand) return { role: 'command' }
   const { secret, acceptedSecret, subjectKey = secret, encryption, session, sinks } = settings
   const values = [
-    // The keys may differ, because they are replaced one process at a time.
+    // Encryption keys may differ, because they are replaced one process at a time.
     ...Object.entries({ secret, acceptedSecret, subjectKey, encryption: encryption && true, events: sinks }),
     ...Object.entries(changedIn(session)).map(([name, value]) => [`session.${name}`, value] as const),
   ]
-  const marks = values.flatMap(([name, value]) => (value === undefined ? [] : [[name, fingerprintOf(value)]]))
-  return { role: 'app', ...Object.fromEntries(marks) }
+  const fingerprints = values.flatMap(([name, value]) => (value === undefined ? [] : [[name, fingerprintOf(value)]]))
+  return { role: 'app', ...Object.fromEntries(fingerprints) }
 }
 
-/** The options that may move the region. */
+/** The options of a process that can make the region move. */
 interface DesiredLayout {
   /** 0 if the option is not set. */
   readonly shards: number
-  /** True if this is the place of `movedFrom`. */
+  /** True if the process has joined the location that its `movedFrom` names. */
   readonly isLeaving: boolean
 }
 
@@ -55,40 +58,41 @@ const QUERY = '/?'
 const LEAVING = 'x'
 
 /**
- * The marks are the query of the address, which every engine stores and earlier versions ignore.
- * @param format the latest one that the process allows. It and the wish stand apart, because they make no process a guest
+ * Appends the fingerprints to a member's address, which every engine stores. Earlier versions ignore the query.
+ * @param format the latest format that the process allows. Like `layout`, it is kept apart, because processes may
+ * differ
  */
 export const withFingerprints = (
   { id, address }: Member,
-  marks: Fingerprints,
+  fingerprints: Fingerprints,
   format: number,
-  wish: DesiredLayout,
+  layout: DesiredLayout,
 ): Member => ({
   id,
   address: [
     address,
-    new URLSearchParams(marks as Record<string, string>),
+    new URLSearchParams(fingerprints as Record<string, string>),
     format,
-    `${wish.shards}${wish.isLeaving ? LEAVING : ''}`,
+    `${layout.shards}${layout.isLeaving ? LEAVING : ''}`,
   ].join(QUERY),
 })
 
-/** Undefined for a process whose version cannot move a region. */
+/** Returns undefined for a process whose version cannot move a region. */
 export const desiredLayoutOf = ({ address }: Member): DesiredLayout | undefined => {
   const text = address.split(QUERY)[3]
   return text === undefined ? undefined : { shards: Number.parseInt(text, 10), isLeaving: text.endsWith(LEAVING) }
 }
 
-/** The latest format that a process allows. Undefined if its version reads none after 4. */
+/** Returns the latest format that a process allows. Undefined if its version reads none after 4. */
 export const formatOf = ({ address }: Member): number | undefined => Number(address.split(QUERY)[2]) || undefined
 
 export const withoutFingerprints = ({ id, address }: Member): Member => ({ id, address: address.split(QUERY)[0]! })
 
-/** Every roster has the same few queries, and parsing them was most of the work of reading it. */
+/** A cache: every roster has the same few queries, and parsing them was most of the cost of reading it. */
 const parsed = new Map<string, Fingerprints>()
 const MAX_PARSED = 256
 
-/** Undefined for a process of an earlier version. */
+/** Returns undefined for a process of an earlier version. */
 export const fingerprintsIn = ({ address }: Member): Fingerprints | undefined => {
   const [, query] = address.split(QUERY)
   if (query === undefined) return undefined
@@ -97,7 +101,7 @@ export const fingerprintsIn = ({ address }: Member): Fingerprints | undefined =>
   return parsed.get(query)
 }
 
-/** The options for which two processes would run a shard differently. */
+/** Returns the names of the options for which two processes would run a shard differently. */
 export const differences = (a: Fingerprints, b: Fingerprints): string[] =>
   Object.keys({ ...a, ...b }).filter((name) => name !== 'acceptedSecret' && a[name] !== b[name])
 
@@ -105,8 +109,8 @@ const accepts = ({ secret, acceptedSecret }: Fingerprints, other: Fingerprints):
   other.secret === secret || other.secret === acceptedSecret
 
 /**
- * The option that keeps two processes from being one region, if there is one.
- * @param needsSecret true if the processes recognise each other by their secret
+ * Returns the option, if any, that keeps two processes from forming one region.
+ * @param needsSecret true if the processes authenticate each other by their secret
  */
 export const conflictOf = (a: Fingerprints, b: Fingerprints, needsSecret: boolean) => {
   if (needsSecret && !(accepts(a, b) && accepts(b, a))) return 'secret'

@@ -1,7 +1,7 @@
 /**
- * Decides which processes run shards. The others are guests, which only make calls: commands while an app runs, and
- * processes whose settings are not those of the region (ADR 44), or that cannot read its format (ADR 48). Each process
- * decides alone, from the same roster.
+ * Decides which processes may run shards. The others, the *non-owners*, only make calls: commands while an app runs,
+ * processes whose settings differ from the region's (ADR 44), and those that cannot read its format (ADR 48). Every
+ * process computes the same answer from the roster, which lists the live processes and the owners of the shards.
  */
 import { type Clock, FORMATS, type Member, type Roster, SojournError } from '@sojourn/core/internal'
 import type { FormatHost } from '@sojourn/replica'
@@ -17,12 +17,12 @@ import {
   withoutFingerprints,
 } from './fingerprints.js'
 
-/** A roster, and what follows from the settings of its members. */
+/** A roster, and the roles that follow from its members' settings. */
 export interface Roles {
   readonly roster: Roster
-  /** The roster without the guests, whose shards count as free. */
+  /** The roster without the non-owners, whose shards count as free. */
   readonly runners: Roster
-  /** True if this process is one. */
+  /** True if this process must not run shards. */
   readonly isNonOwner: boolean
 }
 
@@ -48,8 +48,8 @@ const groupsOf = (members: readonly Member[]): Group[] => {
 }
 
 /**
- * The processes whose settings are those of the region: those that run the most shards, or else have set the most
- * options. A larger group replaces them, so that the last process of a rolling restart does not get all shards.
+ * Returns the group whose settings apply: the one that runs the most shards, or else has set the most options. A larger
+ * group takes over, so that the last old process of a rolling restart does not get all shards.
  */
 const leadingGroupIn = ({ members, owners }: Roster, needsSecret: boolean): Group | undefined => {
   const shardsOf = ({ ids }: Group) => owners.filter((owner) => owner && ids.includes(owner.id)).length
@@ -69,10 +69,10 @@ const CONFLICTS = {
   encryption: 'is set in some processes of the region and not in others. Give all the same keys',
 } as const
 
-/** A guest is reported after this time, when the app has its listeners and a passing difference is over. */
+/** Differing settings are reported after this delay, so that the app has its listeners and brief ones are over. */
 const REPORT_AFTER_MS = 2_000
 
-/** How long an app may take to restart. */
+/** How long a command gives an app to restart. */
 const RESTART_MS = 5_000
 
 export class NonOwners implements FormatHost {
@@ -80,18 +80,17 @@ export class NonOwners implements FormatHost {
   readonly fingerprints: Fingerprints
   /** The members of the last roster, with their fingerprints. */
   members: readonly Member[] = []
-  /** True for a command that gives an app time to restart, before it takes its shards. */
+  /** True for a command that waits for an app's restart before it takes the shards. */
   readonly #awaitsRestart: boolean
   readonly #needsSecret: boolean
   readonly #clock: Clock
   readonly #failed: (error: unknown) => void
-  /** The settings of the region, if they differ from those of this process. */
-  #others: Fingerprints | undefined
-  /** When to report the difference, monotonic. Infinite once it was reported. */
+  /** The region's settings, if they differ from those of this process. */
+  #regionSettings: Fingerprints | undefined
+  /** The monotonic time at which to report the difference. Infinite once it was reported. */
   #reportAt: number | undefined
-  /** True if a shard has the newest format. */
   #hasNewestFormat = false
-  /** When a roster last had an app, monotonic. */
+  /** The monotonic time at which a roster last listed an app. */
   #appSeenAt = Number.NEGATIVE_INFINITY
 
   /** @param needsSecret true if the processes authenticate each other by their secret */
@@ -103,7 +102,7 @@ export class NonOwners implements FormatHost {
     this.#failed = failed
   }
 
-  /** @param listed as the storage has it, with marks */
+  /** @param listed the roster as stored, with fingerprints */
   rolesIn(listed: Roster): Roles {
     this.members = listed.members
     const leading = leadingGroupIn(listed, this.#needsSecret)
@@ -118,7 +117,7 @@ export class NonOwners implements FormatHost {
       owners: listed.owners.map((owner) => (owner && isOwner(owner) ? withoutFingerprints(owner) : undefined)),
     })
     return {
-      // The calls of an app wait until a command has given its shards away.
+      // An app's calls wait until a command has handed its shards over.
       roster: among(
         () => true,
         (owner) => !(isApp && isCommand(owner)),
@@ -135,7 +134,7 @@ export class NonOwners implements FormatHost {
   }
 
   obstacle(): string | undefined {
-    // A command knows neither the peers of the app nor its `maxFormat`.
+    // A command knows neither the app's peers nor its `maxFormat`, so it never upgrades the format.
     if (this.fingerprints.role === 'command') return 'a command runs the region'
     const behind = this.members.find((member) => (formatOf(member) ?? 0) < FORMATS.newest)
     if (behind === undefined) return undefined
@@ -147,7 +146,7 @@ export class NonOwners implements FormatHost {
   }
 
   #noteDifference(others: Fingerprints | undefined): void {
-    this.#others = others
+    this.#regionSettings = others
     this.#reportAt = others && (this.#reportAt ?? this.#clock.monotonic() + REPORT_AFTER_MS)
     if (others === undefined || this.#clock.monotonic() < this.#reportAt!) return
     this.#reportAt = Number.POSITIVE_INFINITY
@@ -155,9 +154,9 @@ export class NonOwners implements FormatHost {
     this.#failed(new SojournError('OPTIONS_DIFFER', text))
   }
 
-  /** The reason why this process cannot be even a guest, by the last roster. */
+  /** The reason why this process cannot join even as a non-owner, according to the last roster. */
   get refusal(): SojournError | undefined {
-    const option = this.#others && conflictOf(this.fingerprints, this.#others, this.#needsSecret)
+    const option = this.#regionSettings && conflictOf(this.fingerprints, this.#regionSettings, this.#needsSecret)
     return option && new SojournError('INVALID_OPTION', `${option}: ${CONFLICTS[option]}`, { option })
   }
 }

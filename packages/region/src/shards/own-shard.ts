@@ -1,17 +1,17 @@
-/** The calls of a shard that this process runs. Its state is in `Shards`. */
+/** Performs calls on a shard that this process runs, and drains them before a handover. `Shards` keeps its state. */
 import { type Call, OpenWork, type SessionKey, SojournError } from '@sojourn/core/internal'
 import type { HeldState, Replica } from '@sojourn/replica'
 import type { Grants } from '../routing/grants.js'
 
-/** The error for a call to a process that does not run the shard. The call was not made. */
+/** The error for a call to a process that does not run the shard. The call had no effect. */
 export const moved = (shard: number): SojournError =>
   new SojournError('SHARD_MOVED', `another process runs shard ${shard}`)
 
-/** The owner of a shard's state. */
-export interface Tenure {
-  /** The name of the state, while it is about this replica. */
+/** The part of `Shards` that a shard uses. */
+export interface ShardStates {
+  /** Returns the name of the shard's state, or undefined once this replica has closed. */
   state(own: OwnShard): string | undefined
-  /** True while nobody else can have taken the shard over. */
+  /** True while no other process can have taken the shard over. */
   isOwner(shard: number): boolean
   send(own: OwnShard, name: 'pause' | 'resume'): void
 }
@@ -19,39 +19,39 @@ export interface Tenure {
 export class OwnShard {
   readonly number: number
   readonly replica: Replica
-  readonly #tenure: Tenure
+  readonly #states: ShardStates
   readonly #grants: Grants
   readonly #calls = new OpenWork()
 
-  constructor(number: number, replica: Replica, tenure: Tenure, grants: Grants) {
+  constructor(number: number, replica: Replica, states: ShardStates, grants: Grants) {
     this.number = number
     this.replica = replica
-    this.#tenure = tenure
+    this.#states = states
     this.#grants = grants
   }
 
-  /** Sessions and ends. */
+  /** The number of records: sessions and tombstones. */
   get records(): number {
     const { sessions, expired, tombstones } = this.replica.status()
     return sessions + expired + tombstones
   }
 
-  /** True once it will never take calls here again. */
+  /** True once the shard will never take calls here again. */
   get isLeaving(): boolean {
-    return (this.#tenure.state(this) ?? 'leaving') === 'leaving'
+    return (this.#states.state(this) ?? 'leaving') === 'leaving'
   }
 
-  /** True if it takes calls now. */
+  /** True if the shard takes calls now. */
   get isOpen(): boolean {
-    return this.#tenure.state(this) === 'open' && this.#tenure.isOwner(this.number)
+    return this.#states.state(this) === 'open' && this.#states.isOwner(this.number)
   }
 
-  /** See `HeldStates.latest`. Undefined while the shard leaves, so that no further copy is given out. */
+  /** Returns a session's latest state. Undefined while the shard leaves, so that no further copy is granted. */
   latest(key: SessionKey): HeldState | undefined {
     return this.isOpen ? this.replica.states.latest(key) : undefined
   }
 
-  /** It may answer with a value. @throws SHARD_MOVED before the call is made; or after a read, if the lease has ended meanwhile */
+  /** May return synchronously. @throws SHARD_MOVED before the call, or after a read if the lease expired meanwhile */
   perform(call: Call): unknown {
     if (!this.isOpen) throw moved(this.number)
     const result = this.#grants.run(this.replica, call)
@@ -62,29 +62,29 @@ export class OwnShard {
     this.#calls.enter()
     try {
       const answer = await result
-      if (!changes && !this.#tenure.isOwner(this.number)) throw moved(this.number)
+      if (!changes && !this.#states.isOwner(this.number)) throw moved(this.number)
       return answer
     } finally {
       this.#calls.leave()
     }
   }
 
-  /** Takes no calls until {@link resume}. See {@link drain}. */
+  /** Refuses calls until {@link resume}, and drains the open ones. */
   pause(): Promise<void> {
-    this.#tenure.send(this, 'pause')
+    this.#states.send(this, 'pause')
     return this.drain()
   }
 
   resume(): void {
-    this.#tenure.send(this, 'resume')
+    this.#states.send(this, 'resume')
   }
 
-  /** Resolves when the open calls are answered, and no process has a copy. */
+  /** Resolves when the open calls are answered, and no other process has a cached copy of a session. */
   async drain(): Promise<void> {
     this.#grants.leaving(this.number)
     this.replica.turns.wake()
     await this.#calls.idle()
-    // The next owner does not know them.
+    // Those calls may have granted new copies, which the next owner would not know.
     await this.#grants.leaving(this.number)
   }
 }

@@ -12,13 +12,13 @@
 import type { OpenedStorage } from '@sojourn/core/internal'
 import type { MoveHost } from '@sojourn/replica'
 
-/** A successor that this process has filled, and whose lease it has. */
+/** A shard in a move's new location that this process has filled, and whose lease it holds. */
 export interface Reserved {
   readonly opening: OpenedStorage
   readonly index: MoveHost['index']
 }
 
-/** Attempts that have failed in a row, and the error of the last. */
+/** The number of consecutive failed attempts, and the last error. */
 export interface Failure {
   readonly error: unknown
   readonly count: number
@@ -30,29 +30,29 @@ export const oneMore = (failure: Failure | undefined, error: unknown): Failure =
 })
 
 interface Unopened {
-  /** When the roster first showed the shard without an owner, or its last opening failed. */
+  /** The time at which the roster first showed the shard without an owner, or its last opening failed. */
   readonly since: number
   readonly failure: Failure | undefined
 }
 
-/** `isLost`: another process may have had the shard since this one took it, so its answers may be outdated. */
+/** `isLost` means that another process may have run the shard since, so that its answers may be outdated. */
 export type ShardState<Own> =
-  /** Another process runs it, this one must not, or the roster was not read since this one closed it. */
+  /** Another process runs it, this process must not, or the roster was not read since this process closed it. */
   | { readonly name: 'elsewhere' }
   | ({ readonly name: 'free' } & Unopened)
   | ({ readonly name: 'opening'; readonly isLost: boolean } & Unopened)
-  /** A paused shard takes no calls, while the region decides whether it moves. No roster from before `openedAt` lists it. */
+  /** `paused`: it takes no calls during a move's switch. A roster from before `openedAt` does not list its lease. */
   | { readonly name: 'open' | 'paused'; readonly own: Own; readonly openedAt: number }
-  /** It answers its open calls, and never takes one again. */
+  /** It answers its open calls, and never takes another one. */
   | { readonly name: 'leaving'; readonly own: Own; readonly isLost: boolean }
 
-/** A shard in a roster that was asked for at `askedAt`. */
+/** The event for a shard in a roster, which was requested at `askedAt`. */
 interface Listed {
   readonly name: 'listed'
-  /** `none`: it has no owner, and this process may take it. */
+  /** `none` means that the shard has no owner, and this process may take it. */
   readonly owner: 'self' | 'other' | 'none'
   readonly askedAt: number
-  /** True if the leases of this process had run out before this roster renewed them. */
+  /** True if this process's leases had expired before this roster renewed them. */
   readonly hasLapsed: boolean
 }
 
@@ -65,7 +65,7 @@ export type ShardEvent<Own> =
 
 export const ELSEWHERE = { name: 'elsewhere' } as const
 
-/** An event that does not apply to the state changes nothing. */
+/** Returns the state after an event. An event that does not apply to the state changes nothing. */
 export const nextState = <Own>(state: ShardState<Own>, event: ShardEvent<Own>, now: number): ShardState<Own> => {
   const unlisted = event.name === 'listed' && event.owner !== 'self' ? event : undefined
   switch (state.name) {
@@ -81,7 +81,7 @@ export const nextState = <Own>(state: ShardState<Own>, event: ShardEvent<Own>, n
       if (event.name === 'failed') return { name: 'free', since: now, failure: oneMore(state.failure, event.error) }
       if (event.name === 'opened' && state.isLost) return { name: 'leaving', own: event.own, isLost: true }
       if (event.name === 'opened') return { name: 'open', own: event.own, openedAt: now }
-      // The roster may be older than the lease. But after a lapse, only a lease that it lists is certain.
+      // The roster may predate the lease. But once leases have lapsed, only a lease that it lists is certain.
       return unlisted?.hasLapsed ? { ...state, isLost: true } : state
     case 'open':
     case 'paused': {

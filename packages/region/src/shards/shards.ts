@@ -1,7 +1,7 @@
 /**
- * The loop that keeps the shards of a region running. It renews the leases, which also reads the roster; tells each
- * shard what the roster says (`shard-state.ts`); and opens or closes the shards that `step` names. Its rounds
- * also drive a move, and the erasure of the old place.
+ * The loop that keeps a region's shards running. A *lease* is the right to run a shard, and the *roster* lists the live
+ * processes and the owner of each shard. Each round renews this process's leases, applies the roster to the state of
+ * each shard (`shard-state.ts`), and opens or closes the shards that `shares.ts` picks. The rounds also drive moves.
  */
 import {
   backoffMs,
@@ -21,7 +21,7 @@ import type { HeldState, Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
 import type { Grants } from '../routing/grants.js'
 import type { Roles } from './non-owners.js'
-import { OwnShard, type Tenure } from './own-shard.js'
+import { OwnShard, type ShardStates } from './own-shard.js'
 import {
   ELSEWHERE,
   type Failure,
@@ -33,11 +33,11 @@ import {
 } from './shard-state.js'
 import { Handovers, isShort, RETRY_MS, ROSTER_MS, step } from './shares.js'
 
-/** A lease is renewed several times before it expires. */
+/** A lease is renewed this many times within its period. */
 export const RENEWALS = 3
-/** The share of a lease that is not used, because clocks may run at slightly different speeds. */
+/** This share of a lease stays unused, because clocks may run at slightly different speeds. */
 const MARGIN = 0.1
-/** How often the loop runs while the region moves. Milliseconds. */
+/** How often the loop runs while the region moves. */
 export const MOVE_STEP_MS = 500
 
 export interface ShardsOptions {
@@ -54,16 +54,16 @@ export interface ShardsOptions {
   ) => Promise<Replica>
   /** Called before the shard takes its first call. If it throws, the shard is released. */
   readonly opened: (shard: OwnShard) => void
-  /** A shard takes no more calls, and another process will open it. */
+  /** Called when a shard stops taking calls, because another process will open it. */
   readonly leaving: () => void
-  /** True while a move needs its steps, which `changed` makes. */
+  /** True while a move needs frequent calls of `changed`, which drive its steps. */
   readonly isMoving: () => boolean
-  /** The roster was read, or a shard was opened or closed. */
+  /** Called when the roster was read, or a shard was opened or closed. */
   readonly changed: (roster: Roster) => void
   readonly failed: (error: unknown) => void
 }
 
-export class Shards implements Tenure {
+export class Shards implements ShardStates {
   /** This process. */
   readonly member: Member
   readonly storage: SharedStorage
@@ -74,24 +74,24 @@ export class Shards implements Tenure {
   changes = 0
   readonly #options: ShardsOptions
   readonly #states: ShardState<OwnShard>[]
-  /** See `Outlook`. */
+  /** The id of the process that was last seen to run each shard. */
   readonly #former = new Map<number, string>()
   readonly #handovers = new Handovers()
-  /** Reads the roster. Closed when all shards are. */
+  /** Schedules the rounds. It is closed after the last shard. */
   readonly #task: Task
-  /** `joined`: the region may still be in another place, so the loop does not run yet. */
+  /** While `joined`, the loop does not run yet, because the region may still be in another location. */
   #phase: 'joined' | 'running' | 'closing' = 'joined'
-  /** By the last roster. A shard that this process is still opening has no owner in it. */
+  /** The roles in the last roster. A shard that this process is still opening has no owner there. */
   #roles: Roles = { roster: { members: [], owners: [] }, runners: { members: [], owners: [] }, isNonOwner: false }
-  /** Monotonic. */
+  /** The monotonic times of the last round, and of the expiry of this process's leases. */
   #readAt = Number.NEGATIVE_INFINITY
   #heldUntil = 0
-  /** The attempts to read the roster since the last success. */
+  /** The failed attempts to read the roster since the last success. */
   #failure: Failure | undefined
   #isPoked = false
-  /** They are opened when a roster has confirmed their leases. */
+  /** Shards that a move has filled. They are opened when a roster has confirmed their leases. */
   readonly #reserved = new Map<number, Reserved>()
-  /** Set while somebody waits for the next change. */
+  /** Set while a caller waits for the next change. */
   #change: Deferred | undefined
 
   constructor(options: ShardsOptions) {
@@ -104,7 +104,7 @@ export class Shards implements Tenure {
     this.#task = new Task(options.clock)
   }
 
-  /** The shards of each process if they are evenly divided. */
+  /** The number of shards for each process, if they are evenly divided. */
   get fairShare(): number {
     return Math.ceil(this.count / Math.max(1, this.#roles.runners.members.length))
   }
@@ -118,7 +118,7 @@ export class Shards implements Tenure {
     return this.#states.findIndex((_, shard) => this.own(shard)?.isLeaving ?? !this.otherOwner(shard))
   }
 
-  /** Undefined if this process does not run the shard. */
+  /** Returns undefined if this process does not run the shard. */
   own(shard: number): OwnShard | undefined {
     return (this.#states[shard] as { own?: OwnShard } | undefined)?.own
   }
@@ -127,24 +127,23 @@ export class Shards implements Tenure {
     return this.#states.flatMap((state) => ('own' in state ? state.own : []))
   }
 
-  /** The other process that runs the shard. Undefined while it is free, or opens here. */
+  /** Returns the other process that runs the shard. Undefined while the shard is free, or opens here. */
   otherOwner(shard: number): Member | undefined {
     const owner = this.roster.owners[shard]
     return owner?.id === this.member.id ? undefined : owner
   }
 
-  /** See `OwnShard.latest`. */
   latest(key: SessionKey): HeldState | undefined {
     return this.own(shardOf(key, this.count))?.latest(key)
   }
 
-  /** The reason why this process could not open a shard that nobody runs. */
+  /** Returns the error with which this process failed to open a shard that still has no owner. */
   errorOf(shard: number): unknown {
     const state = this.#states[shard]
     return state && 'failure' in state ? state.failure?.error : undefined
   }
 
-  /** True while no other process can have taken a shard of this one over. @param forMs true for so long, at least */
+  /** True while this process's leases are certainly valid. @param forMs requires them to last this much longer */
   isHeld(forMs = 0): boolean {
     return this.#options.clock.monotonic() + forMs < this.#heldUntil
   }
@@ -162,7 +161,7 @@ export class Shards implements Tenure {
     if (this.state(own)) this.#apply(own.number, { name })
   }
 
-  /** The only place in which the state of a shard changes. */
+  /** All changes of a shard's state go through this method. */
   #apply(shard: number, event: ShardEvent<OwnShard>): void {
     const before = this.#states[shard]!
     const state = nextState(before, event, this.#options.clock.monotonic())
@@ -170,7 +169,7 @@ export class Shards implements Tenure {
     if (state.name === 'leaving' && before.name !== 'leaving') void this.#leave(state.own)
   }
 
-  /** Resolves after the next change of the roster or of a shard. @param since an earlier number of changes */
+  /** Resolves after the next change of the roster or of a shard. @param since an earlier value of {@link changes} */
   changed(since = this.changes): Promise<void> {
     if (since !== this.changes) return Promise.resolve()
     this.#change ??= deferred()
@@ -178,7 +177,7 @@ export class Shards implements Tenure {
     return this.#change.promise
   }
 
-  /** Wakes those who wait for a change. */
+  /** Wakes the callers that wait for a change. */
   notify(): void {
     this.changes++
     this.#change?.resolve()
@@ -186,7 +185,7 @@ export class Shards implements Tenure {
     this.#callHook(() => this.#options.changed(this.roster))
   }
 
-  /** The error of a hook must not stop the loop, or leave a shard between two states. */
+  /** Catches a hook's error, which must not stop the loop or leave a shard between two states. */
   #callHook(hook: () => void): void {
     try {
       hook()
@@ -195,14 +194,14 @@ export class Shards implements Tenure {
     }
   }
 
-  /** Begins to run shards, and the reserved ones first of all. */
+  /** Starts the loop. @param reserved the shards that a move has filled, which are opened first */
   start(reserved: ReadonlyMap<number, Reserved> = new Map()): void {
     for (const [shard, each] of reserved) this.#reserved.set(shard, each)
     if (this.#phase === 'joined') this.#phase = 'running'
     this.poke()
   }
 
-  /** Reads the roster soon. Never more often than every {@link RETRY_MS}, however many calls wait for it. */
+  /** Requests a round soon. Rounds stay {@link RETRY_MS} apart, however many calls wait. */
   poke(): void {
     if (this.#isPoked || this.#phase === 'joined') return
     this.#isPoked = true
@@ -278,7 +277,7 @@ export class Shards implements Tenure {
 
   /** Opens a free shard, unless another process is faster. */
   async #take(shard: number, reserved?: Reserved): Promise<void> {
-    // The shard was free in this roster, so nobody who is missing in it has copies of its sessions.
+    // The shard was free in this roster, so a process that it does not list has no cached copies from the shard.
     const isAlone = this.roster.members.length <= 1
     this.#apply(shard, { name: 'take' })
     try {
@@ -292,11 +291,11 @@ export class Shards implements Tenure {
     this.notify()
   }
 
-  /** Releases the lease if it fails. */
+  /** Opens the shard's replica. Releases the lease if that fails. */
   async #open(shard: number, opening: Reserved['opening'], isAlone: boolean, reserved?: Reserved): Promise<void> {
     const { openReplica, opened, clock, grants } = this.#options
     const isClear = reserved || opening.isReleased || grants.versionStamps.endFormer(opening.formerOwner, shard)
-    // A replica that fails to open may or may not have closed its storage.
+    // Closing must be idempotent: a replica that fails to open may or may not have closed its storage.
     const close = opening.close.bind(opening)
     let closing: Promise<void> | undefined
     opening.close = () => (closing ??= close())
@@ -316,7 +315,7 @@ export class Shards implements Tenure {
     }
   }
 
-  /** Calls wait until another process has opened the shard. */
+  /** Drains and closes a shard. New calls wait until another process has opened it. */
   async #leave(own: OwnShard): Promise<void> {
     const { leaving, failed } = this.#options
     const draining = own.drain()
@@ -331,14 +330,14 @@ export class Shards implements Tenure {
     this.notify()
   }
 
-  /** @throws UNAVAILABLE, or the error with which the roster could not be read or a shard not be opened */
+  /** Resolves when every shard has an owner. @throws UNAVAILABLE, or the error of the roster or of a shard */
   async ready(untilMs: number): Promise<void> {
     this.start()
     while (this.#phase !== 'closing') {
       const { missing } = this
       if (missing < 0 && this.roster.members.length > 0) return
       const error = this.errorOf(missing)
-      // A shard that another process took while it opened here has an owner soon.
+      // STORE_FENCED means that another process took the shard while it opened here, so it will have an owner soon.
       if (error !== undefined && !isSojournError(error, 'STORE_FENCED')) throw error
       const isLate = this.#options.clock.monotonic() > untilMs
       // A database that has answered before may be in a failover.
@@ -349,7 +348,7 @@ export class Shards implements Tenure {
     }
   }
 
-  /** Serves the other shards while some are handed over. */
+  /** Hands all shards over, a few at a time, and serves the others meanwhile. */
   async close(): Promise<void> {
     const reserved = [...this.#reserved.values()]
     this.#phase = 'closing'

@@ -1,14 +1,17 @@
-/** Divides the shards of a region evenly between its processes. Each process decides alone, from the same roster. */
+/**
+ * Divides a region's shards evenly between its processes, and a process's memory between its shards. There is no
+ * coordinator: each process applies these pure functions to the same roster of processes and owners.
+ */
 import { backoffMs, type Limits, type Roster } from '@sojourn/core/internal'
 import type { ShardState } from './shard-state.js'
 
-/** How often the roster is read if leases do not expire. Milliseconds. */
+/** How often the roster is read if leases do not expire. */
 export const ROSTER_MS = 1_000
-/** The pause before the next attempt to take a free shard. Milliseconds. */
+/** The pause before the next attempt to take a free shard. */
 export const RETRY_MS = 25
-/** After this time, a process takes free shards beyond its fair share. Milliseconds. */
+/** If a shard stays free for this long, a process takes it even beyond its fair share. */
 const ORPHANED_MS = 250
-/** Shards that open or close at the same time. More would delay each other, and the renewal of the leases. */
+/** How many shards may open or close at once. More would delay each other, and the renewal of the leases. */
 const MAX_MOVING = 4
 
 /** The region as one process sees it. */
@@ -18,34 +21,35 @@ export interface Outlook {
   readonly runners: Roster
   /** The process that was last seen to run each shard. */
   readonly former: ReadonlyMap<number, string>
-  /** `none` for a guest and a process that closes. `keep` while it must not hand a shard over. */
+  /** `none` for a non-owner or a closing process, and `keep` while handovers are paused. */
   readonly wants: 'none' | 'keep' | 'share'
-  /** Monotonic. */
+  /** The monotonic time. */
   readonly now: number
 }
 
-/** The shards that a process takes now, and those that it gives away. */
+/** Returns the shards that a process takes now, and those that it gives away. */
 export const step = (states: readonly ShardState<unknown>[], { id, runners, former, wants, now }: Outlook) => {
-  const among = (...names: string[]) => states.flatMap(({ name }, shard) => (names.includes(name) ? shard : []))
-  const [free, held] = [among('free'), among('open', 'paused')]
-  const room = Math.max(0, MAX_MOVING - among('opening', 'leaving').length)
-  if (wants === 'none') return { take: [], give: held.slice(0, room) }
-  const mine = sharesOf(id, free, runners, former)
-  // After a failure, other processes get time to take the shard, because they may succeed.
+  const shardsIn = (...names: string[]) => states.flatMap(({ name }, shard) => (names.includes(name) ? shard : []))
+  const [free, held] = [shardsIn('free'), shardsIn('open', 'paused')]
+  const capacity = Math.max(0, MAX_MOVING - shardsIn('opening', 'leaving').length)
+  if (wants === 'none') return { take: [], give: held.slice(0, capacity) }
+  const fairShare = sharesOf(id, free, runners, former)
+  // After a failure, other processes get time to take the shard, because they may be able to open it.
   const retryMs = runners.members.length > 1 ? 2 * ORPHANED_MS : RETRY_MS
   const isDue = (shard: number) => {
     const { since, failure } = states[shard] as Extract<ShardState<unknown>, { name: 'free' }>
     return (
-      now - since >= (failure ? backoffMs(failure.count, retryMs, ROSTER_MS) : mine.includes(shard) ? 0 : ORPHANED_MS)
+      now - since >=
+      (failure ? backoffMs(failure.count, retryMs, ROSTER_MS) : fairShare.includes(shard) ? 0 : ORPHANED_MS)
     )
   }
-  // Giving a paused shard away would end the switch to another place.
-  const isSettled = among('elsewhere', 'open').length === states.length
+  // Giving a paused shard away would abort a move's switch.
+  const isSettled = shardsIn('elsewhere', 'open').length === states.length
   const isGiving = isSettled && wants === 'share' && hasSurplus(id, runners)
-  return { take: free.filter(isDue).slice(0, room), give: isGiving ? held.slice(-1) : [] }
+  return { take: free.filter(isDue).slice(0, capacity), give: isGiving ? held.slice(-1) : [] }
 }
 
-/** The number of shards that each process runs, by its id. */
+/** Returns the number of shards that each process runs, by its id. */
 const countsIn = ({ members, owners }: Roster): Map<string, number> => {
   const counts = new Map(members.map(({ id }) => [id, 0]))
   for (const owner of owners) if (owner) counts.set(owner.id, (counts.get(owner.id) ?? 0) + 1)
@@ -53,8 +57,8 @@ const countsIn = ({ members, owners }: Roster): Map<string, number> => {
 }
 
 /**
- * The free shards that a process takes: each goes to the process that then has the fewest.
- * @param former the process that ran each shard before, which may be about to end
+ * Returns the free shards that a process takes. Each goes to the process that then has the fewest.
+ * @param former the previous owner of each shard. It is passed over, because it may be about to exit
  */
 export const sharesOf = (
   id: string,
@@ -75,7 +79,7 @@ export const sharesOf = (
 export const isShort = (id: string, roster: Roster): boolean =>
   (countsIn(roster).get(id) ?? 0) < Math.floor(roster.owners.length / roster.members.length)
 
-/** True if a process gives a shard away: it is the first of those with the most, and another one has two fewer. */
+/** True if this process must give a shard away: it is the first with the most, and another has two fewer. */
 export const hasSurplus = (id: string, roster: Roster): boolean => {
   const counts = countsIn(roster)
   const most = Math.max(...counts.values())
@@ -83,12 +87,12 @@ export const hasSurplus = (id: string, roster: Roster): boolean => {
   return giver === id && most - Math.min(...counts.values()) > 1
 }
 
-/** A shard that returns sooner was not opened by another process. Milliseconds. */
+/** If a shard returns within this time, no other process could open it. */
 const RETURN_MS = 5_000
 const MIN_PAUSE_MS = 1_000
 const MAX_PAUSE_MS = 60_000
 
-/** Pauses the handing over of shards while they come back, because their calls wait at each attempt. Times are monotonic. */
+/** Backs off from handovers while shards keep returning, because each attempt delays calls. Times are monotonic. */
 export class Handovers {
   readonly #givenAt = new Map<number, number>()
   #returns = 0
@@ -113,7 +117,7 @@ export class Handovers {
 export const successorsOf = (shard: number, count: number, shards: number): number[] =>
   Array.from({ length: shards / count }, (_, at) => (shard * shards) / count + at)
 
-/** The limits of caches and buffers that every replica fills, with the least that one needs. */
+/** The caches and buffers that every replica fills, each with the minimum that a replica needs. */
 const DIVIDED = {
   maxCacheEntries: 1,
   maxCacheBytes: 1,
@@ -125,10 +129,7 @@ const DIVIDED = {
   maxHeldJournalBytes: 4 * 1024 * 1024,
 } as const satisfies Partial<Limits>
 
-/**
- * The limits of one replica.
- * @param parts how many replicas the process runs if all shards are evenly divided
- */
+/** Returns the limits of one replica. @param parts the number of replicas that share the process's limits */
 export const limitsOfShard = (limits: Limits, parts: number): Limits => ({
   ...limits,
   ...Object.fromEntries(

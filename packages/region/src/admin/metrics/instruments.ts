@@ -1,15 +1,15 @@
-/** Counters, gauges and histograms. They need no library, so that an app can have them without `prom-client`. */
+/** Minimal counters, gauges and histograms, so that an app has metrics without depending on `prom-client`. */
 
 type Labels = { readonly [name: string]: string | number }
 
 export interface Sample {
   readonly labels: Labels
   readonly value: number
-  /** For the parts of a histogram. */
+  /** Set for a histogram's `_bucket`, `_sum` and `_count` series. */
   readonly metricName?: string
 }
 
-/** How the values of several workers are joined, in the words of `prom-client`. */
+/** How `prom-client` merges the values of several workers. */
 export type Aggregator = 'sum' | 'min' | 'max' | 'average'
 
 export interface Metric {
@@ -20,7 +20,7 @@ export interface Metric {
   samples(): readonly Sample[] | Promise<readonly Sample[]>
 }
 
-/** Reports a series for each call of `set`, or returns the value of a metric without labels. */
+/** Reports one series with each call of `set`, or returns the value of a metric without labels. */
 type Read = (set: (labels: Labels, value: number) => void) => unknown
 
 interface Branch<T> {
@@ -28,7 +28,7 @@ interface Branch<T> {
   state?: T
 }
 
-/** A state for each combination of labels. Nested maps, because joining the values would cost more than a read. */
+/** Holds a state for each combination of labels. It nests maps, because joining a key would cost more than a read. */
 class Series<T> {
   readonly all: { readonly labels: Labels; readonly state: T }[] = []
   readonly #root: Branch<T> = { next: new Map() }
@@ -68,7 +68,7 @@ export class Counter {
 
 export class Histogram {
   readonly #bounds: readonly number[]
-  /** The count of each bucket, and then of larger values. */
+  /** The count of each bucket, followed by the count of larger values. */
   readonly #series: Series<{ readonly counts: number[]; sum: number }>
 
   constructor(bounds: readonly number[]) {
@@ -85,7 +85,7 @@ export class Histogram {
     state.sum += value
   }
 
-  /** The number of values in each bucket that has some. Unlike in Prometheus, a bucket excludes those below it. */
+  /** Returns the non-empty buckets. Unlike in Prometheus, a bucket's count excludes the buckets below it. */
   buckets(): { readonly labels: Labels; readonly bound: number; readonly count: number }[] {
     return this.#series.all.flatMap(({ labels, state }) =>
       state.counts.flatMap((count, at) => (count > 0 ? { labels, bound: this.#bounds[at] ?? Infinity, count } : [])),
@@ -130,7 +130,7 @@ export class Instruments {
     this.all.push({ name, help, type: 'gauge', aggregator, samples: () => samplesOf(read) })
   }
 
-  /** A counter whose value is kept elsewhere. */
+  /** Adds a counter whose value is read from elsewhere. */
   total(name: string, help: string, read: Read): void {
     this.all.push({ name, help, type: 'counter', aggregator: 'sum', samples: () => samplesOf(read) })
   }

@@ -1,6 +1,4 @@
-/**
- * Known label values. Their counters start at 0, because `rate` and `increase` miss the first event of a new counter.
- */
+/** Lists the known label values. Their counters start at 0, because `rate` misses the first event of a new series. */
 import {
   CALL_NAMES,
   CALLS,
@@ -11,7 +9,7 @@ import {
   type ErrorCode,
 } from '@sojourn/core/internal'
 
-/** Lists and counts are not timed: they take as long as there are sessions. Nor are turns, which wait for the app. */
+/** Lists and counts grow with the store, and a lock (`turn`) waits for the app, so these calls are not timed. */
 export const isTimed = (name: CallName): boolean =>
   name !== 'turn' && (CALLS[name].about === 'one' || CALLS[name].changes)
 
@@ -46,7 +44,7 @@ export const ORIGINS = ['local', 'remote']
 export const REASONS: readonly string[] = END_REASONS
 export const EXPIRY_CAUSES = ['idle', 'absolute']
 export const DISK_WORK = ['append', 'sync', 'rows']
-/** Adds a zero for each missing name. */
+/** Returns the counts, with a zero for each missing name. */
 export const withZeros = (
   names: readonly string[],
   counts: { readonly [name: string]: number | undefined },

@@ -1,24 +1,24 @@
-/** Shows metrics in a registry of `prom-client` or `@prometheus-io/client`, which only asks for their values. */
+/** Exposes metrics in an app's registry of `prom-client` or `@prometheus-io/client`, without importing either. */
 import { refuseOption } from '@sojourn/core/internal'
 import type { Metric } from './instruments.js'
 
-/** The part of a `Registry` that is used. */
+/** The methods of a `Registry` that are used here. */
 export interface MetricsRegistry {
   registerMetric(metric: never): void
   getSingleMetric(name: string): unknown
 }
 
-/** One metric of all regions in this process. */
+/** One metric for all regions in this process, in the shape that a registry expects. */
 class Family {
-  /** An OpenMetrics registry changes it. */
+  /** Mutable, because an OpenMetrics registry changes it. */
   name: string
-  /** By region. */
+  /** The metric of each region. */
   readonly sources = new Map<string, Metric>()
   readonly help: string
   readonly type: Metric['type']
   /** `@prometheus-io/client` keeps the last values of a worker that has shut down, if this is `sum`. */
   readonly aggregator: 'sum' | 'omit'
-  /** For the values of running workers. */
+  /** The aggregator for the values of running workers. */
   readonly #joinedBy: Metric['aggregator']
 
   constructor({ name, help, type, aggregator }: Metric) {
@@ -37,7 +37,7 @@ class Family {
     return { name, help, type, aggregator: this.#joinedBy, values: (await Promise.all(labelled)).flat() }
   }
 
-  /** The values belong to the region. */
+  /** Does nothing, because the region owns the values. */
   reset(): void {}
 }
 
@@ -49,7 +49,7 @@ class Family {
 export const showMetrics = (registry: MetricsRegistry, region: string, metrics: readonly Metric[]): (() => void) => {
   const families = metrics.map((metric) => {
     const family = (registry.getSingleMetric(metric.name) ?? new Family(metric)) as Family
-    // Not `instanceof`, because a hot reload loads the class again.
+    // `instanceof` would fail after a hot reload, which loads the class again.
     if (family.sources === undefined) refuseOption('registry', `has another metric named ${metric.name}. Rename it`)
     return family
   })

@@ -1,4 +1,4 @@
-/** Metrics of a replica: session events, holdings and traffic. */
+/** Registers the metrics that come from this process's shards: sessions, memory, replication, links and event sinks. */
 import type { LinkStatus, SinkStatus } from '@sojourn/wire'
 import { endedSessionsOf } from '../joined-status.js'
 import type { OwnShards } from '../own-shards.js'
@@ -33,7 +33,7 @@ export const countEvents = (instruments: Instruments, replica: OwnShards) => {
   return { created, ended, expired }
 }
 
-/** Records, memory and queues. */
+/** Registers the metrics of records, memory and queues. */
 export const readUsage = (instruments: Instruments, replica: OwnShards): void => {
   const status = () => replica.snapshot()
   instruments.gauge(
@@ -93,7 +93,7 @@ export const readUsage = (instruments: Instruments, replica: OwnShards): void =>
   )
 }
 
-/** Commits, refused items, repairs and catch-ups. */
+/** Registers the metrics of commits, refused items, repairs and catch-ups. */
 export const readTraffic = (instruments: Instruments, replica: OwnShards): void => {
   const status = () => replica.snapshot()
   instruments.total('sojourn_commits_total', 'Commits from calls and from peers', () => status().totals.commits)
