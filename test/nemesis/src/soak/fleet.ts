@@ -6,7 +6,7 @@ import { REGIONS, type RegionName } from '../schedule.js'
 import { Wires } from '../wires.js'
 import { Instance } from './instance.js'
 
-/** Short lifetimes, so that the number of stored sessions stops growing after a quarter of an hour. */
+/** Short lifetimes, so that the number of stored sessions stops growing after twice `maxLifetime`. */
 export const SESSION = { idleTimeout: 6 * 60_000, maxLifetime: 12 * 60_000 }
 
 export const NAMES = REGIONS.flatMap((region) => [`${region}1`, `${region}2`])
