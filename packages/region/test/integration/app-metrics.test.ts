@@ -47,7 +47,7 @@ describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a regi
 })
 
 describe('[ADM-9] the metrics of an app', () => {
-  it('count calls, sessions and writes, and reads stay synchronous', async () => {
+  it('count calls, sessions and writes, and keep reads synchronous', async () => {
     const { sessions, registry } = await measured()
     const { id } = await sessions.create({})
     expect(sessions.getNow(id)).toMatchObject({ id })
@@ -98,7 +98,7 @@ describe('[ADM-9] the metrics of an app', () => {
     )
   })
 
-  it('of two regions share a registry, also for OpenMetrics, until a region closes', async () => {
+  it('share a registry with those of another region, also for OpenMetrics, until the region closes', async () => {
     const registry = new Registry()
     registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never)
     const eu = await measured({}, registry)
@@ -111,7 +111,7 @@ describe('[ADM-9] the metrics of an app', () => {
     expect(await regions()).toEqual(['us'])
   })
 
-  it('registerMetrics refuses a promise, a module instead of a registry, and a metric name that is in use', async () => {
+  it('are refused for a promise, a module instead of a registry, and a metric name that is in use', async () => {
     const { sessions } = await measured()
     const registry = new Registry()
     expect(() => registerMetrics(Promise.resolve(sessions) as never, registry)).toThrow('await openRegion')

@@ -27,7 +27,7 @@ const restoredFrom = async (file: string) => {
   return await app.count()
 }
 
-it('[BACKUP-2] a backup has all shards even if the roster is empty, as it is just after a move', async () => {
+it('[BACKUP-2] a backup contains all shards even if the roster is empty, as it is just after a move', async () => {
   const location = await temporary()
   await stoppedApp(location, 2)
   await using region = await openRegion({ region: 'eu', location })
@@ -65,7 +65,7 @@ it.each(['a stopped app', 'an app', 'a server'])(
   },
 )
 
-it('[GUEST-3] the shards of an earlier version are backed up, and keep their format', async () => {
+it('[GUEST-3] a command backs up the shards of an earlier version without changing their format', async () => {
   const folder = await temporary()
   const [location, file] = [join(folder, 'eu'), join(folder, 'eu.backup')]
   await stoppedApp(location, 2)

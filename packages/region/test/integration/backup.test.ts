@@ -1,3 +1,4 @@
+/** Backups of a region whose shards move, and restores into a directory. */
 import { symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Row } from '@sojourn/core/internal'
@@ -18,10 +19,10 @@ const openServer = async (location: string) => {
   return { region, whole }
 }
 
-it('[BACKUP-2] a copy of the region is whole although a shard moves while it is copied', async () => {
+it('[BACKUP-2] a backup is complete even if a shard changes its owner while it is copied', async () => {
   const directory = await temporary()
   const first = await openServer(join(directory, 'data'))
-  // So many that each shard is copied in several parts.
+  // Enough sessions that each shard is copied in several parts.
   const sessions = await Promise.all(Array.from({ length: 400 * SHARDS }, (_, n) => first.region.create({ n })))
   const second = await openServer(join(directory, 'data'))
   await until(() => second.region.replicas.size === SHARDS / 2, 'the shards to be spread')
@@ -47,7 +48,7 @@ it('[BACKUP-2] a copy of the region is whole although a shard moves while it is 
   for (const { id, data } of sessions) expect((await restored.get(id))?.data).toEqual(data)
 })
 
-it('[BACKUP-3] a restored directory of several shards is refused to an app, by any path, until its note is gone', async () => {
+it('[BACKUP-3] an app cannot open a restored directory of several shards, by any path, while it is flagged as restored', async () => {
   const data = await temporary()
   const [location, link] = [join(data, 'store'), join(data, 'link')]
   await (await openRegion({ region: 'eu', location, shards: 2 })).close()

@@ -1,4 +1,4 @@
-/** A directory that several members of a region open, by different paths, and after other programs. */
+/** A region's directory: opened by several members and paths, or disturbed by other programs and full disks. */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdir, readdir, readFile, rm, symlink, utimes, writeFile } from 'node:fs/promises'
@@ -27,7 +27,7 @@ const place = async (): Promise<string> => join(await temporary(), 'eu')
 const enter = async (location: string, options: Partial<RegionOptions> = {}): Promise<Region> =>
   opened.add(await openRegion({ region: 'eu', location, subjectKey: SUBJECT_KEY, ...options }))
 
-/** Writes at one member, reads at the other, and again when the first has left. */
+/** Writes at one member, and reads at the other, before and after the first one closes. */
 const expectOneRegion = async (first: Region, second: Region): Promise<void> => {
   const { id } = await second.create({ n: 1 })
   expect((await first.increment(id, '/n')).data).toEqual({ n: 2 })
@@ -36,20 +36,20 @@ const expectOneRegion = async (first: Region, second: Region): Promise<void> => 
   expect((await second.increment(id, '/n')).data).toEqual({ n: 3 })
 }
 
-describe('[PROC-1] a region is the same', () => {
-  it('by a path that is longer than that of a socket may be', async () => {
+describe('[PROC-1] two processes form one region', () => {
+  it("if their directory's path is too long for a Unix socket", async () => {
     const location = join(await place(), 'x'.repeat(200))
     await expectOneRegion(await enter(location), await enter(location))
   })
 
-  it('if the random name of a process has only digits', async () => {
+  it('if the random id of a process has only digits', async () => {
     const location = await place()
     const digits = (count: number) => systemRandom.bytes(count).map((byte) => (byte % 10) * 16 + (byte % 7))
     const ports = { random: { bytes: digits } }
     await expectOneRegion(await enter(location, { ports }), await enter(location, { ports }))
   })
 
-  it('by another path to its directory, as in another container', async () => {
+  it('if they reach the directory by different paths, as in two containers', async () => {
     const location = await place()
     await mkdir(location)
     const link = await place()
@@ -59,7 +59,7 @@ describe('[PROC-1] a region is the same', () => {
 })
 
 describe('[PROC-3] a directory of a replica', () => {
-  it('is opened by a region, and back, with all sessions', async () => {
+  it('keeps all sessions when a region opens it, and when a replica opens it again', async () => {
     const location = await place()
     const options = { region: 'eu', location, subjectKey: SUBJECT_KEY }
     const replica = await openReplica(options)
@@ -75,7 +75,7 @@ describe('[PROC-3] a directory of a replica', () => {
     expect((await back.endSubject('ada')).ended).toBe(31)
   })
 
-  it('is refused while the replica has it, and the error says what to do', async () => {
+  it('is refused to a region while the replica has it open, with a remedy in the error', async () => {
     const location = await place()
     opened.add(await openReplica({ region: 'eu', location }))
     const clock = { ...systemClock, monotonic: () => systemClock.monotonic() * 100 }
@@ -83,7 +83,7 @@ describe('[PROC-3] a directory of a replica', () => {
     expect(error).toMatch(/^STORE_LOCKED: .* process \(\d+\) has had it since .* open it with `openRegion`/)
   })
 
-  it('is refused to a replica while the region has it', async () => {
+  it('is refused to a replica while a region has it open', async () => {
     const location = await place()
     await enter(location)
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
@@ -103,7 +103,7 @@ describe('[PROC-3] a directory of several shards', () => {
   })
 })
 
-describe('[PROC-2] a process counts as dead', () => {
+describe('[PROC-2] the socket of a process that seems dead', () => {
   it.skipIf(process.platform !== 'linux')(
     'only if that is certain, and not when it is too busy to accept connections',
     async () => {
@@ -120,7 +120,7 @@ describe('[PROC-2] a process counts as dead', () => {
     },
   )
 
-  it('but its socket stays while it may be about to listen', async () => {
+  it('is kept while its process may be about to listen', async () => {
     const location = await place()
     const sockets = join(location, 'processes')
     await mkdir(sockets, { recursive: true })
@@ -132,7 +132,7 @@ describe('[PROC-2] a process counts as dead', () => {
     expect((await readdir(sockets)).filter((name) => /^0.\.sock/.test(name))).toEqual(['0a.sock'])
   })
 
-  it('but a process without a shard removes no socket, because it may be on another machine', async () => {
+  it('is never removed by a process without shards, which may run on another machine', async () => {
     const location = await place()
     opened.add(await openReplica({ region: 'eu', location }))
     const socket = join(location, 'processes', '0b.sock')
@@ -160,7 +160,7 @@ describe('[PROC-1] processes whose files are deleted', () => {
 })
 
 describe('[RUN-4] a region whose processes cannot be listed', () => {
-  it('is refused at once, with the name of the file', async () => {
+  it('fails to open at once, and the error names the file', async () => {
     const location = await place()
     await mkdir(join(location, 'processes', 'owner-of-0'), { recursive: true })
     const stopped = { ...systemClock, monotonic: () => 0 }
@@ -169,7 +169,7 @@ describe('[RUN-4] a region whose processes cannot be listed', () => {
 })
 
 describe('[FAULT-2] a directory that is deleted while it is open', () => {
-  it('is reported, and the process keeps out of a new one', async () => {
+  it('causes a fault, and the process does not use a new directory of the same name', async () => {
     const location = await place()
     const old = await enter(location)
     const faults: string[] = []
@@ -208,7 +208,7 @@ const small = mountSmall(100 * 2 ** 20)
 if (small === undefined) console.warn('skipped: full and read-only disks; this process may not mount a file system')
 
 describe.skipIf(small === undefined)('[FAULT-4] every member of a region', () => {
-  it('is told that the disk is full, still reads, and writes again when there is space', async () => {
+  it('reports a full disk, keeps reading, and writes again when there is space', async () => {
     const location = join(small!.directory, 'full')
     const [first, second] = [await enter(location), await enter(location)]
     const { id } = await second.create({ n: 1 })
@@ -225,7 +225,7 @@ describe.skipIf(small === undefined)('[FAULT-4] every member of a region', () =>
     expect((await first.get(id))?.data.n).toBe(2)
   })
 
-  it('[LOCK-2] can open a shard whose owner it could not note while the disk was full', async () => {
+  it('[LOCK-2] opens a shard later if it could not record itself as the owner while the disk was full', async () => {
     const location = join(small!.directory, 'takeover')
     const filling: StorageEngine = {
       open: (...place) => levelEngine.open(...place).finally(() => small!.fill(0)),
@@ -235,7 +235,7 @@ describe.skipIf(small === undefined)('[FAULT-4] every member of a region', () =>
     expect(await (await enter(location)).count()).toBe(0)
   })
 
-  it('[LOCK-2] can lock a directory that it could not lock while the disk was full', async () => {
+  it('[LOCK-2] locks a directory later if it could not lock it while the disk was full', async () => {
     const location = join(small!.directory, 'lock')
     await mkdir(location)
     small!.fill(0)
@@ -244,7 +244,7 @@ describe.skipIf(small === undefined)('[FAULT-4] every member of a region', () =>
     await (await levelEngine.open(location, 'eu')).close()
   })
 
-  it('is refused a read-only directory at once', async () => {
+  it('fails at once in a read-only directory', async () => {
     const location = join(small!.directory, 'read-only')
     await (await enter(location)).close()
     const remount = (mode: string) => execFileSync('mount', ['-o', `remount,${mode}`, small!.directory])

@@ -28,7 +28,7 @@ afterEach(async () => {
 
 const lostId = () => newSessionId(systemRandom)
 const CHOSEN = 'an-id-of-express-session-32-char'
-/** Its pauses of a second are short. */
+/** A clock that shortens pauses of one second. */
 const hurried: Clock = { ...systemClock, after: (ms, then) => systemClock.after(ms === 1_000 ? 20 : ms, then) }
 
 const place = async () => {

@@ -7,7 +7,7 @@ import { closeOpened, temporary } from '../../../../test/support/regions/replica
 
 afterEach(closeOpened)
 
-it('[PROC-2] a write is made once, even if the store moves before its answer is sent', async () => {
+it('[PROC-2] a write is applied once, even if its shard changes owner before the answer is sent', async () => {
   const location = join(await temporary(), 'eu')
   const [owner, other] = [await openRegion({ region: 'eu', location }), await openRegion({ region: 'eu', location })]
   const { id } = await other.create({ n: 0 })

@@ -22,7 +22,7 @@ const tls = (name: string, more: Partial<RegionOptions['tls']> = {}): Partial<Re
 })
 const BOUND = { bindRegion: '{region}.sessions.test' }
 
-it('[TLS-4] a certificate that is bound to a region is good for all its shards', async () => {
+it('[TLS-4] a certificate that is bound to a region is accepted for all its shards', async () => {
   const { eu, us } = await regionsOf(opened, ['eu', 'us'], { shards: SHARDS }, 'wss:')
   for (const region of [eu, eu, us, us]) await region.join(tls(region.name, BOUND))
   for (const region of [eu, us]) await linked(region, SHARDS)
@@ -32,7 +32,7 @@ it('[TLS-4] a certificate that is bound to a region is good for all its shards',
     expect((await until(() => process.get(id), 'the session')).data).toEqual({ from: 'us' })
 })
 
-it('[TLS-4] a region whose name fits no certificate is not added, whichever process is asked', async () => {
+it('[TLS-4] every process refuses to add a peer whose name cannot match a certificate', async () => {
   const { eu } = await regionsOf(opened, ['eu'], { shards: 1 }, 'wss:')
   for (const _ of [1, 2]) await eu.join(tls('eu', BOUND))
   for (const process of eu.processes)

@@ -37,7 +37,7 @@ const readAll = async (ids: readonly string[], at: ManyProcesses): Promise<void>
 }
 
 describe('links of a region with several shards', () => {
-  it('join the same shards, whichever process is dialed', async () => {
+  it('connect each shard to the same shard of the peer, whichever process is dialed', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'], { shards: SHARDS })
     for (const region of [eu, eu, us, us]) await region.join()
     for (const region of [eu, us]) {
@@ -48,7 +48,7 @@ describe('links of a region with several shards', () => {
     await readAll(await writeAll(us.processes[1]!), eu)
   })
 
-  it('[CATCH-4] bring logins and logouts to the first calls in every process of a region that starts again', async () => {
+  it('[CATCH-4] show missed logins and logouts to the first calls in every process of a restarted region', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'], { shards: SHARDS, consistency: { timeout: '30s' } })
     const other = await eu.join()
     const before = await us.join()
@@ -66,7 +66,7 @@ describe('links of a region with several shards', () => {
     expect([await foundAtStart(), await foundAtStart()]).toEqual([begun, begun])
   })
 
-  it('come up again when a process ends, and calls wait for them', async () => {
+  it('reconnect when a process exits, while calls wait for them', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'], {
       shards: SHARDS,
       consistency: { read: 'majority', write: 'majority', timeout: '30s' },
@@ -100,7 +100,7 @@ const replicaOf = async (region: string) => {
 }
 
 describe('links with a replica', () => {
-  it.each(['eu', 'us'])('join a region of one shard, dialed by %s', async (dialer) => {
+  it.each(['eu', 'us'])('connect it to a region of one shard when %s dials', async (dialer) => {
     const { eu } = await regionsOf(opened, ['eu'])
     const { url, open } = await replicaOf('us')
     const peers = { us: dialer === 'eu' ? url : null }
@@ -113,7 +113,7 @@ describe('links with a replica', () => {
     await until(async () => (await replica.get(id))?.data.seen, 'the change in us')
   })
 
-  it.each(['eu', 'us'])('refuse a region of several shards, dialed by %s', async (dialer) => {
+  it.each(['eu', 'us'])('refuse a region of several shards when %s dials', async (dialer) => {
     const { eu } = await regionsOf(opened, ['eu'], { shards: SHARDS })
     const { url, open } = await replicaOf('us')
     const replica = await open({ eu: dialer === 'us' ? eu.proxy.url : null })
@@ -134,7 +134,7 @@ describe('links with a replica', () => {
 })
 
 describe('processes that listen on the same port', () => {
-  it('take it over from each other', async () => {
+  it('take the port over when its holder closes', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'])
     const port = await freePort()
     for (const _ of [1, 2]) await eu.join({ listen: { port }, peers: { us: null } })
@@ -146,7 +146,7 @@ describe('processes that listen on the same port', () => {
     expect((await until(() => at.get(id), 'the session')).data).toEqual({ from: 'eu' })
   })
 
-  it('report a port of another program, also when other processes run the region', async () => {
+  it('fail if another program has the port, even when other processes run the region', async () => {
     const server = createServer().listen(0, '127.0.0.1')
     await once(server, 'listening')
     const { port } = server.address() as AddressInfo

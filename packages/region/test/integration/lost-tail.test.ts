@@ -8,7 +8,7 @@ import { Database } from '../../../../test/support/stores/database.js'
 it.each<[string, Partial<Limits>]>([
   ['in its journal', {}],
   ['already in its rows', { checkpointBytes: 1 }],
-])('[STORE-10] a region gets back from its peers what its database has lost, %s', async (_where, limits) => {
+])('[STORE-10] a region recovers the writes that its database has lost from its peers, %s', async (_where, limits) => {
   const storage = new Database()
   await using regions = await openRegions(['eu', 'us', 'ap'], { limits, each: { eu: { ports: { storage } } } })
   const create = async (n: number) => (await regions.eu.create<{ [name: string]: number }>({ n })).id
@@ -42,7 +42,7 @@ it.each<[string, Partial<Limits>]>([
     expect(await replica.get(ended)).toBeUndefined()
     expect((await replica.get(ofPeer))?.data).toEqual({ n: 3, us: 1 })
     expect((await replica.get(created))?.data).toEqual({ n: 5 })
-    // Nobody else had it.
+    // No peer had received this write.
     expect((await replica.get(unheard))?.data).toEqual({ n: 4 })
   }
 })

@@ -34,7 +34,7 @@ const start = async () => {
   return { at, open, copy, move, old, id }
 }
 
-describe('[MOVE-10] the old place decides', () => {
+describe('[MOVE-10] a process with movedFrom', () => {
   const OUTDATED = /movedFrom: the region in .* has not moved to this location/
 
   it('refuses the result of a rehearsal', async () => {
@@ -46,7 +46,7 @@ describe('[MOVE-10] the old place decides', () => {
     expect(await (await open('old')).get(id)).toBeDefined()
   })
 
-  it('refuses a copy of a region that has moved before, and accepts another name of that region', async () => {
+  it('refuses a copy of a region that has moved before, but accepts another path to that region', async () => {
     const { at, open, copy, move, old, id } = await start()
     await old.close()
     await move('new', 'old')
@@ -56,7 +56,7 @@ describe('[MOVE-10] the old place decides', () => {
     expect(await (await open('link', 'new')).get(id)).toBeDefined()
   })
 
-  it('lets only the directory that reserved a location fill it, and nothing open it before', async () => {
+  it('fills a location only from the directory that reserved it, and keeps others from opening it meanwhile', async () => {
     const { at, open, copy, old, id } = await start()
     const next = await open('new', 'old')
     copy('old', 'twin')
@@ -82,7 +82,7 @@ describe('[MOVE-10] the old place decides', () => {
     expect(await next.get(id)).toBeDefined()
   })
 
-  it('[MOVE-5] knows one place under two names after a split', async () => {
+  it('[MOVE-5] detects that location and movedFrom are one directory, even after a split', async () => {
     const { at, open, old } = await start()
     await old.close()
     const split = await open('old', undefined, { shards: 2 })
@@ -93,7 +93,7 @@ describe('[MOVE-10] the old place decides', () => {
   })
 })
 
-it('[MOVE-11] `sojourn move` names the cause if no old place is kept', async () => {
+it('[MOVE-11] `sojourn move` names the cause if no old location is kept', async () => {
   const { at, move, old } = await start()
   const run = async (line: string, name: string) => {
     const { stdout, stderr } = await commandHere(['move', ...line.split(' '), '--location', at(name)])
@@ -121,7 +121,7 @@ it.each([
   'postgres:/app:hunter2@db.invalid/shop',
   'app:hunter2@db.invalid/shop',
   'host=db.invalid password=hunter2',
-])('[MOVE-8] every option refuses the mistyped address %s without its password', async (address) => {
+])('[MOVE-8] every option refuses the mistyped address %s without printing its password', async (address) => {
   const location = join(await temporary(), 'eu')
   const open = (options: Partial<RegionOptions>) => openRegion({ region: 'eu', location, secret: SECRET, ...options })
   const attempts = [

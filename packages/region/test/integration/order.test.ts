@@ -1,3 +1,4 @@
+/** The order of calls that are not awaited, while shards move between real processes. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -24,7 +25,7 @@ it.each([
   { shards: 4, members: 2 },
   { shards: 4, members: 3 },
 ])(
-  '[NET-16] [PROC-2] calls keep their order while $shards shards of $members members move',
+  '[NET-16] [PROC-2] calls keep their order while $shards shards move between $members members',
   async ({ shards, members }) => {
     const location = await mkdtemp(join(tmpdir(), 'sojourn-order-'))
     const regions: Region[] = []

@@ -1,3 +1,4 @@
+/** The session API of a region that several members share on a real directory. */
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -25,8 +26,8 @@ const runs = (region: Region): number => region.status().shards.filter(({ replic
 
 const COUNTS = [1, 4]
 
-describe.each(COUNTS)('[PROC-1] every process has the whole session API, with %i shards', (shards) => {
-  it('for the sessions of all processes', async () => {
+describe.each(COUNTS)('[PROC-1] every process of a region with %i shards', (shards) => {
+  it('can make every call on the sessions of all processes', async () => {
     const join = newRegion(shards)
     const [a, b] = [await join(), await join()]
     const ids: string[] = []
@@ -49,7 +50,7 @@ describe.each(COUNTS)('[PROC-1] every process has the whole session API, with %i
     expect(await b.get(ids[3]!)).toBeUndefined()
   })
 
-  it('and a new handle of a session is found, too', async () => {
+  it('finds a session under the new handle that a login gave it', async () => {
     const join = newRegion(shards)
     const [a, b] = [await join(), await join()]
     for (let n = 0; n < 8; n++) {
@@ -69,7 +70,7 @@ describe('[SUBJ-2] the limit of sessions per subject holds over all shards', () 
     return handles
   }
 
-  it('by ending the oldest logins', async () => {
+  it('when it ends the oldest logins', async () => {
     const region = await newRegion(4, { maxPerSubject: 3 })()
     const made: string[] = []
     for (let n = 0; n < 9; n++) {
@@ -82,7 +83,7 @@ describe('[SUBJ-2] the limit of sessions per subject holds over all shards', () 
     expect(await handlesOf(region)).toEqual(made.slice(-3))
   })
 
-  it('by refusing more', async () => {
+  it('when it refuses further logins', async () => {
     const region = await newRegion(4, { maxPerSubject: 3, atLimit: 'refuse' })()
     for (let n = 0; n < 3; n++) await region.create({ n }, { subject: 'ada' })
     await expect(region.create({}, { subject: 'ada' })).rejects.toMatchObject({ code: 'SUBJECT_LIMIT' })
@@ -91,7 +92,7 @@ describe('[SUBJ-2] the limit of sessions per subject holds over all shards', () 
   })
 })
 
-it('a lease of a few milliseconds, within which no shard could open, is refused', async () => {
+it('openRegion refuses a lease of a few milliseconds, within which no shard could open', async () => {
   const opening = openRegion({ region: 'eu', location: ':memory:', processes: { lease: 3 } })
   await expect(opening).rejects.toThrow("processes.lease is 3; give a number with a unit, such as '3s'")
 })
@@ -119,7 +120,7 @@ describe('[PROC-2] a shard moves without a failed call', () => {
     expect((await second.get(id))?.data).toEqual({ n: made })
   })
 
-  it('when a process joins, which takes its share', async () => {
+  it('when a process joins and takes its share', async () => {
     const join = newRegion(4)
     const first = await join()
     const ids = await Promise.all(Array.from({ length: 16 }, async (_, n) => (await first.create({ n })).id))

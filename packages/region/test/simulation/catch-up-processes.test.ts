@@ -1,3 +1,4 @@
+/** A region of several processes that starts while its peer is down. */
 import { afterEach, describe, expect, it } from 'vitest'
 import { SECRET } from '../../../../test/support/regions/regions.js'
 import { VirtualProcesses } from '../../../../test/support/simulation/virtual-processes.js'
@@ -16,22 +17,28 @@ describe('[CATCH-4] a region of several processes that has just started', () => 
   it.each([
     ['marks', []],
     ['grants', ['first', 'second']],
-  ])('gives out no copies by %s before it has caught up, which every process can ask', async (_, earlier) => {
-    const [{ region: owner }, { region }] = await openTwo(1, earlier)
-    const { id } = await owner.create({})
-    const look = async () => {
-      await region.touch(id)
-      await region.get(id)
-      const again = region.getNow(id)
-      await again
-      return { hasCopy: !(again instanceof Promise), isCaughtUp: [await owner.isCaughtUp(), await region.isCaughtUp()] }
-    }
-    expect(await look()).toEqual({ hasCopy: false, isCaughtUp: [false, false] })
-    await world.after(5_000)
-    expect(await look()).toEqual({ hasCopy: true, isCaughtUp: [true, true] })
-  })
+  ])(
+    'lets no process cache copies by %s until it has caught up, and reports that in every process',
+    async (_, earlier) => {
+      const [{ region: owner }, { region }] = await openTwo(1, earlier)
+      const { id } = await owner.create({})
+      const look = async () => {
+        await region.touch(id)
+        await region.get(id)
+        const again = region.getNow(id)
+        await again
+        return {
+          hasCopy: !(again instanceof Promise),
+          isCaughtUp: [await owner.isCaughtUp(), await region.isCaughtUp()],
+        }
+      }
+      expect(await look()).toEqual({ hasCopy: false, isCaughtUp: [false, false] })
+      await world.after(5_000)
+      expect(await look()).toEqual({ hasCopy: true, isCaughtUp: [true, true] })
+    },
+  )
 
-  it('stays caught up in a takeover, and does not wait again for a peer that is down', async () => {
+  it('stays caught up during a takeover, and does not wait again for a peer that is down', async () => {
     const [first, { region }] = await openTwo(2)
     await world.after(10_000)
     expect([region.replicas.size, await region.isCaughtUp()]).toEqual([1, true])

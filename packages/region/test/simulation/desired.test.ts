@@ -66,7 +66,7 @@ describe('[PROC-7] rekey', () => {
 })
 
 describe('[PROC-7] a process without shards', () => {
-  it('refuses what a replica refuses, and takes over with the peers that it was given', async () => {
+  it('validates peers and keys like a replica, and applies its peers when it takes over', async () => {
     const world = start('checks')
     const options = { location: 'dir', secret, peers: { us: null }, consistency: { write: 2 } }
     const owner = await world.open('eu-1', options)

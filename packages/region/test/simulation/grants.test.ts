@@ -1,3 +1,4 @@
+/** Copies of sessions that other processes cache, and their invalidation, in virtual time. */
 import { isSojournError } from '@sojourn/core/internal'
 import { GRANT_MS } from '@sojourn/wire'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -13,7 +14,7 @@ interface Counted {
 let world: VirtualProcesses
 afterEach(() => world.close())
 
-/** @param earlier the processes that have no marks */
+/** @param earlier the processes that have no version stamps */
 const openThree = async (seed: string, earlier: readonly string[] = ['owner', 'holder', 'other']) => {
   world = new VirtualProcesses(seed, { subjectKey: SECRET })
   for (const name of earlier) world.earlier.add(name)
@@ -44,14 +45,14 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     for (const [n, writer] of [owner, other, holder].entries()) {
       const took = await timed(writer.region.update(id, { n: n + 1 }))
       expect(took).toBeLessThan(10)
-      // Whoever changes a session also gets a copy of the result.
+      // The process that changes a session also gets a copy of the result.
       expect(copyOf(holder, id)).toEqual(writer === holder ? { n: n + 1 } : undefined)
       expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: n + 1 })
       expect(copyOf(holder, id)).toEqual({ n: n + 1 })
     }
   })
 
-  it('are taken back also if the same process tried a wrong id of the session at the same time', async () => {
+  it('are invalidated even if their process tried a wrong id of the session at the same time', async () => {
     const { owner, holder } = await openThree('wrong id')
     const { id } = await owner.region.rotate((await owner.region.create<Counted>({ n: 0 })).id)
     const wrong = `${id.split('.')[0]}.${'x'.repeat(22)}`
@@ -63,7 +64,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     expect(copyOf(holder, id)).toBeUndefined()
   })
 
-  it('delay the answers about a change while their process is paused, and are not used when it goes on', async () => {
+  it('delay the answer to a change while their process is paused, and are not used when it resumes', async () => {
     const { owner, holder, other } = await openThree('paused')
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
@@ -89,7 +90,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     await world.after(GRANT_MS)
     expect(copyOf(owner, id)).toEqual({ n: 0 })
     const write = owner.region.update(id, { n: 1 })
-    // In the same turn as the write, so the owner already has the new state.
+    // In the same tick as the write, so the owner already has the new state.
     const read = owner.region.getNow<Counted>(id)
     expect(read).toBeInstanceOf(Promise)
     expect((await read)?.data).toEqual({ n: 1 })
@@ -97,7 +98,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     await write
   })
 
-  it('delay them also if the connection ends before the confirmation arrives', async () => {
+  it('delay the answer to a change even if the connection closes before the invalidation is confirmed', async () => {
     const { owner, holder } = await openThree('lost')
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
@@ -111,7 +112,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     world.join('owner', 'holder')
   })
 
-  it('keep the copies of a former owner from being shown after the next one has answered a change', async () => {
+  it('are no longer shown once the next owner of their shard has answered a change', async () => {
     const { owner, holder, other } = await openThree('taken over')
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
@@ -186,10 +187,10 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     return { stale, copies, answered, lateMs: world.time.now - endsAt }
   }
 
-  /** The processes without marks. */
+  /** The processes without version stamps. */
   const VERSIONS = [[], ['owner', 'holder', 'other'], ['holder'], ['other'], ['owner']]
 
-  it.each([false, true])('never show less than was answered before; owners die: %s', async (mayDie) => {
+  it.each([false, true])('never show an older state than an earlier answer (owners die: %s)', async (mayDie) => {
     for (let n = 0; n < runs(25); n++) {
       const seed = `shaken ${mayDie} ${n}`
       const { stale, copies, answered, lateMs } = await shake(seed, mayDie, VERSIONS[n % VERSIONS.length]!)
@@ -200,7 +201,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     }
   })
 
-  it('let an update with a function count right, whichever processes run it', async () => {
+  it('lose no increment of an update function, whichever processes run it', async () => {
     const all = Object.values(await openThree('counted'))
     const { id } = await all[0]!.region.create<Counted>({ n: 0 })
     const count = async ({ region }: VirtualProcess) => {
@@ -211,7 +212,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
   })
 })
 
-describe('[GUAR-2] [PROC-21] copies with marks', () => {
+describe('[GUAR-2] [PROC-21] copies that are validated by version stamps', () => {
   /** Three processes, of which the holder has a copy of a session. */
   const withCopy = async (seed: string, earlier: readonly string[] = []) => {
     const three = await openThree(seed, earlier)
@@ -230,7 +231,7 @@ describe('[GUAR-2] [PROC-21] copies with marks', () => {
     ['a new secret', (region, id) => region.rotate(id)],
     ['a cutoff', (region) => region.endSubject('ada')],
     ['an end of all', (region) => region.endAll()],
-  ])('end with %s, which does not wait for a paused process', async (name, change) => {
+  ])('are invalidated by %s, which does not wait for a paused process', async (name, change) => {
     const { holder, other, id } = await withCopy(name)
     holder.process.pause()
     expect(await timed(change(other.region, id))).toBeLessThan(20)
@@ -238,7 +239,7 @@ describe('[GUAR-2] [PROC-21] copies with marks', () => {
     holder.process.resume()
   })
 
-  it('follow a few changes of others without a call, and then no more', async () => {
+  it('receive a limited number of changes from other processes without a call', async () => {
     const { owner, holder, id } = await withCopy('pushed')
     const followed: boolean[] = []
     for (let n = 1; n <= 4; n++) {
@@ -251,7 +252,7 @@ describe('[GUAR-2] [PROC-21] copies with marks', () => {
     expect(followed).toEqual([true, true, true, false])
   })
 
-  it('follow no change after one that they have missed', async () => {
+  it('apply no further change after they have missed one', async () => {
     const { owner, holder, id } = await withCopy('missed')
     await owner.region.update(id, { list: [1] })
     await owner.region.update(id, { n: 1 })
@@ -259,7 +260,7 @@ describe('[GUAR-2] [PROC-21] copies with marks', () => {
     expect((await holder.region.get(id))?.data).toMatchObject({ n: 1, list: [1] })
   })
 
-  it('end before a read shows a change that the journal does not have yet', async () => {
+  it('are invalidated before a read shows a change that is not in the journal yet', async () => {
     const { owner, holder, id } = await withCopy('pending')
     const write = owner.region.update(id, { n: 1 })
     expect((await owner.region.get<Counted>(id))?.data.n).toBe(1)
@@ -269,10 +270,10 @@ describe('[GUAR-2] [PROC-21] copies with marks', () => {
 
   it.each([
     ['at once', [], false, 0],
-    ['in their time if the file was deleted', [], true, GRANT_MS],
-    ['in their time if the next owner has no marks', ['other'], false, GRANT_MS],
-    ['in their time if their process has no marks', ['holder'], false, GRANT_MS],
-  ])('end %s when their owner dies', async (name, earlier, isDeleted, waitMs) => {
+    ['by expiry if the file was deleted', [], true, GRANT_MS],
+    ['by expiry if the next owner has no version stamps', ['other'], false, GRANT_MS],
+    ['by expiry if their process has no version stamps', ['holder'], false, GRANT_MS],
+  ])('are invalidated %s when their owner dies', async (name, earlier, isDeleted, waitMs) => {
     const { owner, holder, other, id } = await withCopy(name, earlier)
     holder.process.pause()
     if (isDeleted) world.marks.deleteAll()
@@ -284,7 +285,7 @@ describe('[GUAR-2] [PROC-21] copies with marks', () => {
     holder.process.resume()
   })
 
-  it.each(['full', 'broken'] as const)('give way to granted ones on a %s disk', async (state) => {
+  it.each(['full', 'broken'] as const)('are replaced by granted copies on a %s disk', async (state) => {
     const { owner, holder, id } = await withCopy(state)
     world.marks.state = state
     const took = await timed(owner.region.update(id, { n: 1 }))

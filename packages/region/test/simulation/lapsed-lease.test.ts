@@ -22,7 +22,7 @@ const replicaOf = ({ region }: Running) => region.status().shards[0]!.replica
 const isLive = (process: Running, peer: string) => replicaOf(process)?.links[peer]?.state === 'live'
 
 it.each([[['eu', 'us']], [['eu']], [['us']]])(
-  '[PROC-4] leaves its links to the next owner, if %j dial',
+  '[PROC-4] a process whose lease has expired leaves its links to the next owner, if %j dial',
   async (dials) => {
     const { world, eu, us, setWire } = start(dials)
     const [owner, other, peer] = [await eu('eu-1'), await eu('eu-2'), await us()]
@@ -36,7 +36,7 @@ it.each([[['eu', 'us']], [['eu']], [['us']]])(
   },
 )
 
-it('[PROC-4] says why it has no links, and dials as soon as it has its lease again', async () => {
+it('[PROC-4] a process whose lease has expired reports why it has no links, and dials once it has the lease again', async () => {
   const { world, eu, us, setWire } = start(['eu'])
   const [owner, peer] = [await eu('eu-1'), await us()]
   await world.until(() => isLive(owner, 'us'))
@@ -51,7 +51,7 @@ it('[PROC-4] says why it has no links, and dials as soon as it has its lease aga
   await world.until(() => isLive(owner, 'us'), 200)
 })
 
-it('[FORMAT-3] does not report a switch of the format that the database lacks', async () => {
+it('[FORMAT-3] a process that is cut off reports no format upgrade that its database has not stored', async () => {
   const { world, eu, us, setWire } = start()
   const owner = await eu('eu-1')
   setWire('block', owner)

@@ -1,10 +1,11 @@
+/** Random simulated worlds in which regions move and split under faults. */
 import { aimedAt, movePlanOf, PLANS, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { expectClean, worldSeeds } from '../../../../test/support/simulation/clean-world.js'
 
 describe('simulated worlds whose regions move and split', () => {
   it.each(worldSeeds(10))(
-    '[SIM-11] [MOVE-2] [MOVE-3] [MOVE-4] [MOVE-6] [MOVE-7] no rule is broken in the worlds from $first on',
+    '[SIM-11] [MOVE-2] [MOVE-3] [MOVE-4] [MOVE-6] [MOVE-7] break no rule, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) {
         const result = await runPlan(PLANS.moves(seed))
@@ -16,7 +17,7 @@ describe('simulated worlds whose regions move and split', () => {
     },
   )
 
-  it('[SIM-11] plans have every kind of move, rollbacks, and faults at the note that decides', () => {
+  it('[SIM-11] cover every kind of move, rollbacks, and faults at the commit point', () => {
     const FEATURES = [
       /"storage":"directory","later":\["database"/,
       /"storage":"database","later":\["directory"/,
@@ -31,7 +32,7 @@ describe('simulated worlds whose regions move and split', () => {
     expect(FEATURES.filter((feature) => !plans.some((plan) => feature.test(plan)))).toEqual([])
   })
 
-  it('[SIM-11] plans have outdated copies, standbys that lag, and calls to the whole region at the switch', () => {
+  it('[SIM-11] cover outdated copies, standbys that lag, and calls to the whole region at the switch', () => {
     const FEATURES = [
       ...['seeded', 'rehearsed', 'rival', 'failover'].map((kind) => new RegExp(`"mishap":\\{"kind":"${kind}"`)),
       ...['rekey', 'peer-change', 'listeners-throw'].map(
@@ -42,7 +43,7 @@ describe('simulated worlds whose regions move and split', () => {
     expect(FEATURES.filter((feature) => !plans.some((plan) => feature.test(plan)))).toEqual([])
   })
 
-  it('[SIM-2] a seed is one history, with a fault at a step of a move, too', async () => {
+  it('[SIM-2] replay the same history from a seed, even with a fault at a step of a move', async () => {
     const plan = aimedAt('stay-without-the-note', movePlanOf(1))
     const [one, two] = [await runPlan(plan), await runPlan(plan)]
     expectClean(one)

@@ -32,19 +32,19 @@ const replace = async (world: MovingWorld, old: Running, options: Options): Prom
 
 const reasonsAt = ({ region }: Running) => region.status().move?.reasons.join() ?? ''
 
-describe('a region that serves', () => {
-  it.each(NAMES)('[MOVE-1] [MOVE-2] [MOVE-4] makes %s without a failed call', async (move) => {
+describe('a region that moves while it serves', () => {
+  it.each(NAMES)('[MOVE-1] [MOVE-2] [MOVE-4] completes %s without a failed call', async (move) => {
     const { load } = await moveWithFault(move, 'kill', undefined)
     expect(load.failures).toEqual([])
     expect(load.longestMs).toBeLessThan(1_000)
   })
 
   // test/long/move-steps.test.ts has every step.
-  it.each(FAULTS)('[MOVE-3] is in one place after a fault: %s', async (fault) => {
+  it.each(FAULTS)('[MOVE-3] runs in exactly one location after a fault: %s', async (fault) => {
     for (let run = 0; run < runs(5); run++) await moveWithFault(NAMES[(run + fault.length) % 4]!, fault, 14 + run * 3)
   })
 
-  it('[MOVE-4] erases the old place of a split whose storage was full right after the decision', async () => {
+  it('[MOVE-4] erases the old shards of a split whose storage was full right after the decision', async () => {
     const { world, load } = start('full')
     const a = await world.open('eu-1', { location: 'dir' })
     await load.fill(a.region, 5)
@@ -56,7 +56,7 @@ describe('a region that serves', () => {
     await load.check(b.region)
   })
 
-  it('[MOVE-1] waits for a process with the old options, and stays if the options are taken back', async () => {
+  it('[MOVE-1] waits for a process with the old options, and stays if the new options are reverted', async () => {
     const { world, load } = start('back')
     const before = { location: 'dir' }
     const a = await world.open('eu-1', before)
@@ -74,7 +74,7 @@ describe('a region that serves', () => {
     await load.check(a.region)
   })
 
-  it('[MOVE-4] moves again and again, also with a stale movedFrom, and back to a place that was deleted', async () => {
+  it('[MOVE-4] can move repeatedly, even with a stale movedFrom, and back to a location that was deleted', async () => {
     const { world, load } = start('chain')
     let running = await world.open('eu-1', { location: 'dir' })
     await load.fill(running.region, 10)
@@ -103,7 +103,7 @@ describe('a region that serves', () => {
     await load.check(running.region)
   })
 
-  it('[MOVE-5] refuses wrong options, and waits for space', async () => {
+  it('[MOVE-5] refuses wrong options, and waits for disk space', async () => {
     const { world, load } = start('wrong')
     await world.stop(await world.open('us-1', { location: 'other' }))
     const a = await world.open('eu-1', { location: 'dir', shards: 2 })
@@ -169,7 +169,7 @@ describe('a region that serves', () => {
     await expect(world.open('eu-2', { location: 'db', secret })).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
   })
 
-  it('[MOVE-2] [NET-16] keeps the order of calls that are not awaited, and a command follows a split', async () => {
+  it('[MOVE-2] [NET-16] keeps the order of calls that are not awaited, also for a command that follows a split', async () => {
     const { world } = start('order')
     const a = await world.open('eu-1', { location: 'db', shards: 2 })
     const command = await world.open('eu-5', { location: 'db' }, true)
@@ -249,7 +249,7 @@ describe('a move with an unusual history', () => {
   )
 })
 
-describe('a new database that loses writes', () => {
+describe('a move to a database that may lose writes', () => {
   const moved = { location: 'db', movedFrom: 'dir', shards: 2 }
   const LOSS = 'has lost the state of the switch'
 
@@ -273,7 +273,7 @@ describe('a new database that loses writes', () => {
     return { world, load, old, next: await world.open('eu-2', { ...moved, ...options }) }
   }
 
-  it('[MOVE-11] finds the sessions in the old place until `erasureInterval` is over', async () => {
+  it('[MOVE-11] keeps the sessions in the old location until `erasureInterval` has passed', async () => {
     const { world, old, next } = await waiting('kept', { erasureInterval: '30s' })
     await world.stop(old)
     await world.until(() => next.region.move?.keptUntil !== undefined)
@@ -287,7 +287,7 @@ describe('a new database that loses writes', () => {
   })
 
   it.each(['the copy', 'the last attempt'])(
-    '[MOVE-3] [MOVE-11] is refused if it goes back before %s',
+    '[MOVE-3] [MOVE-11] is refused, and can be undone, if the database reverts to before %s',
     async (moment) => {
       const { world, load, old, next } = await waiting(moment, { erasureInterval: '30s' })
       let goBack = await snapshot(world)
@@ -325,7 +325,7 @@ describe('a new database that loses writes', () => {
     },
   )
 
-  it('[MOVE-4] is reserved again if it is emptied before the switch', async () => {
+  it('[MOVE-4] reserves the database again if it is emptied before the switch', async () => {
     const { world, load } = start('emptied')
     const old = await world.open('eu-1', { location: 'dir' })
     await load.fill(old.region, 5)
@@ -343,7 +343,7 @@ describe('a new database that loses writes', () => {
     await load.check(next.region)
   })
 
-  it('[MOVE-1] a step that fails shows its reason', async () => {
+  it('[MOVE-1] shows the error of a failing step in its status', async () => {
     const { world, load, old, next } = await waiting('stalled')
     const { notes } = world.places.get('dir') as Directory
     await world.after(1_000)
@@ -385,7 +385,7 @@ describe('linked regions', () => {
     return { world, load, all, linked, check }
   }
 
-  it('[MOVE-7] split together, from 1 to 4 to 16 shards, and send nothing again', async () => {
+  it('[MOVE-7] split together, from 1 to 4 to 16 shards, without sending their sessions again', async () => {
     const { world, load, all, linked, check } = await link('linked', { read: 'majority', write: 'majority' })
     load.start(2, 100)
     for (const shards of [4, 16]) {
@@ -405,7 +405,7 @@ describe('linked regions', () => {
     expect(totals.filter(({ fullCatchUps }) => fullCatchUps > 0)).toEqual([])
   })
 
-  it('[MOVE-7] wait for a region that is down; one that crashes at the switch follows', async () => {
+  it('[MOVE-7] wait for a region that is down, and are followed by one that crashes at the switch', async () => {
     const { world, load, all, check } = await link('crash')
     load.start(2, 100)
     const ap = { ...all[2]!.options, shards: 4 }

@@ -1,3 +1,4 @@
+/** Calls that are not awaited, compared with the same calls made one after the other. */
 import { isSojournError, type SessionApi } from '@sojourn/core'
 import { afterEach, describe, expect, it } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
@@ -53,7 +54,7 @@ const open = (seed: string, shards: number, session: object) => {
 
 describe.each([{}, { maxPerSubject: 9 }, { maxPerSubject: 9, atLimit: 'refuse' }])('with %o', (session) => {
   it.each(Array.from({ length: runs(5) }, (_, seed) => seed))(
-    '[NET-16] calls that are not awaited take effect as if they were, also while shards move (%i)',
+    '[NET-16] calls that are not awaited take effect in their order, even while shards move (%i)',
     async (seed) => {
       const random = new Prng(`order ${seed}`)
       const { region: single } = await open('single', 1, session).open('single')
@@ -86,7 +87,7 @@ describe.each([{}, { maxPerSubject: 9 }, { maxPerSubject: 9, atLimit: 'refuse' }
   )
 })
 
-it('[SUBJ-2] of two logins at once, atLimit refuse takes the first one only', async () => {
+it('[SUBJ-2] with atLimit refuse, only the first of two concurrent logins succeeds', async () => {
   const { region } = await open('refuse', 4, { maxPerSubject: 1, atLimit: 'refuse' }).open('only')
   const logins = await Promise.allSettled([0, 1].map(() => region.create({}, { subject: 'ada' })))
   expect(logins).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'SUBJECT_LIMIT' } }])

@@ -18,18 +18,18 @@ const listed = async (region: Region): Promise<unknown[]> => {
   return data
 }
 
-describe('[GUAR-1] a write that a full disk refuses is shown to nobody', () => {
+describe('[GUAR-1] a write that a full disk refuses', () => {
   it.each<[string, (region: Region, id: string) => Promise<unknown>, unknown]>([
     ['get', async (region, id) => (await region.get(id))?.data, { n: 1 }],
     ['list', listed, [{ n: 1 }]],
-  ])('%s', async (_, read, before) => {
+  ])('is not shown by %s', async (_, read, before) => {
     const { world, owner, id } = await start()
     world.disks[0]!.full.add('journal')
     const [write, seen] = await Promise.allSettled([owner.region.increment(id, '/n'), read(owner.region, id)])
     expect([write, seen]).toMatchObject([{ reason: { code: 'STORE_FAILED' } }, { value: before }])
   })
 
-  it('a refused session is not live, and is no reason to refuse its id', async () => {
+  it('creates no session, and leaves its id free', async () => {
     const { world, owner } = await start()
     const { region } = owner
     const id = 'the second session'
@@ -40,7 +40,7 @@ describe('[GUAR-1] a write that a full disk refuses is shown to nobody', () => {
   })
 })
 
-it('[PROC-1] what a read has shown is there after a kill in the same instant', async () => {
+it('[PROC-1] a state that a read has shown survives a kill in the same instant', async () => {
   const { owner, other, id } = await start()
   void owner.region.increment(id, '/n')
   const seen = await owner.region.get(id)

@@ -1,17 +1,18 @@
+/** Random simulated worlds in which regions have several processes. */
 import { PLANS, processPlanOf, runDirectories, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { expectClean, worldSeeds } from '../../../../test/support/simulation/clean-world.js'
 
 describe('simulated worlds whose regions have several processes', () => {
   it.each(worldSeeds(25))(
-    '[SIM-9] [PROC-1] [PROC-4] [KEEP-1] no rule is broken in the worlds from $first on',
+    '[SIM-9] [PROC-1] [PROC-4] [KEEP-1] break no rule, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(PLANS.processes(seed)))
     },
   )
 
   it.each(worldSeeds(10))(
-    '[PROC-3] [BACKUP-3] a real directory is refused or whole, in the worlds from $first on',
+    '[PROC-3] [BACKUP-3] either refuse a real directory or find all its sessions, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) {
         const { violations, transcript } = await runDirectories(seed)
@@ -20,7 +21,7 @@ describe('simulated worlds whose regions have several processes', () => {
     },
   )
 
-  it('[SIM-9] limits of logins, sinks, encryption, shards, guests and restores all meet each other', () => {
+  it('[SIM-9] combine login limits, sinks, encryption, shards, non-owners and restores with each other', () => {
     const FEATURES = [
       '"session.maxPerSubject"',
       '"refuse"',
@@ -37,13 +38,13 @@ describe('simulated worlds whose regions have several processes', () => {
     expect(pairs.filter((pair) => !plans.some((plan) => pair.every((each) => plan.includes(each))))).toEqual([])
   })
 
-  it('[SIM-2] a seed is one history, with several processes, too', async () => {
+  it('[SIM-2] replay the same history from a seed', async () => {
     const [one, two] = [await runPlan(processPlanOf(5)), await runPlan(processPlanOf(5))]
     expect(two.hash).toBe(one.hash)
     expect(two.transcript).toEqual(one.transcript)
   })
 
-  it('[SIM-9] an error that a world throws is a failure of its seed, with the transcript until then', async () => {
+  it('[SIM-9] report a thrown error as a failure of their seed, with the transcript so far', async () => {
     const call = { do: 'get', at: 1_000, n: 1, client: 'c0', region: 'nowhere', slot: 0 } as const
     const { violations, transcript, totals } = await runPlan({ ...processPlanOf(5), steps: [call] })
     expect(violations).toEqual([{ rule: 'crash', what: expect.stringContaining('TypeError') }])

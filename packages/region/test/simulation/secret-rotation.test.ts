@@ -49,7 +49,7 @@ const createSome = async (): Promise<string[]> => {
   return ids
 }
 
-it('[GUEST-2] the secret is rotated one process at a time', async () => {
+it('[GUEST-2] regions keep serving while their secret is rotated one process at a time', async () => {
   const ids = await createSome()
   const rounds = [
     { acceptedSecret: NEW, subjectKey: OLD },

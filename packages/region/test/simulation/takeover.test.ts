@@ -1,3 +1,4 @@
+/** Calls that are open while the owner of their shard dies or is paused, in virtual time. */
 import { isSojournError, type Session } from '@sojourn/core'
 import type { Region } from '@sojourn/region'
 import { afterEach, describe, expect, it } from 'vitest'
@@ -36,17 +37,17 @@ const lostAtKill = async <T>(calls: (region: Region, id: string) => Promise<T>, 
   return { answer, id, region: caller.region }
 }
 
-describe('[PROC-6] a write whose answer is lost with its owner is made once', () => {
+describe('[PROC-6] a write whose answer is lost when its owner dies', () => {
   it.each<[string, (region: Region, id: string) => Promise<Session<Counted>>]>([
     ['increment', (region, id) => region.increment(id, '/n')],
     ['update', (region, id) => region.update<Counted>(id, (draft) => void draft.n++)],
     ['replace', (region, id) => region.replace(id, { n: 6 }, { base: { n: 5 }, counters: ['/n'] })],
-  ])('%s', async (_, write) => {
+  ])('is applied once: %s', async (_, write) => {
     const { answer, id, region } = await lostAtKill(write)
     expect([answer.data, (await region.get(id))?.data]).toEqual([{ n: 6 }, { n: 6 }])
   })
 
-  it("an update's function does not see its own change at a third process", async () => {
+  it("does not show an update's function its own change when a third process takes over", async () => {
     world = new VirtualProcesses('own change')
     world.failing.add('caller')
     const [owner, { region }] = [await world.open('owner'), await world.open('caller'), await world.open('third')]
@@ -59,24 +60,24 @@ describe('[PROC-6] a write whose answer is lost with its owner is made once', ()
     expect([taken, data.coupons, world.owner]).toEqual(['b', ['a'], 'third'])
   })
 
-  it('also one that changed nothing, which would undo a later one', async () => {
+  it('is not repeated if it changed nothing, because that could undo a later write', async () => {
     const { id, region } = await lostAtKill((region, id) =>
       Promise.all([region.update(id, { n: 5 }), region.update(id, { n: 6 })]),
     )
     expect((await region.get(id))?.data).toEqual({ n: 6 })
   })
 
-  it('create', async () => {
+  it('creates only one session', async () => {
     const { answer, region } = await lostAtKill((region) => region.create({ n: 1 }, { subject: 'ada' }))
     expect((await region.get(answer.id))?.data).toEqual({ n: 1 })
     expect(await listOf(region.sessionsOf('ada'))).toHaveLength(1)
   })
 
-  describe.each([{}, { id: 'chosen by middleware' }])('of a session %o', (options) => {
+  describe.each([{}, { id: 'chosen by middleware' }])('on a session with the options %o', (options) => {
     it.each<[string, (region: Region, id: string) => Promise<Session>]>([
       ['elevate', (region, id) => region.elevate(id, { subject: 'ada' })],
       ['rotate', (region, id) => region.rotate(id)],
-    ])('%s returns the id that works', async (_, write) => {
+    ])('returns a valid id from %s', async (_, write) => {
       const { answer, id, region } = await lostAtKill(write, options)
       expect(await region.count()).toBe(1)
       expect((await region.get(answer.id))?.data).toEqual({ n: 5 })
@@ -84,35 +85,38 @@ describe('[PROC-6] a write whose answer is lost with its owner is made once', ()
     })
   })
 
-  it.each(Array.from({ length: runs(10) }, (_, seed) => seed))('while owners die at any moment (%i)', async (seed) => {
-    const random = new Prng(`takeover ${seed}`)
-    // Checkpoints drop the journal between the writes.
-    world = new VirtualProcesses(`${seed}`, { shards: 2, limits: { checkpointBytes: 512 } })
-    const doomed = [await world.open('a'), await world.open('b')]
-    const { region } = await world.open('caller')
-    const ids = await Promise.all([0, 1, 2, 3].map(async () => (await region.create<Counted>({ n: 0 })).id))
-    let [made, isOver] = [0, false]
-    const count = async (id: string, lane: number) => {
-      for (; !isOver; made++) {
-        await (lane % 2 ? region.increment(id, '/n') : region.update<Counted>(id, (draft) => void draft.n++))
-        await world.after(random.between(0, 10))
+  it.each(Array.from({ length: runs(10) }, (_, seed) => seed))(
+    'is applied once, whenever the owners die (%i)',
+    async (seed) => {
+      const random = new Prng(`takeover ${seed}`)
+      // Checkpoints drop the journal between the writes.
+      world = new VirtualProcesses(`${seed}`, { shards: 2, limits: { checkpointBytes: 512 } })
+      const doomed = [await world.open('a'), await world.open('b')]
+      const { region } = await world.open('caller')
+      const ids = await Promise.all([0, 1, 2, 3].map(async () => (await region.create<Counted>({ n: 0 })).id))
+      let [made, isOver] = [0, false]
+      const count = async (id: string, lane: number) => {
+        for (; !isOver; made++) {
+          await (lane % 2 ? region.increment(id, '/n') : region.update<Counted>(id, (draft) => void draft.n++))
+          await world.after(random.between(0, 10))
+        }
       }
-    }
-    const counting = Promise.all([...ids, ...ids].map(count))
-    for (const { process } of doomed) {
-      await world.after(random.between(0, 100))
-      process.dieAfter(random.pick([1, 2, 3, 4, 5, 6]), () => process.kill(true))
-    }
-    await world.after(100)
-    isOver = true
-    await counting
-    const counts = await Promise.all(ids.map(async (id) => (await region.get<Counted>(id))!.data.n))
-    expect(counts.reduce((sum, n) => sum + n)).toBe(made)
-  })
+      const counting = Promise.all([...ids, ...ids].map(count))
+      for (const { process } of doomed) {
+        await world.after(random.between(0, 100))
+        process.dieAfter(random.pick([1, 2, 3, 4, 5, 6]), () => process.kill(true))
+      }
+      await world.after(100)
+      isOver = true
+      await counting
+      const counts = await Promise.all(ids.map(async (id) => (await region.get<Counted>(id))!.data.n))
+      expect(counts.reduce((sum, n) => sum + n)).toBe(made)
+    },
+  )
 })
 
 it.each(['endSubject', 'endOthers'])(
-  '[NET-16] %s that is repeated at the next owner spares a later login',
+  '[NET-16] %s does not end a later login when it is retried at the next owner',
   async (name) => {
     world = new VirtualProcesses('repeated end', { subjectKey })
     const [owner, { region }] = [await world.open('owner'), await world.open('caller')]
@@ -140,7 +144,7 @@ const openTwo = async (session = {}) => {
 }
 
 describe('while the owner of some shards is paused', () => {
-  it('[NET-2] an end that fails says that it may have been applied', async () => {
+  it('[NET-2] a failed logout reports that it may have been applied', async () => {
     const { a, b } = await openTwo()
     const { id } = await b.region.create({})
     await a.region.get(id)
@@ -151,7 +155,7 @@ describe('while the owner of some shards is paused', () => {
   })
 
   it.each(['resumes', 'dies'])(
-    '[SUBJ-2] the limit of logins is restored when it %s, or the one with the logins',
+    '[SUBJ-2] the login limit is enforced again when that owner, or the one with the logins, %s',
     async (how) => {
       const { a, b } = await openTwo({ maxPerSubject: 2 })
       b.process.pause()
@@ -165,7 +169,7 @@ describe('while the owner of some shards is paused', () => {
   )
 })
 
-it('[PROC-2] a closed region refuses a list when it is read', async () => {
+it('[PROC-2] a list fails when it is read after the region has closed', async () => {
   const { a } = await openTwo({ maxPerSubject: 2 })
   const faults: unknown[] = []
   a.region.on('fault', (fault) => faults.push(fault))
@@ -175,7 +179,7 @@ it('[PROC-2] a closed region refuses a list when it is read', async () => {
   expect(faults).toEqual([])
 })
 
-it('[PROC-2] a process that cannot open shards leaves them to the others, and gets fewer and fewer offers', async () => {
+it('[PROC-2] a process that cannot open shards leaves them to the others, which back off from handing it any', async () => {
   world = new VirtualProcesses('failing', { shards: 4 })
   const { region } = await world.open('a')
   const ids = await Promise.all([0, 1, 2, 3].map(async () => (await region.create<Counted>({ n: 0 })).id))

@@ -1,4 +1,4 @@
-/** Links that a process passes on to another. */
+/** Links that a process relays to the owner of their shard. */
 import type { Connection, ConnectionHandler } from '@sojourn/core'
 import { systemClock } from '@sojourn/core'
 import { encodeMessage, LINK_MAGIC, NONCE_BYTES } from '@sojourn/wire'
@@ -16,7 +16,7 @@ const GREETING = encodeMessage({
   nonce: '00'.repeat(NONCE_BYTES),
 }).slice()
 
-/** A connection that keeps what is sent. */
+/** A connection that records the frames sent to it. */
 const fake = (refusalOf?: Connection['refusalOf']) => {
   const sent: Uint8Array[] = []
   const calls = { pause: vi.fn(), resume: vi.fn(), authenticated: vi.fn(), close: vi.fn<(why: string) => void>() }
@@ -59,8 +59,8 @@ const relay = (refusalOf?: Connection['refusalOf']) => {
 
 const frame = (size: number) => new Uint8Array(size).fill(7)
 
-describe('a link that is passed on', () => {
-  it('begins with what the listener knows about the other side', () => {
+describe('a relayed link', () => {
+  it('begins with a header that has the token, the shard and any reason for refusal', () => {
     const { owners, link } = relay((region) => `the certificate is not for ${region}`)
     expect(owners).toEqual([])
     link.received(GREETING)
@@ -75,7 +75,7 @@ describe('a link that is passed on', () => {
     link.closed('over')
   })
 
-  it('reads no faster than the other end, in both directions', () => {
+  it('applies backpressure in both directions', () => {
     const { peer, owners, link } = relay()
     link.received(GREETING)
     const { handler, connection, sent } = owners[0]!
@@ -106,7 +106,7 @@ describe('a link that is passed on', () => {
     expect(connection.close).toHaveBeenCalledOnce()
   })
 
-  it('is authenticated when its owner says so', () => {
+  it('counts as authenticated when the owner of its shard confirms that', () => {
     const { peer, owners, link } = relay()
     link.received(GREETING)
     const { handler } = owners[0]!
@@ -140,7 +140,7 @@ describe('a link that is passed on', () => {
     expect(peer.connection.close).toHaveBeenCalledWith('LINK_SECRET: the region "us" does not know the secret')
   })
 
-  it('ends when either side ends', () => {
+  it('closes when either side closes', () => {
     for (const end of ['peer', 'owner']) {
       const { peer, owners, link } = relay()
       link.received(GREETING)
@@ -156,7 +156,7 @@ describe('a link that is passed on', () => {
     }
   })
 
-  it('takes one frame only before the answer', () => {
+  it('accepts only one frame before the owner has answered', () => {
     const { peer, link, owners } = relay()
     link.received(GREETING)
     link.received(GREETING)

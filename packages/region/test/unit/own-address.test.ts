@@ -1,3 +1,4 @@
+/** The address that a process announces to the others of its region. */
 import type { NetworkInterfaceInfo } from 'node:os'
 import { systemClock } from '@sojourn/core/internal'
 import { postgresEngine } from '@sojourn/engines/postgres'
@@ -34,7 +35,7 @@ describe('[PROC-20] the address of a process', () => {
     ['fdaa::3', 'ws://[fdaa::3]:41'],
   ])('is advertised as %s', (advertise, url) => expect(advertisedUrl('ws://[::]:41', advertise)).toBe(url))
 
-  it.each(['', 'ws://a:1', 'a:0', 'a:65536', 'a b'])('cannot be advertised as %j', (text) =>
+  it.each(['', 'ws://a:1', 'a:0', 'a:65536', 'a b'])('is refused if processes.advertise is %j', (text) =>
     expect(isAdvertised(text)).toBe(false),
   )
 })

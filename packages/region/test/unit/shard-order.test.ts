@@ -1,3 +1,4 @@
+/** The order in which waiting calls are sent to the owner of a shard. */
 import { Call } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 // Internal to its package.
@@ -7,7 +8,7 @@ const [OLD, NEW] = [{}, {}]
 const touch = (id: unknown): CallPosition => ({ call: new Call('touch', [id]) })
 const get = (id: string) => new Call('get', [id])
 
-it('[NET-16] an owner that has not answered gets one call a session, and one that has gets all', () => {
+it('[NET-16] an unconfirmed owner gets one call for each session at a time, and a confirmed one gets all calls', () => {
   const order = new ShardOrder()
   const [first, second, third, other] = [touch('a'), touch('a'), touch('a'), touch('b')]
   expect([first, second, third, other].map((call) => order.admit(call, NEW))).toEqual([true, false, false, true])
@@ -16,7 +17,7 @@ it('[NET-16] an owner that has not answered gets one call a session, and one tha
   expect([third, second, third].map((call) => order.admit(call, NEW))).toEqual([false, true, true])
 })
 
-it('[NET-16] calls that the previous owner may refuse come before later ones', () => {
+it('[NET-16] calls that the previous owner may refuse are retried before later ones', () => {
   const order = new ShardOrder()
   const [first, invalid, second, late] = [touch('a'), touch(undefined), touch('a'), touch('a')]
   order.confirm(OLD)
@@ -28,7 +29,7 @@ it('[NET-16] calls that the previous owner may refuse come before later ones', (
   expect(order.isClear(NEW, get('a'))).toBe(true)
 })
 
-it('[NET-16] an end of many sessions waits for all earlier calls, and all later ones wait for it', () => {
+it('[NET-16] a call that ends many sessions waits for all earlier calls, and all later ones wait for it', () => {
   const order = new ShardOrder()
   const woken: string[] = []
   const named = (name: string, call: Call): CallPosition => ({ call, wake: () => woken.push(name) })

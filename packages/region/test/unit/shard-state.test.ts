@@ -1,3 +1,4 @@
+/** The state machine of a shard, and a process's decisions to take or give shards. */
 import type { Member } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
 import { ELSEWHERE, nextState, type ShardEvent, type ShardState } from '../../src/shards/shard-state.js'

@@ -1,3 +1,4 @@
+/** The even division of shards between processes. */
 import type { Member, Roster } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
 import { hasSurplus, isShort, sharesOf } from '../../src/shards/shares.js'
@@ -9,8 +10,8 @@ const rosterOf = (owners: string): Roster => ({
   owners: [...owners].map((id) => members.find((member) => member.id === id)),
 })
 
-describe('[PROC-2] shards are divided evenly', () => {
-  it('free ones, without two processes that want the same', () => {
+describe('[PROC-2] a process that divides shards evenly', () => {
+  it('takes only free shards that no other process takes', () => {
     const takes = (owners: string, former: readonly [number, string][] = []) => {
       const free = [...owners].flatMap((owner, shard) => (owner === '.' ? shard : []))
       return members.map(({ id }) => sharesOf(id, free, rosterOf(owners), new Map(former)))
@@ -31,14 +32,14 @@ describe('[PROC-2] shards are divided evenly', () => {
     ).toEqual([[], [0], [1]])
   })
 
-  it('and a process that has too few expects some', () => {
+  it('expects more shards while it has fewer than its fair share', () => {
     const expects = (owners: string) => members.map(({ id }) => isShort(id, rosterOf(owners)))
     expect(expects('aaabbb')).toEqual([false, false, true])
     expect(expects('aaab')).toEqual([false, false, true])
     expect(expects('aa')).toEqual([false, false, false])
   })
 
-  it('and one is given away while another process has two fewer', () => {
+  it('gives a shard away while another process has two fewer', () => {
     const gives = (owners: string) => members.map(({ id }) => hasSurplus(id, rosterOf(owners)))
     expect(gives('aabb')).toEqual([true, false, false])
     expect(gives('abbc')).toEqual([false, false, false])

@@ -36,7 +36,7 @@ const untilRunning = (regions: readonly Region[], counts: readonly number[]) =>
     `the processes to run ${counts.join(', ')} shards`,
   )
 
-/** No shard moves although every process has seen the others several times. */
+/** Checks that no shard moves, although every process has read the roster several times. */
 const expectStaying = async (regions: readonly Region[], counts: readonly number[]) => {
   for (let round = 0; round < 5; round++) for (const region of regions) await region.refresh()
   expect(regions.map(({ replicas }) => replicas.size)).toEqual(counts)
@@ -68,7 +68,7 @@ describe('[GUEST-1] a command', () => {
 })
 
 describe('[GUEST-1] a process with other settings', () => {
-  it('runs no shard, is told which options differ, and takes over when the others have left', async () => {
+  it('runs no shard, reports which options differ, and takes over when the others have left', async () => {
     const { enter } = await directory()
     const app = await enter(APP)
     let aheadMs = 0
@@ -84,7 +84,7 @@ describe('[GUEST-1] a process with other settings', () => {
     await untilRunning([script], [4])
   })
 
-  it('gets its share once most processes have its settings', async () => {
+  it('gets its share of the shards once most processes have its settings', async () => {
     const { enter } = await directory()
     const changed = { ...APP, session: { idleTimeout: '2d' } } as const
     const [old, first] = [await enter(APP), await enter(changed)]
@@ -94,12 +94,12 @@ describe('[GUEST-1] a process with other settings', () => {
     expect((await old.create({})).livesForMs).toBeGreaterThan(47 * HOUR_MS)
   })
 
-  it('does not take the only shard from its owner, however many have its settings', async () => {
+  it('does not take the only shard from its owner, however many processes share its settings', async () => {
     const { enter } = await directory()
     await expectStaying([await enter({ session: APP.session }), await enter(), await enter()], [1, 0, 0])
   })
 
-  it('is not counted before it has published its settings', async () => {
+  it('causes no handover before it has published its settings', async () => {
     const { location, enter } = await directory()
     let stoppedAt: number | undefined
     const clock = { ...systemClock, now: () => stoppedAt ?? systemClock.now() }
@@ -122,7 +122,7 @@ describe('[GUEST-1] a process with other settings', () => {
     ['subjectKey', { subjectKey: 'another key of all subjects' }],
     ['subjectKey', { subjectKey: undefined, secret: 'a secret that is the key by default' }],
     ['encryption', { encryption: { active: 'a', keys: { a: new Uint8Array(32).fill(7) } } }],
-  ])('is refused for its %s, and moves no shard', async (option, other) => {
+  ])('is refused if its %s differs, and causes no handover', async (option, other) => {
     const { enter } = await directory()
     const app = await enter(APP)
     const before = [...app.replicas.values()]

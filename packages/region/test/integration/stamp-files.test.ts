@@ -1,3 +1,4 @@
+/** Cached copies in other processes, when a tool deletes or replaces the file of version stamps. */
 import { copyFileSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { openRegion, type Region } from '@sojourn/region'
@@ -36,7 +37,7 @@ it.each([
   ['deleted', rmSync],
   ['replaced by a copy', replaceByCopy],
 ])(
-  '[GUAR-2] copies stay right after the file of marks was %s, also in processes that come later',
+  '[GUAR-2] no process shows an outdated copy after the stamp file was %s, even one that starts later',
   async (_, change) => {
     const location = await temporary()
     const [owner, early] = [await enter(location), await enter(location)]
