@@ -2,11 +2,11 @@ import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { defineConfig } from 'vitest/config'
 
-const source = (name: string, door = 'index') =>
-  fileURLToPath(new URL(`./packages/${name}/src/${door}.ts`, import.meta.url))
+const source = (name: string, entry = 'index') =>
+  fileURLToPath(new URL(`./packages/${name}/src/${entry}.ts`, import.meta.url))
 
 /** The entry points of the package `sojourn`: the files that have a twin for CommonJS. */
-const DOORS = readdirSync(new URL('./packages/sojourn/src', import.meta.url))
+const ENTRY_POINTS = readdirSync(new URL('./packages/sojourn/src', import.meta.url))
   .filter((file) => file.endsWith('.cts'))
   .map((file) => file.slice(0, -'.cts'.length))
 
@@ -21,7 +21,7 @@ export default defineConfig({
   resolve: {
     // Tests run the sources, so that a stale build can never pass for the code.
     alias: {
-      // The first that fits counts, and a package's name fits its other doors, too.
+      // The first that fits counts, and a package's name fits its other entry points, too.
       '@sojourn/core/internal': source('core', 'internal'),
       ...Object.fromEntries(['core', 'wire', 'net', 'client'].map((n) => [`@sojourn/${n}/edge`, source(n, 'edge')])),
       '@sojourn/store/contract': source('store', 'contract'),
@@ -59,7 +59,7 @@ export default defineConfig({
           'sim',
         ].map((n) => [`@sojourn/${n}`, source(n)]),
       ),
-      ...Object.fromEntries(DOORS.map((n) => [`sojourn/${n}`, source('sojourn', n)])),
+      ...Object.fromEntries(ENTRY_POINTS.map((n) => [`sojourn/${n}`, source('sojourn', n)])),
       sojourn: source('sojourn'),
     },
   },

@@ -298,4 +298,4 @@ export {
   type VectorEntry,
 } from './record/vector.js'
 export { versionHash } from './record/version-hash.js'
-export { backoffMs, type Deferred, deferred, nextTick, OpenWork, type Pause, pause, sleep, Task } from './task.js'
+export { backoffMs, type Deferred, deferred, OpenWork, type Pause, pause, sleep, Task, yieldToLoop } from './task.js'

@@ -51,7 +51,7 @@ export const backoffMs = (failures: number, minMs: number, maxMs: number): numbe
   Math.min(maxMs, minMs * 2 ** (failures - 1))
 
 /** Yields to the event loop, so that a long loop does not block other work. */
-export const nextTick = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
+export const yieldToLoop = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
 
 /** Counts running steps, so that their owner can wait for the last one. */
 export class OpenWork {

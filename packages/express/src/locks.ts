@@ -22,8 +22,8 @@ import {
   getSession,
   type Lockable,
   RequestLock,
+  type ResilientSessions,
   refreshed,
-  type SessionCalls,
   saveInOrder,
   sessionEnded,
   withStatus,
@@ -71,7 +71,7 @@ type SessionObject = Record<string, unknown> & { save(callback: (error: unknown)
 const locksByStore = new WeakMap<object, Locks>()
 
 export class Locks {
-  readonly #open: () => MaybePromise<SessionCalls>
+  readonly #open: () => MaybePromise<ResilientSessions>
   readonly #clock: Clock
   readonly #requestLocks = new WeakMap<object, RequestLock>()
   /** The lock of each request that is inside `withLock`. */
@@ -81,7 +81,7 @@ export class Locks {
   /** The timeout for `withLock`, which follows that of `store.lock`. */
   #lockTimeout = readLockOptions({}).timeout
 
-  constructor(store: object, reads: RequestReads, open: () => MaybePromise<SessionCalls>, clock: Clock) {
+  constructor(store: object, reads: RequestReads, open: () => MaybePromise<ResilientSessions>, clock: Clock) {
     locksByStore.set(store, this)
     this.#reads = reads
     this.#open = open

@@ -17,8 +17,8 @@ import {
   isReauthenticated,
   loginIn,
   NO_DATA,
+  type ResilientSessions,
   reportDrop,
-  type SessionCalls,
   type Snapshot,
   type SubjectOf,
   saveInOrder,
@@ -60,9 +60,9 @@ type Generate = (request: Request) => void
  * @example app.use(session({ store: new SojournStore({ sessions: await openReplica({ region: 'eu', location: './data/eu' }) }), … }))
  */
 export class SojournStore extends session.Store {
-  readonly #open: () => MaybePromise<SessionCalls>
+  readonly #open: () => MaybePromise<ResilientSessions>
   /** Undefined until the function or promise in the option `sessions` has provided them. Calls wait for that. */
-  #sessions!: SessionCalls
+  #sessions!: ResilientSessions
   readonly #answers: Answers
   readonly #atomic: DataOptions
   readonly #dataOptions: DataOptions & { readonly counters: readonly string[] }

@@ -4,11 +4,11 @@
  */
 import { type Clock, type MaybePromise, refuseOption, type SessionKey, SojournError } from '@sojourn/core/internal'
 import { EndWatch } from './end-watch.js'
-import type { SessionCalls } from './sessions.js'
+import type { ResilientSessions } from './sessions.js'
 
 /** The session of one request, whether it comes from the middleware or from `SojournStore`. */
 export interface Watchable {
-  readonly sessions: () => MaybePromise<SessionCalls>
+  readonly sessions: () => MaybePromise<ResilientSessions>
   readonly clock: Clock
   /** Undefined if the session is not stored. */
   readonly handle: SessionKey | undefined

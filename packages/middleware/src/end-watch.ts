@@ -12,7 +12,7 @@ import {
   sleep,
   warnOnce,
 } from '@sojourn/core/internal'
-import type { SessionCalls } from './sessions.js'
+import type { ResilientSessions } from './sessions.js'
 
 /** Signals are promised to abort within a second. This leaves more than half of it for replication between regions. */
 const PAUSE_MS = 400
@@ -21,7 +21,7 @@ const PAUSE_PER_SESSION_MS = 1
 /** Limits concurrent `isLive` calls, to leave capacity for the app's own calls. */
 const MAX_CONCURRENT_CHECKS = 128
 
-type Open = () => MaybePromise<SessionCalls>
+type Open = () => MaybePromise<ResilientSessions>
 
 export class EndWatch {
   readonly #open: Open
@@ -86,7 +86,7 @@ export class EndWatch {
   }
 
   /** A session whose check fails is retried in the next round, and does not stop the others. */
-  async #checkAll(sessions: SessionCalls): Promise<void> {
+  async #checkAll(sessions: ResilientSessions): Promise<void> {
     const handles = [...this.#unchecked]
     for (let at = 0; at < handles.length; at += MAX_CONCURRENT_CHECKS)
       await Promise.allSettled(
@@ -94,7 +94,7 @@ export class EndWatch {
       )
   }
 
-  async #check(sessions: SessionCalls, handle: SessionKey): Promise<void> {
+  async #check(sessions: ResilientSessions, handle: SessionKey): Promise<void> {
     if (await sessions.isLive(handle)) return void this.#unchecked.delete(handle)
     const controllers = this.#controllers.get(handle)?.map((each) => each.deref()) ?? []
     this.#forget(handle)
@@ -104,7 +104,7 @@ export class EndWatch {
 }
 
 /** Returns undefined if the store is too old to support the call. */
-const recentEnds = async (sessions: SessionCalls, since: readonly string[]): Promise<RecentEnds | undefined> =>
+const recentEnds = async (sessions: ResilientSessions, since: readonly string[]): Promise<RecentEnds | undefined> =>
   sessions.recentEnds?.({ since }).catch((error: unknown) => {
     if (!isSojournError(error, 'LINK_VERSION')) throw error
     warnOnce(

@@ -37,7 +37,7 @@ export { plainFields, toPlain } from './plain.js'
 export { isAborted, RequestLock } from './request-lock.js'
 export type { RequestSession } from './request-session.js'
 export { refusal, respond, savingAtEnd } from './response.js'
-export { getSession, replaceSession, type SessionCalls, touchSession } from './sessions.js'
+export { getSession, type ResilientSessions, replaceSession, touchSession } from './sessions.js'
 export {
   type AuthOf,
   checkLogins,

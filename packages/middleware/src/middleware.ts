@@ -23,7 +23,7 @@ import { plainFields } from './plain.js'
 import { RequestLock } from './request-lock.js'
 import { type Give, RequestSession, type SendCookies } from './request-session.js'
 import { type RequestSessionState, VISITOR } from './request-session-state.js'
-import { getSession, type SessionCalls } from './sessions.js'
+import { getSession, type ResilientSessions } from './sessions.js'
 import { isUpgrade } from './upgrade.js'
 
 /** On a request, the name of the cookie by which it has got its session. */
@@ -36,7 +36,7 @@ const isOutage = (error: unknown): boolean =>
 export class SessionMiddleware {
   readonly #settings: MiddlewareSettings
   /** Opens the sessions at the first call. */
-  readonly sessions: () => MaybePromise<SessionCalls>
+  readonly sessions: () => MaybePromise<ResilientSessions>
   readonly #Session: SessionClass
 
   /**

@@ -15,12 +15,12 @@ import {
   typedOption,
   warnOnce,
 } from '@sojourn/core/internal'
-import type { SessionCalls } from './sessions.js'
+import type { ResilientSessions } from './sessions.js'
 
 /** A region or a client, a promise of it, or a function that opens it. */
 export type SessionsOption = SessionApi | PromiseLike<SessionApi> | (() => MaybePromise<SessionApi>)
 
-type Opener = () => MaybePromise<SessionCalls>
+type Opener = () => MaybePromise<ResilientSessions>
 
 const OPENED = {
   ...portRule('create', 'get', 'replace', 'touch', 'end'),
@@ -54,13 +54,13 @@ const openerOf = (option: SessionsOption): Opener => {
 }
 
 interface Opened {
-  sessions: SessionCalls & { readonly member?: Member; readonly roster?: Roster; close?(): Promise<void> }
+  sessions: ResilientSessions & { readonly member?: Member; readonly roster?: Roster; close?(): Promise<void> }
 }
 
 /** @param isOurs false if the app also holds the sessions, in which case a hot reload must not close them */
 const calledOnce = (open: () => MaybePromise<SessionApi>, isOurs = true): Opener => {
   let opened: Opened | undefined
-  let opening: Promise<SessionCalls> | undefined
+  let opening: Promise<ResilientSessions> | undefined
   const keep = async (sessions: SessionApi) => {
     if (!OPENED.takes(sessions, 'sessions', 'session'))
       refuseOption('sessions', 'gave neither a region nor a client. Return the result of openRegion or connect')

@@ -23,7 +23,7 @@ import {
   Task,
   type TurnOptions,
 } from '@sojourn/core/internal'
-import type { SessionCalls } from './sessions.js'
+import type { ResilientSessions } from './sessions.js'
 import { type Waiter, WaitingLine } from './waiting-line.js'
 
 /** The interval between renewals, and the longest wait of one poll. Several fit into {@link LOCK_GRACE_MS}. */
@@ -62,7 +62,7 @@ interface Acquisition {
 
 export class RequestLock {
   readonly handle: SessionKey
-  readonly #sessions: SessionCalls
+  readonly #sessions: ResilientSessions
   readonly #settings: RequestLockSettings
   readonly #request: AbortableRequest
   readonly #hasAnswered: () => boolean
@@ -81,7 +81,7 @@ export class RequestLock {
    * @throws INVALID_OPTION
    */
   constructor(
-    sessions: SessionCalls,
+    sessions: ResilientSessions,
     handle: SessionKey,
     settings: RequestLockSettings,
     request: object,

@@ -28,7 +28,7 @@ import { ReplacedSession } from './replaced-session.js'
 import { RequestLock } from './request-lock.js'
 import { ENDED, type RequestSessionState } from './request-session-state.js'
 import { type RequestEnd, Saver, type SaverContext } from './saver.js'
-import { getSession, type SessionCalls } from './sessions.js'
+import { getSession, type ResilientSessions } from './sessions.js'
 import { deviceNamed } from './subject.js'
 import { endTracked, isSame, refreshed, reportDrop, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
 
@@ -48,7 +48,7 @@ export type SendCookies = (headers: readonly string[]) => void
 
 export interface RequestSessionOptions extends SentCookies {
   /** Returns the sessions, and opens them on first use. */
-  readonly sessions: () => MaybePromise<SessionCalls>
+  readonly sessions: () => MaybePromise<ResilientSessions>
   readonly settings: MiddlewareSettings
   readonly Session: SessionClass
   readonly state: RequestSessionState
@@ -59,7 +59,7 @@ export interface RequestSessionOptions extends SentCookies {
 }
 
 export class RequestSession implements SessionOwner, SaverContext {
-  readonly sessions: () => MaybePromise<SessionCalls>
+  readonly sessions: () => MaybePromise<ResilientSessions>
   readonly settings: MiddlewareSettings
   readonly request: IncomingRequest
   readonly #options: RequestSessionOptions

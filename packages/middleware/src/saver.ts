@@ -13,7 +13,7 @@ import {
 } from '@sojourn/core/internal'
 import type { MiddlewareSettings } from './options.js'
 import { ENDED, type RequestSessionState, writeFor } from './request-session-state.js'
-import { repeatLost, type SessionCalls, touchSession } from './sessions.js'
+import { type ResilientSessions, repeatLost, touchSession } from './sessions.js'
 import { isReauthenticated, loginIn, subjectIn } from './subject.js'
 import {
   changeTracked,
@@ -47,7 +47,7 @@ export interface RequestEnd {
 export interface SaverContext {
   readonly settings: MiddlewareSettings
   /** Returns the sessions, and opens them on first use. */
-  readonly sessions: () => MaybePromise<SessionCalls>
+  readonly sessions: () => MaybePromise<ResilientSessions>
   /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
   /** Ends a session. If that fails, the request tries again before its response. */
@@ -126,7 +126,7 @@ export class Saver implements Tracked {
       (idleTimeout === undefined && clock.now() - this.#renewedAt < JUST_RENEWED_MS)
     if (isRenewed && !isChecked) return
     // A region's cached copy is current, and saves a trip to the shard's owner. A client's near cache may be stale.
-    const check = (sessions: SessionCalls) =>
+    const check = (sessions: ResilientSessions) =>
       isRenewed && sessions.getNow
         ? sessions.getNow<Data>(stored.id, LOCAL)
         : touchSession(sessions, stored.id, this.#lifetime(sessions))
@@ -170,7 +170,7 @@ export class Saver implements Tracked {
     return this.#context.end({ state, reason: 'logout' }).then(() => this.write(next, id, isLate))
   }
 
-  #lifetime(sessions: SessionCalls): { readonly idleTimeout?: number } {
+  #lifetime(sessions: ResilientSessions): { readonly idleTimeout?: number } {
     const { idleTimeout } = this
     if (idleTimeout === undefined) return {}
     return { idleTimeout: idleTimeout === 'default' ? sessions.lifetimes().idleTimeoutMs : idleTimeout }

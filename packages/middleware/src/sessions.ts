@@ -24,13 +24,13 @@ import {
   traceLineage,
 } from '@sojourn/core/internal'
 
-export type SessionCalls = SessionApi & Partial<AtOnce & LockCalls & RecentEndsCall>
+export type ResilientSessions = SessionApi & Partial<AtOnce & LockCalls & RecentEndsCall>
 
-export const getSession = (sessions: SessionCalls, id: string): MaybePromise<Session | undefined> =>
+export const getSession = (sessions: ResilientSessions, id: string): MaybePromise<Session | undefined> =>
   sessions.getNow ? sessions.getNow<Data>(id) : sessions.get<Data>(id)
 
 export const touchSession = (
-  sessions: SessionCalls,
+  sessions: ResilientSessions,
   id: string,
   options: TouchOptions,
 ): MaybePromise<Session | undefined> =>
@@ -72,7 +72,7 @@ const changedArrays = (before: unknown, after: unknown, path: string): string[] 
  * written again. A write with an increment fails instead, because the data does not show whether it was applied.
  */
 export const replaceSession = (
-  sessions: SessionCalls,
+  sessions: ResilientSessions,
   id: string,
   next: Data,
   write: Replacing,

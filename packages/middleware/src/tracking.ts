@@ -28,7 +28,7 @@ import {
   warnOnce,
 } from '@sojourn/core/internal'
 import { plainFields } from './plain.js'
-import { repeatLost, replaceSession, type SessionCalls, writingArraysWhole } from './sessions.js'
+import { type ResilientSessions, repeatLost, replaceSession, writingArraysWhole } from './sessions.js'
 
 /** A copy of a session's data at one moment. */
 export interface Snapshot {
@@ -144,7 +144,7 @@ export const writeTracked = (
 
 /** Creates a session, and retries if the response is lost. @throws SESSION_EXISTS if the id is or was in use */
 export const createTracked = async (
-  sessions: SessionCalls,
+  sessions: ResilientSessions,
   tracked: Tracked,
   next: Snapshot,
   options: CreateOptions,
@@ -166,7 +166,7 @@ export const createTracked = async (
  * @returns false if the session has ended or expired, or has another id, so that nothing was written
  */
 export const changeTracked = (
-  sessions: SessionCalls,
+  sessions: ResilientSessions,
   tracked: Tracked,
   id: string,
   next: Snapshot,
@@ -246,7 +246,7 @@ const withCounters = (snapshot: Snapshot, counted: Data, counters: readonly stri
   return { data: counters.reduce((data, path) => copy(data, counted, keysOf(path)), snapshot.data), sources }
 }
 
-export const endTracked = async (sessions: SessionCalls, id: string, reason: EndReason): Promise<void> => {
+export const endTracked = async (sessions: ResilientSessions, id: string, reason: EndReason): Promise<void> => {
   await repeatLost(() => sessions.end(id, { reason }))
 }
 

@@ -3,7 +3,7 @@
  * can be set again after it was deleted, while the id of an ended session cannot be reused.
  */
 import { type Data, isSojournError, type Session, systemClock, systemRandom } from '@sojourn/core/internal'
-import type { SessionCalls } from './sessions.js'
+import type { ResilientSessions } from './sessions.js'
 
 const ID_BYTES = 16
 /** How often a read is attempted if sessions of the key end while it runs. */
@@ -30,17 +30,17 @@ interface KeyState {
 }
 
 /** Returns the time on the clock by which sessions expire. */
-export const timeOf = (sessions: SessionCalls): number => sessions.now?.() ?? systemClock.now()
+export const timeOf = (sessions: ResilientSessions): number => sessions.now?.() ?? systemClock.now()
 
 const ignoreNotFound = (error: unknown): undefined => {
   if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
 }
 
 export class ValueSessions {
-  readonly sessions: SessionCalls
+  readonly sessions: ResilientSessions
   readonly #subject: string
 
-  constructor(sessions: SessionCalls, subject: string) {
+  constructor(sessions: ResilientSessions, subject: string) {
     this.sessions = sessions
     this.#subject = subject
   }

@@ -3,7 +3,7 @@
  * after `purgeGrace`. The index lists the records in the order in which they become due.
  */
 import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/internal'
-import { dueAt, expiresAt, nextTick, Task } from '@sojourn/core/internal'
+import { dueAt, expiresAt, Task, yieldToLoop } from '@sojourn/core/internal'
 import type { Entry, Reading, RecordStore } from '@sojourn/store'
 import type { TrustedClock } from './agreement/trusted-clock.js'
 import type { Events } from './events.js'
@@ -105,7 +105,7 @@ export class Reaper {
       const reading = store.read(key, 'scan')
       this.#process(key, reading instanceof Promise ? await reading : reading, now)
       if (count % RECORDS_PER_TICK > 0) continue
-      await nextTick(clock)
+      await yieldToLoop(clock)
       if (this.#recordings.size > 0) await this.#recorded()
       now = clock.now()
     }

@@ -1,6 +1,6 @@
 /** Scans the records of a store without blocking the event loop. Listings, `endAll` and digests are built on it. */
 import type { Clock, SessionKey, StoredSession } from '@sojourn/core/internal'
-import { expiresAt, nextTick } from '@sojourn/core/internal'
+import { expiresAt, yieldToLoop } from '@sojourn/core/internal'
 import type { Reading, RecordStore } from '@sojourn/store'
 import type { ReplicaSettings } from './options.js'
 import type { Logins } from './subjects/logins.js'
@@ -28,7 +28,7 @@ export const scanRecords = async function* (
   for (const keys of store.index.keys(slice))
     for (const [at, key] of keys.entries()) {
       // Yield before the first record too, because most slices are shorter than one batch.
-      if (count++ % RECORDS_PER_TICK === 0) await nextTick(clock)
+      if (count++ % RECORDS_PER_TICK === 0) await yieldToLoop(clock)
       if (isOver()) return
       store.readAhead(keys, at)
       yield [key, await store.readCommitted(key, 'scan')]
@@ -77,7 +77,7 @@ const recentSubjects = async (
   store.index.closeFeed(cursor)
   const subjects = new Set<string>()
   for (const [at, key] of keys.entries()) {
-    if (at % RECORDS_PER_TICK === 0) await nextTick(clock)
+    if (at % RECORDS_PER_TICK === 0) await yieldToLoop(clock)
     if (isOver()) break
     store.readAhead(keys, at)
     const reading = await store.readCommitted(key, 'scan')

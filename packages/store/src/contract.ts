@@ -3,7 +3,7 @@
  * of engines, and work with any test runner.
  */
 import assert from 'node:assert/strict'
-import { nextTick, systemClock } from '@sojourn/core/internal'
+import { systemClock, yieldToLoop } from '@sojourn/core/internal'
 import {
   Bench,
   bytesOf,
@@ -148,7 +148,7 @@ const ROWS: Cases = {
         else if (isNew) assert.equal(shown(value), shown('new'))
         else isNew = shown(value) === shown('new')
       }
-      await nextTick(systemClock)
+      await yieldToLoop(systemClock)
     }
     await writing
     for (const key of keys) assert.equal(await bench.get(key), shown('new'))

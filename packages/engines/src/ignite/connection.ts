@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net'
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import { dialStream } from '@sojourn/net'
-import { hostsText, type ServerAddress } from '../shared/address.js'
+import { type DatabaseHost, hostsText } from '../shared/address.js'
 import { codeOf, failure, LOST_CONNECTION } from '../shared/failure.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import { AnswerReader, byte, long, type MessageParts, short, sized, string } from './binary.js'
@@ -43,7 +43,7 @@ export class IgniteConnection implements DatabaseSession {
   #closeReason: SojournError | undefined
   #node = ''
 
-  private constructor(host: ServerAddress, { tls }: IgniteLocation) {
+  private constructor(host: DatabaseHost, { tls }: IgniteLocation) {
     this.name = `Ignite at ${hostsText([host])}`
     this.#socket = dialStream(host, tls(host.host))
       .on('readable', () => this.#receive())
@@ -55,7 +55,7 @@ export class IgniteConnection implements DatabaseSession {
 
   /** @throws STORE_FAILED */
   static async open(
-    host: ServerAddress,
+    host: DatabaseHost,
     location: IgniteLocation,
     clock: Clock,
     timeoutMs: number,

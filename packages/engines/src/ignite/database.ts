@@ -6,7 +6,7 @@
  * which fences previous owners.
  */
 import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
-import { hostsText, type ServerAddress } from '../shared/address.js'
+import { type DatabaseHost, hostsText } from '../shared/address.js'
 import { hex } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
@@ -69,7 +69,7 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     region: SharedStorageOptions,
   ) {
     const { clock, random } = region
-    const dial = (host: ServerAddress) => async () =>
+    const dial = (host: DatabaseHost) => async () =>
       IgniteConnection.open(host, await current(), clock, limits.connectTimeoutMs)
     const open = () => firstReady(clock, location.hosts.map(dial), isTransientFailure)
     const name = `Ignite at ${hostsText(location.hosts)}`

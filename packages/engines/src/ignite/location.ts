@@ -1,10 +1,10 @@
 /** Parses an `ignite://` or `ignites://` URL into the settings of the Ignite engine. */
-import { type Address, hostOf, KEY_PREFIX, parseAddress, type ServerAddress } from '../shared/address.js'
+import { type Address, type DatabaseHost, hostOf, KEY_PREFIX, parseAddress } from '../shared/address.js'
 import { TLS_PARAMETERS, type TlsFor, tlsOf } from '../shared/tls.js'
 
 export interface IgniteLocation extends Pick<Address, 'user' | 'password' | 'prefix'> {
   /** Nodes of the cluster, in the order in which they are tried. */
-  readonly hosts: readonly ServerAddress[]
+  readonly hosts: readonly DatabaseHost[]
   readonly cache: string
   readonly tls: TlsFor
 }

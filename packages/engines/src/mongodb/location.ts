@@ -1,11 +1,11 @@
 /** Parses a MongoDB URL into the settings of the engine. Most URL parameters are passed on to the driver. */
-import { hostOf, parseAddress, type ServerAddress } from '../shared/address.js'
+import { type DatabaseHost, hostOf, parseAddress } from '../shared/address.js'
 import type { DatabaseLogin } from '../shared/login.js'
 
 export interface MongoLocation extends DatabaseLogin {
   /** Builds the URL for the driver, with the current credentials. */
   readonly urlFor: (login: DatabaseLogin) => string
-  readonly hosts: readonly ServerAddress[]
+  readonly hosts: readonly DatabaseHost[]
   /** Names the servers in error messages, without user and password. */
   readonly name: string
   readonly database: string

@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { Client, ClientConfig } from 'pg'
-import type { ServerAddress } from '../shared/address.js'
+import type { DatabaseHost } from '../shared/address.js'
 import { missingDriver } from '../shared/failure.js'
 import { mayNeedOtherTransport } from './failure.js'
 import type { PostgresLocation } from './location.js'
@@ -29,7 +29,7 @@ export type PostgresClient = Client & {
 export const connectClient = async (
   driver: PostgresDriver,
   location: PostgresLocation,
-  server: ServerAddress,
+  server: DatabaseHost,
   timeoutMs: number,
 ): Promise<PostgresClient> => {
   const errors: Error[] = []

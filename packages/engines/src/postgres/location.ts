@@ -1,11 +1,11 @@
 /** Parses a PostgreSQL URL into connection settings, with the same parameters and environment variables as psql. */
-import { hostOf, hostsText, parseAddress, refuse, type ServerAddress } from '../shared/address.js'
+import { type DatabaseHost, hostOf, hostsText, parseAddress, refuse } from '../shared/address.js'
 import { IGNORED, Parameters, USED } from './parameters.js'
 import { type PostgresTls, tlsSettingsOf } from './tls.js'
 
 export interface PostgresLocation extends PostgresTls {
   /** The servers, in the order in which they are tried. */
-  readonly hosts: readonly ServerAddress[]
+  readonly hosts: readonly DatabaseHost[]
   /** If undefined, the driver reads these four from PGUSER, PGPASSWORD, PGDATABASE and PGOPTIONS, as psql does. */
   readonly user: string | undefined
   readonly password: string | undefined

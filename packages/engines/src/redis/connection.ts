@@ -4,7 +4,7 @@
  */
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import type { Redis } from 'ioredis'
-import { hostsText, type ServerAddress } from '../shared/address.js'
+import { type DatabaseHost, hostsText } from '../shared/address.js'
 import { codeOf, failure, LOST_CONNECTION, missingDriver } from '../shared/failure.js'
 import type { EngineSettings } from '../shared/options.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
@@ -32,7 +32,7 @@ export interface ScriptCall {
 }
 
 /** The result of a script, or a redirection to the cluster node that has its keys. */
-export type ScriptReply = { readonly result: unknown } | { readonly movedTo: ServerAddress }
+export type ScriptReply = { readonly result: unknown } | { readonly movedTo: DatabaseHost }
 
 /** How long WAIT may block a connection before the write is retried. */
 const WAIT_MS = 1_000
@@ -54,14 +54,14 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
 ]
 
 export class RedisConnection implements DatabaseSession {
-  readonly host: ServerAddress
+  readonly host: DatabaseHost
   readonly #client: Redis
   readonly #name: string
   readonly #location: RedisLocation
   /** Why the connection failed. The driver only emits that cause, and rejects its calls with a generic error. */
   #reason: unknown
 
-  private constructor(host: ServerAddress, { driver, location, limits }: ConnectionOptions) {
+  private constructor(host: DatabaseHost, { driver, location, limits }: ConnectionOptions) {
     this.host = host
     this.#name = `Redis at ${hostsText([host])}`
     this.#location = location
@@ -83,7 +83,7 @@ export class RedisConnection implements DatabaseSession {
   }
 
   /** @throws STORE_FAILED if the server is unreachable or unsuitable, such as a replica outside a cluster */
-  static async open(host: ServerAddress, options: ConnectionOptions): Promise<RedisConnection> {
+  static async open(host: DatabaseHost, options: ConnectionOptions): Promise<RedisConnection> {
     const connection = new RedisConnection(host, options)
     const timer = options.clock.after(options.limits.connectTimeoutMs, () => connection.abort())
     try {

@@ -1,10 +1,10 @@
 /** Parses the URL of a Redis or Valkey server or cluster into the settings of the engine. */
-import { type Address, hostOf, KEY_PREFIX, parseAddress, refuse, type ServerAddress } from '../shared/address.js'
+import { type Address, type DatabaseHost, hostOf, KEY_PREFIX, parseAddress, refuse } from '../shared/address.js'
 import { TLS_PARAMETERS, type TlsFor, tlsOf } from '../shared/tls.js'
 
 export interface RedisLocation extends Pick<Address, 'user' | 'password' | 'prefix'> {
   /** A primary and its replicas, or some nodes of a cluster. */
-  readonly hosts: readonly ServerAddress[]
+  readonly hosts: readonly DatabaseHost[]
   readonly database: number
   readonly tls: TlsFor
   /** The number of replicas that must have a write before it is confirmed. */

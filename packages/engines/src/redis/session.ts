@@ -2,7 +2,7 @@
  * Routes script calls to a Redis primary, or to the primaries of a cluster. A region has few hash tags, so it learns
  * each tag's node from the first MOVED reply, and needs no slot table.
  */
-import { hostsText, type ServerAddress } from '../shared/address.js'
+import { type DatabaseHost, hostsText } from '../shared/address.js'
 import { failure, isTransientFailure } from '../shared/failure.js'
 import { firstReady } from '../shared/first-ready.js'
 import { groupBy } from '../shared/group-by.js'
@@ -13,7 +13,7 @@ import { type ConnectionOptions, RedisConnection, type ScriptCall } from './conn
 const MAX_REDIRECTIONS = 4
 
 /** The last known node of each hash tag. */
-export type Routes = Map<ScriptCall['tag'], ServerAddress>
+export type Routes = Map<ScriptCall['tag'], DatabaseHost>
 
 export class RedisSession implements DatabaseSession {
   readonly #options: ConnectionOptions
@@ -68,7 +68,7 @@ export class RedisSession implements DatabaseSession {
     )
   }
 
-  #redirect(tag: ScriptCall['tag'], host: ServerAddress): void {
+  #redirect(tag: ScriptCall['tag'], host: DatabaseHost): void {
     if (!this.#isOpen) return
     const address = hostsText([host])
     const connection = this.#byAddress.get(address) ?? RedisConnection.open(host, this.#options)

@@ -1,7 +1,7 @@
 /** Parses the parts that all database URLs share. The standard `URL` class cannot, because it rejects several hosts. */
 import { SojournError } from '@sojourn/core/internal'
 
-export interface ServerAddress {
+export interface DatabaseHost {
   readonly host: string
   readonly port: number
 }
@@ -90,7 +90,7 @@ const parametersOf = (query: string, { known, ignored }: Dialect): Map<string, s
 }
 
 /** Parses `db1`, `db1:5432` or `[::1]:5432`. @throws INVALID_OPTION */
-export const hostOf = (text: string, defaultPort: number | string, defaultHost?: string): ServerAddress => {
+export const hostOf = (text: string, defaultPort: number | string, defaultHost?: string): DatabaseHost => {
   const [, host = '', ownPort] = /^(\[[^\]]*\]|[^:]*)(?::(\d*))?$/.exec(text) ?? []
   if (host === '' && text !== '') throw refuse('a host must be written as host, host:port or [IPv6 address]:port')
   const port = Number(ownPort || defaultPort)
@@ -98,5 +98,5 @@ export const hostOf = (text: string, defaultPort: number | string, defaultHost?:
   return { host: decoded(host.replace(/^\[|\]$/g, ''), 'host') || defaultHost || 'localhost', port }
 }
 
-export const hostsText = (hosts: readonly ServerAddress[]): string =>
+export const hostsText = (hosts: readonly DatabaseHost[]): string =>
   hosts.map(({ host, port }) => `${host}:${port}`).join(', ')

@@ -5,7 +5,7 @@
 import type { OpenedStorage, Roster, SharedEngine, SharedStorage, SharedStorageOptions } from '@sojourn/core/internal'
 import { refuseOption, SojournError } from '@sojourn/core/internal'
 import { sourceAddress } from '@sojourn/net'
-import type { ServerAddress } from './address.js'
+import type { DatabaseHost } from './address.js'
 import { hex } from './bytes.js'
 import type { Database, RegionNote } from './database.js'
 import { LATE, within } from './deadline.js'
@@ -47,7 +47,7 @@ const withInfix = <L extends { readonly prefix: string }>(location: L, infix: st
 
 /** Creates an engine from a URL parser, and a function that opens a `Database` at a parsed URL. */
 export const engineOf = <
-  L extends DatabaseLogin & { readonly hosts: readonly ServerAddress[]; readonly prefix: string },
+  L extends DatabaseLogin & { readonly hosts: readonly DatabaseHost[]; readonly prefix: string },
 >(
   limits: EngineSettings,
   parse: (address: string) => L,

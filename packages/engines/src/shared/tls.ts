@@ -1,7 +1,7 @@
 /** Translates the TLS parameters of a Redis or Ignite URL into Node.js TLS options. */
 import type { ConnectionOptions } from 'node:tls'
 import { checkIdentityOr, readText } from '@sojourn/net'
-import { type Address, refuse, type ServerAddress } from './address.js'
+import { type Address, type DatabaseHost, refuse } from './address.js'
 
 /** Paths of files: the trusted authorities, and this client's certificate and key. */
 export const TLS_PARAMETERS = ['ca', 'cert', 'key'] as const
@@ -14,7 +14,7 @@ export type TlsFor = (host: string) => ConnectionOptions | undefined
  * @param listed the servers in the location
  * @throws INVALID_OPTION
  */
-export const tlsOf = ({ scheme, parameters }: Address, secure: string, listed: readonly ServerAddress[]): TlsFor => {
+export const tlsOf = ({ scheme, parameters }: Address, secure: string, listed: readonly DatabaseHost[]): TlsFor => {
   const given = TLS_PARAMETERS.filter((name) => parameters.has(name))
   if (scheme !== secure) {
     if (given.length > 0) throw refuse(`${given[0]} is for TLS. Begin the address with ${secure}://`)

@@ -222,7 +222,7 @@ describe('a move with an unusual history', () => {
     const rehearsed = await replace(world, old, { location: 'dir', movedFrom: 'db-rehearsal' })
     await world.moved(1)
     await world.stop(rehearsed)
-    for (const name of ['db-real', 'db-rehearsal']) (world.places.get(name) as Database).hang(60_000)
+    for (const name of ['db-real', 'db-rehearsal']) (world.places.get(name) as SimulatedDatabase).hang(60_000)
     await expect(world.open('eu-3', { location: 'dir', movedFrom: 'db-real' })).rejects.toThrow(
       'was filled from another address',
     )

@@ -3,7 +3,7 @@
  * first fetches its session from them (ADR 9).
  */
 import type { Duration, FeedId, Pause, SessionKey } from '@sojourn/core/internal'
-import { nextTick, OpenWork, pause, SojournError, sleep } from '@sojourn/core/internal'
+import { OpenWork, pause, SojournError, sleep, yieldToLoop } from '@sojourn/core/internal'
 import { callTimeout } from '../options.js'
 import type { Link } from '../peering/link.js'
 import type { Runtime } from '../runtime.js'
@@ -170,6 +170,6 @@ export class CatchUp {
   /** Runs `close` after the pending lookups have finished. */
   close(close: () => Promise<void>): Promise<void> {
     const idle = this.#lookups.idle()
-    return idle ? idle.then(() => nextTick(this.#clock)).then(close) : close()
+    return idle ? idle.then(() => yieldToLoop(this.#clock)).then(close) : close()
   }
 }

@@ -8,9 +8,9 @@ import {
   type Deferred,
   deferred,
   isSojournError,
-  nextTick,
   SojournError,
   Task,
+  yieldToLoop,
 } from '@sojourn/core/internal'
 
 /** Enough concurrent ends to keep the disk and the links busy, but few compared with `limits.maxPendingCommits`. */
@@ -67,7 +67,7 @@ export const endAll = async ({ clock, slices, end, stallMs }: EndAllOptions): Pr
         begin(key)
       }
       progressed()
-      if (keys.length > 0) await nextTick(clock)
+      if (keys.length > 0) await yieldToLoop(clock)
     }
     await waitUntilAtMost(0)
   }

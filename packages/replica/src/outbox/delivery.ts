@@ -1,6 +1,6 @@
 /** The base class of the background loops that feed one sink from one store. Calls never wait for these loops. */
 import type { Clock, CloudEvent, SessionKey } from '@sojourn/core/internal'
-import { isSojournError, nextTick } from '@sojourn/core/internal'
+import { isSojournError, yieldToLoop } from '@sojourn/core/internal'
 import type { Entry, JournalReader, RecordStore } from '@sojourn/store'
 import type { SinkStatus } from '@sojourn/wire'
 import type { Courier } from './courier.js'
@@ -86,7 +86,7 @@ export abstract class Delivery {
    * @throws REPLICA_CLOSED
    */
   protected async pause(): Promise<void> {
-    await nextTick(this.options.clock)
+    await yieldToLoop(this.options.clock)
     this.courier.check()
   }
 

@@ -2,7 +2,7 @@
  * Reads the events that the journal still retains, from all regions, in pages. It serves replays through
  * `sojourn events` and the admin API.
  */
-import { type Clock, type CloudEvent, type FeedId, nextTick } from '@sojourn/core/internal'
+import { type Clock, type CloudEvent, type FeedId, yieldToLoop } from '@sojourn/core/internal'
 import type { NotedEntry, RecordStore } from '@sojourn/store'
 import { type EventOffset, positionsIn } from '@sojourn/wire'
 import { BATCH_BYTES } from './delivery.js'
@@ -46,7 +46,7 @@ export interface HistoryOptions {
   readonly regionOf: (feed: FeedId) => string | undefined
 }
 
-export class EventHistory {
+export class EventReader {
   readonly #options: HistoryOptions
 
   constructor(options: HistoryOptions) {
@@ -132,7 +132,7 @@ export class EventHistory {
   async #timedAfter(after: number, through: number): Promise<readonly NotedEntry[]> {
     const { store, clock } = this.#options
     for await (const entries of store.notes.read(after, through)) {
-      await nextTick(clock)
+      await yieldToLoop(clock)
       const timed = entries.filter(({ notes }) => notes?.time)
       if (timed.length > 0) return timed
     }

@@ -13,7 +13,7 @@ import type { ReplicaSettings } from '../options.js'
 import { Courier } from './courier.js'
 import type { Delivery } from './delivery.js'
 import { Envelopes } from './envelopes.js'
-import { EventHistory, type EventPage, type EventStart } from './history.js'
+import { type EventPage, EventReader, type EventStart } from './history.js'
 import type { JournalPosition } from './journal-position.js'
 import { PeerReports } from './peer-reports.js'
 import { PurgeGate } from './purge-gate.js'
@@ -63,7 +63,7 @@ export class Outbox {
   readonly #host: OutboxHost
   readonly #recorder: Recorder
   readonly #envelopes: Envelopes
-  readonly #history: EventHistory
+  readonly #history: EventReader
   readonly #reports: PeerReports
   readonly #deliveries: Delivery[] = []
   readonly #timers: { [name in 'linger' | 'tick' | 'cut' | 'watch']?: Timer | undefined } = {}
@@ -84,7 +84,7 @@ export class Outbox {
     const decryptSubject = (encrypted: Uint8Array) => host.logins.decryptSubject(encrypted)
     this.#envelopes = new Envelopes({ region, shard, decryptSubject, maxSubjects: limits.maxCacheEntries })
     const regionOf = (feed: string) => host.progress.regionOf(feed)
-    this.#history = new EventHistory({
+    this.#history = new EventReader({
       region,
       shard,
       entryOffset: settings.entryOffset,

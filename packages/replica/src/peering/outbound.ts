@@ -3,7 +3,7 @@
  * commits as deltas from the journal's tail in memory, and older ones as whole records, by scanning the store.
  */
 import type { Clock, Connection, FeedId, Limits, Timer } from '@sojourn/core/internal'
-import { encodeItem, nextTick } from '@sojourn/core/internal'
+import { encodeItem, yieldToLoop } from '@sojourn/core/internal'
 import type { FeedCursor, RecordStore } from '@sojourn/store'
 import type { Peer } from './handshake.js'
 import type { ReplicationProgress } from './replication-progress.js'
@@ -257,7 +257,7 @@ export class Outbound {
       if (row === undefined) break
       scan.isPartial = true
       this.#position = Math.max(this.#position, row.sequence)
-      if (count % ROWS_PER_TICK === 0) await nextTick(clock)
+      if (count % ROWS_PER_TICK === 0) await yieldToLoop(clock)
       if (this.#state !== scan) return
       if (segments.leavesOut(row.sequence, row.origin)) continue
       const found = store.journaled(row.key)

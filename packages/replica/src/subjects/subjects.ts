@@ -28,12 +28,12 @@ import {
   GONE,
   isVisible,
   joinRecords,
-  nextTick,
   providerSessionOf,
   providerSubjectOf,
   providerSubjectRecord,
   sameRecord,
   Task,
+  yieldToLoop,
 } from '@sojourn/core/internal'
 import type { Commit, Reading, RecordStore } from '@sojourn/store'
 import { readIfSync } from '../calls/call-order.js'
@@ -222,7 +222,7 @@ export class Subjects {
     const shown: SubjectEntry[] = []
     const keys = await this.#keysOf(name)
     for (const [count, key] of keys.entries()) {
-      if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await nextTick(clock)
+      if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
       store.readAhead(keys, count)
       const entry = await store.readCommitted(key, 'scan')
       if (entry.state !== 'held' || !isVisible(entry.record, clock.now())) continue
@@ -244,7 +244,7 @@ export class Subjects {
 
   async #work(): Promise<void> {
     this.#task.enter()
-    await nextTick(this.#options.clock)
+    await yieldToLoop(this.#options.clock)
     for (const subject of this.#due) {
       if (this.#task.isClosed) break
       // Delete it first, so that a change during the work schedules it again.
@@ -282,7 +282,7 @@ export class Subjects {
     const { store, clock } = this.#options
     if (!this.#cutoffs.has(subject)) return
     for (const [count, key] of (await this.#keysOf(subject)).entries()) {
-      if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await nextTick(clock)
+      if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
       const made = await store.transact(key, (reading) => {
         if (reading.state !== 'held' || reading.record.kind !== 'live') return GONE
         const entry = this.cutoffEnding(key, reading.record)

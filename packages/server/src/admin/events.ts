@@ -10,8 +10,8 @@ import {
   EVENT_KINDS,
   EVENT_TYPE_PREFIX,
   type EventKind,
-  nextTick,
   sleep,
+  yieldToLoop,
 } from '@sojourn/core/internal'
 import type { ShardCaller } from '@sojourn/region/admin'
 import type { EventPage } from '@sojourn/replica'
@@ -94,7 +94,7 @@ class Cursor {
         ends.set(shard, Math.min(head, ends.get(shard) ?? head))
         if (next.entry <= ends.get(shard)!) remaining.push(shard)
       }
-      await nextTick(clock)
+      await yieldToLoop(clock)
       if (whole.count !== count) return yield* this.steps(sink)
     }
     this.#time = startedAt

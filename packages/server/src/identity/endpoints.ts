@@ -16,7 +16,7 @@ export interface EndpointsHost {
 }
 
 /** The result of a request, for the metrics. */
-export type EndpointOutcome = 'active' | 'inactive' | 'ended' | 'unknown'
+type EndpointOutcome = 'active' | 'inactive' | 'ended' | 'unknown'
 
 /** The response of RFC 7662, 2.2: `active`, and the token's claims. Times are in seconds since the epoch. */
 export type Introspection = { readonly active: boolean; readonly [claim: string]: unknown }

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
 import type { Storage } from '@sojourn/core/internal'
-import { isSojournError, nextTick, SojournError, systemClock } from '@sojourn/core/internal'
+import { isSojournError, SojournError, systemClock, yieldToLoop } from '@sojourn/core/internal'
 import { hasCode, put, shown } from './fixture.js'
 import { append, entriesOf, type SharedCases, until } from './shared-fixture.js'
 
 /** Waits for some ticks of the event loop, so that a fault hits calls at different moments. */
 const ticks = async (count: number): Promise<void> => {
-  for (let tick = 0; tick < count; tick++) await nextTick(systemClock)
+  for (let tick = 0; tick < count; tick++) await yieldToLoop(systemClock)
 }
 
 const textOf = async ({ rows }: Storage, key: string): Promise<string> => shown(await rows.get(Buffer.from(key)))

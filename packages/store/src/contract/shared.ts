@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { Storage } from '@sojourn/core/internal'
-import { isSojournError, nextTick, systemClock } from '@sojourn/core/internal'
+import { isSojournError, systemClock, yieldToLoop } from '@sojourn/core/internal'
 import { del, hasCode, put, shown } from './fixture.js'
 import { type ContractRunner, declareCase, needs } from './runner.js'
 import { SHARED_FAULTS } from './shared-faults.js'
@@ -153,7 +153,7 @@ const LEASES: SharedCases = {
     await process.open()
     // Longer than the lease, by any clock.
     const end = systemClock.monotonic() + 20
-    while (systemClock.monotonic() < end) await nextTick(systemClock)
+    while (systemClock.monotonic() < end) await yieldToLoop(systemClock)
     assert.equal((await process.owners())[0], undefined)
   },
 

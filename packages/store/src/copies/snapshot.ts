@@ -1,6 +1,6 @@
 /** Backup and restore at the level of rows: takes a copy of a running store, and fills a new store from a copy. */
 import type { Clock, MaybePromise, Row, RowWrite, SessionKey, Storage, StorageEngine } from '@sojourn/core/internal'
-import { FORMATS, nextTick, SojournError } from '@sojourn/core/internal'
+import { FORMATS, SojournError, yieldToLoop } from '@sojourn/core/internal'
 import type { IndexView } from '../index/index-view.js'
 import { isFlat, migratedRows } from '../migration/flat-rows.js'
 import { formatIn, formatRows, type StoreFormat } from '../opening/format.js'
@@ -42,7 +42,7 @@ export const snapshotRows = async function* (
     for (const keys of store.index.keys())
       for (let start = 0; start < keys.length; start += ROWS_PER_CHUNK) {
         yield await rowsOf(store, keys.slice(start, start + ROWS_PER_CHUNK), corrupt)
-        await nextTick(clock)
+        await yieldToLoop(clock)
       }
     for (;;) {
       const changed: SessionKey[] = []

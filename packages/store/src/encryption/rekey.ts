@@ -1,6 +1,6 @@
 /** Replaces the keys of a running store: seals everything with a new data key under the ring's active key. */
 import type { Clock, SessionKey } from '@sojourn/core/internal'
-import { isSojournError, nextTick, SojournError } from '@sojourn/core/internal'
+import { isSojournError, SojournError, yieldToLoop } from '@sojourn/core/internal'
 import type { IndexView } from '../index/index-view.js'
 import {
   ERASED_KEY,
@@ -110,7 +110,7 @@ export class Rekey {
     this.#checkOpen()
     await this.#seal.rows.reseal(some.map(recordRowKey))
     this.#done += some.length
-    await nextTick(this.#clock)
+    await yieldToLoop(this.#clock)
   }
 
   #checkOpen(): void {

@@ -3,7 +3,7 @@
  * changed record to the rows, and then drops that part of the journal. Until then, the changed records stay in memory.
  */
 import type { Clock, Journal, Limits, Rows, RowWrite, SessionKey, Timer } from '@sojourn/core/internal'
-import { isSojournError, nextTick, SojournError } from '@sojourn/core/internal'
+import { isSojournError, SojournError, yieldToLoop } from '@sojourn/core/internal'
 import { encodeState, type StoreState } from '../opening/state.js'
 import { encodeRecordRow, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
 import type { Unverified } from '../records/unverified.js'
@@ -223,7 +223,7 @@ export class Checkpoint {
     for (let start = 0, rows = 0; start < keys.length; start += rows) {
       rows = this.#rowsPerBatch
       await this.#write(keys.slice(start, start + rows))
-      await nextTick(clock)
+      await yieldToLoop(clock)
     }
     if (through === this.#through && !readers.isKeeping) return
     // Sync first: after a power failure, the state must not refer to commits that were lost.

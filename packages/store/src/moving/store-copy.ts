@@ -9,13 +9,13 @@
 import {
   type Clock,
   cutoffKey,
-  nextTick,
   providerSessionOf,
   providerSubjectOf,
   type SessionKey,
   type SessionRecord,
   SojournError,
   sleep,
+  yieldToLoop,
 } from '@sojourn/core/internal'
 import type { FeedCursor } from '../index/feed-order.js'
 import { type ReaderPositions, readerWrite } from '../journal/readers.js'
@@ -79,7 +79,7 @@ export class StoreCopy {
     const { store, clock } = this.#options
     const untilBytes = this.#totals.bytes + BYTES_PER_STEP
     for (let count = 0; count < ROWS_PER_STEP && this.#totals.bytes < untilBytes; count++) {
-      if (count % ROWS_PER_TICK === ROWS_PER_TICK - 1) await nextTick(clock)
+      if (count % ROWS_PER_TICK === ROWS_PER_TICK - 1) await yieldToLoop(clock)
       store.readAhead(this.#cursor, count)
       const next = store.index.nextInFeed(this.#cursor)
       if (next === undefined) return this.#mirrorDue()

@@ -46,8 +46,8 @@ const TOOLS: Record<string, readonly string[]> = {
 }
 
 /** Each entry point has a twin for CommonJS. */
-const doorsOf = (name: string): readonly string[] =>
-  TOOLS[name]?.map((door) => `packages/${name}/src/${door}.ts`) ??
+const entryPointsOf = (name: string): readonly string[] =>
+  TOOLS[name]?.map((entry) => `packages/${name}/src/${entry}.ts`) ??
   filesBelow(`packages/${name}/src`, '.cts').map((path) => path.replace('.cts', '.ts'))
 
 /** The only file that uses the real clock, timers and randomness. */
@@ -60,7 +60,7 @@ const BANNED: readonly [pattern: RegExp, what: string][] = [
   [/\bDate\.now\b|\bnew Date\(\s*\)/, 'the wall clock'],
   [/\bperformance\b|\bhrtime\b/, 'the monotonic clock'],
   [/\bset(Timeout|Interval|Immediate)\b|timers\/promises|AbortSignal\.timeout/, 'a timer'],
-  [/\bnextTick\b|\bqueueMicrotask\b/, 'the end of a turn'],
+  [/\bnextTick\b|\bqueueMicrotask\b/, 'the end of a tick'],
   [
     /\bMath\.random\b|\brandom(Bytes|UUID|Int|Fill|FillSync)\b|\bgetRandomValues\b|\bwebcrypto\.(?!(Crypto|JsonWeb)Key\b)/,
     'entropy',
@@ -127,9 +127,9 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
   })
 
   it('and only the net package opens sockets', () => {
-    const doors = ['ws', 'node:http', 'node:https', 'node:http2', 'node:tls', 'node:net', 'node:dgram']
+    const modules = ['ws', 'node:http', 'node:https', 'node:http2', 'node:tls', 'node:net', 'node:dgram']
     const users = product.filter((source) =>
-      doors.some((door) => source.imports.includes(door) && !isTypeOnly(source, door)),
+      modules.some((name) => source.imports.includes(name) && !isTypeOnly(source, name)),
     )
     const strays = users.map(({ path }) => path).filter((path) => !path.startsWith('packages/net/'))
     // One checks addresses and opens nothing; the other looks for free ports for a cluster on one machine.
@@ -140,7 +140,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
   })
 
   it('and only the listed files access the disk', () => {
-    const doors: Record<string, readonly string[]> = {
+    const importers: Record<string, readonly string[]> = {
       level: ['packages/store/src/engines/level-rows.ts', 'packages/store/src/engines/level-module.ts'],
       'node:fs': [
         'packages/store/src/engines/level.ts',
@@ -175,7 +175,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
         'packages/server/src/files.ts',
       ],
     }
-    for (const [module, paths] of Object.entries(doors))
+    for (const [module, paths] of Object.entries(importers))
       expect(
         product
           .filter(({ imports }) => imports.includes(module))
@@ -195,7 +195,7 @@ describe('[ARCH-3] there is no dead code', () => {
       reached.add(path)
       for (const target of source.imports) if (target.startsWith('.')) visit(resolveImport(source, target))
     }
-    for (const door of doorsOf(name)) visit(door)
+    for (const entry of entryPointsOf(name)) visit(entry)
     expect([...byPath.keys()].filter((path) => !reached.has(path))).toEqual([])
   })
 
@@ -249,5 +249,16 @@ describe('[ARCH-4] errors have a code from the error table', () => {
       'packages/sojourn/src/hono.ts: throw new HTTPException',
     ]
     expect(strays.filter((stray) => !allowed.some((start) => stray.startsWith(start)))).toEqual([])
+  })
+})
+
+describe('[ARCH-7] a type has a name of its own', () => {
+  it('no two files export a class, an interface or a type of the same name', () => {
+    const names = all.flatMap(({ code }) => [
+      ...new Set(code.match(/(?<=^export (?:abstract )?(?:class|interface|type) )\w+/gm)),
+    ])
+    const shared = new Set(names.filter((name, at) => names.indexOf(name) < at))
+    // Both are public, in `sojourn/client` and `sojourn/replica`.
+    expect([...shared]).toEqual(['LinkChange'])
   })
 })
