@@ -135,7 +135,7 @@ describe('[ARCH-2] time, entropy and I/O come through the ports', () => {
     // One checks addresses and opens nothing; the other looks for free ports for a cluster on one machine.
     expect(strays).toEqual(['packages/server/src/admin/hosts.ts', 'packages/cli/src/dev/plan.ts'])
     expect(users.length).toBeGreaterThan(5)
-    const fetchers = product.filter(({ code }) => /(?<!consumer\.)\bfetch\(/.test(code)).map(({ path }) => path)
+    const fetchers = product.filter(({ code }) => /(?<!consumer\.|#)\bfetch\(/.test(code)).map(({ path }) => path)
     expect(fetchers).toEqual(['packages/net/src/fetch.ts'])
   })
 

@@ -5,7 +5,7 @@
 import type { Limits } from '@sojourn/core/internal'
 import type { ClientsStatus } from '@sojourn/wire'
 import { Budget } from './budget.js'
-import { type ClientLimits, WEIGHTS } from './limits.js'
+import { type ListenerLimits, WEIGHTS } from './limits.js'
 
 /** A kind of memory. `quorums` is a count of requests, and all others are bytes. */
 export type Kept = keyof ClientsStatus['kept']
@@ -13,18 +13,19 @@ export type Kept = keyof ClientsStatus['kept']
 type PerKind<T> = { readonly [kind in Kept]: T }
 
 /** The name and size of each limit for a single connection. */
-const CONNECTION_LIMITS: { readonly [kind in Kept]: (limits: ClientLimits) => readonly [name: string, max: number] } = {
-  // No limit is needed, because the socket is paused after one tick's worth of frames.
-  frames: () => ['maxFrameBytes', Number.POSITIVE_INFINITY],
-  requests: ({ maxInFlightBytes }) => ['maxInFlightBytes', maxInFlightBytes],
-  quorums: ({ maxQuorums }) => ['maxQuorums', maxQuorums],
-  answers: () => ['maxBufferedBytes', Number.POSITIVE_INFINITY],
-  replies: ({ maxRememberedBytes }) => ['maxRememberedBytes', maxRememberedBytes],
-  watches: () => ['maxWatched', Number.POSITIVE_INFINITY],
-  scans: ({ maxScans }) => ['maxScans', maxScans * WEIGHTS.scan],
-}
+const CONNECTION_LIMITS: { readonly [kind in Kept]: (limits: ListenerLimits) => readonly [name: string, max: number] } =
+  {
+    // No limit is needed, because the socket is paused after one tick's worth of frames.
+    frames: () => ['maxFrameBytes', Number.POSITIVE_INFINITY],
+    requests: ({ maxInFlightBytes }) => ['maxInFlightBytes', maxInFlightBytes],
+    quorums: ({ maxQuorums }) => ['maxQuorums', maxQuorums],
+    answers: () => ['maxBufferedBytes', Number.POSITIVE_INFINITY],
+    replies: ({ maxRememberedBytes }) => ['maxRememberedBytes', maxRememberedBytes],
+    watches: () => ['maxWatched', Number.POSITIVE_INFINITY],
+    scans: ({ maxScans }) => ['maxScans', maxScans * WEIGHTS.scan],
+  }
 
-const totalBudgets = (limits: ClientLimits, { maxPendingQuorums }: Limits): PerKind<Budget> => ({
+const totalBudgets = (limits: ListenerLimits, { maxPendingQuorums }: Limits): PerKind<Budget> => ({
   frames: new Budget('maxFrameBytesInAll', limits.maxFrameBytesInAll),
   requests: new Budget('maxInFlightBytesInAll', limits.maxInFlightBytesInAll),
   quorums: new Budget('limits.maxPendingQuorums', maxPendingQuorums),
@@ -40,14 +41,14 @@ const perKind = <T>(make: (kind: Kept) => T): PerKind<T> =>
   Object.fromEntries(KINDS.map((kind) => [kind, make(kind)])) as PerKind<T>
 
 export class Budgets {
-  readonly #limits: ClientLimits
+  readonly #limits: ListenerLimits
   readonly #all: PerKind<Budget>
   /** The budgets by token name. Operators define the tokens, so this map stays small. */
   readonly #tokens = new Map<string, PerKind<Budget>>()
   /** How often each kind of budget was exhausted. */
   readonly #exceeded = perKind(() => 0) as { [kind in Kept]: number }
 
-  constructor(limits: ClientLimits, replicaLimits: Limits) {
+  constructor(limits: ListenerLimits, replicaLimits: Limits) {
     this.#limits = limits
     this.#all = totalBudgets(limits, replicaLimits)
   }

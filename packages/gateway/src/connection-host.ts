@@ -8,7 +8,7 @@ import type { HeldState } from '@sojourn/replica'
 import type { ProtocolOffer, ShardOwners } from '@sojourn/wire'
 import type { Budgets } from './budgets.js'
 import type { DefaultLevels } from './connection-quota.js'
-import type { ClientLimits } from './limits.js'
+import type { ListenerLimits } from './limits.js'
 import type { ReplyCache } from './reply-cache.js'
 import type { Bearer, TokenBook } from './tokens.js'
 import type { ClientTotals } from './totals.js'
@@ -39,7 +39,7 @@ export interface ConnectionHost {
   readonly clock: Clock
   /** The time on the clock by which sessions expire. */
   readonly now: () => number
-  readonly limits: ClientLimits
+  readonly limits: ListenerLimits
   readonly tokens: TokenBook
   readonly budgets: Budgets
   readonly replyCache: ReplyCache

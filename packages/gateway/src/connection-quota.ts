@@ -6,7 +6,7 @@ import type { CallDeclaration, CallOptions, Level } from '@sojourn/core/internal
 import { SojournError } from '@sojourn/core/internal'
 import type { Budget } from './budget.js'
 import type { Budgets, Kept } from './budgets.js'
-import { type ClientLimits, WEIGHTS } from './limits.js'
+import { type ListenerLimits, WEIGHTS } from './limits.js'
 import { allows, type Bearer } from './tokens.js'
 
 /** The resources reserved for an admitted request, which `answered` releases. */
@@ -27,7 +27,7 @@ type Levels = Pick<CallOptions, 'read' | 'write' | 'after'>
 
 interface HoldingsHost {
   readonly budgets: Budgets
-  readonly limits: ClientLimits
+  readonly limits: ListenerLimits
   readonly levels: DefaultLevels
 }
 

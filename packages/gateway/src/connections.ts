@@ -7,14 +7,14 @@ import type { Clock } from '@sojourn/core/internal'
 import { type Pause, pause, SojournError } from '@sojourn/core/internal'
 import type { ShardOwners } from '@sojourn/wire'
 import type { Connected } from './connection-host.js'
-import type { ClientLimits } from './limits.js'
+import type { ListenerLimits } from './limits.js'
 
 /** How long a client has to close a direct connection whose slot another client needs. */
 const LEAVE_MS = 5_000
 
 export class Connections {
   readonly #clock: Clock
-  readonly #limits: ClientLimits
+  readonly #limits: ListenerLimits
   readonly #connections = new Set<Connected>()
   /** The connections that have authenticated. */
   readonly #authenticated = new Set<Connected>()
@@ -23,7 +23,7 @@ export class Connections {
   #draining: Pause | undefined
   isDraining = false
 
-  constructor(clock: Clock, limits: ClientLimits) {
+  constructor(clock: Clock, limits: ListenerLimits) {
     this.#clock = clock
     this.#limits = limits
   }

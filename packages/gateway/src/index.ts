@@ -3,7 +3,7 @@
  * clients, and a region uses it for calls between its processes.
  */
 export { KINDS } from './budgets.js'
-export { CLIENT_LIMITS, type ClientLimits, DEFAULT_CLIENT_LIMITS, WEIGHTS } from './limits.js'
+export { CLIENT_LIMITS, DEFAULT_CLIENT_LIMITS, type ListenerLimits, WEIGHTS } from './limits.js'
 export {
   CLIENTS_NOTICE,
   type ClientListener,

@@ -61,6 +61,6 @@ export const CLIENT_LIMITS = {
   maxScansInAll: limit(64, 'Concurrent scans by all connections'),
 }
 
-export type ClientLimits = SettingsOf<typeof CLIENT_LIMITS>
+export type ListenerLimits = SettingsOf<typeof CLIENT_LIMITS>
 
-export const DEFAULT_CLIENT_LIMITS: ClientLimits = defaultsOf(CLIENT_LIMITS)
+export const DEFAULT_CLIENT_LIMITS: ListenerLimits = defaultsOf(CLIENT_LIMITS)

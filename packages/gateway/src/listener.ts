@@ -20,7 +20,7 @@ import { CallRequests } from './call-requests.js'
 import { ClientConnection } from './connection.js'
 import type { ConnectionHost } from './connection-host.js'
 import { Connections } from './connections.js'
-import { type ClientLimits, DEFAULT_CLIENT_LIMITS } from './limits.js'
+import { DEFAULT_CLIENT_LIMITS, type ListenerLimits } from './limits.js'
 import { ReplyCache } from './reply-cache.js'
 import type { Bearer, TokenBook } from './tokens.js'
 import { noTotals } from './totals.js'
@@ -68,7 +68,7 @@ export interface ListenForClientsOptions {
   readonly createServer?: CreateServer
   /** Origins of web pages that may connect (`https://app.example.net`). Default: none. */
   readonly allowedOrigins?: readonly string[]
-  readonly limits?: Partial<ClientLimits>
+  readonly limits?: Partial<ListenerLimits>
   /** Set on the listener for a region's other processes: answers then wait until none of them serves a stale copy. */
   readonly grants?: Granting | undefined
   /** The latest version of the client protocol to use. Default: the latest of this build. */
@@ -117,7 +117,7 @@ export const listenForClients = async ({
   listenForSockets: listenFor = listenForWebSockets,
   failed = () => {},
 }: ListenForClientsOptions): Promise<ClientListener> => {
-  const limits: ClientLimits = { ...DEFAULT_CLIENT_LIMITS, ...given }
+  const limits: ListenerLimits = { ...DEFAULT_CLIENT_LIMITS, ...given }
   const connections = new Connections(clock, limits)
   const budgets = new Budgets(limits, replica.limits)
   const abandon = (caller: object) => replica.abandon(caller)

@@ -4,7 +4,7 @@
  */
 import type { Budget } from './budget.js'
 import type { Budgets } from './budgets.js'
-import { type ClientLimits, WEIGHTS } from './limits.js'
+import { type ListenerLimits, WEIGHTS } from './limits.js'
 
 /** The connection that receives the answer to a write, which is the latest one that sent the write. */
 export interface Asker {
@@ -64,7 +64,7 @@ class TokenReplies {
 export class ClientMemory {
   /** The highest request number received. */
   seen = 0
-  readonly #limits: ClientLimits
+  readonly #limits: ListenerLimits
   readonly #budget: Budget
   readonly #answered: TokenReplies
   readonly #evict: (full: Budget) => boolean
@@ -73,7 +73,7 @@ export class ClientMemory {
   #isForgotten = false
 
   /** @param evictOthers drops an answer of any client when a shared budget is exhausted */
-  constructor(limits: ClientLimits, budget: Budget, answered: TokenReplies, evictOthers: (full: Budget) => boolean) {
+  constructor(limits: ListenerLimits, budget: Budget, answered: TokenReplies, evictOthers: (full: Budget) => boolean) {
     this.#limits = limits
     this.#budget = budget
     this.#answered = answered
@@ -169,7 +169,7 @@ export class ClientMemory {
 const weightOf = (answer: Uint8Array): number => WEIGHTS.reply + answer.length
 
 export interface ReplyCacheOptions {
-  readonly limits: ClientLimits
+  readonly limits: ListenerLimits
   readonly budgets: Budgets
   /** Called when a client is forgotten, so that its calls can stop waiting for other regions. */
   readonly gone: (memory: ClientMemory) => void

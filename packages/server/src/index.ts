@@ -4,9 +4,9 @@
 export {
   allows,
   type Bearer,
-  type ClientLimits,
   type ClientListener,
   DEFAULT_CLIENT_LIMITS,
+  type ListenerLimits as ClientLimits,
   type ListenForClientsOptions,
   type ListenForSockets,
   listenForClients,

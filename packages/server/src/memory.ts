@@ -3,7 +3,7 @@
  * startup, and warns if the container or the V8 heap is smaller.
  */
 import type { Limits } from '@sojourn/core/internal'
-import { type ClientLimits, WEIGHTS } from '@sojourn/region/clients'
+import { type ListenerLimits, WEIGHTS } from '@sojourn/region/clients'
 import type { ServerSettings } from './config/schema.js'
 
 const KB = 1024
@@ -67,7 +67,7 @@ export interface MemoryNeed {
 export interface MemoryNeedOptions {
   readonly limits: Limits
   /** Undefined without a client listener. */
-  readonly clients: ClientLimits | undefined
+  readonly clients: ListenerLimits | undefined
   readonly protocols?: Pick<ServerSettings, 'redis' | 'memcached' | 'keyspace'>
   /** The number of other regions. */
   readonly peers: number
@@ -100,7 +100,7 @@ export const memoryNeed = ({ limits, clients, protocols, peers }: MemoryNeedOpti
   return { total: sum(parts), parts, heap: heap + parts.garbage }
 }
 
-const clientParts = (limits: ClientLimits) => ({
+const clientParts = (limits: ListenerLimits) => ({
   connections: limits.maxConnections * (WEIGHTS.connection + WEIGHTS.client) + limits.maxAwayClients * WEIGHTS.client,
   requests: limits.maxInFlightBytesInAll,
   // A complete incoming frame is copied once before it counts against the limit.

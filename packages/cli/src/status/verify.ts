@@ -11,7 +11,7 @@ import type { Output } from '../terminal/output.js'
 import { table } from '../terminal/table.js'
 import { nameUnasked } from './status.js'
 
-export interface VerifyOptions extends CompareOptions {
+export interface VerifyCommandOptions extends CompareOptions {
   readonly isJson: boolean
   readonly isQuiet: boolean
 }
@@ -44,7 +44,11 @@ const printVerdict = (
 }
 
 /** Exits with 1 if records differ, and with 5 if the others agree but a region did not answer. */
-export const verify = async (clients: readonly AdminClient[], options: VerifyOptions, out: Output): Promise<number> => {
+export const verify = async (
+  clients: readonly AdminClient[],
+  options: VerifyCommandOptions,
+  out: Output,
+): Promise<number> => {
   const reports = await askRegions(clients)
   if (!options.isJson) nameUnasked(reports, out)
   const regions = reports.flatMap(({ region, client, status }) => (client && status ? [{ region, client }] : []))

@@ -9,7 +9,7 @@ export interface IgniteLocation extends Pick<Address, 'user' | 'password' | 'pre
   readonly tls: TlsFor
 }
 
-const DEFAULT_PORT = 10_800
+const STANDARD_PORT = 10_800
 
 /**
  * @example parseLocation('ignite://app:secret@grid1,grid2:10801/sessions')
@@ -21,6 +21,6 @@ export const parseLocation = (location: string): IgniteLocation => {
     prefixRule: KEY_PREFIX,
   })
   const { user, password, prefix, authority, path: cache = 'sojourn' } = address
-  const hosts = authority.split(',').map((host) => hostOf(host, DEFAULT_PORT))
+  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
   return { user, password, prefix, hosts, cache, tls: tlsOf(address, 'ignites', hosts) }
 }

@@ -12,7 +12,7 @@ export interface MongoLocation extends DatabaseLogin {
   readonly prefix: string
 }
 
-const DEFAULT_PORT = 27_017
+const STANDARD_PORT = 27_017
 
 /** An app's pool, timeout, read and write settings. They are dropped, because they could override the engine's own. */
 const IGNORED =
@@ -26,7 +26,7 @@ export const parseLocation = (location: string): MongoLocation => {
   const address = parseAddress(location, ['mongodb', 'mongodb+srv'], { ignored: IGNORED })
   const { scheme, user, password, authority, path, parameters, prefix } = address
   // Hosts are validated here, because the driver's error would quote the whole URL with its password.
-  const hosts = authority.split(',').map((host) => hostOf(host, DEFAULT_PORT))
+  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
   const servers = authority || 'localhost'
   const query = new URLSearchParams([...parameters].filter(([name]) => name !== 'prefix'))
   const urlFor = ({ user, password }: DatabaseLogin): string => {

@@ -26,7 +26,7 @@ export interface PostgresLocation extends PostgresTls {
 }
 
 const AUTH_METHODS = ['password', 'md5', 'scram-sha-256', 'gss', 'sspi', 'oauth', 'none']
-const DEFAULT_PORT = 5432
+const STANDARD_PORT = 5432
 /** PostgreSQL truncates longer identifiers. */
 const MAX_NAME_BYTES = 63
 
@@ -78,7 +78,7 @@ const hostsOf = (authority: string, parameters: Parameters): PostgresLocation['h
   const ports = (parameters.text('port') ?? '').split(',')
   const names = (parameters.text('host') ?? authority).split(',')
   return names.map((name, at) =>
-    hostOf(name, ports[at] || ports[0] || process.env.PGPORT || DEFAULT_PORT, process.env.PGHOST),
+    hostOf(name, ports[at] || ports[0] || process.env.PGPORT || STANDARD_PORT, process.env.PGHOST),
   )
 }
 

@@ -11,7 +11,7 @@ export interface RedisLocation extends Pick<Address, 'user' | 'password' | 'pref
   readonly wait: number
 }
 
-const DEFAULT_PORT = 6379
+const STANDARD_PORT = 6379
 
 /**
  * @example parseLocation('rediss://app:secret@cache1,cache2:6380/2?wait=1')
@@ -29,7 +29,7 @@ export const parseLocation = (location: string, hasPassword = false): RedisLocat
   if (!/^\d{1,5}$/.test(database))
     throw refuse('the database of Redis is a number, as in redis://host/0. For a name, use ?prefix=')
   if (!/^\d$/.test(wait)) throw refuse('wait must be a number of replicas from 0 to 9')
-  const hosts = authority.split(',').map((host) => hostOf(host, DEFAULT_PORT))
+  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
   return {
     // As in redis-cli, credentials without a colon are a password, not a user name.
     ...(password === undefined && !hasPassword ? { user: undefined, password: user } : { user, password }),

@@ -2,7 +2,7 @@
  * Copies this process's shards to a move's new location while they serve. Each shard has one *successor* there, or
  * several after a split. One loop fills the successors round-robin, and then keeps them up to date until the switch.
  */
-import { nextTick, type OpenedStorage, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
+import { type OpenedStorage, type SharedStorage, SojournError, Task, yieldToLoop } from '@sojourn/core/internal'
 import { proveOwnership, ShardCopy } from '@sojourn/replica'
 import { wipe } from '@sojourn/store'
 import { shardOf } from '@sojourn/wire'
@@ -83,7 +83,7 @@ export class Copies {
   async #run(): Promise<void> {
     while (!this.#task.isClosed) {
       const pauseMs = await this.holding(() => this.#round())
-      await (pauseMs > 0 ? this.#task.sleep(pauseMs) : nextTick(this.context.settings.clock))
+      await (pauseMs > 0 ? this.#task.sleep(pauseMs) : yieldToLoop(this.context.settings.clock))
     }
   }
 

@@ -15,9 +15,6 @@ export interface EndpointsHost {
   readonly issuer: string | undefined
 }
 
-/** The result of a request, for the metrics. */
-type EndpointOutcome = 'active' | 'inactive' | 'ended' | 'unknown'
-
 /** The response of RFC 7662, 2.2: `active`, and the token's claims. Times are in seconds since the epoch. */
 export type Introspection = { readonly active: boolean; readonly [claim: string]: unknown }
 
