@@ -2,7 +2,7 @@
 import type { ClientOptions } from '@sojourn/client'
 import type { Level } from '@sojourn/core/internal'
 import type { ReplicaOptions } from '@sojourn/replica'
-import type { ListenerLimits } from '@sojourn/server'
+import type { ClientLimits } from '@sojourn/server'
 import type { DiskSpeed } from '../machine/disk.js'
 import type { Wire } from '../machine/network.js'
 import type { AccountStep, Moment } from '../moves/plan.js'
@@ -194,7 +194,7 @@ export interface AppPlan {
 
 /** The server settings of a region. */
 export interface ListenerPlan {
-  readonly limits: Partial<ListenerLimits>
+  readonly limits: Partial<ClientLimits>
   /** The latest protocol version. */
   readonly maxVersion?: number
   /** Time to answer clients before a stop, milliseconds. */
