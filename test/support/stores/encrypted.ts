@@ -19,8 +19,8 @@ export const emptyPlace = async (): Promise<string> => {
 }
 
 interface Limits {
-  readonly maxSeals?: number
-  readonly reservedSeals?: number
+  readonly maxUses?: number
+  readonly reservedUses?: number
 }
 
 export const sealedEngine = (encryption: Encryption | undefined, limits: Limits = {}): EncryptedEngine =>

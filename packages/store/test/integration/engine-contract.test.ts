@@ -83,7 +83,7 @@ const encryption = { keys: { only: '5e'.repeat(32) }, active: 'only' }
 /** Wraps an engine with encryption. Data keys reach their limit quickly, so that each test replaces them. */
 const sealed = async (place: Promise<EnginePlace>): Promise<EnginePlace> => {
   const { engine, ...more } = await place
-  const limits = { maxSeals: 1_000, reservedSeals: 8 }
+  const limits = { maxUses: 1_000, reservedUses: 8 }
   return { ...more, engine: new EncryptedEngine(engine, { encryption, random: systemRandom, ...limits }) }
 }
 

@@ -286,7 +286,7 @@ describe('[CRYPT-3] data keys', () => {
 
   test('[CRYPT-3] are replaced when they reach their limit of encryptions', async () => {
     const location = await emptyPlace()
-    const engine = sealedEngine(ringOf('a'), { maxSeals: 10, reservedSeals: 4 })
+    const engine = sealedEngine(ringOf('a'), { maxUses: 10, reservedUses: 4 })
     await within(engine, location, async (storage) => {
       for (let count = 0; count < 40; count++)
         await put(storage, { [`row ${String(count).padStart(2, '0')}`]: 'value' })
@@ -300,7 +300,7 @@ describe('[CRYPT-3] data keys', () => {
 
   test('[CRYPT-3] reserve their uses in advance, so that a crash can only overcount', async () => {
     const location = await emptyPlace()
-    const engine = sealedEngine(ringOf('a'), { maxSeals: 100, reservedSeals: 40 })
+    const engine = sealedEngine(ringOf('a'), { maxUses: 100, reservedUses: 40 })
     for (let opening = 0; opening < 5; opening++)
       await within(engine, location, (storage) => put(storage, { [`row ${opening}`]: 'value' }))
     // Each opening counts as 40 uses, although it encrypted only one row.
