@@ -66,7 +66,7 @@ export const describeEngine = (
 }
 
 const ROWS: Cases = {
-  'a new place has no rows': async (bench) => {
+  'a new location has no rows': async (bench) => {
     assert.deepEqual(await bench.all(), [])
     assert.equal(await bench.get('a'), NONE)
   },
@@ -85,7 +85,7 @@ const ROWS: Cases = {
     await bench.rows.write([], true)
   },
 
-  'keys and values are any bytes, values also none or very many': async (bench) => {
+  'keys and values may be any bytes, and values may be empty or large': async (bench) => {
     const every = bytesOf(256, 0)
     const pairs: [Uint8Array, Uint8Array][] = [
       [every, every],
@@ -102,21 +102,21 @@ const ROWS: Cases = {
     assert.equal(await bench.get(Buffer.of(0, 0, 0)), NONE)
   },
 
-  'rows that are asked for at one time are each given to whoever asked': async (bench) => {
+  'concurrent reads each get their own row': async (bench) => {
     await bench.rows.write([put('a', '1'), put('b', '2')], false)
     const keys = Array.from({ length: 2_000 }, (_, index) => ['a', 'none', 'b'][index % 3]!)
     const expected = keys.map((key) => (key === 'none' ? NONE : shown(key === 'a' ? '1' : '2')))
     assert.deepEqual(await Promise.all(keys.map((key) => bench.get(key))), expected)
   },
 
-  'the writes of a batch count in their order': async (bench) => {
+  'the writes of a batch are applied in order': async (bench) => {
     await bench.rows.write([put('a', '1'), del('a'), put('b', '1'), put('b', '2'), del('c'), put('c', '3')], false)
     assert.equal(await bench.get('a'), NONE)
     assert.equal(await bench.get('b'), shown('2'))
     assert.equal(await bench.get('c'), shown('3'))
   },
 
-  'batches count in the order of the calls, awaited or not': async (bench) => {
+  'batches are applied in call order, whether or not they are awaited': async (bench) => {
     const writes: Promise<void>[] = []
     for (let count = 1; count <= 200; count++) {
       const other = count % 2 === 0 ? put('other', String(count)) : del('other')
@@ -127,7 +127,7 @@ const ROWS: Cases = {
     assert.equal(await bench.get('other'), shown('200'))
   },
 
-  'a batch shows whole, or not yet at all': async (bench) => {
+  'a batch becomes visible atomically': async (bench) => {
     const keys = Array.from({ length: 500 }, (_, index) => Buffer.from(`key ${index}`))
     const batch = (value: string) =>
       bench.rows.write(
@@ -156,7 +156,7 @@ const ROWS: Cases = {
 }
 
 const KEPT: Cases = {
-  'rows are scanned in the order of the bytes of their keys': async (bench) => {
+  'a scan returns rows in the byte order of their keys': async (bench) => {
     // 7,919 and the number of rows are coprime, so every key occurs once, in a mixed order.
     const rows = Array.from({ length: MANY_ROWS }, (_, index): [Buffer, Buffer] => {
       const position = (index * 7_919) % MANY_ROWS
@@ -178,7 +178,7 @@ const KEPT: Cases = {
     )
   },
 
-  'rows are kept, written in whatever way, and stay deleted': async (bench) => {
+  'synced and unsynced writes and deletes survive a reopen': async (bench) => {
     await bench.put('synced', '1', true)
     await bench.put('unsynced', '2')
     await bench.put('empty', '')
@@ -192,7 +192,7 @@ const KEPT: Cases = {
     assert.equal((await bench.all()).length, 3)
   },
 
-  'journal and rows are kept beside each other': async (bench) => {
+  'the journal and the rows survive a reopen independently': async (bench) => {
     await bench.append(ENTRIES[0]!)
     await bench.put('a', '1')
     await bench.append(ENTRIES[1]!)
@@ -242,7 +242,7 @@ const ERASED: Cases = {
 }
 
 const LOCKED: Cases = {
-  'a location that is open is refused with STORE_LOCKED, and whoever has it goes on': async (bench) => {
+  'a second open fails with STORE_LOCKED, and the owner keeps working': async (bench) => {
     await bench.put('a', '1')
     await assert.rejects(bench.openAnother(), hasCode('STORE_LOCKED'))
     await assert.rejects(bench.openAnother(), hasCode('STORE_LOCKED'))

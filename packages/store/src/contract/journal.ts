@@ -9,7 +9,7 @@ export const JOURNAL: Cases = {
     assert.deepEqual(await bench.entries(0), [])
   },
 
-  'entries are numbered from 1 on, and the last one is the head': async (bench) => {
+  'entries are numbered from 1, and the last one is the head': async (bench) => {
     for (const [index, bytes] of ENTRIES.entries()) {
       await bench.append(bytes)
       assert.equal(bench.journal.head, index + 1)
@@ -18,7 +18,7 @@ export const JOURNAL: Cases = {
     assert.equal(bench.journal.head, ENTRIES.length)
   },
 
-  'an append after another head is refused with STORE_FENCED and changes nothing': async (bench) => {
+  'an append with a wrong head fails with STORE_FENCED and changes nothing': async (bench) => {
     const append = async (after: number) => bench.journal.append(after, Buffer.from('late'))
     await assert.rejects(append(1), hasCode('STORE_FENCED'))
     await bench.append(...ENTRIES)
@@ -94,7 +94,7 @@ export const KEPT_JOURNAL: Cases = {
     assert.equal(bench.journal.head, 13)
   },
 
-  'entries are read again in order, from any place on': async (bench) => {
+  'entries can be read in order from any position after a reopen': async (bench) => {
     await bench.append(...ENTRIES)
     await bench.journal.sync()
     await bench.reopen()
@@ -129,7 +129,7 @@ export const KEPT_JOURNAL: Cases = {
     assert.deepEqual(kept, expected.slice(first - 1))
   },
 
-  'a journal that was dropped whole goes on after its head': async (bench) => {
+  'numbering continues after all entries were dropped': async (bench) => {
     await bench.append(...ENTRIES)
     await bench.journal.sync()
     await bench.journal.drop(bench.journal.head)

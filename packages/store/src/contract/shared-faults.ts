@@ -54,7 +54,7 @@ export const SHARED_FAULTS: SharedCases = {
     }
   },
 
-  'a slow network changes nothing': async (bench) => {
+  'writes keep their order on a slow network': async (bench) => {
     const network = bench.hook('network')
     const process = await bench.process({ shards: 4 })
     network.delay()
@@ -116,7 +116,7 @@ export const SHARED_FAULTS: SharedCases = {
     assert.deepEqual(await entriesOf(again), ['kept', 'next'])
   },
 
-  'an owner cannot write if the database has lost that it opened the shard': async (bench) => {
+  'an owner cannot write if the database has lost its lease': async (bench) => {
     const forget = bench.hook('forget')
     const [a, b] = [await bench.process({ leaseMs: 1 }), await bench.process({ leaseMs: 1 })]
     const former = await a.open()
@@ -161,7 +161,7 @@ export const SHARED_FAULTS: SharedCases = {
     for (const [at, text] of confirmed.entries()) if (text !== undefined) assert.equal(entries[at], text)
   },
 
-  'a location that cannot be opened says why, and never the password': async (bench) => {
+  'the error for an unusable location names the cause and omits the password': async (bench) => {
     const { engine, impatient = engine } = bench.fixture
     for (const { location, code, says, hides } of bench.hook('refused')) {
       const error: unknown = await bench.process({ location, engine: impatient }).then(

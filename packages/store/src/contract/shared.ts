@@ -45,7 +45,7 @@ const SHARED: SharedCases = {
     assert.equal((await bench.process()).storage.shards, storage.shards)
   },
 
-  'of processes that claim a note together, one decides its text': async (bench) => {
+  'only one of several concurrent claims on a note sets its text': async (bench) => {
     const all = await Promise.all(Array.from({ length: 4 }, () => bench.process()))
     const claim = ({ id, storage }: (typeof all)[number]) => needs(storage.notes?.claim, '`notes.claim`')('first', id)
     const texts = await Promise.all(all.map(claim))
@@ -70,7 +70,7 @@ const SHARED: SharedCases = {
     assert.equal(second.journal.head, 3)
   },
 
-  'shards have journals and rows of their own': async (bench) => {
+  'each shard has its own journal and rows': async (bench) => {
     const process = await bench.process({ shards: 4 })
     const shards = await Promise.all([0, 1, 2, 3].map((shard) => process.open(shard)))
     const write = async (storage: Storage, shard: number) => {
@@ -88,7 +88,7 @@ const SHARED: SharedCases = {
     }
   },
 
-  'everybody sees the members and the owners': async (bench) => {
+  'every process sees all members and owners': async (bench) => {
     const [a, b] = [await bench.process({ shards: 2 }), await bench.process()]
     await a.open(0)
     await b.open(1)
@@ -110,7 +110,7 @@ const SHARED: SharedCases = {
     assert.deepEqual(members, [{ id: a.id, address: `ws://${a.id}.example:7400` }])
   },
 
-  'a note is there for every process until it is removed': async (bench) => {
+  'a note is visible to every process until it is removed': async (bench) => {
     const [a, b] = [await bench.process(), await bench.process()]
     const [ofA, ofB] = [needs(a.storage.notes, '`notes`'), b.storage.notes!]
     assert.equal(await ofB.read('restored'), undefined)
@@ -123,7 +123,7 @@ const SHARED: SharedCases = {
 }
 
 const LEASES: SharedCases = {
-  'a lease that expired passes on, and the former owner can no longer write': async (bench) => {
+  'another process can take an expired lease, which fences the previous owner': async (bench) => {
     const [a, b] = [await bench.process({ leaseMs: 1 }), await bench.process()]
     const former = await a.open()
     await append(former, 'one')
