@@ -76,7 +76,7 @@ describe('[CRYPT-8] a backup to age recipients', () => {
     expect(JSON.parse(again.stdout)).toMatchObject({ region: 'eu', rows: 62, recipients: 2 })
     expect(JSON.parse(again.stdout)).not.toHaveProperty('sealed')
     await server.stop()
-    expect(server.log.filter((line) => line.includes('without the seal of its ring'))).toHaveLength(2)
+    expect(server.log.filter((line) => line.includes('without encryption by its key ring'))).toHaveLength(2)
     const bytes = await readFile(file)
     expect(bytes.subarray(0, 22).toString()).toBe('age-encryption.org/v1\n')
     expect(bytes.length).toBeGreaterThan(SESSIONS * PADDING.length)

@@ -140,7 +140,7 @@ describe('[CRYPT-6] a backup of an encrypted region', () => {
     await mkdir(join(directory, 'backups'))
     const made = await run(server, 'backup', file)
     expect(made).toMatchObject({ code: 0, stdout: expect.stringContaining('42 rows of "eu"') })
-    expect(made.stdout).toContain('sealed with key first')
+    expect(made.stdout).toContain('encrypted with key first')
     await server.stop()
     expect(await filesWith(directory, MARKER, ...ids)).toEqual([])
 

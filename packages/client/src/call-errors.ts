@@ -37,7 +37,7 @@ export const tooLarge = ({ request }: FailedCall, bytes: number, limit: number):
   )
 
 const FEATURES = {
-  turn: { capability: 'turns', words: 'turns for `lock`' },
+  turn: { capability: 'turns', words: 'locks' },
   recentEnds: { capability: 'recentEnds', words: 'list of recent ends' },
   other: { capability: 'identity', words: 'subjects, handles or graces' },
 } as const

@@ -56,7 +56,8 @@ export class CacheTracker {
       this.#reader = {
         pushesLeft: new Uint8Array(STAMP_FILE_LENGTH),
         push: (message) => subscriber.push(message),
-        onStampsLost: () => subscriber.refuse(new SojournError('LINK_CLOSED', 'the file of marks cannot be written')),
+        onStampsLost: () =>
+          subscriber.refuse(new SojournError('LINK_CLOSED', 'the file of version stamps cannot be written')),
       }
       host.versionStamps!.enter(this.#reader)
     } else if (can(GRANTS)) this.readLease = new ReadLease(host)

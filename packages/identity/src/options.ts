@@ -141,7 +141,7 @@ export const SERIALIZE_OPTIONS = {
   ),
   now: optional(wholeRule(0), 'The time, in milliseconds since the epoch', "the clock's"),
   issuedAt: optional(wholeRule(0), 'The time that the value carries, even without a signature', 'now, if it is signed'),
-  spare: option(FLAG_RULE, false, "Write the spare cookie, which holds a guest's session and replaces no other"),
+  spare: option(FLAG_RULE, false, "Write the spare cookie, which holds a visitor's session and replaces no other"),
 }
 
 const CSRF_KEYS = { keys: required(KEYS, 'Secrets that sign tokens. The first one signs, all verify') }

@@ -278,5 +278,5 @@ const timedOut = (limit: number): SojournError =>
 const lockLost = (): SojournError =>
   new SojournError(
     'LOCK_LOST',
-    'this request had lost its turn, and the session has changed since it was read. Nothing was saved',
+    'this request had lost its lock, and the session has changed since it was read. Nothing was saved',
   )

@@ -254,8 +254,8 @@ const DROPS = {
   ended: 'a request changed a session that had expired, or that a logout or a login had ended since it was read',
   away: 'a request changed its session while the store was away (guestsWhenAway)',
   displaced:
-    "a request without the browser's session, such as a post from another site, wrote as a guest. The browser has kept its own session. To replace it, call regenerate()",
-  late: 'a request needed a new cookie after its headers had left: it logged in, or kept data for a guest. Change the session before the response begins',
+    "a request without the browser's session, such as a post from another site, wrote as a visitor. The browser has kept its own session. To replace it, call regenerate()",
+  late: 'a request needed a new cookie after its headers had left: it logged in, or kept data for a visitor. Change the session before the response begins',
 } as const
 
 /** The reason why the changes of a request were dropped although it got a response. */

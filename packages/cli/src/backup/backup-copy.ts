@@ -57,7 +57,7 @@ export const encryptedCopy = (recipients: AgeRecipients): BackupCopy => {
         if (result.header.sealed)
           throw new SojournError(
             'UNAVAILABLE',
-            'the server is older than --age-recipient, and sealed the backup with its key ring. Update the server first',
+            'the server is older than --age-recipient, and encrypted the backup with its key ring. Update the server first',
           )
         checked = result
       }

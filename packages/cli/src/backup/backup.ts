@@ -92,7 +92,7 @@ export const backUp = async (
         ...(recipients && { recipients: recipients.count }),
       })
     else {
-      const ringNote = header.sealed ? `, sealed with key ${header.sealed.key}` : ''
+      const ringNote = header.sealed ? `, encrypted with key ${header.sealed.key}` : ''
       const ageNote = recipients ? `, encrypted to age recipients: ${recipients.count}` : ''
       out.text(
         `${file}: ${rows} rows of ${JSON.stringify(header.region)}, ${output.bytesWritten} bytes${ringNote}${ageNote}`,

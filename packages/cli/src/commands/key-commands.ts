@@ -30,11 +30,11 @@ export const rekeyCommand = command({
   flags: { ...ADMIN_FLAGS, ...QUIET_FLAG },
   example: {
     line: 'sojourn rekey',
-    does: 'The server reads its file of keys anew, seals everything with the active one, and needs no other afterwards',
+    does: 'The server reads its file of keys anew, encrypts everything with the active one, and needs no other afterwards',
   },
   more: `
 The server does the work, also after Ctrl-C. Where it ends in between, nothing is lost, and the next rekey does the rest.
-Backups that were taken before still need the key that they were sealed with.`,
+Backups that were taken before still need the key that they were encrypted with.`,
   run: ({ flags, env, out }) =>
     rekey(clientsOf({ flags, env })[0], { isJson: flags.json, isQuiet: flags.quiet, pause: REAL_TIME.pause }, out),
 })

@@ -31,7 +31,7 @@ export const rekey = async (
       if (encryption === undefined) throw new SojournError('UNAVAILABLE', `${client.name} shows no encryption`)
       if (encryption.isRekeying) {
         progress.report(
-          () => `${region}: ${encryption.waiting} records wait to be sealed with key ${encryption.active}`,
+          () => `${region}: ${encryption.waiting} records wait to be encrypted with key ${encryption.active}`,
         )
         await pause(POLL_MS)
         continue
@@ -45,7 +45,7 @@ export const rekey = async (
         ? `but still needs ${otherKeys}. An app that runs shards must call rekey, too`
         : 'and needs no other key'
       if (isJson) out.json({ region, active, ringKeys })
-      else out.text(`${JSON.stringify(region)} is sealed with key ${active}, ${rest}`)
+      else out.text(`${JSON.stringify(region)} is encrypted with key ${active}, ${rest}`)
       return otherKeys ? EXIT.no : EXIT.ok
     }
   } finally {

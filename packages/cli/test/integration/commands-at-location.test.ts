@@ -137,7 +137,7 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     expect(await run(backup)).toMatchObject({ code: 3, stderr: expect.stringContaining('--encryption-keys-file') })
     expect(readdirSync(folder)).toEqual(['eu'])
     const env = { SOJOURN_ENCRYPTION_KEYS: `a=${keyOf(1).toString('base64url')}` }
-    expect((await run(backup, env)).stdout).toContain('sealed with key a')
+    expect((await run(backup, env)).stdout).toContain('encrypted with key a')
   })
 })
 

@@ -40,7 +40,7 @@ describe('[CLI-8] the table of commands', () => {
     const page = readFileSync(PAGE, 'utf8')
     const current = page.replace(/(<!-- commands -->\n)[\s\S]*?(\n<!-- \/commands -->)/, `$1${table}$2`)
     if (process.env.UPDATE_DOCS) writeFileSync(PAGE, current)
-    expect(page, 'out of date: UPDATE_DOCS=1 npx vitest run cli-table').toBe(current)
+    expect(page, 'out of date: UPDATE_DOCS=1 npx vitest run cli/test/unit/table').toBe(current)
     expect(page).toContain(table)
   })
 

@@ -208,7 +208,7 @@ export const CALL_OPTIONS = {
   TouchOptions: { ...WRITE, ...RENEWED },
   EndOptions: END,
   TurnOptions: {
-    step: required(choiceRule(LOCK_STEPS), 'Asks for the turn, renews it, or gives it up'),
+    step: required(choiceRule(LOCK_STEPS), 'Asks for the lock, renews it, or gives it up'),
     ticket: required(
       textRule('32 lower-case hex digits', (ticket) => /^[0-9a-f]{32}$/.test(ticket)),
       'The random name of the request',

@@ -58,7 +58,7 @@ export class AppProcess {
   /** Returns the meter and the recorder. A command counts as a process of the region only while it runs shards. */
   #ifListed() {
     if (this.#role === 'app' || this.#region.replicas.size > 0) return this.#measure()
-    throw new SojournError('UNAVAILABLE', 'this process is a guest')
+    throw new SojournError('UNAVAILABLE', 'this process may run no shard')
   }
 
   #status({ own, totals }: Meter): AdminStatus {

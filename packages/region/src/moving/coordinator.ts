@@ -92,7 +92,7 @@ export class Coordinator {
       const proposal = { attempt, to, placeName: place.placeName, shards, isSplit, keptUntil }
       isProposed = true
       departure = await decide(from.shards.storage, attempt, proposal)
-      if (!departure) this.#fail(new SojournError('TIMEOUT', 'a process gave up before all had sealed'))
+      if (!departure) this.#fail(new SojournError('TIMEOUT', 'a process gave up before all had frozen their shards'))
     } catch (error) {
       this.#fail(error)
       // The proposal may have been stored, so each owner must read the outcome itself. Without one, the region stays.

@@ -127,9 +127,9 @@ export class SessionLocks {
   /** Creates a ticket. @throws OVERLOADED */
   #admit(key: SessionKey, queue: Queue, name: string, place: number | undefined): Ticket {
     const { clock, limits } = this.#options
-    if (this.#size >= limits.maxTurns) this.#overloaded('maxTurns', 'requests have or await a turn')
+    if (this.#size >= limits.maxTurns) this.#overloaded('maxTurns', 'requests hold or await a lock')
     if (queue.waiting.length >= limits.maxTurnsPerSession)
-      this.#overloaded('maxTurnsPerSession', 'requests of this session wait for their turn')
+      this.#overloaded('maxTurnsPerSession', 'requests of this session wait for its lock')
     this.#size++
     this.#queues.set(key, queue)
     this.#lastPosition = Math.max(this.#lastPosition + 1, Math.floor(clock.now() * POSITIONS_PER_MS))

@@ -16,7 +16,7 @@ export interface LinkChange {
   readonly whole?: boolean
 }
 
-export interface Failures {
+export interface LinkFailures {
   readonly lastError: LinkFailure | undefined
   /** Failed and lost connections, by reason. */
   readonly failures: { readonly [reason in LinkReason]?: number }
@@ -55,7 +55,7 @@ export class LinkHistory {
     if (failure.code === 'LINK_REGION_TAKEN') history.isTaken = true
   }
 
-  failuresOf(region: string): Failures {
+  failuresOf(region: string): LinkFailures {
     const { lastError, failures } = this.#historyOf(region)
     return { lastError, failures: { ...failures } }
   }

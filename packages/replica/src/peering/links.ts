@@ -13,7 +13,7 @@ import { FormatGate, type FormatGateOptions } from './format-gate.js'
 import { type AuthenticatedPeer, Handshake } from './handshake.js'
 import { settleAcknowledgements } from './inbound.js'
 import { LAPSED, Link } from './link.js'
-import { type Failures, type LinkChange, LinkHistory, type Traffic } from './link-history.js'
+import { type LinkChange, type LinkFailures, LinkHistory, type Traffic } from './link-history.js'
 import type { LinkHost } from './link-host.js'
 import { type ConnectionEnd, PendingLink } from './pending-link.js'
 import { type OptionHashes, SharedOptions } from './shared-options.js'
@@ -194,7 +194,7 @@ export class Links {
   }
 
   /** Returns the connection failures of a region, and the time of the next dial in epoch milliseconds. */
-  failuresOf(region: string): Failures & { readonly nextTryAt: number | undefined } {
+  failuresOf(region: string): LinkFailures & { readonly nextTryAt: number | undefined } {
     // A planned dial is irrelevant if the other side has connected meanwhile.
     const nextTryAt = this.#links.has(region) ? undefined : this.#dialers.nextTryAt(region)
     return { ...this.#history.failuresOf(region), nextTryAt }

@@ -98,7 +98,8 @@ const backUp = async (host: AdminHost, { seal: wanted = 'ring', corrupt }: Admin
   // Check the shards before the response starts, while an error can still be sent as such.
   const statuses = [...(await whole.onShards('status', [])).values()]
   const isEncrypted = statuses.some(({ encryption }) => encryption)
-  if (isEncrypted && wanted === 'none') log.info({}, 'an encrypted store is backed up without the seal of its ring')
+  if (isEncrypted && wanted === 'none')
+    log.info({}, 'an encrypted store is backed up without encryption by its key ring')
   else if (isEncrypted && keys === undefined) throw keyRefused('the region is encrypted, so its backup needs the keys')
   const cipher = keys && wanted === 'ring' ? await BackupCipher.begin(keys, systemRandom, about) : undefined
   const shards = statuses.length

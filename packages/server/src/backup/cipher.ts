@@ -72,7 +72,7 @@ export class BackupCipher {
     const key = openBytes(await new Ring(encryption).key(header.key), headerAad(header.key, about), wrapped)
     if (key?.length !== KEY_BYTES)
       throw keyRefused(
-        `key ${id} of the key ring is not the one that the backup was sealed with, or its header was altered`,
+        `key ${id} of the key ring is not the one that the backup was encrypted with, or its header was altered`,
       )
     return new BackupCipher(header, key)
   }

@@ -150,7 +150,7 @@ it('[BACKUP-2] a backup contains the sessions of all shards, and restores into t
   await until(async () => {
     const { encryption } = (await ask<AdminStatus>(servers[1]!, '/status')).replica
     return encryption?.isRekeying === false && encryption.ringKeys.join() === 'old'
-  }, 'all shards to be sealed with the active key, which is the last one')
+  }, 'all shards to be encrypted with the active key, which is the last one')
 
   const file = join(directory, 'backup')
   const env = { SOJOURN_TOKEN: TOKENS.admin, SOJOURN_ENCRYPTION_KEYS_FILE: keys }

@@ -55,7 +55,9 @@ export const wrap = async (
 export const unwrap = async (ring: Ring, from: WrappedKey): Promise<DataKey> => {
   const bytes = openBytes(await ring.key(from.ring), associatedDataOf(from), from.wrapped)
   if (bytes === undefined)
-    throw keyRefused(`key ${JSON.stringify(from.ring)} of the key ring is not the one that the store was sealed with`)
+    throw keyRefused(
+      `key ${JSON.stringify(from.ring)} of the key ring is not the one that the store was encrypted with`,
+    )
   return { ...from, key: createSecretKey(bytes) }
 }
 
@@ -72,7 +74,7 @@ const decode = (body: Uint8Array): WrappedKey[] => {
   if (format !== ENCRYPTION_FORMAT)
     throw new SojournError(
       'STORE_FORMAT',
-      `the store is sealed by format ${format}; this version reads ${ENCRYPTION_FORMAT}`,
+      `the store is encrypted in format ${format}; this version reads ${ENCRYPTION_FORMAT}`,
     )
   const keys: WrappedKey[] = []
   for (let count = from.uint(from.left); count > 0; count--) {

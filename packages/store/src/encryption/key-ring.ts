@@ -145,7 +145,7 @@ export class Ring {
         throw keyRefused(`the key provider returned no key ${JSON.stringify(id)}`, cause)
       }
     if (!Object.hasOwn(encryption.keys, id))
-      throw keyRefused(`the key ring has no key ${JSON.stringify(id)}. Add it: data is sealed with it`)
+      throw keyRefused(`the key ring has no key ${JSON.stringify(id)}. Add it: data is encrypted with it`)
     return encryption.keys[id]
   }
 }

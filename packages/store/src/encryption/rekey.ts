@@ -26,7 +26,7 @@ export interface Rekeyed {
 
 /** The state of a store's encryption. */
 export interface EncryptionStatus extends KeysInUse {
-  /** Records that may still be sealed with older data keys, until a rekey. */
+  /** Records that may still be encrypted with older data keys, until a rekey. */
   readonly waiting: number
   readonly isRekeying: boolean
   /** The reason why the last rekey failed, if it did, since the store was opened. */
