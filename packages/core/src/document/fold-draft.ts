@@ -24,9 +24,8 @@ export class FoldDraft {
   readonly #actor: ActorId
   readonly #time: number
   readonly #startOp: number
-  /** The first operation, if the change is a conversion. */
+  /** The counter of the first operation, if the change converts an array to a list. */
   readonly #converting: number | undefined
-  /** The number of the next operation. */
   #next: number
   #root: Map<string, Register> | undefined
   /** The maps with copied registers. Each comes after its parent. */
@@ -45,19 +44,19 @@ export class FoldDraft {
     this.#next = startOp
   }
 
-  /** The number of the next operation. */
+  /** The counter of the next operation. */
   get next(): number {
     return this.#next
   }
 
-  /** The current registers of a map; undefined if it no longer exists. */
+  /** Returns the current registers of a map, or undefined if the document does not have it. */
   registersOf(map: OpId | undefined): Registers | undefined {
     if (map === undefined) return this.#root ?? this.#before
     const found = this.#find(map)
     return found && (found.registers ?? found.live.value.registers)
   }
 
-  /** The current registers of an existing or new map. */
+  /** Returns the current registers of a map that the caller already has, without a search. */
   registersIn(map: LiveMap): Registers {
     return this.#known(map)?.registers ?? map.value.registers
   }
@@ -67,7 +66,7 @@ export class FoldDraft {
     return map.actor === this.#actor && map.counter >= this.#startOp
   }
 
-  /** The depth of an original map; 0 for the root. */
+  /** Returns the depth of a map, which is 0 for the root. */
   depthOf(map: OpId | undefined): number {
     let depth = 0
     for (let found = map && this.#find(map); found; found = found.parent) depth++
@@ -98,7 +97,7 @@ export class FoldDraft {
     const isNamed = naming(op.pred)
     for (const live of register) {
       if (!isNamed(live)) rest.push(live)
-      // The makings of conversions are never compared.
+      // Only initial content that shown.ts may compare is remembered, which excludes that of conversions.
       else if (map && !this.isNew(map.live) && isOfMaking(map.live, live) && !isConversion(live)) {
         map.lost ??= new Map(map.live.value.lost)
         map.lost.set(op.key, lostOf(live))
@@ -182,7 +181,7 @@ export class FoldDraft {
 const NOTHING: Register = []
 const NO_REGISTERS: Registers = new Map()
 
-/** Returns a test for the given operations. A peer can send many for one register. */
+/** Returns a membership test for predecessors. Many of them go into a set, so that a peer cannot cause quadratic work. */
 const naming = (preds: readonly OpId[]): ((op: OpId) => boolean) => {
   if (preds.length <= FEW)
     return (op) => preds.some(({ counter, actor }) => counter === op.counter && actor === op.actor)

@@ -1,4 +1,8 @@
-/** Says which objects and elements of new data continue those that were read. */
+/**
+ * Tells `diff` which objects and array elements in new data are the ones that the caller read, and which it assigned.
+ * An edited object merges with concurrent edits, and an assigned one replaces them. The origin of an element is its
+ * index in the array that was read.
+ */
 import { isDate } from '../ports/platform.js'
 import { childOf, type Pointer } from './pointer.js'
 import { isPlainObject, sameValue } from './value.js'
@@ -11,8 +15,8 @@ export const NEW = -1
 export interface IsAssigned {
   (next: object, base: object, path: Pointer): boolean
   /**
-   * The origins of the elements that are known by reference. Undefined for an array that was assigned, and has no
-   * object of the one that was read. Default: all arrays were assigned.
+   * Returns the origins that object references reveal, or undefined for an assigned array that shares no object with
+   * the one that was read. Without this function, every array counts as assigned.
    */
   readonly originsOf?: (next: readonly unknown[], base: readonly unknown[], path: Pointer) => Origins | undefined
 }
@@ -22,7 +26,7 @@ type SourceOf = (copy: object) => object | undefined
 
 export const isContainer = (value: unknown): value is object => Array.isArray(value) || isPlainObject(value)
 
-/** Compares by reference. */
+/** Returns the rule that an object was assigned unless both copies come from the same object of the caller. */
 export const assignedBy = (ofNext: SourceOf, ofBase: SourceOf): IsAssigned => {
   const isAssigned = (next: object, base: object) => ofNext(next) !== ofBase(base)
   isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[]) => originsBy(next, ofNext, base, ofBase)
@@ -44,28 +48,28 @@ export const itself: SourceOf = (value) => (isContainer(value) ? value : undefin
 /** The option by which a server passes on the origins that its client has found. Not for applications. */
 export const ORIGINS: unique symbol = Symbol('sojourn.origins')
 
-/** The rule for a call of `replace`: its option `assigned`, and the elements that its arrays share with the base. */
+/** Returns the rule for `replace`, from its option `assigned` and the elements that its arrays share with the base. */
 export const assignedFor = (options: { readonly assigned?: readonly Pointer[] | undefined } = {}): IsAssigned => {
-  const told = (options as { readonly [ORIGINS]?: ReadonlyMap<Pointer, Origins> })[ORIGINS]
-  return told || options.assigned?.length ? assignedAt(new Set(options.assigned), told) : NONE_ASSIGNED
+  const received = (options as { readonly [ORIGINS]?: ReadonlyMap<Pointer, Origins> })[ORIGINS]
+  return received || options.assigned?.length ? assignedAt(new Set(options.assigned), received) : NONE_ASSIGNED
 }
 
-const assignedAt = (paths: ReadonlySet<Pointer>, told?: ReadonlyMap<Pointer, Origins>): IsAssigned => {
+const assignedAt = (paths: ReadonlySet<Pointer>, received?: ReadonlyMap<Pointer, Origins>): IsAssigned => {
   const isAssigned = (_next: object, _base: object, path: Pointer) => paths.has(path)
   isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[], path: Pointer) =>
-    told ? told.get(path) : paths.has(path) ? undefined : originsBy(next, itself, base, itself)
+    received ? received.get(path) : paths.has(path) ? undefined : originsBy(next, itself, base, itself)
   return isAssigned
 }
 
 const NONE_ASSIGNED = assignedAt(new Set())
 
-/** The answers of an {@link IsAssigned}, for another process. */
+/** The results of an {@link IsAssigned} as plain data, which a client sends to the server. */
 export interface Lineage {
   readonly assigned: Pointer[]
   readonly origins: (readonly [Pointer, Origins])[]
 }
 
-/** Adds the answers for everything that differs inside a value. The new value must have been checked. */
+/** Records the results of `isAssigned` for each difference inside a value. The new value must have been checked. */
 export const traceLineage = (
   base: unknown,
   next: unknown,
@@ -73,11 +77,11 @@ export const traceLineage = (
   isAssigned: IsAssigned,
   into: Lineage,
 ): Lineage => {
-  const trace = (was: unknown, is: unknown, key: string): void => {
-    if (!isContainer(was) || sameValue(was, is)) return
+  const trace = (previous: unknown, current: unknown, key: string): void => {
+    if (!isContainer(previous) || sameValue(previous, current)) return
     const at = childOf(path, key)
-    if (isPlainObject(was) && isPlainObject(is) && isAssigned(is, was, at)) into.assigned.push(at)
-    traceLineage(was, is, at, isAssigned, into)
+    if (isPlainObject(previous) && isPlainObject(current) && isAssigned(current, previous, at)) into.assigned.push(at)
+    traceLineage(previous, current, at, isAssigned, into)
   }
   if (isPlainObject(base) && isPlainObject(next)) {
     for (const key of Object.keys(next)) if (Object.hasOwn(base, key)) trace(base[key], next[key], key)
@@ -91,7 +95,7 @@ export const traceLineage = (
 
 /**
  * Completes the origins of an array's elements: by equal values, and then by equal ids. Each origin is used once.
- * @param known may come from a socket
+ * @param known the origins found by reference. They may come from a socket, so invalid ones are ignored
  */
 export const matchElements = (
   base: readonly unknown[],
@@ -133,7 +137,7 @@ export const matchElements = (
 
 const DIGEST_DEPTH = 4
 
-/** The same for equal values. */
+/** Returns a text that equal values share. Different values can share it, too. */
 const digestOf = (value: unknown, depth = 0): string => {
   if (isDate(value)) return `@${value.getTime()}`
   if (!isContainer(value)) return typeof value === 'object' && value !== null ? '' : `${typeof value}${String(value)}`
@@ -144,7 +148,7 @@ const digestOf = (value: unknown, depth = 0): string => {
 
 const ID_FIELD = /^(?:id|sku|key|uuid)$|_id$|[a-z]I[dD]$/
 
-/** The fields by which apps tell elements apart, such as `id`, `sku` and `productId`. Undefined if it has none. */
+/** Returns a digest of an element's id fields, such as `id`, `sku` and `productId`, or undefined if it has none. */
 export const itemIdOf = (element: unknown): string | undefined => {
   if (!isPlainObject(element)) return undefined
   const ids = Object.entries(element).filter(([key]) => ID_FIELD.test(key))

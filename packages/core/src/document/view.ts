@@ -1,4 +1,7 @@
-/** Builds the visible data of a document. */
+/**
+ * Builds the view of a document: the plain, frozen data that callers see. The store caches one view for each session.
+ * After a write, it derives the next view from the previous one, so that unchanged objects are shared.
+ */
 
 import { elementsOf, keysIn, registersOf, searchIn, VALUE } from './arrays/list.js'
 import { compareOpIds, type OpId, type Scalar } from './automerge/op.js'
@@ -17,7 +20,7 @@ export interface View {
   readonly shareable: boolean
 }
 
-/** Builds the data from the registers. */
+/** Builds a view from scratch, which decodes the whole document. */
 export const materialize = (fold: Fold): View => {
   const whole = wholeIn(fold.registers)
   if (whole) {
@@ -66,7 +69,7 @@ const build = (objects: readonly Registers[], building: Building): Data => {
   return Object.freeze(out)
 }
 
-/** The visible value of an element, if it is known. */
+/** Returns an element's value from the previous view, or undefined if it has to be built. */
 type Known = (id: string, lists: readonly LiveMap[]) => Value | undefined
 
 const valueAt = (objects: readonly Registers[], key: string, building: Building, known?: Known): Value | undefined => {
@@ -80,7 +83,7 @@ const valueAt = (objects: readonly Registers[], key: string, building: Building,
   return value
 }
 
-/** The visible value of a key. */
+/** Returns the visible value of a key. */
 export const valueIn = (objects: readonly Registers[], key: string): Value | undefined =>
   valueAt(objects, key, { shareable: true })
 
@@ -135,7 +138,7 @@ const derive = (data: Data, before: Registers, after: Registers, building: Build
   return Object.freeze(out)
 }
 
-/** The elements of an array that have the same operations in the new lists. */
+/** Returns a lookup for the elements of an array whose operations are unchanged in the new lists. */
 const unchangedIn = (array: Value | undefined, before: readonly LiveMap[] | undefined): Known | undefined => {
   const ids = Array.isArray(array) ? elementIdsOf(array) : undefined
   if (ids === undefined || before === undefined) return undefined
@@ -147,7 +150,7 @@ const unchangedIn = (array: Value | undefined, before: readonly LiveMap[] | unde
       : undefined
 }
 
-/** A scalar that was set in place of another or in an empty field, in objects that each consist of one map. */
+/** A scalar that replaced another one or filled an empty field. Each object on its path consists of one map. */
 export interface FieldSet {
   /** Keys from the top down. */
   readonly path: readonly string[]

@@ -1,4 +1,8 @@
-/** Encodes a document in a record (SPEC.md). Actors are stored once, in a table, and referred to by index. */
+/**
+ * Encodes and decodes the document in a record (SPEC.md). Actors are stored once, in a table, and referred to by index.
+ * Bytes from a disk or a peer are validated in full. In bytes that were validated before, the elements of lists stay
+ * encoded until they are read, and unchanged ones are copied into the next record as bytes.
+ */
 import { afterUint, ByteReader, type ByteWriter, uintAt } from '../../encoding/bytes.js'
 import { POSITION, VALUE } from '../arrays/list.js'
 import type { ActorId, Scalar } from '../automerge/op.js'
@@ -49,18 +53,18 @@ const wordAt = (bytes: Uint8Array, at: number): number =>
   (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
 
 export const writeDocument = (out: ByteWriter, fold: Fold): void => {
-  const places = new Map<ActorId, number>()
+  const indexes = new Map<ActorId, number>()
   out.uint(fold.seen.size)
   for (const [actor, seen] of fold.seen) {
-    places.set(actor, places.size)
+    indexes.set(actor, indexes.size)
     out.hex(actor).uint(seen.seq).uint(seen.maxOp)
   }
   out.uint(fold.heads.length)
-  for (const head of fold.heads) out.uint(places.get(head.actor)!).uint(head.seq).hex(head.hash)
-  writeRegisters(out, fold.registers, places)
+  for (const head of fold.heads) out.uint(indexes.get(head.actor)!).uint(head.seq).hex(head.hash)
+  writeRegisters(out, fold.registers, indexes)
 }
 
-const writeRegisters = (out: ByteWriter, registers: Registers, places: Places, map?: LiveMap): void => {
+const writeRegisters = (out: ByteWriter, registers: Registers, indexes: ActorIndexes, map?: LiveMap): void => {
   out.uint(registers.size)
   // Neighbours that are still bytes are copied together.
   let first: EncodedNode | undefined
@@ -70,29 +74,29 @@ const writeRegisters = (out: ByteWriter, registers: Registers, places: Places, m
     if (node instanceof EncodedNode && last?.precedes(node)) last = node
     else {
       first?.copyTo(out, last!)
-      first = last = node instanceof EncodedNode && node.fits(places) ? node : undefined
+      first = last = node instanceof EncodedNode && node.fits(indexes) ? node : undefined
       if (first) return
       out.text(key).uint(register.length)
-      for (const op of register) writeOp(out, op, places, map)
+      for (const op of register) writeOp(out, op, indexes, map)
     }
   })
   first?.copyTo(out, last!)
 }
 
 /** The index of each actor in the table. */
-type Places = ReadonlyMap<ActorId, number>
+type ActorIndexes = ReadonlyMap<ActorId, number>
 
-/** @param sound a cursor on the same bytes, if they were checked before */
-export const readDocument = (from: ByteReader, { maxKeyBytes }: DocumentLimits, sound?: DocumentCursor): Fold => {
+/** @param trusted a cursor on the same bytes, given only if they were validated before */
+export const readDocument = (from: ByteReader, { maxKeyBytes }: DocumentLimits, trusted?: DocumentCursor): Fold => {
   const { actors, seen, heads } = readFrontier(from)
-  const reading: DocumentReading = { actors, seen, maps: sound ? undefined : new Set(), maxKeyBytes, sound }
+  const reading: DocumentReading = { actors, seen, maps: trusted ? undefined : new Set(), maxKeyBytes, trusted }
   return { seen, heads, registers: readRegisters(from, reading, ROOT) }
 }
 
-/** An element, or its value, with its fields as bytes. An edit of a list decodes and encodes only those that it changes. */
+/** The map of a list element, or of its value, whose fields are decoded on first access. */
 class EncodedNode extends MapNode {
   readonly #reading: DocumentReading
-  readonly #within: Within
+  readonly #parent: ParentMap
   /** The offsets of its key, of its fields, and of their end. */
   readonly #keyAt: number
   readonly #from: number
@@ -104,15 +108,15 @@ class EncodedNode extends MapNode {
   constructor(
     from: ByteReader,
     reading: DocumentReading,
-    within: Within,
+    parent: ParentMap,
     keyAt: number,
     isFresh: boolean,
     lost: LostMap,
   ) {
-    super(undefined, isFresh, within.end, lost)
-    const cursor = reading.sound!
+    super(undefined, isFresh, parent.end, lost)
+    const cursor = reading.trusted!
     this.#reading = reading
-    this.#within = within
+    this.#parent = parent
     this.#keyAt = keyAt
     this.#from = from.offset
     cursor.at = from.offset
@@ -138,9 +142,9 @@ class EncodedNode extends MapNode {
     Object.defineProperty(EncodedNode.prototype, 'registers', {
       get(this: EncodedNode): Registers {
         if (this.#registers) return this.#registers
-        const from = new ByteReader(this.#reading.sound!.bytes, 'RECORD_INVALID')
+        const from = new ByteReader(this.#reading.trusted!.bytes, 'RECORD_INVALID')
         from.skip(this.#from)
-        this.#registers = readRegisters(from, this.#reading, this.#within)
+        this.#registers = readRegisters(from, this.#reading, this.#parent)
         return this.#registers
       },
     })
@@ -158,22 +162,22 @@ class EncodedNode extends MapNode {
     return this.#position
   }
 
-  /** False if the actors have other places now. */
-  fits(places: Places): boolean {
-    return this.#reading.actors.every((actor, at) => places.get(actor) === at)
+  /** False if an actor has another index in the new table, so that the bytes cannot be copied. */
+  fits(indexes: ActorIndexes): boolean {
+    return this.#reading.actors.every((actor, at) => indexes.get(actor) === at)
   }
 
   precedes(next: EncodedNode): boolean {
     return this.#reading === next.#reading && this.#to === next.#keyAt
   }
 
-  /** Copies the keys and values from this one to the last. */
+  /** Copies the encoded keys and values from this node through `last`. */
   copyTo(out: ByteWriter, last: EncodedNode): void {
-    out.copy(this.#reading.sound!.bytes, this.#keyAt, last.#to)
+    out.copy(this.#reading.trusted!.bytes, this.#keyAt, last.#to)
   }
 }
 
-/** The changes that an encoded document has seen. It must have been checked before. */
+/** Returns the changes that an encoded document includes. The document must have been validated before. */
 export const frontierIn = (bytes: Uint8Array): Pick<Fold, 'seen' | 'heads'> =>
   readFrontier(new ByteReader(bytes, 'RECORD_INVALID'))
 
@@ -206,54 +210,54 @@ interface DocumentReading {
   /** The maps found so far. Edits refer to a map by its operation, so each must occur once. */
   readonly maps: Set<string> | undefined
   readonly maxKeyBytes: number
-  readonly sound: DocumentCursor | undefined
+  readonly trusted: DocumentCursor | undefined
 }
 
 /** The map that is being read. */
-interface Within {
+interface ParentMap {
   readonly counter: number
   readonly actor: ActorId
-  /** The last operation of its making. */
+  /** The last operation of the change that created it. */
   end: number
   readonly time: number
   readonly depth: number
 }
-const ROOT: Within = { counter: 0, actor: '', end: 0, time: 0, depth: 0 }
+const ROOT: ParentMap = { counter: 0, actor: '', end: 0, time: 0, depth: 0 }
 
-const readRegisters = (from: ByteReader, reading: DocumentReading, within: Within): Registers => {
+const readRegisters = (from: ByteReader, reading: DocumentReading, parent: ParentMap): Registers => {
   const registers = new Map<string, Register>()
   let isList = false
   for (let count = from.uint(from.left); count > 0; count--) {
     const keyAt = from.offset
     const key = readKey(from, reading)
-    if (!reading.sound && registers.has(key)) from.fail('a field appears twice')
-    const staysBytes = reading.sound && (isList || key === VALUE)
-    registers.set(key, readRegister(from, reading, within, staysBytes ? keyAt : undefined))
+    if (!reading.trusted && registers.has(key)) from.fail('a field appears twice')
+    const staysBytes = reading.trusted && (isList || key === VALUE)
+    registers.set(key, readRegister(from, reading, parent, staysBytes ? keyAt : undefined))
     if (key === TAG_KEY) isList = hasListTag(registers)
   }
   return registers
 }
 
-const readKey = (from: ByteReader, { maxKeyBytes, sound }: DocumentReading): string => {
+const readKey = (from: ByteReader, { maxKeyBytes, trusted }: DocumentReading): string => {
   const text = from.text(maxKeyBytes)
-  return sound ? text : (internSegment(text) ?? from.fail(segmentFault(text)!))
+  return trusted ? text : (internSegment(text) ?? from.fail(segmentFault(text)!))
 }
 
 /** @param keyAt the offset of the key, if a map that is its only value stays bytes */
-const readRegister = (from: ByteReader, reading: DocumentReading, within: Within, keyAt?: number): Register => {
+const readRegister = (from: ByteReader, reading: DocumentReading, parent: ParentMap, keyAt?: number): Register => {
   const count = from.uint(from.left)
   if (count === 0) from.fail('a field has no value')
-  const register = [readOp(from, reading, within, count === 1 ? keyAt : undefined)]
+  const register = [readOp(from, reading, parent, count === 1 ? keyAt : undefined)]
   for (let index = 1; index < count; index++) {
-    const op = readOp(from, reading, within)
+    const op = readOp(from, reading, parent)
     if (compareOpIds(register[index - 1]!, op) >= 0) from.fail('the operations are not in order')
     register.push(op)
   }
   return register
 }
 
-const writeOp = (out: ByteWriter, op: LiveOp, places: Places, map: LiveMap | undefined): void => {
-  out.uint(places.get(op.actor)!).uint(op.counter)
+const writeOp = (out: ByteWriter, op: LiveOp, indexes: ActorIndexes, map: LiveMap | undefined): void => {
+  out.uint(indexes.get(op.actor)!).uint(op.counter)
   if (op.time !== (map && isOfMaking(map, op) ? map.time : 0)) out.u8(TIMED).uint(op.time)
   if (isMap(op)) {
     const node = op.value
@@ -263,25 +267,25 @@ const writeOp = (out: ByteWriter, op: LiveOp, places: Places, map: LiveMap | und
       .u8(isFresh ? 1 : 0)
       .uint(end - op.counter)
     writeLost(out, lost)
-    writeRegisters(out, node.registers, places, op)
+    writeRegisters(out, node.registers, indexes, op)
     return
   }
   writeScalar(out, op.value as Scalar)
   if (!isInteger(op.value)) return
   out.uint(op.increments?.size ?? 0)
-  for (const [actor, by] of op.increments ?? []) out.uint(places.get(actor)!).int(by)
+  for (const [actor, by] of op.increments ?? []) out.uint(indexes.get(actor)!).int(by)
 }
 
-const readOp = (from: ByteReader, reading: DocumentReading, within: Within, keyAt?: number): LiveOp => {
+const readOp = (from: ByteReader, reading: DocumentReading, parent: ParentMap, keyAt?: number): LiveOp => {
   const { actors, seen } = reading
   const actor = actors[from.uint()] ?? from.fail('an unknown actor')
   const { maxOp } = seen.get(actor)!
   const counter = from.uint()
   // Also in the root, because peers refuse a change that overwrites an operation 0.
-  if (counter <= within.counter) from.fail('an operation is not later than the map that it is in')
+  if (counter <= parent.counter) from.fail('an operation is not later than the map that it is in')
   if (counter > maxOp) from.fail('an operation is ahead of its actor')
   let type = from.u8()
-  let time = actor === within.actor && counter <= within.end ? within.time : 0
+  let time = actor === parent.actor && counter <= parent.end ? parent.time : 0
   if (type === TIMED) {
     const implied = time
     time = from.uint()
@@ -291,10 +295,10 @@ const readOp = (from: ByteReader, reading: DocumentReading, within: Within, keyA
   if (type === SCALAR.map) {
     if (reading.maps && reading.maps.size === reading.maps.add(nameOf({ counter, actor })).size)
       from.fail('a map appears twice')
-    const node = readMap(from, reading, { counter, actor, end: maxOp, time, depth: within.depth + 1 }, keyAt)
+    const node = readMap(from, reading, { counter, actor, end: maxOp, time, depth: parent.depth + 1 }, keyAt)
     return liveOp(counter, actor, node, undefined, time)
   }
-  const value = readScalar(from, type, reading.sound !== undefined)
+  const value = readScalar(from, type, reading.trusted !== undefined)
   if (!isInteger(value)) return liveOp(counter, actor, value, undefined, time)
   const count = from.uint(from.left)
   if (count === 0) return liveOp(counter, actor, value, undefined, time)
@@ -306,7 +310,7 @@ const readOp = (from: ByteReader, reading: DocumentReading, within: Within, keyA
 }
 
 /** @param map its `end` is the last operation of its actor, until the real one has been read */
-const readMap = (from: ByteReader, reading: DocumentReading, map: Within, keyAt: number | undefined): MapNode => {
+const readMap = (from: ByteReader, reading: DocumentReading, map: ParentMap, keyAt: number | undefined): MapNode => {
   if (map.depth > MAX_MAP_DEPTH) from.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
   const isFresh = from.flag()
   const end = map.counter + from.uint(MAX_COUNT)
@@ -352,7 +356,7 @@ export const writeScalar = (out: ByteWriter, value: Scalar): void => {
   else out.u8(SCALAR.float).f64(value)
 }
 
-const readScalar = (from: ByteReader, type: number, isSound: boolean): Scalar => {
+const readScalar = (from: ByteReader, type: number, isTrusted: boolean): Scalar => {
   switch (type) {
     case SCALAR.null:
       return null
@@ -374,7 +378,7 @@ const readScalar = (from: ByteReader, type: number, isSound: boolean): Scalar =>
     }
     case SCALAR.bytes: {
       const bytes = new Uint8Array(from.bytes(from.left))
-      const fault = isSound ? undefined : scalarFault(bytes)
+      const fault = isTrusted ? undefined : scalarFault(bytes)
       return fault ? from.fail(fault) : bytes
     }
     default:

@@ -1,4 +1,7 @@
-/** Finds actors, heads and fields in an encoded document without decoding it. */
+/**
+ * Walks over an encoded document without decoding it. Splicing uses it to find the fields that a change sets, and the
+ * decoder to skip the elements of lists. SPEC.md describes the layout.
+ */
 
 import { hexAt } from '../../encoding/hex.js'
 import { TAG_LIST, TAG_WHOLE } from '../value.js'
@@ -18,7 +21,7 @@ export interface MapPosition {
   /** True if it and all maps around it are the only values under their keys. */
   readonly isAlone: boolean
   readonly depth: number
-  /** Known once its fields have been visited. */
+  /** Set when the walk reaches the tag of a list among its fields. */
   isList: boolean
 }
 
@@ -47,12 +50,12 @@ export interface FieldPosition {
 export interface FieldVisitor {
   /** Returns true if the visitor needs this field. */
   wants: (keyAt: number, keyLength: number, map: MapPosition | undefined) => boolean
-  field: (place: FieldPosition, map: MapPosition | undefined) => void
+  field: (position: FieldPosition, map: MapPosition | undefined) => void
   /** Called after the last field of a map. */
-  fields: (place: FieldsPosition) => void
+  fields: (position: FieldsPosition) => void
 }
 
-/** The document must have been checked before. */
+/** A read position in a document. It checks no bounds, so the document must have been validated before. */
 export class DocumentCursor {
   readonly bytes: Uint8Array
   at = 0
@@ -158,7 +161,7 @@ export class DocumentCursor {
     return bytes[at] === 1 && bytes[at + 1] === key.charCodeAt(0) && bytes[at + 2] === 1
   }
 
-  /** Goes to the first value of the next field, and returns its type. */
+  /** Advances to the first value of the next field, and returns its type. */
   skipToValue(): number {
     this.#skipBytes()
     // The count of operations, the actor and the counter.
@@ -166,7 +169,7 @@ export class DocumentCursor {
     return this.type()
   }
 
-  /** Skips fields. By default, all of a map, starting at their count. */
+  /** Skips `count` fields. By default, it reads the count first, and so skips a whole map. */
   skipFields(count = this.uint()): void {
     for (let fields = count; fields > 0; fields--) {
       this.#skipBytes()
