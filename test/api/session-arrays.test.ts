@@ -224,4 +224,7 @@ it('[LIST-5] does not make the session too large just by editing the array', asy
   const { data } = await replica.update(id, (draft) => void draft.cart.push(line('tea')))
   expect(data.cart).toHaveLength(1_001)
   await expect(replica.update(id, { text: 'x'.repeat(30_000) })).rejects.toMatchObject({ code: 'SESSION_TOO_LARGE' })
+  await replica.update(id, { text: 'x' })
+  const lengthened = replica.update(id, (draft) => void draft.cart.push(line('x'.repeat(30_000))))
+  await refuses(lengthened, 'SESSION_TOO_LARGE')
 })

@@ -115,7 +115,7 @@ export {
 } from './document/live.js'
 export { type ChangeDelta, type Mutation, mutate } from './document/mutate.js'
 export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, pointerFault } from './document/pointer.js'
-export { type Copied, scalarFault, thaw } from './document/value.js'
+export { asScalar, type Copied, scalarFault, thaw } from './document/value.js'
 export { deriveView, type FieldSet, materialize, setInView, type View, viewForCaller } from './document/view.js'
 export * from './edge.js'
 export { BLOCK_BYTES, ByteReader, ByteWriter } from './encoding/bytes.js'

@@ -1,6 +1,7 @@
 /** Enforces `limits.maxSessionBytes` on local writes, and names the largest fields in the error. */
 import type { Limits, LiveRecord, Pointer, Registers, Scalar, SessionRecord, View } from '@sojourn/core/internal'
 import {
+  asScalar,
   childOf,
   createDocument,
   elementIdsOf,
@@ -52,7 +53,19 @@ const hasList = (value: unknown): boolean =>
 
 /** Returns the size of a document with each array as one value, so that editing an array does not count against it. */
 const plainBytes = (record: LiveRecord, view = materialize(record.document)): number =>
-  createDocument(view.data, record.lease.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
+  createDocument(withBlankArrays(view.data), record.lease.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
+
+/** The encoded sizes of arrays, without their tag. Views share an array until it changes, so it is measured once. */
+const arrayBytes = new WeakMap<object, number>()
+
+/** Replaces each array with bytes of the same encoded size. */
+const withBlankArrays = (value: unknown): unknown => {
+  if (isPlainObject(value))
+    return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, withBlankArrays(inner)]))
+  if (!Array.isArray(value)) return value
+  if (!arrayBytes.has(value)) arrayBytes.set(value, (asScalar(value) as Uint8Array).length - 1)
+  return new Uint8Array(arrayBytes.get(value)!)
+}
 
 /** Returns the size of all names and values, including values that lost against concurrent ones. */
 const dataBytes = ({ document }: LiveRecord): number => bytesIn(document.registers)
