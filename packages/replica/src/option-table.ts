@@ -195,7 +195,9 @@ export const REPLICA_OPTIONS = {
     {},
     'All other regions, with their addresses (`ws://` or `wss://`), or `null` for one that is not dialed from here',
   ),
-  secret: shared(optional(SECRET_RULE, 'The shared secret of links', 'none')),
+  secret: shared(
+    optional(SECRET_RULE, 'Authenticates processes and regions, and yields the keys for subjects and cookies', 'none'),
+  ),
   acceptedSecret: optional(
     SECRET_RULE,
     'A second secret that peers and other processes may use, while you rotate `secret`',
