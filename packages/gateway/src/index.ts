@@ -3,7 +3,13 @@
  * clients, and a region uses it for calls between its processes.
  */
 export { KINDS } from './budgets.js'
-export { CLIENT_LIMITS, DEFAULT_CLIENT_LIMITS, type ListenerLimits, WEIGHTS } from './limits.js'
+export {
+  CLIENT_LIMITS,
+  DEFAULT_CLIENT_LIMITS,
+  type ListenerLimits,
+  type ListenerLimits as ClientLimits,
+  WEIGHTS,
+} from './limits.js'
 export {
   CLIENTS_NOTICE,
   type ClientListener,
@@ -21,6 +27,7 @@ export {
   parseTokens,
   type TokenBook,
   type TokenScope,
+  type TokenScope as Scope,
   Tokens,
 } from './tokens.js'
 export { noTotals } from './totals.js'

@@ -31,13 +31,16 @@ export {
   MIDDLEWARE_OPTIONS,
   type MiddlewareOptions,
 } from './options.js'
-export type { IncomingRequest } from './other-sites.js'
+// Former names, for adapters outside this repository.
+export type { IncomingRequest, IncomingRequest as VisitedRequest } from './other-sites.js'
 export { checkPeer } from './peers.js'
 export { plainFields, toPlain } from './plain.js'
-export { isAborted, RequestLock } from './request-lock.js'
-export type { RequestSession } from './request-session.js'
+export { isAborted, RequestLock, RequestLock as Turn } from './request-lock.js'
+export type { RequestSession, RequestSession as Visit } from './request-session.js'
 export { refusal, respond, savingAtEnd } from './response.js'
+export type { ResilientSessions as Sessions } from './sessions.js'
 export { getSession, type ResilientSessions, replaceSession, touchSession } from './sessions.js'
+export type { LoginOptions as Logins } from './subject.js'
 export {
   type AuthOf,
   checkLogins,

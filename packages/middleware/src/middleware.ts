@@ -55,8 +55,13 @@ export class SessionMiddleware {
     return this.#settings.cookie.name
   }
 
+  /** @deprecated Use {@link tagOnce}. */
+  claim(request: object): boolean {
+    return this.tagOnce(request)
+  }
+
   /**
-   * Marks a request. Returns false if it has been marked before, because the middleware is mounted twice on its way.
+   * Tags a request. Returns false if it already has the tag, because the middleware is mounted twice on its route.
    * @throws INVALID_OPTION if the two have different cookies
    */
   tagOnce(request: object): boolean {

@@ -13,6 +13,7 @@ export {
   parseTokens,
   type TokenBook,
   type TokenScope,
+  type TokenScope as Scope,
   Tokens,
 } from '@sojourn/region/clients'
 export type { ClientsStatus } from '@sojourn/wire'
