@@ -165,7 +165,7 @@ class SharedDirectory implements SharedStorage {
   /** Writes this process's files if they are missing: at the start, or after another program has deleted them. */
   #announce(): void {
     const { id, address } = this.#member
-    if (address !== '' && !existsSync(this.#addressFile(id))) this.#publish(this.#addressFile(id), address)
+    if (address !== '' && !existsSync(this.#fileOf(id, 'address'))) this.#publish(this.#fileOf(id, 'address'), address)
     for (const shard of this.#own) if (!existsSync(this.#ownerFile(shard))) this.#publish(this.#ownerFile(shard), id)
   }
 
@@ -219,10 +219,10 @@ class SharedDirectory implements SharedStorage {
   /** @param owners the ids in the owner files. Their version stamps stay, because the next owner needs them */
   #removeDead(files: readonly string[], live: ReadonlyMap<string, Member>, owners: readonly string[]): void {
     const idsOf = (pattern: RegExp) => files.flatMap((name) => pattern.exec(name)?.[1] ?? [])
-    const isGone = (id: string) => !existsSync(this.#socketFile(id))
+    const isGone = (id: string) => !existsSync(this.#fileOf(id, 'sock'))
     for (const id of idsOf(SOCKET))
-      if (!live.has(id) && this.#ageOfSocket(id) > NEW_SOCKET_MS) rmSync(this.#socketFile(id), { force: true })
-    for (const id of idsOf(ADDRESS)) if (isGone(id)) rmSync(this.#addressFile(id), { force: true })
+      if (!live.has(id) && this.#ageOfSocket(id) > NEW_SOCKET_MS) rmSync(this.#fileOf(id, 'sock'), { force: true })
+    for (const id of idsOf(ADDRESS)) if (isGone(id)) rmSync(this.#fileOf(id, 'address'), { force: true })
     for (const id of idsOf(STAMP_FILE)) if (isGone(id) && !owners.includes(id)) this.marks.remove(id)
   }
 
@@ -232,29 +232,25 @@ class SharedDirectory implements SharedStorage {
   }
 
   #ageOfSocket(id: string): number {
-    const madeAt = statSync(this.#socketFile(id), { throwIfNoEntry: false })?.mtimeMs ?? 0
+    const madeAt = statSync(this.#fileOf(id, 'sock'), { throwIfNoEntry: false })?.mtimeMs ?? 0
     return Math.abs(this.#options.clock.now() - madeAt)
   }
 
   async #live(id: string): Promise<Member | undefined> {
     if (id === this.#member.id) return this.#member
-    return (await isListening(this.#socketFile(id))) ? (this.#known.get(id) ?? this.#read(id)) : undefined
+    return (await isListening(this.#fileOf(id, 'sock'))) ? (this.#known.get(id) ?? this.#read(id)) : undefined
   }
 
   /** A process has no address file while it starts, or if it runs an earlier version. */
   #read(id: string): Member {
-    const address = readIfThere(this.#addressFile(id))
+    const address = readIfThere(this.#fileOf(id, 'address'))
     if (address === undefined) return { id, address: `ws://${id}:0` }
     this.#known.set(id, { id, address })
     return { id, address }
   }
 
-  #socketFile(id: string): string {
-    return join(processesIn(this.#location), `${id}.sock`)
-  }
-
-  #addressFile(id: string): string {
-    return join(processesIn(this.#location), `${id}.address`)
+  #fileOf(id: string, kind: 'sock' | 'address'): string {
+    return join(processesIn(this.#location), `${id}.${kind}`)
   }
 
   #ownerFile(shard: number): string {
@@ -301,7 +297,7 @@ class SharedDirectory implements SharedStorage {
   }
 
   async close(): Promise<void> {
-    rmSync(this.#addressFile(this.#member.id), { force: true })
+    rmSync(this.#fileOf(this.#member.id, 'address'), { force: true })
   }
 }
 

@@ -29,6 +29,6 @@ export interface RegionHost {
   readonly leaving?: () => void
   /** Called after each read of the roster, at least every few seconds. */
   readonly changed?: () => void
-  /** Answers the requests that other processes send with `Region.ask`. Default: the answers of an app. */
+  /** Answers the requests of other processes that are not session calls. Default: the answers of an app. */
   readonly answer?: AnswerRequest
 }

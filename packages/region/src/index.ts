@@ -1,4 +1,4 @@
-/** The entry point of `@sojourn/region`. */
+/** The entry point of `@sojourn/region`: `openRegion` for apps, and internal exports for the server and commands. */
 /// <reference types="node" preserve="true" />
 import { reportUnsafeLinks } from '@sojourn/replica'
 import { hostRegion } from './opening.js'

@@ -6,7 +6,6 @@ import {
   type Call,
   isSojournError,
   type Member,
-  type SessionKey,
   type SharedStorage,
   SojournError,
   type Storage,
@@ -62,10 +61,10 @@ export class Membership {
   links!: RegionLinks
   #grants!: Grants
   readonly nonOwners: NonOwners
+  readonly served: ServedShards
   readonly #settings: RegionSettings
   readonly #host: RegionHost
   readonly #hooks: MemberHooks
-  readonly #served: ServedShards
   /** Undefined for a region of one shard. */
   #all: AllShards | undefined
   /** Undefined without `session.maxPerSubject`, or if the only replica enforces it. */
@@ -77,13 +76,13 @@ export class Membership {
     this.#settings = settings
     this.#host = host
     this.#hooks = hooks
-    this.#served = new ServedShards(settings, () => this.shards)
+    this.served = new ServedShards(settings, () => this.shards)
     this.nonOwners = new NonOwners(settings, host, where.place.secret !== '', hooks.failed)
   }
 
   /** Listens for the other members, and connects to the storage. Shards are opened later, by {@link ready}. */
   async connect(): Promise<void> {
-    const [settings, hooks, served] = [this.#settings, this.#hooks, this.#served]
+    const [settings, hooks, served] = [this.#settings, this.#hooks, this.served]
     const { place, arrival, target } = this.where
     const { failed } = hooks
     // The id is the host name of a local socket's URL, where digits alone would be parsed as an IP address.
@@ -125,7 +124,7 @@ export class Membership {
   }
 
   #makeShards(storage: SharedStorage, member: Member): Shards {
-    const [hooks, served] = [this.#hooks, this.#served]
+    const hooks = this.#hooks
     return new Shards({
       storage,
       member,
@@ -135,8 +134,8 @@ export class Membership {
       rolesIn: (roster) => this.nonOwners.rolesIn(roster),
       openReplica: (...opening) => this.#openReplica(...opening),
       opened: (own) => {
-        own.replica.on('committed', (keys) => served.changed('committed', keys))
-        own.replica.on('refused', (keys) => served.changed('refused', keys))
+        own.replica.on('committed', (keys) => this.served.changed('committed', keys))
+        own.replica.on('refused', (keys) => this.served.changed('refused', keys))
         hooks.opened(own)
         this.#limit?.watch(own.replica)
       },
@@ -200,11 +199,6 @@ export class Membership {
       await shards.changed()
     }
     await shards.ready(untilMs + waitMs)
-  }
-
-  /** True if this process runs the session's shard, and has caught up with its peers. */
-  runs(key: SessionKey): boolean {
-    return this.#served.runs(key)
   }
 
   /** May return a value or throw synchronously. */

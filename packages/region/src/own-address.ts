@@ -1,4 +1,4 @@
-/** Chooses the address under which the other processes of a region know this one. */
+/** Chooses the address at which the other processes of a region reach this one. */
 import { networkInterfaces } from 'node:os'
 import { reportUnsafe } from '@sojourn/core/internal'
 import { isLocalAddress, isPublicAddress } from '@sojourn/net'
@@ -6,8 +6,8 @@ import { isLocalAddress, isPublicAddress } from '@sojourn/net'
 const ADVERTISED = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i
 
 /**
- * The address by which other machines most likely reach this one.
- * @param source the address from which it reaches their common database
+ * Returns the address at which other machines most likely reach this one.
+ * @param source the local address of its route to the shared database
  */
 export const ownAddress = (source?: string, interfaces = networkInterfaces()): string => {
   const ofInterfaces = Object.values(interfaces)
@@ -35,7 +35,7 @@ export const advertisedUrl = (listening: string, advertise: string | undefined):
   return `ws://${host}:${ownPort}`
 }
 
-/** Plain calls in a private network are no finding: the requests from a load balancer carry the same ids through it. */
+/** Warns of unencrypted calls at a public address. A private network already carries the ids, from the balancer. */
 export const reportPublicCalls = (url: string): void => {
   const [, ipv6, host = ipv6 ?? ''] = /^ws:\/\/(?:\[(.*)\]|([^:/]*))/.exec(url) ?? []
   if (isPublicAddress(host))

@@ -2,7 +2,15 @@
  * Keeps a process in its region, wherever the region is stored (ADR 52). It finds the current location at the start,
  * joins it, replaces its `Membership` when the region switches to a new location, and then has the old one erased.
  */
-import { backoffMs, isSojournError, OpenWork, refuseOption, SojournError, Task } from '@sojourn/core/internal'
+import {
+  backoffMs,
+  type Call,
+  isSojournError,
+  OpenWork,
+  refuseOption,
+  SojournError,
+  Task,
+} from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
 import { LinkPort } from './links/link-port.js'
@@ -30,8 +38,6 @@ const MAX_ERASE_RETRY_MS = 10_000
 export interface PlacementHooks extends Pick<MemberHooks, 'replicaOptions' | 'opened' | 'failed'> {
   /** Called when the status of a move may have changed. */
   readonly moving: (status: MoveStatus | undefined) => void
-  /** Called after a switch, with the previous membership, which now forwards its calls. */
-  readonly switched: (former: Membership) => void
 }
 
 export class Placement {
@@ -40,10 +46,12 @@ export class Placement {
   current!: Membership
   /** Set if the region has moved to a location that this process cannot follow it to. */
   gone: SojournError | undefined
+  /** The move away from the current location, which is idle while no process wants one. */
+  outgoing: Move | undefined
   readonly #settings: RegionSettings
   readonly #host: RegionHost
   readonly #hooks: PlacementHooks
-  #move: Move | undefined
+  #former: Membership | undefined
   #oldLocation: OldLocation | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
   readonly #retiring = new OpenWork()
@@ -65,7 +73,7 @@ export class Placement {
     const settings = this.#settings
     let where: FoundLocation = settings.movedFrom ? await locate(settings) : { place: settings.place }
     for (let joins = 1; !(await this.#enter(where)); joins++) {
-      await this.#move?.close()
+      await this.outgoing?.close()
       await this.current.close()
       if (joins === MAX_JOINS) throw new SojournError('UNAVAILABLE', 'the region moved while this process started')
       where = await locate(settings)
@@ -74,7 +82,7 @@ export class Placement {
     const others = () => shards.roster.members.filter(({ id }) => id !== shards.member.id)
     await this.port.check(others, processes)
     this.#arrive()
-    this.#move!.start()
+    this.outgoing!.start()
     if (others().length > 0 || shards.all.reduce((sum, { records }) => sum + records, 0) > SMALL_RECORDS) return
     const until = settings.clock.monotonic() + OPEN_TIMEOUT_MS
     while (this.#isUnderWay && settings.clock.monotonic() < until)
@@ -98,8 +106,8 @@ export class Placement {
         'shards',
         `is ${wanted}, but the region has ${count}, and shards can only be split. Set ${count}, or take a backup and run \`sojourn restore --shards ${wanted}\` in every region, for an app with --location`,
       )
-    this.#move = this.#moveFrom(membership)
-    await this.#move.prepare()
+    this.outgoing = this.#moveFrom(membership)
+    await this.outgoing.prepare()
     await this.port.listen()
     try {
       await membership.ready(clock.monotonic() + OPEN_TIMEOUT_MS)
@@ -113,7 +121,7 @@ export class Placement {
   async #join(where: FoundLocation): Promise<Membership> {
     const { clock } = this.#settings
     const host = this.#host
-    const move = () => (joined === this.current ? this.#move : undefined)
+    const move = () => (joined === this.current ? this.outgoing : undefined)
     const joined: Membership = new Membership(this.#settings, where, host, {
       ...this.#hooks,
       checkFilled: (marker) => this.#oldLocation!.checkFilled(marker),
@@ -135,7 +143,7 @@ export class Placement {
       left: (departure) => move()?.left(departure),
       met: (shards) => move()?.met(shards),
       heard: () => move()?.poke(),
-      isSplitting: () => this.#move?.isSplitting === true || clock.monotonic() < this.#switchedAt + SPLIT_MS,
+      isSplitting: () => this.outgoing?.isSplitting === true || clock.monotonic() < this.#switchedAt + SPLIT_MS,
     })
     await joined.connect()
     return joined
@@ -160,16 +168,15 @@ export class Placement {
     return move !== undefined && move.state !== 'done' && !move.keptUntil && move.reasons.length === 0
   }
 
-  /** False while the storage does not answer, and if the region has moved where this process cannot follow. */
-  get isMember(): boolean {
-    const { shards, router } = this.current
-    // Right after a switch, the new membership has not read a roster yet.
-    return !router.isForwarding && (shards.isHeld() || shards.changes === 0)
+  /** Performs a call. After a switch, it queues behind the calls that still wait in the previous membership. */
+  perform(call: Call): unknown {
+    if (this.#former?.hasWaitingCalls === false) this.#former = undefined
+    return (this.#former ?? this.current).perform(call)
   }
 
   /** The status of a move. Undefined if no process wants to move, and this process has seen no move. */
   get move(): MoveStatus | undefined {
-    return this.#move?.status ?? this.#oldLocation?.status
+    return this.outgoing?.status ?? this.#oldLocation?.status
   }
 
   #report(): void {
@@ -178,10 +185,10 @@ export class Placement {
   }
 
   #switch(next: Membership | SojournError, reserved: Map<number, Reserved>, arrived: Departure): void {
-    const [old, move, last] = [this.current, this.#move, this.move]
+    const [old, move, last] = [this.current, this.outgoing, this.move]
     old.forwardTo(next)
     this.#host.leaving?.()
-    this.#move = undefined
+    this.outgoing = undefined
     const retiring = Promise.all([move?.close(), old.close()]).catch(this.#hooks.failed)
     void this.#retiring.track(retiring).then(() => this.#erase())
     if (next instanceof SojournError) {
@@ -190,7 +197,7 @@ export class Placement {
       this.#report()
       return
     }
-    this.#hooks.switched(old)
+    this.#former = old
     this.current = next
     this.#switchedAt = this.#settings.clock.monotonic()
     this.#oldLocation = new OldLocation(this.#settings, next, this.#host, {
@@ -200,8 +207,8 @@ export class Placement {
     })
     next.shards.start(reserved)
     if (this.#task.isClosed) return
-    this.#move = this.#moveFrom(next)
-    this.#move.start()
+    this.outgoing = this.#moveFrom(next)
+    this.outgoing.start()
     this.#arrive()
   }
 
@@ -221,16 +228,12 @@ export class Placement {
     void task.track(oldLocation.step(task.signal).catch(this.#hooks.failed)).then(() => task.isClosed || this.#report())
   }
 
-  async restartCopies(): Promise<void> {
-    await this.#move?.restartCopies()
-  }
-
   /** Answers the open calls, which may still follow a move, and leaves the region. */
   async close(): Promise<void> {
     const joined = this.current as Membership | undefined
     await joined?.answerOpenCalls()
     const erasing = this.#task.close()
-    await this.#move?.close()
+    await this.outgoing?.close()
     await (this.current as Membership | undefined)?.close(() => this.port.close())
     await Promise.all([this.port.close(), erasing, this.#retiring.idle()])
   }

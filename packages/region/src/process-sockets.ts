@@ -27,11 +27,6 @@ export interface SharedSockets {
   at(path: string): ProcessSockets
 }
 
-interface LocalSockets extends SharedSockets {
-  /** Lets a member listen again if its socket was deleted. @throws STORE_FAILED */
-  readonly restore: (member: string) => Promise<void>
-}
-
 /** The figures of a listener that has no unauthenticated connections. */
 export const NO_CONNECTIONS = { connections: 0, evicted: 0 }
 
@@ -39,7 +34,7 @@ export const NO_CONNECTIONS = { connections: 0, evicted: 0 }
 const hostIn = (url: string): string => /^ws:\/\/(\w*)/.exec(url)?.[1] ?? ''
 
 /** @param directory holds the sockets. Its permissions keep other users out */
-export const localSockets = (directory: string): LocalSockets => {
+export const localSockets = (directory: string) => {
   const listeners = new Map<string, LocalListener>()
   const pathOf = (name: string) => join(directory, `${name}.sock`)
   const sockets: ProcessSockets = {
@@ -52,7 +47,9 @@ export const localSockets = (directory: string): LocalSockets => {
     },
     dial: (url, handler, { maxFrameBytes }) => dialLocally(pathOf(hostIn(url)), handler, maxFrameBytes),
   }
-  return { hasPaths: false, at: () => sockets, restore: async (member) => listeners.get(member)?.restore() }
+  // Lets a member listen again if its socket was deleted.
+  const restore = async (member: string) => listeners.get(member)?.restore()
+  return { hasPaths: false, at: () => sockets, restore }
 }
 
 /** @param tls the certificates of links. All processes of a region present the same one */

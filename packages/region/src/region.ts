@@ -1,4 +1,4 @@
-/** The session API of a region whose sessions are run by several processes. */
+/** The object that `openRegion` returns: the whole session API, whichever process of the region runs a session. */
 import {
   type AnyData,
   type AtOnce,
@@ -29,10 +29,8 @@ import type { RegionSettings } from './options.js'
 import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
 import type { Probes } from './probes.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
-import type { AskOwner } from './routing/router.js'
 import type { Shards } from './shards/shards.js'
-import { type RegionStatus, statusesIn, statusOf } from './status.js'
-import type { StorageLocation } from './storage-location.js'
+import { type RegionStatus, statusesIn } from './status.js'
 
 export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** @internal */
@@ -41,8 +39,6 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   readonly #placement: Placement
   readonly #events: RegionEvents
   readonly #desired: Desired
-  /** The membership before the last switch, while calls wait there that later ones must not overtake. */
-  #former: Membership | undefined
   #isCaughtUp = false
   #closing: Promise<void> | undefined
 
@@ -58,9 +54,6 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
         this.#desired.apply(own, this.#events.failed)
       },
       moving: (status) => this.#events.moving(settings.region, status, !host.reportsMoves && !host.isCommand),
-      switched: (former) => {
-        this.#former = former
-      },
       failed: this.#events.failed,
     })
   }
@@ -81,7 +74,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#placement.current.shards
   }
 
-  /** A session in memory is answered with a value, because promises would cost more than the read. */
+  /** Returns a cached session synchronously, because promises would cost more than the read. */
   #perform(call: Call): unknown {
     return hasTracer() ? traceCall(call.name, () => this.#measure(call)) : this.#measure(call)
   }
@@ -93,25 +86,24 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   readonly #route = (call: Call): unknown => {
     this.#checkOpen()
-    if (this.#former?.hasWaitingCalls === false) this.#former = undefined
-    return (this.#former ?? this.#placement.current).perform(call)
+    return this.#placement.perform(call)
   }
 
   #checkOpen(): void {
     if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the region ${JSON.stringify(this.region)} was closed`)
   }
 
-  /** @internal See `AtOnce`. */
+  /** @internal Like `get`, but may return synchronously. */
   getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined> {
     return this.#perform(new Call('get', [id, options])) as MaybePromise<Session<T> | undefined>
   }
 
-  /** @internal See `AtOnce`. */
+  /** @internal Like `touch`, but may return synchronously. */
   touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined> {
     return this.#perform(new Call('touch', [id, options])) as MaybePromise<Session<T> | undefined>
   }
 
-  /** @internal See `AtOnce`. */
+  /** @internal Like `replace`, but may return synchronously. */
   replaceNow<T extends object = AnyData>(
     id: string,
     next: T,
@@ -137,23 +129,26 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#settings.region
   }
 
-  /** The processes of the region, and its shards. */
+  /** Returns the region's processes, and the owner and status of each shard. */
   status(): RegionStatus {
+    const { region, roster, member, move } = this
+    const shards = Array.from({ length: this.#shards.count }, (_, number) => {
+      const replica = this.#shards.own(number)?.replica.status()
+      return replica ? { number, process: member.id, replica } : { number, process: roster.owners[number]?.id }
+    })
     const { unauthenticated } = this.#placement.port
     const certificateExpiresAt = this.#settings.links.certificates?.files.expiresAt
-    const { move } = this
-    const shards = statusOf(this.#settings.region, this.#shards)
-    return { ...shards, unauthenticated, certificateExpiresAt, ...(move && { move }) }
+    return { region, processes: roster.members, shards, unauthenticated, certificateExpiresAt, ...(move && { move }) }
   }
 
   /**
-   * For health checks: false from the start until every shard, in whichever process, holds the sessions of every peer
-   * that it can reach. Then it stays true, also during a takeover.
+   * For health checks. False after a start, until every shard in every process has the sessions of all peers that it
+   * can reach. It then stays true, even during a takeover.
    */
   async isCaughtUp(): Promise<boolean> {
     try {
       const statuses = this.#isCaughtUp ? [] : (await statusesIn(this.#placement.current, 0)).values()
-      // Processes of earlier versions do not say.
+      // Processes of earlier versions do not report this.
       this.#isCaughtUp ||= [...statuses].every(({ isCaughtUp }) => isCaughtUp !== false)
     } catch (error) {
       if (!isSojournError(error)) throw error
@@ -161,7 +156,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#isCaughtUp
   }
 
-  /** @internal See `RegionStatus`. */
+  /** @internal The progress of a move, without the cost of {@link status}. */
   get move(): RegionStatus['move'] {
     return this.#placement.move
   }
@@ -189,7 +184,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   }
 
   async #close(): Promise<void> {
-    // The connections to other processes, which take over, do not keep this one alive.
+    // This timer keeps the process alive during the handover, because its connections to the others do not.
     const alive = this.#settings.clock.after(OPEN_TIMEOUT_MS, () => {})
     alive.hold()
     try {
@@ -204,7 +199,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.close()
   }
 
-  /** The default levels of calls. */
+  /** The default consistency levels of calls. */
   get levels(): RegionSettings['levels'] {
     return this.#settings.levels
   }
@@ -230,10 +225,10 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** @internal True if this process runs the session and has caught up, so that its events report all changes. */
   runs(key: SessionKey): boolean {
-    return this.#placement.current.runs(key)
+    return this.membership.served.runs(key)
   }
 
-  /** @internal See `Served`. */
+  /** @internal The latest states of this process's sessions, for the caches of clients. */
   get states(): Pick<Shards, 'latest'> {
     return this.#shards
   }
@@ -243,7 +238,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#shards.roster
   }
 
-  /** @internal Reads the roster, which is up to a second old otherwise. @throws STORE_MOVED */
+  /** @internal Reads the roster, which may otherwise be a second old. @throws STORE_MOVED */
   async refresh(): Promise<void> {
     if (this.#closing) return
     this.#shards.poke()
@@ -251,9 +246,11 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     if (this.#placement.gone) throw this.#placement.gone
   }
 
-  /** @internal False while the storage does not answer, so that other processes may have taken the shards of this one over. */
+  /** @internal False while the storage does not answer, because others may then have taken this process's shards. */
   get isMember(): boolean {
-    return this.#placement.isMember
+    const { shards, router } = this.membership
+    // Right after a switch, the new membership has not read a roster yet.
+    return !router.isForwarding && (shards.isHeld() || shards.changes === 0)
   }
 
   /** @internal */
@@ -266,9 +263,9 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#settings
   }
 
-  /** @internal The place in which the region is now. */
-  get place(): StorageLocation {
-    return this.#placement.current.where.place
+  /** @internal This process's membership in the region's current location. A move replaces it. */
+  get membership(): Membership {
+    return this.#placement.current
   }
 
   /** @internal The other regions, with their addresses. */
@@ -281,7 +278,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#shards.member
   }
 
-  /** @internal See `Replica.abandon`. */
+  /** @internal Completes the waiting calls of a client that has disconnected. */
   abandon(caller: object): void {
     for (const { replica } of this.#shards.all) replica.abandon(caller)
   }
@@ -304,27 +301,17 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   }
 
   /**
-   * Encrypts the shards of this process anew, as `Replica.rekey` does, and those that it takes over later. Call it in
-   * every process: when all calls have resolved, the old keys are no longer needed.
+   * Re-encrypts this process's shards, as `Replica.rekey` does, and those that it takes over later. Call it in every
+   * process: when all calls have resolved, the old keys are no longer needed.
    * @throws the errors of `Replica.rekey`; UNAVAILABLE if a shard has no owner that answers
    */
   async rekey(encryption?: Encryption): Promise<void> {
     this.#desired.setKeys(encryption)
-    await this.#placement.restartCopies()
+    await this.#placement.outgoing?.restartCopies()
     await this.#desired.rekeyed(() => {
       this.#checkOpen()
       if (this.#placement.gone) throw this.#placement.gone
       return this.#placement.current
     })
-  }
-
-  /** @internal Sends a request to another process, which answers it with `RegionHost.answer`. */
-  ask(process: Member, request: unknown): AsyncIterable<Uint8Array> {
-    return this.#placement.current.processes.ask(process, request)
-  }
-
-  /** @internal See `Router.askOwners`. */
-  askOwners<T>(shards: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
-    return this.#placement.current.router.askOwners(shards, ask, timeoutMs)
   }
 }

@@ -1,8 +1,7 @@
-/** Builds the result of `Region.status`, and collects the status of each shard from the process that runs it. */
+/** Declares the result of `Region.status`, and collects the status of each shard from the process that runs it. */
 import type { MoveStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Membership } from './membership.js'
 import type { AskOwner } from './routing/router.js'
-import type { Shards } from './shards/shards.js'
 
 export interface ShardStatus {
   readonly number: number
@@ -33,17 +32,4 @@ export const statusesIn = ({ shards, router, processes }: Membership, timeoutMs:
       ? Object.fromEntries(shards.all.map(({ number, replica }) => [number, replica.status()]))
       : Object(await processes.askOnce(owner, { call: 'status', shards: numbers, of: count, args: [] }))
   return router.askOwners([...Array(count).keys()], ask, timeoutMs)
-}
-
-export const statusOf = (region: string, shards: Shards): Pick<RegionStatus, 'region' | 'processes' | 'shards'> => {
-  const { members, owners } = shards.roster
-  return {
-    region,
-    processes: members,
-    shards: Array.from({ length: shards.count }, (_, number) => {
-      const own = shards.own(number)
-      const process = own ? shards.member.id : owners[number]?.id
-      return own ? { number, process, replica: own.replica.status() } : { number, process }
-    }),
-  }
 }

@@ -3,7 +3,7 @@ import { type Call, isSojournError, type Level, VERSION } from '@sojourn/core/in
 import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
 import { byLabel, type Counter, type Histogram, Instruments } from './metrics/instruments.js'
-import { CALL_CODES, DISK_WORK, FAULT_CODES, isTimed, OPERATIONS } from './metrics/labels.js'
+import { CALL_CODES, FAULT_CODES, isTimed, OPERATIONS } from './metrics/labels.js'
 import { countEvents, readLinks, readSinks, readTraffic, readUsage } from './metrics/replica.js'
 import { OwnShards } from './own-shards.js'
 import { directoryBytes, directoryOf } from './resources.js'
@@ -108,7 +108,7 @@ const watchStorage = (instruments: Instruments, region: Region): void => {
     DISK_BUCKETS,
   )
   const failures = instruments.counter('sojourn_storage_write_failures_total', 'Disk writes that failed, by what', {
-    what: DISK_WORK,
+    what: ['append', 'sync', 'rows'],
   })
   region.probes.wrote = (what, seconds, ok) => (ok ? writes.observe({ what }, seconds) : failures.inc({ what }))
   const faults = instruments.counter('sojourn_faults_total', 'Faults that the replica survived, by code', {

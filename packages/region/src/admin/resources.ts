@@ -6,8 +6,8 @@ import { getHeapStatistics } from 'node:v8'
 import type { Region } from '../region.js'
 
 /** Returns the region's directory. Undefined for a region in a database or in memory. */
-export const directoryOf = ({ place, storage }: Region): string | undefined =>
-  place.sockets && storage.leaseMs === undefined ? String(place.location) : undefined
+export const directoryOf = ({ membership: { where }, storage }: Region): string | undefined =>
+  where.place.sockets && storage.leaseMs === undefined ? String(where.place.location) : undefined
 
 export const processName = (): string => `${hostname()} (${process.pid})`
 

@@ -109,26 +109,23 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     numbers: readonly number[] = Array.from({ length: this.count }, (_, shard) => shard),
   ): Promise<ReadonlyMap<number, ResultOf<S[N]>>> {
     const of = this.count
-    const ask = async (owner: Member | undefined, shards: readonly number[]) => {
+    return this.#askOwners(numbers, of, async (owner, shards) => {
       const request = { call, shards, of, args }
-      return (await (owner ? this.#answerOf(owner.id, request) : this.#callHere(request))) as Record<
-        number,
-        ResultOf<S[N]>
-      >
-    }
-    return this.#askOwners(numbers, of, ask)
+      const results = await (owner ? this.#answerOf(owner.id, request) : this.#callHere(request))
+      return results as Record<number, ResultOf<S[N]>>
+    })
   }
 
   /** Asks the owners, and retries in the new location after a move that keeps the number of shards. */
   async #askOwners<T>(numbers: readonly number[], of: number, ask: AskOwner<T>): Promise<ReadonlyMap<number, T>> {
-    const { place } = this.#region
+    const { membership } = this.#region
     const changed = `the region has changed from ${of} to ${this.count} shards meanwhile. Try again`
     // A shard's number has another meaning after a split.
     if (of !== this.count) throw new SojournError('UNAVAILABLE', changed)
     try {
-      return await this.#region.askOwners(numbers, ask, MOVE_MS)
+      return await membership.router.askOwners(numbers, ask, MOVE_MS)
     } catch (error) {
-      if (!isSojournError(error, 'SHARD_MOVED') || place === this.#region.place) throw error
+      if (!isSojournError(error, 'SHARD_MOVED') || membership === this.#region.membership) throw error
       return this.#askOwners(numbers, of, ask)
     }
   }
@@ -142,7 +139,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     const member = this.#region.roster.members.find((each) => each.id === id)
     if (member === undefined) throw new SojournError('CONNECTION_LOST', 'a process of the region has left')
     try {
-      yield* this.#region.ask(member, request)
+      yield* this.#region.membership.processes.ask(member, request)
     } catch (error) {
       // Only earlier versions refuse a request about a shard with this code. A starting process uses SHARD_MOVED.
       if ('server' in request || !isSojournError(error, 'UNAVAILABLE')) throw error

@@ -51,9 +51,9 @@ export class AllShards {
       case 'sessionsOf':
         return this.#sessionsOf(call)
       case 'endOthers':
-        return this.#router.track(this.#endOthers(call))
+        return this.#router.calls.track(this.#endOthers(call))
       case 'endSubject':
-        return this.#router.track(this.#endSubject(call))
+        return this.#router.calls.track(this.#endSubject(call))
       case 'recentEnds':
         return this.#recentEnds(call)
       default:
@@ -73,7 +73,7 @@ export class AllShards {
       await this.#limit?.check(call)
       return call
     })
-    return this.#beforeLogins(subject, this.#router.track(this.#router.performLater(shard, call, ready)))
+    return this.#beforeLogins(subject, this.#router.calls.track(this.#router.performLater(shard, call, ready)))
   }
 
   /** Prefers the shards that this process runs, so that a new session needs no other process. */

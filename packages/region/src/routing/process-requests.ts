@@ -49,14 +49,6 @@ const sendPart = (connection: Connection, part: Uint8Array): void => {
   connection.send(framed(PART, part.subarray(at)))
 }
 
-export interface ProcessAnswerOptions {
-  /** Checks the token of the other process. */
-  readonly isMember: (token: string) => boolean
-  readonly answer: AnswerRequest
-  /** Reports an unexpected error. The other process does not receive its text. */
-  readonly failed: (error: unknown) => void
-}
-
 /**
  * Hands a connection to `client`, unless its first frame belongs to another protocol.
  * @param take returns the handler for the further frames, or undefined for a client's frame
@@ -76,11 +68,16 @@ export const byFirstFrame = (client: SocketHandler, take: (frame: Uint8Array) =>
   } satisfies SocketHandler
 }
 
-/** Answers the request in a connection's first frame. Returns undefined if the frame is no request. */
+/**
+ * Answers the request in a connection's first frame. Returns undefined if the frame is no request.
+ * @param failed reports an unexpected error. The other process does not receive its text
+ */
 export const answering = (
   socket: SocketConnection,
   frame: Uint8Array,
-  { isMember, answer, failed }: ProcessAnswerOptions,
+  isMember: (token: string) => boolean,
+  answer: AnswerRequest,
+  failed: (error: unknown) => void,
 ) => {
   if (frame[0] !== JSON_START) return undefined
   const { token, request } = (jsonIn(Buffer.from(frame).toString()) ?? {}) as Partial<Opening>
@@ -125,7 +122,7 @@ export const askProcess = async function* (
   const inbox: (Uint8Array | string)[] = []
   let wake = () => {}
   const receive = (item: Uint8Array | string) => {
-    inbox.push(item)
+    inbox.push(typeof item === 'string' ? item : new Uint8Array(item))
     wake()
   }
   const opened = () => connection.send(Buffer.from(JSON.stringify(opening)))

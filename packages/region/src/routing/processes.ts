@@ -99,7 +99,7 @@ export class Processes {
       limits: { ...SCANS, maxTokenPercent: 100, maxWatchedBytesInAll: processes.maxGrantsInAll * WEIGHTS.watch },
       listenForSockets: (options, accept) =>
         sockets.listen(options, (socket) =>
-          byFirstFrame(accept(socket), (frame) => answering(socket, frame, { isMember, answer, failed })),
+          byFirstFrame(accept(socket), (frame) => answering(socket, frame, isMember, answer, failed)),
         ),
       clock,
       random,

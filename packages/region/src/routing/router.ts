@@ -61,13 +61,13 @@ const MOVED: readonly ErrorCode[] = [
 export const isMoved = (error: unknown): error is SojournError => isSojournError(error) && MOVED.includes(error.code)
 
 export class Router {
+  /** Unanswered calls that may still need another process. Calls with several steps are tracked as a whole. */
+  readonly calls = new OpenWork()
   readonly #settings: RegionSettings
   readonly #shards: Shards
   readonly #processes: Processes
   readonly #orders: readonly ShardOrder[]
   readonly #writes: readonly OpenWrites[]
-  /** Unanswered calls that may still need another process. */
-  readonly #calls = new OpenWork()
   /** Set when the region has moved. All calls then go there, in their order. */
   #successors: Successors | undefined
   #isClosed = false
@@ -132,11 +132,6 @@ export class Router {
     return this.#orders.some(({ hasWaiting }) => hasWaiting)
   }
 
-  /** Counts a call with several steps as open between its steps, so that {@link close} waits for it. */
-  track<T>(steps: Promise<T>): Promise<T> {
-    return this.#calls.track(steps)
-  }
-
   /**
    * Sends one request to each owner of the given shards, and retries for shards that change their owner meanwhile.
    * @throws SHARD_MOVED if the region has moved, which may renumber its shards; UNAVAILABLE, and the errors of `ask`
@@ -175,7 +170,7 @@ export class Router {
 
   /** Waits for the open calls, each of which has a timeout. */
   async close(): Promise<void> {
-    await this.#calls.idle()
+    await this.calls.idle()
     this.#isClosed = true
   }
 
@@ -204,7 +199,7 @@ export class Router {
     const { timeoutMs } = this.#settings
     const until = this.#settings.clock.monotonic() + timeoutMs
     const order = this.#orders[shard]!
-    this.#calls.enter()
+    this.calls.enter()
     try {
       for (let attempt = first; ; attempt = undefined) {
         // Read before the attempt, so that no change is missed. Waiting in advance would cost every call a promise.
@@ -219,7 +214,7 @@ export class Router {
         try {
           if (attempt || owner) {
             const result = await (attempt ??
-              (isProbe ? this.#probe(shard, owner as Client) : this.#send(routed, owner!)))
+              (isProbe ? (owner as Client).isLive(firstKeyOf(shard, this.#shards.count)) : this.#send(routed, owner!)))
             this.#confirmOwner(routed, owner)
             if (isProbe) continue
             return result
@@ -235,7 +230,7 @@ export class Router {
     } finally {
       if (position) order.leave(position)
       this.#writes[shard]!.settle(routed.call)
-      this.#calls.leave()
+      this.calls.leave()
     }
   }
 
@@ -248,10 +243,6 @@ export class Router {
     const { over, end } = pause(this.#settings.clock, leftMs > 0 ? leftMs : timeoutMs)
     position.wake = end
     await over
-  }
-
-  #probe(shard: number, owner: Client): Promise<unknown> {
-    return owner.isLive(firstKeyOf(shard, this.#shards.count))
   }
 
   #send(routed: RoutedCall, owner: NonNullable<Owner>): unknown {

@@ -4,7 +4,6 @@ import {
   CALLS,
   type CallName,
   type ConnectionFault,
-  END_REASONS,
   ERROR_CODES,
   type ErrorCode,
 } from '@sojourn/core/internal'
@@ -40,10 +39,6 @@ export const CONNECTION_FAULTS = [
   'other',
 ] as const satisfies readonly ConnectionFault[]
 
-export const ORIGINS = ['local', 'remote']
-export const REASONS: readonly string[] = END_REASONS
-export const EXPIRY_CAUSES = ['idle', 'absolute']
-export const DISK_WORK = ['append', 'sync', 'rows']
 /** Returns the counts, with a zero for each missing name. */
 export const withZeros = (
   names: readonly string[],

@@ -1,9 +1,12 @@
 /** Registers the metrics that come from this process's shards: sessions, memory, replication, links and event sinks. */
+import { END_REASONS } from '@sojourn/core/internal'
 import type { LinkStatus, SinkStatus } from '@sojourn/wire'
 import { endedSessionsOf } from '../joined-status.js'
 import type { OwnShards } from '../own-shards.js'
 import { type Aggregator, byLabel, type Instruments } from './instruments.js'
-import { CONNECTION_FAULTS, EXPIRY_CAUSES, ORIGINS, PEER_CODES, REASONS, withZeros } from './labels.js'
+import { CONNECTION_FAULTS, PEER_CODES, withZeros } from './labels.js'
+
+const ORIGINS = ['local', 'remote']
 
 export const countEvents = (instruments: Instruments, replica: OwnShards) => {
   const origin = (from: string) => (from === 'local' ? 'local' : 'remote')
@@ -17,11 +20,11 @@ export const countEvents = (instruments: Instruments, replica: OwnShards) => {
   countByOrigin('elevated', 'sojourn_sessions_elevated_total', 'Logins, which give a session a subject and a new id')
   countByOrigin('rotated', 'sojourn_sessions_rotated_total', 'Sessions that were given a new id')
   const ended = instruments.counter('sojourn_sessions_ended_total', 'Sessions ended, by reason and origin', {
-    reason: REASONS,
+    reason: END_REASONS,
     origin: ORIGINS,
   })
   const expired = instruments.counter('sojourn_sessions_expired_total', 'Sessions expired, by cause', {
-    cause: EXPIRY_CAUSES,
+    cause: ['idle', 'absolute'],
   })
   instruments.total(
     'sojourn_sessions_expired_young_total',
@@ -80,11 +83,7 @@ export const readUsage = (instruments: Instruments, replica: OwnShards): void =>
   instruments.total(
     'sojourn_cache_requests_total',
     'Calls that found their record in memory (hit) or not (miss)',
-    (set) => {
-      const { hits, misses } = status().cache
-      set({ result: 'hit' }, hits)
-      set({ result: 'miss' }, misses)
-    },
+    byLabel('result', () => ({ hit: status().cache.hits, miss: status().cache.misses })),
   )
   instruments.gauge(
     'sojourn_pending',
