@@ -128,7 +128,8 @@ export class Operator {
 
   #lackingAt({ name, opened }: RegionProcess, { shards, location }: LocationPlan): string | undefined {
     if (opened === undefined) return `${name} is not open`
-    const { move, roster, place } = opened
+    const { move, roster } = opened
+    const { place } = opened.membership.where
     if (move && move.state !== 'done') return `the move at ${name} is ${move.state}: ${move.reasons.join('; ')}`
     const isThere = roster.owners.length === shards && this.#site.locations[location]!.has(String(place.location))
     return isThere ? undefined : `${name} has ${roster.owners.length} shards in ${place.location}`
