@@ -12,11 +12,11 @@ const STAMP_BYTES = Uint32Array.BYTES_PER_ELEMENT
 const { O_RDWR, O_CREAT, O_TRUNC, O_NOATIME = 0 } = constants
 
 /** Matches the name of a stamp file, and captures the id of its process. */
-export const STAMP_FILE = /^([0-9a-f]+)\.stamps$/
+export const STAMP_FILE = /^([0-9a-f]+)\.marks$/
 
 /** The files are never synced, because no cached copy survives a reboot. */
 export const stampFilesIn = (directory: string): MarkFiles => {
-  const pathOf = (member: string) => join(directory, `${member}.stamps`)
+  const pathOf = (member: string) => join(directory, `${member}.marks`)
   const open = (member: string, flags: number): OpenStampFile | undefined => {
     const openWith = (more: number) => tried(() => new OpenStampFile(openSync(pathOf(member), flags | more, 0o600)))
     // Without O_NOATIME, the first read after each write updates the inode. Only the file's owner may set it.

@@ -130,26 +130,26 @@ const locateMoving = async (
   movedFrom: () => Promise<StorageLocation>,
 ): Promise<FoundLocation> => {
   const { place: target } = settings
-  let targetStops: Stop[] | undefined
+  let atTarget: Stop[] | undefined
   let targetError: unknown
   try {
-    if (await target.exists()) targetStops = await stopsIn(settings, target)
+    if (await target.exists()) atTarget = await stopsIn(settings, target)
   } catch (error) {
     if (!isSojournError(error, 'STORE_FAILED')) throw error
     targetError = error
   }
-  if (targetStops?.at(-1)?.departure) return currentOf(targetStops, true)
-  if (targetStops?.[0]?.arrived) {
-    await checkOrigin(settings, targetStops[0])
-    return currentOf(targetStops, true)
+  if (atTarget?.at(-1)?.departure) return currentOf(atTarget, true)
+  if (atTarget?.[0]?.arrived) {
+    await checkOrigin(settings, atTarget[0])
+    return currentOf(atTarget, true)
   }
   const origin = await movedFrom()
   if (!(await origin.exists().catch(aboutMovedFrom))) {
     if (targetError) throw targetError
     const moving = `the region is still moving, and ${origin.placeName} is not its old place. Start processes on other machines when the move is done`
-    if (targetStops?.[0]?.arrival) throw new SojournError('STORE_MOVED', moving)
+    if (atTarget?.[0]?.arrival) throw new SojournError('STORE_MOVED', moving)
     const advice = 'Give the former location, or remove the option to open location as it is'
-    refuseOption('movedFrom', `targetStops is no region in ${origin.placeName}. ${advice}`)
+    refuseOption('movedFrom', `there is no region in ${origin.placeName}. ${advice}`)
   }
   const stops = await stopsIn(settings, origin)
   const { departure, isLeaving } = stops.at(-1)!
@@ -157,8 +157,8 @@ const locateMoving = async (
   if (targetError && (departure || !isLeaving)) throw targetError
   if (
     departure === undefined &&
-    targetStops &&
-    targetStops[0]!.id === stops[0]!.id &&
+    atTarget &&
+    atTarget[0]!.id === stops[0]!.id &&
     (await isSame(settings, origin, target))
   )
     refuseOption('movedFrom', 'is the same place as location. Remove it')

@@ -5,7 +5,7 @@
 import { type Random, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 
-type HasNotes = Pick<SharedStorage, 'notes'>
+type Notes = Pick<SharedStorage, 'notes'>
 
 /** The decision to move, which is stored in the old location. */
 export interface Departure {
@@ -56,10 +56,10 @@ const outcomeNote = (attempt: string): string => `outcome-${attempt}`
 export const randomId = (random: Random): string => Buffer.from(random.bytes(8)).toString('hex')
 
 /** Returns the text that the note has afterwards. @throws INVALID_OPTION if the engine cannot do this; STORE_FAILED */
-export const putIfAbsent = async ({ notes }: HasNotes, name: string, text = ''): Promise<string> =>
+export const putIfAbsent = async ({ notes }: Notes, name: string, text = ''): Promise<string> =>
   notes?.claim ? notes.claim(name, text) : refuseOption('location', 'its engine cannot move a region (`notes.claim`)')
 
-export const hasNote = async ({ notes }: HasNotes, name: string): Promise<boolean> =>
+export const hasNote = async ({ notes }: Notes, name: string): Promise<boolean> =>
   (await notes?.read(name)) !== undefined
 
 /** Parses a note, which must have the string `field`. @throws STORE_CORRUPT */
@@ -70,16 +70,16 @@ const parsed = <T>(text: string | undefined, field: keyof T): T | undefined => {
   return value
 }
 
-export const readDeparture = async ({ notes }: HasNotes): Promise<Departure | undefined> =>
+export const readDeparture = async ({ notes }: Notes): Promise<Departure | undefined> =>
   parsed<Departure>(await notes?.read(NOTE.departure), 'to')
 
-export const readArrival = async ({ notes }: HasNotes): Promise<Arrival | undefined> =>
+export const readArrival = async ({ notes }: Notes): Promise<Arrival | undefined> =>
   parsed<Arrival>(await notes?.read(NOTE.arrival), 'id')
 
 export type MoveNotes = Awaited<ReturnType<typeof readMoveNotes>>
 
 /** Reads all notes of a location about moves. See {@link NOTE} for their meanings. */
-export const readMoveNotes = async (storage: HasNotes) => {
+export const readMoveNotes = async (storage: Notes) => {
   const [id, isLeaving, departure, arrival, arrived, isReleased, isCleared] = await Promise.all([
     storage.notes?.read(NOTE.id),
     hasNote(storage, NOTE.leaving),
@@ -92,15 +92,15 @@ export const readMoveNotes = async (storage: HasNotes) => {
   return { id, isLeaving, departure, arrival, arrived: parsed<Departure>(arrived, 'to'), isReleased, isCleared }
 }
 
-export const ensureId = (storage: HasNotes, random: Random): Promise<string> =>
+export const ensureId = (storage: Notes, random: Random): Promise<string> =>
   putIfAbsent(storage, NOTE.id, randomId(random))
 
-export const recordArrival = async (storage: HasNotes, arrival: Arrival): Promise<Arrival> =>
+export const recordArrival = async (storage: Notes, arrival: Arrival): Promise<Arrival> =>
   parsed<Arrival>(await putIfAbsent(storage, NOTE.arrival, JSON.stringify(arrival)), 'id')!
 
-export const noteDeparture = (storage: HasNotes, moved: Departure) =>
+export const noteDeparture = (storage: Notes, moved: Departure) =>
   putIfAbsent(storage, NOTE.departure, JSON.stringify(moved))
-export const noteArrived = (storage: HasNotes, moved: Departure) =>
+export const noteArrived = (storage: Notes, moved: Departure) =>
   putIfAbsent(storage, NOTE.arrived, JSON.stringify(moved))
 
 const outcomeIn = (text: string | undefined): Departure | undefined =>
@@ -110,33 +110,26 @@ const outcomeIn = (text: string | undefined): Departure | undefined =>
  * The commit point of a move: proposes an outcome for an attempt, and returns the first one that was stored.
  * @param proposal undefined to propose that the region stays
  */
-export const decide = async (
-  storage: HasNotes,
-  attempt: string,
-  proposal?: Departure,
-): Promise<Departure | undefined> =>
+export const decide = async (storage: Notes, attempt: string, proposal?: Departure): Promise<Departure | undefined> =>
   outcomeIn(await putIfAbsent(storage, outcomeNote(attempt), proposal ? JSON.stringify(proposal) : STAYED))
 
 /** True if that attempt has moved the region out of this very storage, and not out of a copy of it. */
-export const hasLeftBy = async ({ notes }: HasNotes, { attempt }: Departure): Promise<boolean> =>
+export const hasLeftBy = async ({ notes }: Notes, { attempt }: Departure): Promise<boolean> =>
   outcomeIn(await notes?.read(outcomeNote(attempt))) !== undefined
 
 /**
  * @internal Lets the processes erase the old location now. Pass the storage of the new location.
  * @example await releaseOldLocation(region.storage)
  */
-export const releaseOldLocation = async (storage: HasNotes): Promise<void> =>
+export const releaseOldLocation = async (storage: Notes): Promise<void> =>
   void (await putIfAbsent(storage, NOTE.released))
 
 /** Decides between erasing the old location and returning to it. Returns false if the other was decided first. */
-export const decideFate = async (
-  storage: HasNotes,
-  { attempt }: Departure,
-  fate: 'erased' | 'undone',
-): Promise<boolean> => (await putIfAbsent(storage, `fate-${attempt}`, fate)) === fate
+export const decideFate = async (storage: Notes, { attempt }: Departure, fate: 'erased' | 'undone'): Promise<boolean> =>
+  (await putIfAbsent(storage, `fate-${attempt}`, fate)) === fate
 
 /** Lets the region run in its old location again, as of the switch. Returns false if that is no longer kept. */
-export const undoMove = async (storage: HasNotes, departure: Departure): Promise<boolean> => {
+export const undoMove = async (storage: Notes, departure: Departure): Promise<boolean> => {
   // Earlier versions erase without calling `decideFate`.
   if (departure.keptUntil === undefined || (await hasNote(storage, 'erased-0'))) return false
   if (!(await decideFate(storage, departure, 'undone'))) return false

@@ -119,9 +119,8 @@ export class OldLocation {
     if (this.#arrived) await noteArrived(shards.storage, this.#arrived)
     const check = () => signal.throwIfAborted()
     // After a split inside `movedFrom`, the region is still there, so only that split is cleaned up.
-    if (where.target)
-      return erasePredecessors({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), check)
-    return erasePredecessors(settings, settings.place, check)
+    if (where.target) return eraseSources({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), check)
+    return eraseSources(settings, settings.place, check)
   }
 }
 
@@ -142,11 +141,7 @@ const eraseShards = async (storage: SharedStorage, check: () => void): Promise<b
 }
 
 /** Returns the locations from which the region came to `stops[at]`. Empty if this process cannot see them. */
-const predecessorsOf = async (
-  settings: RegionSettings,
-  stops: readonly Stop[],
-  at: number,
-): Promise<readonly Stop[]> => {
+const sourcesOf = async (settings: RegionSettings, stops: readonly Stop[], at: number): Promise<readonly Stop[]> => {
   if (at > 0) return [stops[at - 1]!]
   const origin = await settings.movedFrom?.()
   return origin && (await origin.exists()) ? stopsIn(settings, origin) : []
@@ -164,18 +159,14 @@ const commitToErasure = async (storage: SharedStorage, departure: Departure): Pr
  * @returns false if the erasure must be retried
  * @throws the errors of the storage
  */
-const erasePredecessors = async (
-  settings: RegionSettings,
-  root: StorageLocation,
-  check: () => void,
-): Promise<boolean> => {
+const eraseSources = async (settings: RegionSettings, root: StorageLocation, check: () => void): Promise<boolean> => {
   const stops = await stopsIn(settings, root)
   for (const [at, { place, arrived, isCleared }] of stops.entries()) {
-    const predecessors = arrived && !isCleared ? await predecessorsOf(settings, stops, at) : []
-    if (predecessors.length === 0) continue
-    await withStorage(settings, predecessors.at(-1)!.place, (storage) => commitToErasure(storage, arrived!))
-    for (const former of predecessors)
-      if (!(await withStorage(settings, former.place, (storage) => eraseShards(storage, check)))) return false
+    const sources = arrived && !isCleared ? await sourcesOf(settings, stops, at) : []
+    if (sources.length === 0) continue
+    await withStorage(settings, sources.at(-1)!.place, (storage) => commitToErasure(storage, arrived!))
+    for (const source of sources)
+      if (!(await withStorage(settings, source.place, (storage) => eraseShards(storage, check)))) return false
     await withStorage(settings, place, (storage) => putIfAbsent(storage, NOTE.cleared))
   }
   if (isOriginUnerased(stops) && root === settings.place && !settings.movedFrom)

@@ -296,7 +296,7 @@ export class Router {
     if (owner)
       return new SojournError(
         'UNAVAILABLE',
-        `the process at ${owner.address} runs shard ${shard}, but did not answer within ${timeoutMs} ms. If that address cannot be reached from here, set its this.#processes.host or this.#processes.advertise`,
+        `the process at ${owner.address} runs shard ${shard}, but did not answer within ${timeoutMs} ms. If that address cannot be reached from here, set its processes.host or processes.advertise`,
       )
     const cause = this.#shards.errorOf(shard)
     const why = cause instanceof Error ? `: ${cause.message}` : ''
