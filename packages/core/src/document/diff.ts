@@ -1,4 +1,8 @@
-/** Computes the edits between the data that a caller read and its new data. */
+/**
+ * Computes the edits (edit.ts) between the data that a caller read and the data that it wants to save. Only changed
+ * fields are written, which is what lets concurrent requests merge. The options `counters`, `merge` and `atomic` decide
+ * how finely a field is compared.
+ */
 
 import { SojournError } from '../errors/errors.js'
 import { isThenable } from '../errors/wording.js'
@@ -31,39 +35,40 @@ export interface DiffOptions extends Pick<ContentOptions, 'maxDepth' | 'maxKeyBy
   readonly maxBytes?: number | undefined
   /** Integer fields whose changes are written as increments, so that concurrent ones add up. */
   readonly counters?: PointerSet | undefined
-  /** Objects and arrays in which everything merges, also if it was assigned. */
+  /** Objects and arrays whose content always merges, even if the caller assigned them. */
   readonly merge?: PointerSet | undefined
-  /** Default: an object in both places was changed, and an array was assigned. */
+  /** By default, an object that exists in both versions counts as edited, and an array as assigned. */
   readonly isAssigned?: IsAssigned | undefined
 }
 
 /**
- * Computes the edits from the read data to the new data. Unchanged fields are not written, so they keep concurrent
- * changes of others.
+ * Returns the edits that turn `base` into `next`. Unchanged fields are not written, so concurrent changes to them
+ * survive.
  * @throws INVALID_DATA if `next` contains something that a session cannot hold
  */
 export const diff = (base: unknown, next: unknown, options: DiffOptions): Edit[] => {
   const edits: Edit[] = []
   const { maxDepth, maxBytes, maxKeyBytes, counters, atomic, merge, isAssigned } = options
   const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => weightOf(base))
-  // Always the same shape, because its fields are read for each key.
+  // This object always has the same shape, which keeps the property reads for each key fast.
   const bounded = { maxKeyBytes, counters, atomic, merge, isAssigned, allowance, original: undefined, isInItem: false }
   diffObjects(isPlainObject(base) ? base : {}, checkTop(next), '', maxDepth, bounded, edits)
   // A renewed cookie alone must not undo the writes of others.
   if (atomic?.has('') && !edits.every(({ path }) => isBookkeeping(path)))
     return [{ kind: 'whole', path: '', value: toScalar(next, '', maxDepth), was: base }]
-  // Another change may belong to that of an array, as a total does, and would not fit the merged array.
+  // A second change may depend on an array, as a total does, and would not match the merged array. So arrays are
+  // written as one value if anything else has changed.
   if (edits.length < 2 || edits.filter(isChange).length < 2) return edits
   return edits.map((edit) => unlessDeclared(edit, options))
 }
 
-/** Counters, and the fields of session middleware, do not depend on the other data. */
+/** False for edits that do not depend on other data: counters, and the fields of session middleware. */
 const isChange = (edit: Edit): boolean =>
   edit.kind !== 'increment' &&
   !isBookkeeping(edit.path) &&
   (edit.kind !== 'list' || !changesOnly(edit, (inner) => !isChange(inner)))
 
-/** True if an array has kept its elements in their places, and all their edits pass a test. */
+/** True if no element of an array was added, removed or moved, and all edits inside elements pass a test. */
 const changesOnly = ({ was, elements }: ListEdit, passes: (edit: Edit) => boolean): boolean =>
   (was as unknown[] | undefined)?.length === elements.length &&
   elements.every((one, index) => one.from === index && one.edits.every(passes))
@@ -145,8 +150,9 @@ const diffValues = (field: Field, options: Bounded, edits: Edit[]): void => {
 }
 
 /**
- * Counters in a new object are written as increments from 0, so that those of concurrently created objects add up. In
- * `merge`, the fields beside a new object's arrays are written late, so that they cannot keep the arrays from joining.
+ * Sets a field to a new value. Counters in a new object are written as increments from 0, so that they add up if two
+ * regions create it. In `merge`, the fields next to a new object's arrays go into a second change, because different
+ * values in them would keep the two objects, and so their arrays, from merging.
  */
 const assign = ({ was, value, path, maxDepth, within }: Field, options: Bounded, edits: Edit[]): void => {
   const { maxKeyBytes, allowance, counters, atomic, merge } = options
@@ -170,7 +176,7 @@ const holdsArray = (value: unknown, depth: number): boolean =>
 
 const NO_EDITS: readonly Edit[] = []
 
-/** Undefined if the array replaces the one that was read. */
+/** Returns the edit of an array by element, or undefined if the array must be written as one value. */
 const listEdit = (field: Field, next: readonly unknown[], options: Bounded): ListEdit | undefined => {
   const { was, path, maxDepth, within } = field
   if (options.atomic?.has(path)) return undefined
@@ -178,10 +184,10 @@ const listEdit = (field: Field, next: readonly unknown[], options: Bounded): Lis
   const base = Array.isArray(was) ? was : undefined
   const known = base && options.isAssigned?.originsOf?.(next, base, path)
   if (!(known || isDeclared) || !fitsList(next, path, options.maxKeyBytes)) return undefined
-  // Writing such an array whole refuses it.
+  // The array is too deep or has holes. Writing it as one value raises the error.
   if (maxDepth === 0 || Object.keys(next).length !== next.length) return undefined
   const equals = new Array<number>(next.length)
-  // Remembers its results, because both the search for origins and the edits need them.
+  // Caches its results, because both the search for origins and the edits need them.
   const isEqual = (from: number, index: number): boolean => {
     if (equals[index] !== from && sameValue(base![from], next[index])) equals[index] = from
     return equals[index] === from
@@ -211,7 +217,10 @@ const listEdit = (field: Field, next: readonly unknown[], options: Bounded): Lis
   return { kind: 'list', path, within, was, next: next as Value[], list, elements, isDeclared }
 }
 
-/** A new value in the place of a missing one is an assignment. Two insertions would shift the other elements. */
+/**
+ * Matches the elements of an array in `merge`. A new value at a removed one's index counts as an assignment, because
+ * two concurrent insertions would shift the other elements.
+ */
 const declaredOrigins = (base: readonly unknown[], next: readonly unknown[], known: Origins | undefined): Origins => {
   const origins = matchElements(base, next, known)
   const kept = new Set(origins)
@@ -219,7 +228,10 @@ const declaredOrigins = (base: readonly unknown[], next: readonly unknown[], kno
   return origins.map((from, at) => (from === NEW && base.length === next.length && isAssignment(at) ? at : from))
 }
 
-/** An item is one value, unless `merge` names it. Its declared fields merge, unless it is assigned with other changes. */
+/**
+ * Returns the edits of one array item. An item is written as one value unless `merge` names it. Its declared fields
+ * still merge, unless the item was assigned with other changes.
+ */
 const itemEdits = (item: Field, isCopy: boolean, options: Bounded): Edit[] => {
   const { was, value, path, maxDepth } = item
   const edits: Edit[] = []
@@ -228,7 +240,7 @@ const itemEdits = (item: Field, isCopy: boolean, options: Bounded): Edit[] => {
   else if (isCopy || options.isAssigned?.(value, was, path)) assign(item, options, edits)
   else if (isMerged(options, path)) diffObjects(was, value, path, maxDepth, options, edits)
   else if (holdsDeclared(value, path, options)) {
-    // The object stays, for its counters. Writing all other fields keeps them together.
+    // Keep the object, so that its counters add up. Rewrite all its other fields, so that they win or lose together.
     diffObjects(was, value, path, maxDepth, options, edits)
     for (const [key, same] of Object.entries(value)) {
       const field = { was: same, value: same, path: childOf(path, key), maxDepth, within: undefined }

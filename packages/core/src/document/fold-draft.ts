@@ -5,7 +5,7 @@
 import { isConversion, settled, withConverted } from './arrays/conversion.js'
 import { type ActorId, type Change, compareOpIds, NO_TIME, type Op, type OpId } from './automerge/op.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './live.js'
-import { indexIn, isCounter, isMap, isOfMaking, liveOp, lostOf, MapNode, nameOf } from './live.js'
+import { indexIn, isCounter, isInitialOp, isMap, liveOp, lostOf, MapNode, nameOf } from './live.js'
 
 /** A map that the search has found, or that the change has made. */
 interface DraftMap {
@@ -24,8 +24,9 @@ export class FoldDraft {
   readonly #actor: ActorId
   readonly #time: number
   readonly #startOp: number
-  /** The counter of the first operation, if the change converts an array to a list. */
+  /** The first operation, if the change is a conversion. */
   readonly #converting: number | undefined
+  /** The number of the next operation. */
   #next: number
   #root: Map<string, Register> | undefined
   /** The maps with copied registers. Each comes after its parent. */
@@ -44,29 +45,29 @@ export class FoldDraft {
     this.#next = startOp
   }
 
-  /** The counter of the next operation. */
+  /** The number of the next operation. */
   get next(): number {
     return this.#next
   }
 
-  /** Returns the current registers of a map, or undefined if the document does not have it. */
+  /** The current registers of a map; undefined if it no longer exists. */
   registersOf(map: OpId | undefined): Registers | undefined {
     if (map === undefined) return this.#root ?? this.#before
     const found = this.#find(map)
     return found && (found.registers ?? found.live.value.registers)
   }
 
-  /** Returns the current registers of a map that the caller already has, without a search. */
+  /** The current registers of an existing or new map. */
   registersIn(map: LiveMap): Registers {
     return this.#known(map)?.registers ?? map.value.registers
   }
 
-  /** True if this change makes the map. */
+  /** True if this change creates the map. */
   isNew(map: OpId): boolean {
     return map.actor === this.#actor && map.counter >= this.#startOp
   }
 
-  /** Returns the depth of a map, which is 0 for the root. */
+  /** The depth of an original map; 0 for the root. */
   depthOf(map: OpId | undefined): number {
     let depth = 0
     for (let found = map && this.#find(map); found; found = found.parent) depth++
@@ -74,8 +75,8 @@ export class FoldDraft {
   }
 
   /**
-   * Numbers and applies the next operation. In a map that no longer exists, it has no effect: an edit is lost with its
-   * object.
+   * Numbers and applies the next operation. It has no effect in a map that no longer exists, because an edit is dropped
+   * with its object.
    */
   apply(op: Op): OpId {
     const id: OpId = { counter: this.#next++, actor: this.#actor }
@@ -94,11 +95,11 @@ export class FoldDraft {
 
   #overwritten(register: Register, op: Op & { action: 'make' | 'set' | 'del' }, id: OpId, map: DraftMap | undefined) {
     const rest: LiveOp[] = []
-    const isNamed = naming(op.pred)
+    const isNamed = membershipTest(op.pred)
     for (const live of register) {
       if (!isNamed(live)) rest.push(live)
-      // Only initial content that shown.ts may compare is remembered, which excludes that of conversions.
-      else if (map && !this.isNew(map.live) && isOfMaking(map.live, live) && !isConversion(live)) {
+      // Remember an overwritten initial value, except in converted lists, whose initial content is never compared.
+      else if (map && !this.isNew(map.live) && isInitialOp(map.live, live) && !isConversion(live)) {
         map.lost ??= new Map(map.live.value.lost)
         map.lost.set(op.key, lostOf(live))
       }
@@ -181,8 +182,8 @@ export class FoldDraft {
 const NOTHING: Register = []
 const NO_REGISTERS: Registers = new Map()
 
-/** Returns a membership test for predecessors. Many of them go into a set, so that a peer cannot cause quadratic work. */
-const naming = (preds: readonly OpId[]): ((op: OpId) => boolean) => {
+/** Returns a test for membership in `preds`. It uses a set for long lists, which a peer can send. */
+const membershipTest = (preds: readonly OpId[]): ((op: OpId) => boolean) => {
   if (preds.length <= FEW)
     return (op) => preds.some(({ counter, actor }) => counter === op.counter && actor === op.actor)
   const names = new Set(preds.map(nameOf))
@@ -203,8 +204,8 @@ const incremented = (register: Register, op: Op & { action: 'inc' }, id: OpId): 
 const addIncrement = (live: LiveOp, actor: ActorId, by: number): LiveOp => {
   const increments = new Map(live.increments)
   const sum = (increments.get(actor) ?? 0) + by
-  // The sum of one actor is only out of range if it is forged (see mutate.ts). All regions add in the same order, so
-  // the limited value is the same everywhere and can be stored.
+  // One actor's sum is out of range only if it is forged (see author.ts). All regions add in the same order, so the
+  // clamped value is the same everywhere and can be stored.
   increments.set(actor, Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, sum)))
   return liveOp(live.counter, live.actor, live.value, increments, live.time)
 }

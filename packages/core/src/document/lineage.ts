@@ -1,7 +1,7 @@
 /**
- * Tells `diff` which objects and array elements in new data are the ones that the caller read, and which it assigned.
- * An edited object merges with concurrent edits, and an assigned one replaces them. The origin of an element is its
- * index in the array that was read.
+ * Matches the objects and array elements of new data with those that the caller read. diff.ts needs this to distinguish
+ * an edited object from an assigned one, and a moved element from a new one. Matching is by reference where possible,
+ * and otherwise by value or by an id field.
  */
 import { isDate } from '../ports/platform.js'
 import { childOf, type Pointer } from './pointer.js'
@@ -11,12 +11,12 @@ import { isPlainObject, sameValue } from './value.js'
 export type Origins = readonly number[]
 export const NEW = -1
 
-/** Returns true if an object was assigned in place of another, instead of being changed. */
+/** Returns true if the caller assigned `next` in place of `base`, rather than editing it. */
 export interface IsAssigned {
   (next: object, base: object, path: Pointer): boolean
   /**
-   * Returns the origins that object references reveal, or undefined for an assigned array that shares no object with
-   * the one that was read. Without this function, every array counts as assigned.
+   * Returns the origins that are known by reference, or undefined for an assigned array that shares no object with the
+   * one that was read. Without this function, all arrays count as assigned.
    */
   readonly originsOf?: (next: readonly unknown[], base: readonly unknown[], path: Pointer) => Origins | undefined
 }
@@ -26,7 +26,7 @@ type SourceOf = (copy: object) => object | undefined
 
 export const isContainer = (value: unknown): value is object => Array.isArray(value) || isPlainObject(value)
 
-/** Returns the rule that an object was assigned unless both copies come from the same object of the caller. */
+/** Builds an {@link IsAssigned} that compares the originals of objects by reference. */
 export const assignedBy = (ofNext: SourceOf, ofBase: SourceOf): IsAssigned => {
   const isAssigned = (next: object, base: object) => ofNext(next) !== ofBase(base)
   isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[]) => originsBy(next, ofNext, base, ofBase)
@@ -48,28 +48,30 @@ export const itself: SourceOf = (value) => (isContainer(value) ? value : undefin
 /** The option by which a server passes on the origins that its client has found. Not for applications. */
 export const ORIGINS: unique symbol = Symbol('sojourn.origins')
 
-/** Returns the rule for `replace`, from its option `assigned` and the elements that its arrays share with the base. */
+/** Builds the {@link IsAssigned} for `replace`, from its `assigned` option and the elements shared with the base. */
 export const assignedFor = (options: { readonly assigned?: readonly Pointer[] | undefined } = {}): IsAssigned => {
-  const received = (options as { readonly [ORIGINS]?: ReadonlyMap<Pointer, Origins> })[ORIGINS]
-  return received || options.assigned?.length ? assignedAt(new Set(options.assigned), received) : NONE_ASSIGNED
+  const clientOrigins = (options as { readonly [ORIGINS]?: ReadonlyMap<Pointer, Origins> })[ORIGINS]
+  return clientOrigins || options.assigned?.length
+    ? assignedAt(new Set(options.assigned), clientOrigins)
+    : NONE_ASSIGNED
 }
 
-const assignedAt = (paths: ReadonlySet<Pointer>, received?: ReadonlyMap<Pointer, Origins>): IsAssigned => {
+const assignedAt = (paths: ReadonlySet<Pointer>, clientOrigins?: ReadonlyMap<Pointer, Origins>): IsAssigned => {
   const isAssigned = (_next: object, _base: object, path: Pointer) => paths.has(path)
   isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[], path: Pointer) =>
-    received ? received.get(path) : paths.has(path) ? undefined : originsBy(next, itself, base, itself)
+    clientOrigins ? clientOrigins.get(path) : paths.has(path) ? undefined : originsBy(next, itself, base, itself)
   return isAssigned
 }
 
 const NONE_ASSIGNED = assignedAt(new Set())
 
-/** The results of an {@link IsAssigned} as plain data, which a client sends to the server. */
+/** The results of an {@link IsAssigned}, in a form that can be sent to another process. */
 export interface Lineage {
   readonly assigned: Pointer[]
   readonly origins: (readonly [Pointer, Origins])[]
 }
 
-/** Records the results of `isAssigned` for each difference inside a value. The new value must have been checked. */
+/** Adds the results for everything that differs inside a value to `into`. `next` must have been validated. */
 export const traceLineage = (
   base: unknown,
   next: unknown,
@@ -77,11 +79,11 @@ export const traceLineage = (
   isAssigned: IsAssigned,
   into: Lineage,
 ): Lineage => {
-  const trace = (previous: unknown, current: unknown, key: string): void => {
-    if (!isContainer(previous) || sameValue(previous, current)) return
+  const trace = (was: unknown, is: unknown, key: string): void => {
+    if (!isContainer(was) || sameValue(was, is)) return
     const at = childOf(path, key)
-    if (isPlainObject(previous) && isPlainObject(current) && isAssigned(current, previous, at)) into.assigned.push(at)
-    traceLineage(previous, current, at, isAssigned, into)
+    if (isPlainObject(was) && isPlainObject(is) && isAssigned(is, was, at)) into.assigned.push(at)
+    traceLineage(was, is, at, isAssigned, into)
   }
   if (isPlainObject(base) && isPlainObject(next)) {
     for (const key of Object.keys(next)) if (Object.hasOwn(base, key)) trace(base[key], next[key], key)
@@ -95,7 +97,7 @@ export const traceLineage = (
 
 /**
  * Completes the origins of an array's elements: by equal values, and then by equal ids. Each origin is used once.
- * @param known the origins found by reference. They may come from a socket, so invalid ones are ignored
+ * @param known origins found by reference. They may come from a client, so invalid ones are ignored
  */
 export const matchElements = (
   base: readonly unknown[],
@@ -126,7 +128,7 @@ export const matchElements = (
     }
   }
   for (let index = 0; index < next.length; index++) take(index, known[index])
-  // Among equal values, those that kept their place come first.
+  // Among equal values, prefer those at the same distance from the start or the end.
   const shift = base.length - next.length
   for (let index = 0; index < next.length; index++) if (!takeEqual(index, index) && shift !== 0) break
   for (let index = next.length - 1; index >= 0 && takeEqual(index, index + shift); index--);
@@ -137,7 +139,7 @@ export const matchElements = (
 
 const DIGEST_DEPTH = 4
 
-/** Returns a text that equal values share. Different values can share it, too. */
+/** Returns a lookup key that is the same for equal values. Different values may share one. */
 const digestOf = (value: unknown, depth = 0): string => {
   if (isDate(value)) return `@${value.getTime()}`
   if (!isContainer(value)) return typeof value === 'object' && value !== null ? '' : `${typeof value}${String(value)}`
@@ -148,7 +150,7 @@ const digestOf = (value: unknown, depth = 0): string => {
 
 const ID_FIELD = /^(?:id|sku|key|uuid)$|_id$|[a-z]I[dD]$/
 
-/** Returns a digest of an element's id fields, such as `id`, `sku` and `productId`, or undefined if it has none. */
+/** Returns a key from the fields that usually identify an item, such as `id`, `sku` and `productId`, if it has any. */
 export const itemIdOf = (element: unknown): string | undefined => {
   if (!isPlainObject(element)) return undefined
   const ids = Object.entries(element).filter(([key]) => ID_FIELD.test(key))

@@ -1,4 +1,10 @@
-/** The content of a document without history: the live operations of each key, and the original content of each map. */
+/**
+ * The in-memory structure of a document. A map holds a register for each key, and a register holds the key's live
+ * operations: those that nothing has overwritten. There are several after concurrent writes.
+ *
+ * Each map also remembers its initial content, the values that it was created with. shown.ts compares these to decide
+ * whether concurrently created maps merge.
+ */
 import { sha256Of } from '../ports/platform.js'
 import { type ActorId, compareOpIds, isInteger, NO_TIME, type OpId, type Scalar } from './automerge/op.js'
 import { shownCount } from './count.js'
@@ -7,13 +13,13 @@ import { isConverted, isListTag, isWholeData } from './value.js'
 /** An operation that has not been overwritten. The latest one of a key is visible. */
 export interface LiveOp extends OpId {
   readonly value: Scalar | MapNode
-  /** The additions to a counter by each actor, kept separately for exact merges. */
+  /** Each actor's sum of increments to a counter, kept separately so that merges are exact. */
   readonly increments: ReadonlyMap<ActorId, number> | undefined
   /** The time of its change; 0 if that has none. */
   readonly time: number
 }
 
-/** Creates all live operations with the same shape, because a busy replica reads them most. */
+/** Creates a live operation. All of them get the same hidden class, because they are a replica's hottest objects. */
 export const liveOp = (
   counter: number,
   actor: ActorId,
@@ -37,22 +43,22 @@ export type Register = readonly LiveOp[]
 export type Registers = ReadonlyMap<string, Register>
 
 /**
- * A value that the making of a map set and that is overwritten now: the short hash of a scalar, or the same for each
- * key of a map.
+ * An initial value of a map that has been overwritten since: the short hash of a scalar, or the same for each key of a
+ * nested map.
  */
 export type Lost = string | LostMap
 export type LostMap = ReadonlyMap<string, Lost>
 
 export const NOTHING_LOST: LostMap = new Map()
 
-/** A map, with the information about its making that the rule in shown.ts needs, regardless of later edits. */
+/** A map, with the facts about its creation that the merge rule in shown.ts needs, regardless of later edits. */
 export class MapNode {
   declare readonly registers: Registers
-  /** True if its author saw nothing under the key. */
+  /** True if the key was empty for the author that created the map. */
   readonly isFresh: boolean
-  /** The last operation of the change that made it. Operations up to here belong to its making. */
+  /** The last operation of the change that created it. Operations up to this one set its initial content. */
   readonly end: number
-  /** Values of its making that are overwritten now. */
+  /** The initial values that have been overwritten since. */
   readonly lost: LostMap
 
   /** @param registers undefined for a subclass that decodes them on demand */
@@ -72,27 +78,27 @@ export class MapNode {
     return latestTimeIn(this.registers)
   }
 
-  /** The position of a visible element, if it is known without its registers. */
+  /** The position of a visible list element, if a subclass knows it without decoding the registers. */
   get position(): string | undefined {
     return undefined
   }
 }
 
-/** A live operation that made a map. */
+/** A live operation that created a map. */
 export interface LiveMap extends LiveOp {
   readonly value: MapNode
 }
 
 export const isMap = (live: LiveOp): live is LiveMap => live.value instanceof MapNode
 
-/** The key of the mark of a list, and of the data of a session that is one value. */
+/** The key that holds a list's tag or, in the root, the data of a session that is stored as one value. */
 export const TAG_KEY = ''
 
 export const hasListTag = (registers: Registers): boolean => isListTag(registers.get(TAG_KEY)?.[0]?.value)
 
 export const isList = (live: LiveOp): boolean => isMap(live) && hasListTag(live.value.registers)
 
-/** The data of a session that is one value. It hides all other fields. */
+/** Returns the data of a session that is stored as one value, which hides all other fields. */
 export const wholeIn = (root: Registers): Uint8Array | undefined => {
   const wholes = root.get(TAG_KEY)?.filter(({ value }) => isWholeData(value))
   return wholes?.length ? (winner(wholes).value as Uint8Array) : undefined
@@ -108,10 +114,10 @@ export const latestTimeIn = (registers: Registers): number => {
 
 export const idOf = ({ counter, actor }: OpId): OpId => ({ counter, actor })
 
-/** A text key for an operation. */
+/** A string form of an operation id, for use as a key. */
 export const nameOf = ({ counter, actor }: OpId): string => `${counter}@${actor}`
 
-/** The visible value of a scalar, including a counter's additions. */
+/** The visible value of a scalar, including a counter's increments. */
 export const liveValue = (live: LiveOp): Scalar => {
   const value = live.value as Scalar
   if (live.increments === undefined) return value
@@ -125,11 +131,12 @@ export const liveValue = (live: LiveOp): Scalar => {
 }
 
 /**
- * The exact sum of a counter. Beyond 2^53, a sum of numbers would depend on their order, which differs between regions.
+ * The exact sum of a counter. Beyond 2^53, a floating-point sum would depend on the order of its terms, which differs
+ * between regions.
  */
 export const counterSum = (live: LiveOp): bigint => BigInt(live.value as number) + addedTo(live)
 
-/** The sum of a counter's additions. */
+/** The sum of a counter's increments. */
 export const addedTo = (live: LiveOp): bigint => {
   let sum = 0n
   for (const by of live.increments?.values() ?? []) sum += BigInt(by)
@@ -153,8 +160,8 @@ export const indexIn = (register: Register, id: OpId): number => {
 }
 
 /**
- * The order in which concurrent operations win: by time, then by actor, so that one change wins all the fields that it
- * shares with another. Those without a time come first, by id, as in Automerge.
+ * Orders concurrent operations so that the winner is last: by time, then by actor, so that one change wins all the
+ * fields that it shares with another. Operations without a time come first, ordered by id as in Automerge.
  */
 export const compareLive = (a: LiveOp, b: LiveOp): number =>
   a.time - b.time || (a.time === 0 || a.actor === b.actor ? compareOpIds(a, b) : a.actor < b.actor ? -1 : 1)
@@ -162,48 +169,49 @@ export const compareLive = (a: LiveOp, b: LiveOp): number =>
 /** The visible operation. */
 export const winner = (register: Register): LiveOp => register.reduce((a, b) => (compareLive(a, b) < 0 ? b : a))
 
-// Makings. The content that a change gave to its new map never changes, so neither does the comparison of two of them.
+// A map's initial content never changes, so all regions get the same result when they compare two of them. It is cached
+// for each map; otherwise, each level of nested maps would traverse all levels below it.
 
 // Cached per map; otherwise, each level of nested maps would traverse all levels below it.
-const makings = new WeakMap<MapNode, LostMap>()
+const initialContents = new WeakMap<MapNode, LostMap>()
 
-/** Describes an overwritten value, which still counts when makings are compared. */
-export const lostOf = (live: LiveOp): Lost => (isMap(live) ? makingOf(live) : scalarHash(live.value as Scalar))
+/** Summarizes a value for the comparison of initial contents, in which overwritten values still count. */
+export const lostOf = (live: LiveOp): Lost => (isMap(live) ? initialContentOf(live) : scalarHash(live.value as Scalar))
 
-/** The content that the making of a map set, including values that are overwritten now. */
-export const makingOf = (map: LiveMap): LostMap => {
-  const known = makings.get(map.value)
+/** Returns the content that a map was created with, including values that have been overwritten since. */
+export const initialContentOf = (map: LiveMap): LostMap => {
+  const known = initialContents.get(map.value)
   if (known) return known
-  const making = new Map(map.value.lost)
+  const initial = new Map(map.value.lost)
   for (const [key, register] of map.value.registers)
-    for (const live of register) if (isOfMaking(map, live)) making.set(key, lostOf(live))
-  makings.set(map.value, making)
-  return making
+    for (const live of register) if (isInitialOp(map, live)) initial.set(key, lostOf(live))
+  initialContents.set(map.value, initial)
+  return initial
 }
 
-/** True if an operation is part of a map's making. */
-export const isOfMaking = (map: LiveMap, op: OpId): boolean =>
+/** True if an operation set part of a map's initial content. */
+export const isInitialOp = (map: LiveMap, op: OpId): boolean =>
   op.actor === map.actor && op.counter > map.counter && op.counter <= map.value.end
 
-/** True if no field has different values in the two makings. */
-export const makingsAgree = (a: Lost, b: Lost): boolean => {
+/** True if no field has different values in the two initial contents. */
+export const initialContentsAgree = (a: Lost, b: Lost): boolean => {
   if (typeof a === 'string' || typeof b === 'string') return a === b
   const [few, many] = a.size < b.size ? [a, b] : [b, a]
   for (const [key, made] of few) {
     const other = many.get(key)
-    if (other !== undefined && !makingsAgree(made, other)) return false
+    if (other !== undefined && !initialContentsAgree(made, other)) return false
   }
   return true
 }
 
-/** Hex digits of the hash of a scalar. Only an author who makes two collide is affected. */
+/** The length of a scalar's hash in hex digits. A writer that makes two of them collide harms only itself. */
 export const LOST_DIGITS = 16
 
-/** An array keeps its hash when it becomes a list. */
+/** Returns the short hash of a scalar. An array keeps its hash when it becomes a list. */
 export const scalarHash = (value: Scalar): string =>
   isConverted(value) ? String.fromCharCode(...value.subarray(1)) : sha256Of(scalarText(value)).slice(0, LOST_DIGITS)
 
-/** Different for each scalar; -0 differs from 0. */
+/** Returns a string that is unique to the scalar; -0 differs from 0. */
 const scalarText = (value: Scalar): string => {
   if (typeof value === 'string') return `s${value}`
   if (typeof value === 'number') return Object.is(value, -0) ? 'n-0' : `n${value}`

@@ -1,4 +1,7 @@
-/** The visible value of a key: the latest one, with a rule for maps that were created concurrently. */
+/**
+ * Decides which of a key's concurrent values is visible. The latest one wins, except that maps which were created
+ * concurrently merge if their initial contents do not contradict each other.
+ */
 
 import { isConvertedList, listOf } from './arrays/conversion.js'
 import { compareOpIds, type Scalar } from './automerge/op.js'
@@ -8,33 +11,33 @@ import {
   addedTo,
   compareLive,
   counterSum,
+  initialContentOf,
+  initialContentsAgree,
   isCounter,
   isList,
   isMap,
   liveValue,
-  makingOf,
-  makingsAgree,
   winner,
 } from './live.js'
 import { isConverted } from './value.js'
 
-/** The content of a key, in all the maps that are shown as one. */
+/** The content of a key, across all the merged maps of its object. */
 export interface Shown {
   /** The competing operations, the visible one last. Never empty. */
   readonly live: Register
-  /** The visible one. */
+  /** The winning operation. */
   readonly top: LiveOp
-  /** The maps that are shown as one object or list, the latest first. Undefined for a scalar. */
+  /** The maps that are merged into one object or list, the latest first. Undefined for a scalar. */
   readonly maps: readonly LiveMap[] | undefined
 }
 
-const NOBODY: Register = []
+const NO_OPS: Register = []
 
 /**
- * Maps under one key are merged field by field if each was created where its author saw nothing, and if their makings
- * do not set a field differently. Otherwise, the latest map is visible, with those that agree with it and
- * with each other.
- * @param objects the registers of the maps that are shown as one, the latest first
+ * Returns the visible content of a key. Maps under one key merge field by field if each was created in an empty field,
+ * and if their initial contents do not set a field differently. Otherwise, the latest map is visible, along with those
+ * that agree with it and with each other.
+ * @param objects the registers of the merged maps, the latest first
  */
 export const shownAt = (objects: readonly Registers[], key: string): Shown | undefined => {
   const all = liveAt(objects, key)
@@ -47,12 +50,12 @@ export const shownAt = (objects: readonly Registers[], key: string): Shown | und
 }
 
 const liveAt = (objects: readonly Registers[], key: string): Register => {
-  if (objects.length === 1) return objects[0]!.get(key) ?? NOBODY
-  return objects.flatMap((registers) => registers.get(key) ?? NOBODY)
+  if (objects.length === 1) return objects[0]!.get(key) ?? NO_OPS
+  return objects.flatMap((registers) => registers.get(key) ?? NO_OPS)
 }
 
 /**
- * The limit of maps that are shown as one, the latest first. It is far above the number of concurrent writers, and low
+ * The most maps that are merged, counting from the latest. It is far above the number of concurrent writers, and low
  * enough that a peer cannot make each read take seconds.
  */
 export const MAX_AS_ONE = 64
@@ -63,15 +66,15 @@ const mergedWith = (top: LiveMap, live: Register): readonly LiveMap[] => {
   for (let at = live.length - 2; at >= 0 && maps.length < MAX_AS_ONE; at--) {
     const other = live[at]!
     if (!isMap(other) || !other.value.isFresh || isList(other) !== isList(top)) continue
-    const making = makingOf(other)
-    if (maps.every((map) => makingsAgree(makingOf(map), making))) maps.push(other)
+    const initial = initialContentOf(other)
+    if (maps.every((map) => initialContentsAgree(initialContentOf(map), initial))) maps.push(other)
   }
   return maps
 }
 
 /**
- * The visible scalar. A counter in several maps that are shown as one is the sum of all increments, if it started at
- * the same value in each, so that concurrently created carts lose nothing.
+ * Returns the visible scalar. If a counter started at the same value in several merged maps, the increments of all of
+ * them add up, so that concurrently created carts lose nothing.
  */
 export const scalarAt = (objects: readonly Registers[], key: string, top: LiveOp): Scalar =>
   objects.length === 1 || !isCounter(top) ? liveValue(top) : shownCount(sumAt(objects, key, top))

@@ -1,6 +1,6 @@
 /**
- * Builds the view of a document: the plain, frozen data that callers see. The store caches one view for each session.
- * After a write, it derives the next view from the previous one, so that unchanged objects are shared.
+ * Builds the view of a document: the plain, frozen data that callers read. After a change, the new view is derived from
+ * the previous one, so that unchanged objects are shared and not rebuilt.
  */
 
 import { elementsOf, keysIn, registersOf, searchIn, VALUE } from './arrays/list.js'
@@ -14,13 +14,11 @@ import { type Data, fromScalar, isShareable, thaw, type Value } from './value.js
 /** The visible data: frozen, with sorted keys, and the same in every region. */
 export interface View {
   readonly data: Data
-  /**
-   * True if it can be given to several callers, because it contains no `Date` or `Uint8Array`, which cannot be frozen.
-   */
+  /** True if several callers can share it, because it has no `Date` or `Uint8Array`, which cannot be frozen. */
   readonly shareable: boolean
 }
 
-/** Builds a view from scratch, which decodes the whole document. */
+/** Builds the data from the registers. */
 export const materialize = (fold: Fold): View => {
   const whole = wholeIn(fold.registers)
   if (whole) {
@@ -59,7 +57,7 @@ interface Building {
   shareable: boolean
 }
 
-/** @param objects the registers of the maps that are shown as one, the latest first */
+/** @param objects the registers of the merged maps, the latest first */
 const build = (objects: readonly Registers[], building: Building): Data => {
   const out: Record<string, Value> = {}
   for (const key of [...keysIn(objects)].sort()) {
@@ -69,7 +67,7 @@ const build = (objects: readonly Registers[], building: Building): Data => {
   return Object.freeze(out)
 }
 
-/** Returns an element's value from the previous view, or undefined if it has to be built. */
+/** Returns an element's value from the previous view, if the element is unchanged. */
 type Known = (id: string, lists: readonly LiveMap[]) => Value | undefined
 
 const valueAt = (objects: readonly Registers[], key: string, building: Building, known?: Known): Value | undefined => {
@@ -83,7 +81,7 @@ const valueAt = (objects: readonly Registers[], key: string, building: Building,
   return value
 }
 
-/** Returns the visible value of a key. */
+/** The visible value of a key. */
 export const valueIn = (objects: readonly Registers[], key: string): Value | undefined =>
   valueAt(objects, key, { shareable: true })
 
@@ -138,7 +136,7 @@ const derive = (data: Data, before: Registers, after: Registers, building: Build
   return Object.freeze(out)
 }
 
-/** Returns a lookup for the elements of an array whose operations are unchanged in the new lists. */
+/** Returns a lookup for the elements of the previous array whose operations have not changed. */
 const unchangedIn = (array: Value | undefined, before: readonly LiveMap[] | undefined): Known | undefined => {
   const ids = Array.isArray(array) ? elementIdsOf(array) : undefined
   if (ids === undefined || before === undefined) return undefined
@@ -150,7 +148,7 @@ const unchangedIn = (array: Value | undefined, before: readonly LiveMap[] | unde
       : undefined
 }
 
-/** A scalar that replaced another one or filled an empty field. Each object on its path consists of one map. */
+/** A scalar that a fast path has set. No object on its path consists of merged maps. */
 export interface FieldSet {
   /** Keys from the top down. */
   readonly path: readonly string[]

@@ -254,7 +254,7 @@ export const MUTATIONS: readonly SeededBug[] = [
     'mix-users-who-disagree',
     'maps created concurrently show as one even if they disagree',
     'core/dist/document/live.js',
-    'if (other !== undefined && !makingsAgree(made, other))',
+    'if (other !== undefined && !initialContentsAgree(made, other))',
     'if (false)',
     200,
   ),

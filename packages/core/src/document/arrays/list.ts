@@ -1,6 +1,9 @@
 /**
- * A list is a map with a mark under the empty key. Each element is a map under its id, with a position and a value.
- * Removing an element deletes its key, so a list keeps no tombstones, and a concurrent move or edit goes with it.
+ * The layout of a list, which is how a document stores an array whose elements merge one by one (ADR 46).
+ *
+ * A list is a map with a tag under the empty key. Each element is a map under the element's id, with a position and a
+ * value. Removing an element deletes its key, so a list keeps no tombstones, and a concurrent move or edit of that
+ * element is dropped.
  */
 
 import type { Change, Op, OpId } from '../automerge/op.js'
@@ -20,11 +23,11 @@ export interface Element {
   readonly id: string
   readonly position: string
   readonly maps: readonly LiveMap[]
-  /** Its place among the visible elements. */
+  /** Its index among the visible elements. */
   index: number
 }
 
-/** The visible elements in order. @param lists the lists that are shown as one */
+/** Returns the visible elements in order. @param lists concurrently created lists that are merged into one */
 export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
   const objects = registersOf(lists)
   const elements: Element[] = []
@@ -82,10 +85,10 @@ export const idsOf = (array: readonly unknown[]): readonly string[] =>
 /** Larger arrays stay one value, because each write to a list reads all of its operations. */
 const MAX_ELEMENTS = 2_048
 const MAX_VALUES = 8_192
-/** A list takes two levels of maps, so this stays below their limit. */
+/** Each level of lists takes two levels of maps, so this stays below `MAX_MAP_DEPTH`. */
 const MAX_DEPTH = 64
 
-/** True if an array can be a list. Its values need not be valid. */
+/** True if an array is small and shallow enough to be stored as a list. This does not validate its values. */
 export const fitsList = (array: readonly unknown[], path: Pointer, maxKeyBytes = Number.POSITIVE_INFINITY): boolean => {
   let left = MAX_VALUES
   const fits = (value: unknown, depth: number): boolean => {
@@ -102,7 +105,9 @@ export const fitsList = (array: readonly unknown[], path: Pointer, maxKeyBytes =
 /** The maps and scalars of an element of a stored array. */
 export const contentOfElement = (value: unknown): Content => contentOf(value, '', { maxDepth: MAX_DEPTH })
 
-/** The change that converts an array. It depends only on the array's operation, so all regions make the same. */
+/**
+ * Builds the change that converts an array. It depends only on the array's operation, so all regions build the same.
+ */
 export const conversionOf = (obj: OpId | undefined, key: string, array: LiveOp, values: readonly unknown[]): Change => {
   const [actor, startOp] = [converterOf(array), array.counter + 1]
   const ops: Op[] = []

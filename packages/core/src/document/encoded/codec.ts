@@ -1,7 +1,6 @@
 /**
- * Encodes and decodes the document in a record (SPEC.md). Actors are stored once, in a table, and referred to by index.
- * Bytes from a disk or a peer are validated in full. In bytes that were validated before, the elements of lists stay
- * encoded until they are read, and unchanged ones are copied into the next record as bytes.
+ * Encodes and decodes the document inside a record (the layout is in SPEC.md). An encoded document has a table of
+ * actors, its heads, and the fields of its root map. Heads and operations refer to actors by their index in the table.
  */
 import { afterUint, ByteReader, type ByteWriter, uintAt } from '../../encoding/bytes.js'
 import { POSITION, VALUE } from '../arrays/list.js'
@@ -10,7 +9,7 @@ import { compareOpIds, isInteger } from '../automerge/op.js'
 import { MAX_COUNTER } from '../automerge/operation-columns.js'
 import { type Fold, type Head, MAX_MAP_DEPTH, type Seen } from '../fold.js'
 import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from '../live.js'
-import { hasListTag, isMap, isOfMaking, liveOp, MapNode, NOTHING_LOST, nameOf, TAG_KEY } from '../live.js'
+import { hasListTag, isInitialOp, isMap, liveOp, MapNode, NOTHING_LOST, nameOf, TAG_KEY } from '../live.js'
 import { internSegment, segmentFault } from '../pointer.js'
 import { scalarFault } from '../value.js'
 import { DocumentCursor } from './cursor.js'
@@ -25,7 +24,7 @@ export interface DocumentLimits {
   readonly maxKeyBytes: number
 }
 
-/** Decodes a document that was checked before. The elements of its lists stay bytes until they are read. */
+/** Decodes a document that was validated before. The elements of its lists are decoded on first access. */
 export const decodeDocument = (bytes: Uint8Array): Fold =>
   readDocument(
     new ByteReader(bytes, 'RECORD_INVALID'),
@@ -53,20 +52,20 @@ const wordAt = (bytes: Uint8Array, at: number): number =>
   (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
 
 export const writeDocument = (out: ByteWriter, fold: Fold): void => {
-  const indexes = new Map<ActorId, number>()
+  const actorIndexes = new Map<ActorId, number>()
   out.uint(fold.seen.size)
   for (const [actor, seen] of fold.seen) {
-    indexes.set(actor, indexes.size)
+    actorIndexes.set(actor, actorIndexes.size)
     out.hex(actor).uint(seen.seq).uint(seen.maxOp)
   }
   out.uint(fold.heads.length)
-  for (const head of fold.heads) out.uint(indexes.get(head.actor)!).uint(head.seq).hex(head.hash)
-  writeRegisters(out, fold.registers, indexes)
+  for (const head of fold.heads) out.uint(actorIndexes.get(head.actor)!).uint(head.seq).hex(head.hash)
+  writeRegisters(out, fold.registers, actorIndexes)
 }
 
-const writeRegisters = (out: ByteWriter, registers: Registers, indexes: ActorIndexes, map?: LiveMap): void => {
+const writeRegisters = (out: ByteWriter, registers: Registers, actorIndexes: ActorIndexes, map?: LiveMap): void => {
   out.uint(registers.size)
-  // Neighbours that are still bytes are copied together.
+  // Adjacent elements that are still encoded are copied in one piece.
   let first: EncodedNode | undefined
   let last: EncodedNode | undefined
   registers.forEach((register, key) => {
@@ -74,10 +73,10 @@ const writeRegisters = (out: ByteWriter, registers: Registers, indexes: ActorInd
     if (node instanceof EncodedNode && last?.precedes(node)) last = node
     else {
       first?.copyTo(out, last!)
-      first = last = node instanceof EncodedNode && node.fits(indexes) ? node : undefined
+      first = last = node instanceof EncodedNode && node.fits(actorIndexes) ? node : undefined
       if (first) return
       out.text(key).uint(register.length)
-      for (const op of register) writeOp(out, op, indexes, map)
+      for (const op of register) writeOp(out, op, actorIndexes, map)
     }
   })
   first?.copyTo(out, last!)
@@ -86,17 +85,20 @@ const writeRegisters = (out: ByteWriter, registers: Registers, indexes: ActorInd
 /** The index of each actor in the table. */
 type ActorIndexes = ReadonlyMap<ActorId, number>
 
-/** @param trusted a cursor on the same bytes, given only if they were validated before */
+/** Reads a document, and validates it unless `trusted` is given: a cursor on the same, already validated bytes. */
 export const readDocument = (from: ByteReader, { maxKeyBytes }: DocumentLimits, trusted?: DocumentCursor): Fold => {
   const { actors, seen, heads } = readFrontier(from)
   const reading: DocumentReading = { actors, seen, maps: trusted ? undefined : new Set(), maxKeyBytes, trusted }
   return { seen, heads, registers: readRegisters(from, reading, ROOT) }
 }
 
-/** The map of a list element, or of its value, whose fields are decoded on first access. */
+/**
+ * A list element, or its value, whose fields stay encoded until they are accessed. An edit of a list therefore decodes
+ * and encodes only the elements that it changes.
+ */
 class EncodedNode extends MapNode {
   readonly #reading: DocumentReading
-  readonly #parent: ParentMap
+  readonly #within: EnclosingMap
   /** The offsets of its key, of its fields, and of their end. */
   readonly #keyAt: number
   readonly #from: number
@@ -108,15 +110,15 @@ class EncodedNode extends MapNode {
   constructor(
     from: ByteReader,
     reading: DocumentReading,
-    parent: ParentMap,
+    within: EnclosingMap,
     keyAt: number,
     isFresh: boolean,
     lost: LostMap,
   ) {
-    super(undefined, isFresh, parent.end, lost)
+    super(undefined, isFresh, within.end, lost)
     const cursor = reading.trusted!
     this.#reading = reading
-    this.#parent = parent
+    this.#within = within
     this.#keyAt = keyAt
     this.#from = from.offset
     cursor.at = from.offset
@@ -144,7 +146,7 @@ class EncodedNode extends MapNode {
         if (this.#registers) return this.#registers
         const from = new ByteReader(this.#reading.trusted!.bytes, 'RECORD_INVALID')
         from.skip(this.#from)
-        this.#registers = readRegisters(from, this.#reading, this.#parent)
+        this.#registers = readRegisters(from, this.#reading, this.#within)
         return this.#registers
       },
     })
@@ -162,9 +164,9 @@ class EncodedNode extends MapNode {
     return this.#position
   }
 
-  /** False if an actor has another index in the new table, so that the bytes cannot be copied. */
-  fits(indexes: ActorIndexes): boolean {
-    return this.#reading.actors.every((actor, at) => indexes.get(actor) === at)
+  /** True if the bytes can be copied as they are, because the actors still have the same indexes. */
+  fits(actorIndexes: ActorIndexes): boolean {
+    return this.#reading.actors.every((actor, at) => actorIndexes.get(actor) === at)
   }
 
   precedes(next: EncodedNode): boolean {
@@ -177,7 +179,7 @@ class EncodedNode extends MapNode {
   }
 }
 
-/** Returns the changes that an encoded document includes. The document must have been validated before. */
+/** Reads only which changes an encoded document includes. The bytes must have been validated before. */
 export const frontierIn = (bytes: Uint8Array): Pick<Fold, 'seen' | 'heads'> =>
   readFrontier(new ByteReader(bytes, 'RECORD_INVALID'))
 
@@ -214,17 +216,17 @@ interface DocumentReading {
 }
 
 /** The map that is being read. */
-interface ParentMap {
+interface EnclosingMap {
   readonly counter: number
   readonly actor: ActorId
-  /** The last operation of the change that created it. */
+  /** The last operation of the change that created the map. */
   end: number
   readonly time: number
   readonly depth: number
 }
-const ROOT: ParentMap = { counter: 0, actor: '', end: 0, time: 0, depth: 0 }
+const ROOT: EnclosingMap = { counter: 0, actor: '', end: 0, time: 0, depth: 0 }
 
-const readRegisters = (from: ByteReader, reading: DocumentReading, parent: ParentMap): Registers => {
+const readRegisters = (from: ByteReader, reading: DocumentReading, within: EnclosingMap): Registers => {
   const registers = new Map<string, Register>()
   let isList = false
   for (let count = from.uint(from.left); count > 0; count--) {
@@ -232,7 +234,7 @@ const readRegisters = (from: ByteReader, reading: DocumentReading, parent: Paren
     const key = readKey(from, reading)
     if (!reading.trusted && registers.has(key)) from.fail('a field appears twice')
     const staysBytes = reading.trusted && (isList || key === VALUE)
-    registers.set(key, readRegister(from, reading, parent, staysBytes ? keyAt : undefined))
+    registers.set(key, readRegister(from, reading, within, staysBytes ? keyAt : undefined))
     if (key === TAG_KEY) isList = hasListTag(registers)
   }
   return registers
@@ -243,22 +245,22 @@ const readKey = (from: ByteReader, { maxKeyBytes, trusted }: DocumentReading): s
   return trusted ? text : (internSegment(text) ?? from.fail(segmentFault(text)!))
 }
 
-/** @param keyAt the offset of the key, if a map that is its only value stays bytes */
-const readRegister = (from: ByteReader, reading: DocumentReading, parent: ParentMap, keyAt?: number): Register => {
+/** @param keyAt the offset of the key, given if a map that is its only value may stay encoded */
+const readRegister = (from: ByteReader, reading: DocumentReading, within: EnclosingMap, keyAt?: number): Register => {
   const count = from.uint(from.left)
   if (count === 0) from.fail('a field has no value')
-  const register = [readOp(from, reading, parent, count === 1 ? keyAt : undefined)]
+  const register = [readOp(from, reading, within, count === 1 ? keyAt : undefined)]
   for (let index = 1; index < count; index++) {
-    const op = readOp(from, reading, parent)
+    const op = readOp(from, reading, within)
     if (compareOpIds(register[index - 1]!, op) >= 0) from.fail('the operations are not in order')
     register.push(op)
   }
   return register
 }
 
-const writeOp = (out: ByteWriter, op: LiveOp, indexes: ActorIndexes, map: LiveMap | undefined): void => {
-  out.uint(indexes.get(op.actor)!).uint(op.counter)
-  if (op.time !== (map && isOfMaking(map, op) ? map.time : 0)) out.u8(TIMED).uint(op.time)
+const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes, map: LiveMap | undefined): void => {
+  out.uint(actorIndexes.get(op.actor)!).uint(op.counter)
+  if (op.time !== (map && isInitialOp(map, op) ? map.time : 0)) out.u8(TIMED).uint(op.time)
   if (isMap(op)) {
     const node = op.value
     const { isFresh, end, lost } = node
@@ -267,25 +269,25 @@ const writeOp = (out: ByteWriter, op: LiveOp, indexes: ActorIndexes, map: LiveMa
       .u8(isFresh ? 1 : 0)
       .uint(end - op.counter)
     writeLost(out, lost)
-    writeRegisters(out, node.registers, indexes, op)
+    writeRegisters(out, node.registers, actorIndexes, op)
     return
   }
   writeScalar(out, op.value as Scalar)
   if (!isInteger(op.value)) return
   out.uint(op.increments?.size ?? 0)
-  for (const [actor, by] of op.increments ?? []) out.uint(indexes.get(actor)!).int(by)
+  for (const [actor, by] of op.increments ?? []) out.uint(actorIndexes.get(actor)!).int(by)
 }
 
-const readOp = (from: ByteReader, reading: DocumentReading, parent: ParentMap, keyAt?: number): LiveOp => {
+const readOp = (from: ByteReader, reading: DocumentReading, within: EnclosingMap, keyAt?: number): LiveOp => {
   const { actors, seen } = reading
   const actor = actors[from.uint()] ?? from.fail('an unknown actor')
   const { maxOp } = seen.get(actor)!
   const counter = from.uint()
-  // Also in the root, because peers refuse a change that overwrites an operation 0.
-  if (counter <= parent.counter) from.fail('an operation is not later than the map that it is in')
+  // This also applies in the root, because peers refuse a change that overwrites an operation with number 0.
+  if (counter <= within.counter) from.fail('an operation is not later than the map that it is in')
   if (counter > maxOp) from.fail('an operation is ahead of its actor')
   let type = from.u8()
-  let time = actor === parent.actor && counter <= parent.end ? parent.time : 0
+  let time = actor === within.actor && counter <= within.end ? within.time : 0
   if (type === TIMED) {
     const implied = time
     time = from.uint()
@@ -295,7 +297,7 @@ const readOp = (from: ByteReader, reading: DocumentReading, parent: ParentMap, k
   if (type === SCALAR.map) {
     if (reading.maps && reading.maps.size === reading.maps.add(nameOf({ counter, actor })).size)
       from.fail('a map appears twice')
-    const node = readMap(from, reading, { counter, actor, end: maxOp, time, depth: parent.depth + 1 }, keyAt)
+    const node = readMap(from, reading, { counter, actor, end: maxOp, time, depth: within.depth + 1 }, keyAt)
     return liveOp(counter, actor, node, undefined, time)
   }
   const value = readScalar(from, type, reading.trusted !== undefined)
@@ -309,8 +311,8 @@ const readOp = (from: ByteReader, reading: DocumentReading, parent: ParentMap, k
   return liveOp(counter, actor, value, increments, time)
 }
 
-/** @param map its `end` is the last operation of its actor, until the real one has been read */
-const readMap = (from: ByteReader, reading: DocumentReading, map: ParentMap, keyAt: number | undefined): MapNode => {
+/** @param map its `end` is the last operation of its actor at first, and is set to the stored value here */
+const readMap = (from: ByteReader, reading: DocumentReading, map: EnclosingMap, keyAt: number | undefined): MapNode => {
   if (map.depth > MAX_MAP_DEPTH) from.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
   const isFresh = from.flag()
   const end = map.counter + from.uint(MAX_COUNT)
@@ -321,7 +323,7 @@ const readMap = (from: ByteReader, reading: DocumentReading, map: ParentMap, key
   return new MapNode(readRegisters(from, reading, map), isFresh, end, lost)
 }
 
-/** A key is followed by 1 if its value is a map, otherwise by 0 and a hash. */
+/** Writes the overwritten initial values of a map. Each key is followed by 1 and a map, or by 0 and a hash. */
 const writeLost = (out: ByteWriter, lost: LostMap): void => {
   out.uint(lost.size)
   for (const [key, one] of lost) {

@@ -1,6 +1,6 @@
 /**
- * Walks over an encoded document without decoding it. Splicing uses it to find the fields that a change sets, and the
- * decoder to skip the elements of lists. SPEC.md describes the layout.
+ * Walks an encoded document to find actors, heads and fields without decoding it. The fast paths in splice.ts and
+ * text.ts use it to change a field in place. It validates nothing, so the bytes must be trusted.
  */
 
 import { hexAt } from '../../encoding/hex.js'
@@ -12,30 +12,30 @@ export interface MapPosition {
   readonly counter: number
   /** The index of its actor in the table. */
   readonly actor: number
-  /** The last operation of the change that made it. */
+  /** The last operation of the change that created it. */
   readonly end: number
   readonly parent: MapPosition | undefined
-  /** The position and length of the key that holds it. */
+  /** The offset and length of the key that holds it. */
   readonly keyAt: number
   readonly keyLength: number
-  /** True if it and all maps around it are the only values under their keys. */
+  /** True if it and all enclosing maps are the only values under their keys. */
   readonly isAlone: boolean
   readonly depth: number
-  /** Set when the walk reaches the tag of a list among its fields. */
+  /** Known once its fields have been visited. */
   isList: boolean
 }
 
-/** The position of a map's fields. */
+/** The offsets of a map's fields. */
 export interface FieldsPosition {
   readonly map: MapPosition | undefined
-  /** The position of their count. */
+  /** The offset of the number of fields. */
   readonly countAt: number
   readonly count: number
   readonly firstAt: number
   endAt: number
 }
 
-/** The operations of a field, with details of the last one. */
+/** The offsets of a field's operations, with the actor, counter and type of the last one. */
 export interface FieldPosition {
   readonly keyAt: number
   readonly keyLength: number
@@ -50,12 +50,12 @@ export interface FieldPosition {
 export interface FieldVisitor {
   /** Returns true if the visitor needs this field. */
   wants: (keyAt: number, keyLength: number, map: MapPosition | undefined) => boolean
-  field: (position: FieldPosition, map: MapPosition | undefined) => void
+  field: (place: FieldPosition, map: MapPosition | undefined) => void
   /** Called after the last field of a map. */
-  fields: (position: FieldsPosition) => void
+  fields: (place: FieldsPosition) => void
 }
 
-/** A read position in a document. It checks no bounds, so the document must have been validated before. */
+/** A read position in an encoded document that was validated before. */
 export class DocumentCursor {
   readonly bytes: Uint8Array
   at = 0
@@ -93,7 +93,7 @@ export class DocumentCursor {
     }
   }
 
-  /** Reads the type of a value, and the time before it. */
+  /** Reads the type of a value, and the time that may precede it. */
   type(): number {
     const type = this.bytes[this.at++]!
     if (type !== TIMED) return type
@@ -155,13 +155,13 @@ export class DocumentCursor {
       visitor.field({ keyAt, keyLength, count, opsAt, endAt: this.at, actor, counter, type }, map)
   }
 
-  /** True if the next field has this key of one letter, and one operation. */
+  /** True if the next field has this one-letter key and exactly one operation. */
   isSingleAt(key: string): boolean {
     const { bytes, at } = this
     return bytes[at] === 1 && bytes[at + 1] === key.charCodeAt(0) && bytes[at + 2] === 1
   }
 
-  /** Advances to the first value of the next field, and returns its type. */
+  /** Moves to the first value of the next field, and returns its type. */
   skipToValue(): number {
     this.#skipBytes()
     // The count of operations, the actor and the counter.
@@ -169,7 +169,7 @@ export class DocumentCursor {
     return this.type()
   }
 
-  /** Skips `count` fields. By default, it reads the count first, and so skips a whole map. */
+  /** Skips `count` fields. By default it reads the count first, and so skips a whole map. */
   skipFields(count = this.uint()): void {
     for (let fields = count; fields > 0; fields--) {
       this.#skipBytes()
