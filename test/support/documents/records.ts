@@ -8,10 +8,11 @@ import type {
   IdleDeadline,
   Limit,
   LiveRecord,
+  Registers,
   SessionRecord,
   Stamp,
 } from '@sojourn/core/internal'
-import { END_REASONS, encodeDetails, openLease, withCutoff } from '@sojourn/core/internal'
+import { END_REASONS, encodeDetails, isMap, openLease, withCutoff } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { mapWorlds } from './map-worlds.js'
 import { type World, worlds } from './worlds.js'
@@ -164,3 +165,17 @@ export const records: fc.Arbitrary<Records> = fc
         : { kind: 'ended', end }
     }),
   }))
+
+/** Decodes every map, because `toEqual` does not see the getter behind which an encoded map keeps its registers. */
+const decoded = (registers: Registers): unknown =>
+  new Map(
+    [...registers].map(([key, register]) => [
+      key,
+      register.map((op) =>
+        isMap(op) ? { ...op, value: { ...op.value, registers: decoded(op.value.registers) } } : op,
+      ),
+    ]),
+  )
+
+/** Returns a document in a form that `toEqual` compares in full. */
+export const comparable = (fold: Fold) => ({ ...fold, registers: decoded(fold.registers) })

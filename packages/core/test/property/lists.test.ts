@@ -24,6 +24,7 @@ import {
   meet,
   START,
 } from '../../../../test/support/documents/list-world.js'
+import { comparable } from '../../../../test/support/documents/records.js'
 import { runs } from '../../../../test/support/runs.js'
 import { type Seeded, seeded } from '../../../../test/support/seeded.js'
 
@@ -58,7 +59,7 @@ const expectAgreement = (regions: readonly ListRegion[]): void => {
     expect(data).toEqual(regions[0]!.data)
     const stored = decodeRecord(bytes, DEFAULT_LIMITS)
     expect(stored.kind === 'live' && materialize(stored.document).data).toEqual(data)
-    expect(record.document.registers).toEqual(regions[0]!.record.document.registers)
+    expect(comparable(record.document).registers).toEqual(comparable(regions[0]!.record.document).registers)
     expect(Buffer.compare(encodeRecord(stored), bytes)).toBe(0)
   }
 }

@@ -14,28 +14,14 @@ import {
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { newRecordOf } from '../../../../test/support/documents/records.js'
+import { comparable, newRecordOf } from '../../../../test/support/documents/records.js'
 import { type Author, worlds } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
-import type { Fold } from '../../src/document/fold.js'
-import { isMap, type Registers } from '../../src/document/live.js'
 
 const ACTOR = '0a'.repeat(16)
 const KEY = '0b'.repeat(16)
 const recordOf = ({ fold }: Author): LiveRecord => newRecordOf(fold, ACTOR)
 const rested = (record: LiveRecord): RestingRecord => resting(record, encodeRecord(record)) as RestingRecord
-
-/** Decodes every map, because `toEqual` does not see the getter behind which an encoded map keeps its registers. */
-const decoded = (registers: Registers): unknown =>
-  new Map(
-    [...registers].map(([key, register]) => [
-      key,
-      register.map((op) =>
-        isMap(op) ? { ...op, value: { ...op.value, registers: decoded(op.value.registers) } } : op,
-      ),
-    ]),
-  )
-const comparable = (fold: Fold) => ({ ...fold, registers: decoded(fold.registers) })
 
 describe('a record that is kept as bytes', () => {
   test('[CONV-1] has the same document, version, encoding and joins as the decoded record', () => {
