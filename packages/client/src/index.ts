@@ -36,7 +36,7 @@ const connectOverSocket = async (options: ClientOptions): Promise<Client> => {
   }
 }
 
-/** Looks at unchecked options. */
+/** Inspects the options before they are validated. */
 const isForFetch = (options: ClientOptions | FetchOptions | undefined): options is FetchOptions =>
   /^https?:/i.test(options?.url ?? options?.urls?.[0] ?? '')
 
@@ -51,7 +51,7 @@ const clientOf = (settings: ClientSettings): Client => new Client(settings.timeo
 /**
  * @internal Creates a client that connects to another process of its region. Its near cache never shows a state older
  * than one that any process has answered.
- * @param openMarks opens the file in which that process marks changed sessions
+ * @param openMarks opens the file of version stamps of that process
  * @example const sessions = openProcessClient({ url, whenUnavailable: 'wait', nearCache: true })
  */
 export const openProcessClient = (options: ClientOptions, openMarks?: ClientSettings['openMarks']): Client => {
