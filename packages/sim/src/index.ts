@@ -1,4 +1,8 @@
-/** The entry point of `@sojourn/sim`. */
+/**
+ * The entry point of `@sojourn/sim`, the deterministic simulator. A *world* is one simulated run of real regions, a
+ * *plan* is its script of calls and faults, and *checkers* test its history against SPEC.md. Tests of other packages
+ * and the nemesis, which tests real processes, import these parts.
+ */
 export { AIMED_BUGS, aimedAt } from './bugs/aims.js'
 export { ALL_MUTATIONS, tryMutation } from './bugs/mutants.js'
 export { type FoundWorld, MUTATIONS, type SourceEdit } from './bugs/mutations.js'

@@ -1,4 +1,8 @@
-/** The command `npm run sim`. */
+/**
+ * The command `npm run sim`. It runs many worlds (simulated runs, one for each seed) on worker threads. When one breaks
+ * a rule of SPEC.md, it shrinks the world's plan of calls and faults, and prints a transcript. The same file is the
+ * entry point of the workers.
+ */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { performance } from 'node:perf_hooks'
@@ -64,7 +68,7 @@ const OPTIONS = {
   help: { type: 'boolean' },
 } as const
 
-// Simulated users lose edits on purpose.
+// Simulated users lose edits on purpose, so the product's warnings about that are silenced.
 process.removeAllListeners('warning')
 
 class UsageError extends Error {}
@@ -76,7 +80,7 @@ const count = (value: string | undefined, name: string, otherwise: number): numb
   return number
 }
 
-/** A thread's report about a world. */
+/** A worker's report on one world. */
 interface Report {
   readonly seed: number
   readonly failed: boolean
@@ -172,7 +176,7 @@ const mutate = async (jobs: number): Promise<number> => {
   return allCaught ? 0 : 1
 }
 
-/** These worlds are small, so one thread is enough. */
+/** Runs worlds that draw their steps as they go. They are small, so one thread is enough. */
 const playStories = async (kind: StoryKind, from: number, seeds: number): Promise<number> => {
   for (let seed = from; seed < from + seeds; seed++) {
     const { violations } = await STORIES[kind](seed)
@@ -191,7 +195,9 @@ const replayStory = async (kind: StoryKind, seed: number): Promise<number> => {
   return violations.length === 0 ? 0 : 1
 }
 
-/** The seed of a plan decides latencies and the order of events, but not its steps. */
+/**
+ * Replays a stored plan under up to `schedules` seeds. The seed decides latencies and event order, but not the steps.
+ */
 const replayStored = async (file: string, schedules: number): Promise<number> => {
   const { plan } = JSON.parse(readFileSync(file, 'utf8')) as FoundWorld
   let result = await runPlan(plan)
@@ -206,7 +212,7 @@ const show = (result: RunResult): number => {
   return result.violations.length === 0 ? 0 : 1
 }
 
-/** Prints the details that are needed to find the bug. */
+/** Reruns and shrinks a failing plan, and prints its steps, transcript and violations. */
 const explain = async (plan: Plan, asFound: boolean): Promise<RunResult> => {
   const { seed } = plan
   const found = await runPlan(plan)

@@ -1,4 +1,7 @@
-/** Plays a plan and lets its world settle. */
+/**
+ * Runs one world (a simulated run of real regions) through its phases: play the plan's calls and faults, heal
+ * everything, wait for the regions to converge, let all sessions expire, and check the history against SPEC.md.
+ */
 
 import { MoveWorld } from './moves/world.js'
 import { ProcessWorld } from './processes/world.js'
@@ -8,7 +11,7 @@ import type { Plan } from './world/plan.js'
 import { judge, type RunResult } from './world/result.js'
 import type { World } from './world/world.js'
 
-/** Rounds of one second for regions to agree after all repairs. */
+/** The most one-second rounds that regions may need to converge after all repairs. */
 const MAX_ROUNDS = 90
 
 const worldOf = (plan: Plan): World => {
@@ -17,7 +20,7 @@ const worldOf = (plan: Plan): World => {
   return processes.rollouts ? new MoveWorld(plan, processes) : new ProcessWorld(plan, processes)
 }
 
-/** Plays the plan, and judges what happened. An error that the world throws counts as a violation of the rule `crash`. */
+/** Plays the plan and checks its history. An error that the world throws counts as a violation of the rule `crash`. */
 export const runPlan = async (plan: Plan): Promise<RunResult> => {
   const world = worldOf(plan)
   const { time, trace } = world
@@ -64,7 +67,7 @@ const play = async (world: World): Promise<Pick<RunResult, 'violations'> & { rea
   return { violations: judge(world.history({ settled, unsettled, afterwards })), rounds: rounds ?? MAX_ROUNDS }
 }
 
-/** Waits until all sessions and tombstones have expired. */
+/** Waits until all sessions and tombstones have expired, and returns the state of each region. */
 const passing = async (world: World): Promise<FinalState[]> => {
   // Allows for clock errors and the interval between scans.
   await world.time.advance(world.keptMs + 30_000)

@@ -1,4 +1,7 @@
-/** Plays transcripts of single situations. */
+/**
+ * Runs scenarios: handwritten text files, such as those in test/scenarios, that script one situation on simulated
+ * regions. A file holds both the commands and their expected output, so a test plays it and compares the text.
+ */
 import { type Duration, parseDuration, type Session } from '@sojourn/core/internal'
 import { isSojournError, type Replica } from '@sojourn/replica'
 import { waysBetween } from './machine/network.js'
@@ -12,18 +15,19 @@ type Data = { [name: string]: unknown }
 export class ScenarioError extends Error {}
 
 /**
- * Plays a scenario and returns it with what each command came to. A line that starts with `> ` is a command, one that starts with `#` a
- * comment; any other is output, which is made anew. Commands, where `s` is a name for a session and `@majority` may follow a call:
+ * Plays a scenario, and returns its text with the actual output of each command. A line that starts with `> ` is a
+ * command, and one that starts with `#` is a comment. Any other line is output, and is regenerated. In the commands,
+ * `s` names a session, and `@majority` may follow a call:
  *
- *     regions eu us ap [idle=30s] [life=10m] [grace=5s]     first of all
+ *     regions eu us ap [idle=30s] [life=10m] [grace=5s]     must be the first command
  *     eu: create s {"user":"ada"} | get s | set s /cart/x 1 | remove s /cart/x | increment s /views 2
- *     eu: touch s | end s | rotate s t                      t: what it becomes
- *     eu: read s | save s /cart/x 1                         a slow request: what it read, and what it writes back on that ground
+ *     eu: touch s | end s | rotate s t                      t names the new id
+ *     eu: read s | save s /cart/x 1                         a slow request: reads, and later saves a changed copy
  *     cut us | cut us eu | one-way us eu | heal             one region from all others; a pair; one direction
  *     kill us | power us | start us | pause us | resume us
  *     wipe us | copy us | restore us | disk us full | disk us free | clock us +2s
  *     wait 10s | settle                                     settle: until all regions agree
- *     show s                                                what each region shows
+ *     show s                                                reads the session in every region
  */
 export const runScenario = async (text: string): Promise<string> => {
   let scenario: Scenario | undefined

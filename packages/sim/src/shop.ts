@@ -1,4 +1,4 @@
-/** The entry point `@sojourn/sim/shop`: the world of the demo page, which also runs in a browser. */
+/** The entry point `@sojourn/sim/shop`: the simulated tea shop behind the demo page, which also runs in a browser. */
 export type { Cargo } from './shop/cargo.js'
 export * from './shop/clicks.js'
 export type { Ledger, ReadResult, ShopWrite } from './shop/ledger.js'

@@ -1,4 +1,7 @@
-/** Reduces a failing plan. */
+/**
+ * Shrinks the plan (the list of calls and faults) of a failing simulated run, so that its transcript is short enough to
+ * debug.
+ */
 
 import { runPlan } from './run.js'
 import type { Plan, Step } from './world/plan.js'

@@ -1,4 +1,4 @@
-/** Sums up the results of many worlds. */
+/** Sums up the statistics of many simulated runs, and formats them for `npm run sim`. */
 import type { RunResult } from './world/result.js'
 
 export interface Totals {
@@ -7,7 +7,7 @@ export interface Totals {
   operations: number
   frames: number
   faults: { [fault: string]: number }
-  /** For worlds with apps. */
+  /** Counts of notable events, by description. */
   clients: { [what: string]: number }
   maxRounds: number
 }
@@ -34,13 +34,13 @@ export const addTotals = (sum: Totals, { totals }: Pick<RunResult, 'totals'>): v
 
 const thousands = (value: number): string => Math.round(value).toLocaleString('en-US')
 
-/** The progress line. */
+/** Formats the totals as one progress line. */
 export const showProgress = (sum: Totals, wallMs: number): string => {
   const faults = Object.values(sum.faults).reduce((all, count) => all + count, 0)
   return `${thousands(sum.seeds)} seeds, ${(sum.simulatedMs / 3_600_000).toFixed(1)} h simulated, ${thousands(sum.operations)} operations, ${thousands(faults)} faults, ${thousands(sum.simulatedMs / Math.max(1, wallMs))}× real time`
 }
 
-/** A Markdown table. */
+/** Formats the totals as a Markdown table. */
 export const showTotals = (sum: Totals, wallMs: number): string =>
   [
     '| | |',

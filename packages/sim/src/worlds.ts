@@ -1,4 +1,7 @@
-/** The kinds of random worlds. */
+/**
+ * The kinds of random worlds (simulated runs) that `npm run sim` and the tests can choose from. Most kinds draw a
+ * complete plan of calls and faults from a seed; *stories* draw their steps while they run.
+ */
 import { clientPlanOf } from './clients/swarm.js'
 import { runDirectories } from './directories/world.js'
 import { runEvents } from './events/world.js'
@@ -10,7 +13,7 @@ import { processPlanOf } from './processes/swarm.js'
 import type { Plan } from './world/plan.js'
 import { planOf } from './world/swarm.js'
 
-/** The plans in which seeded bugs are sought. Further kinds of faults leave them, and the known seeds, as they are. */
+/** The plans that are used to detect seeded bugs. New kinds of faults go into `PLANS`, so known seeds stay valid. */
 export const BASIC_PLANS = {
   regions: planOf,
   clients: clientPlanOf,
@@ -18,7 +21,7 @@ export const BASIC_PLANS = {
   moves: movePlanOf,
 } as const satisfies Record<string, (seed: number) => Plan>
 
-/** Draws the plan of a seed. */
+/** For each kind, the function that draws the plan of a seed. */
 export const PLANS: typeof BASIC_PLANS = {
   ...BASIC_PLANS,
   processes: (seed) => withChores(processPlanOf(seed)),
@@ -32,6 +35,6 @@ export const STORIES = { logins: runLogins, events: runEvents, directories: runD
 
 export type StoryKind = keyof typeof STORIES
 
-/** The flag of `npm run sim` for worlds like this one. */
+/** Returns the flag of `npm run sim` that selects this plan's kind of world. */
 export const flagOf = ({ clients, processes }: Plan): string =>
   clients ? '--clients ' : processes?.rollouts ? '--moves ' : processes ? '--processes ' : ''

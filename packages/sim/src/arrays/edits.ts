@@ -1,4 +1,7 @@
-/** The edits that users make to the array `list`, written the way apps write them. */
+/**
+ * The edits that simulated users make to the array `list` in their sessions, written the way apps write them. The
+ * effect of each edit is recorded, so that checkers/arrays.ts can test how concurrent edits merge.
+ */
 import type { ReplaceOptions, Session, SessionApi, UpdateOptions } from '@sojourn/core/internal'
 import type { ArrayDeed, ListElement, Operation, SessionData } from '../world/history.js'
 import type { ArrayEdit, OperationStep } from '../world/plan.js'
@@ -6,20 +9,20 @@ import type { ArrayEdit, OperationStep } from '../world/plan.js'
 type Draft = { list: { id: string; note?: string; count: number }[]; [register: string]: unknown }
 
 const DECLARED = { merge: ['/list'] }
-/** Without a declaration, these would replace the array. */
+/** These edits would replace the whole array unless the call lists it in `merge`. */
 const ONLY_IN_MERGE: readonly ArrayEdit[] = ['splice', 'sort', 'reverse']
 
 export const elementsOf = (n: number, length: number): ListElement[] =>
   Array.from({ length }, (_, index) => ({ id: `e${n}.${index}`, count: 0 }))
 
-/** One write of several fields. The one between them shifts the ids of its operations. */
+/** Sets `left` and `right` to one value. The varying number of fields between them shifts the operations' ids. */
 const setPair = (draft: Draft, n: number): void => {
   draft.left = `p${n}`
   for (let index = 0; index < n % 4; index++) draft[`middle${index}`] = `p${n}`
   draft.right = `p${n}`
 }
 
-/** Only `clear` replaces the array. Other assignments are declared, or keep one of its objects. */
+/** Applies an edit. Only `clear` replaces the array: other assignments use `merge`, or keep one of its objects. */
 const apply = (draft: Draft, edit: ArrayEdit, n: number, isDeclared: boolean): void => {
   const { list } = draft
   const added = elementsOf(n, 1 + (n % 3))
@@ -39,7 +42,7 @@ const apply = (draft: Draft, edit: ArrayEdit, n: number, isDeclared: boolean): v
   else list.push(...added)
 }
 
-/** Makes the edit, and notes its effect by comparing the array before and after. */
+/** Applies an edit, and records its effect by comparing the array before and after. */
 const record = (draft: Draft, op: Operation, edit: ArrayEdit, isDeclared: boolean): void => {
   const before = new Map(draft.list.map((element) => [element.id, { ...element }]))
   apply(draft, edit, op.n, isDeclared)
@@ -58,7 +61,10 @@ const record = (draft: Draft, op: Operation, edit: ArrayEdit, isDeclared: boolea
   op.array!.attempts.push(deed)
 }
 
-/** @param base set for a slow request, which edits data that it has read earlier */
+/**
+ * Makes the call for an array edit.
+ * @param base set for a slow request, which edits data that it read earlier
+ */
 export const editArray = (
   api: SessionApi,
   op: Operation,

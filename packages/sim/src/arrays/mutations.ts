@@ -1,4 +1,7 @@
-/** Bugs in arrays, in the order of writes, and in the switch of formats, which are put into the product on purpose. */
+/**
+ * Seeded bugs in arrays, in the order of writes, and in the switch of storage formats. Each is a deliberate edit of the
+ * compiled code, which the simulator must detect (see bugs/mutations.ts).
+ */
 import { mutation, type SeededBug } from '../bugs/mutations.js'
 
 export const ARRAY_MUTATIONS: readonly SeededBug[] = [

@@ -1,4 +1,7 @@
-/** Adds edits of arrays, and an upgrade to the format in which they merge, to a plan. They have their own random stream. */
+/**
+ * Adds array edits to a random plan (the script of a simulated run), and sometimes an upgrade to the storage format in
+ * which they merge. They have their own random stream, so the rest of the plan stays the same.
+ */
 
 import { Prng } from '../machine/prng.js'
 import {
@@ -10,7 +13,7 @@ import {
   type UpgradeStep,
 } from '../world/plan.js'
 
-/** Edits of arrays have numbers from here on. */
+/** The first step number of array edits. */
 const FIRST_STEP = 50_001
 /** The slot of the first session that lives through an upgrade. */
 const FIRST_SLOT = 300
@@ -22,7 +25,7 @@ export const withArrays = (plan: Plan): Plan => {
   const random = new Prng(`arrays ${plan.seed}`)
   const calls = plan.steps.filter((step): step is OperationStep => 'slot' in step)
   if (random.chance(0.4) || calls.length === 0) return plan
-  // A region that is held back could not return to those that have switched without it.
+  // A region that is limited to the old format could not rejoin regions that switched in its absence.
   const held = random.chance(0.3) && !plan.faults.includes('membership') ? drawHeld(random, plan) : []
   const upgrades = held.flatMap((region) => drawUpgrades(random, plan, region))
   const failover = random.chance(0.3) ? drawFailover(random, plan) : []
@@ -75,7 +78,7 @@ const drawFailover = (random: Prng, { regions, wires, processes, endsAt }: Plan)
 
 class Edits {
   readonly #random: Prng
-  /** The other calls of the plan, whose users, places and sessions the edits share. */
+  /** The other calls of the plan, whose users, regions and sessions the edits share. */
   readonly #calls: readonly OperationStep[]
   readonly #kinds: readonly ArrayEdit[]
   #n = FIRST_STEP
@@ -83,7 +86,7 @@ class Edits {
   constructor(random: Prng, calls: readonly OperationStep[]) {
     this.#random = random
     this.#calls = calls
-    // After a move, the order cannot be checked, and after a replacement, not that insertions are kept.
+    // Omits some edits in some plans: after a reordering the order cannot be checked, nor insertions after `clear`.
     const left = [...(random.chance(0.5) ? ['sort', 'reverse'] : []), ...(random.chance(0.7) ? ['clear'] : [])]
     this.#kinds = ARRAY_EDITS.filter((edit) => !left.includes(edit) && random.chance(0.8))
   }
@@ -100,7 +103,7 @@ class Edits {
     }
   }
 
-  /** Edits of one session from several places, close together. Slow requests read it first. */
+  /** Draws edits of one session by several users, close together in time. Slow requests read the session first. */
   burst({ slot, at }: Pick<OperationStep, 'slot' | 'at'>): OperationStep[] {
     const random = this.#random
     const spreadMs = random.pick([2, 50, 2_000])
@@ -111,7 +114,7 @@ class Edits {
     )
   }
 
-  /** A session whose array is written whole before the upgrade, during it, and then edited in the new format. */
+  /** Draws sessions whose array is written whole before and during the upgrade, and then edited in the new format. */
   around(upgrades: readonly UpgradeStep[]): OperationStep[] {
     const random = this.#random
     const last = Math.max(...upgrades.map(({ at }) => at))

@@ -1,4 +1,8 @@
-/** Situations that some seeded bugs need, and that only one random world in hundreds has. */
+/**
+ * Targeted plans for seeded bugs (deliberate edits of the product that the simulator must detect). Some bugs show in
+ * only one random run among hundreds, so this file scripts the situation that they need, or remembers the seed that
+ * last exposed them.
+ */
 
 import { waysBetween } from '../machine/network.js'
 import { AIMED_AT_MOVES, aimedAtMoves } from '../moves/aims.js'
@@ -33,14 +37,14 @@ const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ l
 
 const EVERYWHERE = { write: 'all', timeoutMs: 5_000 } as const
 
-/** The session ends while the last region is down, and its first calls follow the start closely. */
+/** Ends the session while the last region is down, and calls that region right after it has started. */
 const missedEnd = (_: Plan, last: string): Step[] => [
   fault(2_000, last, 'kill', 3_000),
   call(3_000, 'ap', 'end'),
   ...times(60, (at) => call(5_000 + 5 * at, last, at % 2 ? 'add' : 'get')),
 ]
 
-/** The steps after the creation of a session, by the name of the bug. */
+/** The steps that follow the creation of a session, by the name of the bug. */
 const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
   'serve-before-catching-up': missedEnd,
   'ask-only-who-is-linked': missedEnd,
@@ -49,14 +53,14 @@ const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
     ...times(8, (at) => call(3_000 + 200 * at, 'ap', 'add', EVERYWHERE)),
     call(6_000, last, 'get'),
   ],
-  // The links of ap fall silent, and break while its read waits.
+  // The links of ap stop delivering, and break while its read is waiting.
   'a-silent-region-counts': (plan) => [
     fault(2_000, 'ap', 'partition', 5_000, { ways: waysBetween(['ap'], plan.regions) }),
     call(2_010, 'eu', 'end', { write: 'majority', timeoutMs: 5_000 }),
     call(2_700, 'ap', 'get', { read: 'majority', timeoutMs: 5_000 }),
     { ...alone(plan, 'ap'), at: 2_800 },
   ],
-  // eu has the end from ap, and leaves it out on its link, because ap seems to be linked with the last region.
+  // eu receives the end from ap but does not relay it, because ap seems to be linked with the last region.
   'claim-without-needs': (_, last) => [
     fault(2_000, 'ap', 'one-way', 2_500, { ways: [`ap>${last}`] }),
     call(2_100, 'ap', 'end'),
@@ -81,7 +85,7 @@ const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
 
 export const AIMED_BUGS: readonly string[] = [...Object.keys(AIMS), ...AIMED_AT_STAMPS, ...AIMED_AT_MOVES]
 
-/** The world of a plan, with the steps that a bug needs in place of its own. The same plan for other bugs. */
+/** Replaces the steps of a plan with those that expose a bug. Returns the plan unchanged for other bugs. */
 export const aimedAt = (bug: string, plan: Plan): Plan => {
   if (AIMED_AT_STAMPS.includes(bug)) return aimedAtStamps(bug, plan)
   if (AIMED_AT_MOVES.includes(bug)) return aimedAtMoves(bug, plan)
@@ -96,7 +100,7 @@ export const aimedAt = (bug: string, plan: Plan): Plan => {
   }
 }
 
-/** The seeds that last showed the rare bugs, from the table of `npm run sim -- --mutations`. An outdated one only costs time. */
+/** The seeds that last exposed the rare bugs, from `npm run sim -- --mutations`. An outdated seed only costs time. */
 const LAST_SEEN: { readonly [bug: string]: number } = {
   'ack-before-commit': 48,
   'change-the-object-in-place': 14,
@@ -120,6 +124,6 @@ const LAST_SEEN: { readonly [bug: string]: number } = {
   'retry-under-a-new-number': 8,
 }
 
-/** The seeds from 1 to `within`, beginning with the one that last showed the bug. */
+/** Returns the seeds from 1 to `within`, beginning with the one that last exposed the bug. */
 export const seedsFor = (bug: string, within: number): number[] =>
   times(within, (at) => at + 1).sort((a, b) => Number(b === LAST_SEEN[bug]) - Number(a === LAST_SEEN[bug]))

@@ -1,11 +1,13 @@
-/** A process that plays worlds with a bug until a checker notices. */
+/**
+ * The child process that tests one seeded bug, which mutation-loader.ts has put into the product's code. It plays
+ * simulated runs until one breaks a rule, and prints that seed and rule as JSON, or `null` if none does.
+ */
 
 import { runPlan } from '../run.js'
 import type { Violation } from '../world/history.js'
 import { BASIC_PLANS, STORIES, type StoryKind, type WorldKind } from '../worlds.js'
 import { aimedAt, seedsFor } from './aims.js'
 
-/** Runs worlds until one breaks a rule, and reports its seed and the rule. Started as a child process. */
 const [within = '100', kind] = process.argv.slice(2)
 const bug = process.env.SOJOURN_SIM_MUTATION!
 const play = (seed: number): Promise<{ readonly violations: readonly Violation[] }> =>
@@ -13,7 +15,7 @@ const play = (seed: number): Promise<{ readonly violations: readonly Violation[]
 const report = (found: { seed: number; rule: string; what: string } | undefined) =>
   process.stdout.write(`${JSON.stringify(found ?? null)}\n`)
 
-// A bug may also show as an error that nobody handles, or as a world that ends by itself.
+// A bug may also show as an uncaught error, or as a run that throws.
 let seed = 1
 process.on('uncaughtException', (error) => {
   report({ seed, rule: 'crash', what: error.message })

@@ -1,4 +1,7 @@
-/** Tries a product with a bug in it. */
+/**
+ * Mutation testing of the simulator: runs the product with one seeded (deliberate) bug at a time, each in a child
+ * process, and reports whether a simulated run detects it.
+ */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -10,7 +13,7 @@ import { MOVE_MUTATIONS } from '../moves/mutations.js'
 import { PROCESS_MUTATIONS } from '../processes/mutations.js'
 import { MUTATIONS, type SeededBug } from './mutations.js'
 
-/** All bugs that are put in on purpose. */
+/** The seeded bugs of all kinds of simulated runs. */
 export const ALL_MUTATIONS: readonly SeededBug[] = [
   ...MUTATIONS,
   ...ARRAY_MUTATIONS,
@@ -27,10 +30,10 @@ export interface Caught {
   readonly what: string
 }
 
-/** The compiled product is mutated, so its tests must be compiled, too. */
+/** Mutations edit compiled code, so the child process runs from `dist`, even if this file runs from source. */
 const compiled = (name: string) => new URL(`../../dist/bugs/${name}`, import.meta.url)
 
-/** Runs a product with one bug in it, in a process of its own; undefined where no checker noticed within its seeds. */
+/** Runs the product with one bug. Returns the first violation, or undefined if none occurs within the bug's seeds. */
 export const tryMutation = async ({ name, within, worlds = 'regions' }: SeededBug): Promise<Caught | undefined> => {
   const { stdout } = await promisify(execFile)(
     process.execPath,
@@ -40,7 +43,7 @@ export const tryMutation = async ({ name, within, worlds = 'regions' }: SeededBu
   return (JSON.parse(stdout.trim().split('\n').at(-1)!) as Caught | null) ?? undefined
 }
 
-/** Tries all of them, `jobs` at a time, and returns a Markdown table. */
+/** Tries all bugs, `jobs` at a time, and returns the results as a Markdown table. */
 export const tryMutations = async (
   jobs: number,
   progress: (mutation: SeededBug, caught: Caught | undefined) => void,

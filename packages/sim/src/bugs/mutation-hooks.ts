@@ -1,4 +1,7 @@
-/** Hands out a mutated file in the place of the real one. */
+/**
+ * Node.js module hooks that apply a seeded (deliberate) bug to the product's compiled files as they are loaded.
+ * mutation-loader.ts registers them.
+ */
 import type { InitializeHook, LoadHook } from 'node:module'
 import { ALL_MUTATIONS } from './mutants.js'
 import type { SourceEdit } from './mutations.js'
@@ -11,7 +14,7 @@ export const initialize: InitializeHook<{ name: string } | { edits: readonly Sou
   active = edits
 }
 
-/** Hands out the mutated file in place of the real one, which stays as it is. */
+/** Returns the edited source of a module. The file on disk stays unchanged. */
 export const load: LoadHook = async (url, context, next) => {
   const loaded = await next(url, context)
   const edits = active.filter(({ file }) => url.endsWith(`/packages/${file}`))

@@ -1,28 +1,33 @@
-/** Bugs that are put into the product on purpose. */
+/**
+ * Seeded bugs, also called mutations: deliberate edits of the compiled product, which prove that the simulator can find
+ * real bugs. This file defines their format, and lists those in replicas and stores. They quote compiled text, so
+ * renaming code can make one stale; test/unit/mutations.test.ts reports that.
+ */
 import type { Plan } from '../world/plan.js'
 import type { StoryKind, WorldKind } from '../worlds.js'
 
 export interface SourceEdit {
-  /** A compiled file of the product, from `packages/`. */
+  /** The path of a compiled file, relative to `packages/`. */
   readonly file: string
-  /** Replaced wherever it stands; it must stand somewhere. */
+  /** The text to replace. It must occur at least once, and every occurrence is replaced. */
   readonly find: string
   readonly replace: string
 }
 
-/** A bug, put into the product on purpose. */
 export interface SeededBug {
   readonly name: string
   /** The mistake, described as its author would see it. */
   readonly what: string
   readonly edits: readonly SourceEdit[]
-  /** The seeds within which some checker must notice. */
+  /** A checker must detect the bug with one of the seeds from 1 to this number. */
   readonly within: number
-  /** Default: regions alone. */
+  /** The kind of simulated run that must detect it. Default: `regions`. */
   readonly worlds?: WorldKind | StoryKind
 }
 
-/** The shrunken plan of a world that found a bug. A seed would not do: it gives another plan when the generator changes. */
+/**
+ * The shrunken plan of a run that found a real bug. A seed would not do, because its plan changes with the generator.
+ */
 export interface FoundWorld {
   /** The bug, in one sentence. */
   readonly found: string
@@ -33,7 +38,7 @@ export interface FoundWorld {
   readonly plan: Plan
 }
 
-/** A bug of one edit. */
+/** Builds a bug that consists of one edit. */
 export const mutation = (
   name: string,
   what: string,
@@ -44,11 +49,11 @@ export const mutation = (
 ): SeededBug => ({ name, what, edits: [{ file, find, replace }], within })
 
 /**
- * One bug at a time, and a checker must see each: a simulator that finds nothing has to prove that it could.
+ * The bugs in replicas and stores. Each is applied alone, and a checker must detect it.
  *
- * Digests, restarts and the order of links heal some bugs before a checker notices, so these have tests of their own instead: an older row that
- * is taken for the record, a sum that keeps a former version, a change without its base, a catch-up that is acknowledged in part, and a
- * region that waits for a peer that hangs.
+ * Digests, restarts and the order of links repair some bugs before a checker notices, so those have their own tests
+ * instead: an older row that is taken for the record, a sum that keeps a former version, a change without its base, a
+ * catch-up that is acknowledged in part, and a region that waits for a hanging peer.
  */
 export const MUTATIONS: readonly SeededBug[] = [
   mutation(
@@ -180,7 +185,7 @@ export const MUTATIONS: readonly SeededBug[] = [
         find: 'tally.answered.includes(region)\n    ? tally\n    : { ...tally, answered',
         replace: 'false\n    ? tally\n    : { ...tally, answered',
       },
-      // Two guards keep it from happening; both must fall.
+      // Two guards prevent this bug, so both must be removed.
       {
         file: 'replica/dist/agreement/write-quorum.js',
         find: 'if (through <= (this.#acked.get(region) ?? 0))',

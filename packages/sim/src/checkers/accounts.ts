@@ -1,4 +1,8 @@
-/** Checks that logins, positions and cutoffs keep their meaning when a region moves. */
+/**
+ * Checks that logins, read-your-writes positions and cutoffs (`endSubject`) still work after a region has moved
+ * [MOVE-6] [CUT-1]. A login must stay readable, a read must reflect the position that it passed, and a login that a
+ * cutoff ended must stay ended. Runs that lost data are skipped.
+ */
 
 import type { AccountCall, Device } from '../moves/history.js'
 import { ACCOUNT_MS } from '../moves/plan.js'

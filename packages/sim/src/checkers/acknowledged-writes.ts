@@ -1,8 +1,10 @@
-/** Checks that acknowledged writes are present once regions have settled. */
+/**
+ * Checks that no acknowledged write is lost [KEEP-1]. After the regions have settled, each must show every write,
+ * unless the simulated faults destroyed all the copies that the write's consistency level required.
+ */
 import { deedsOf, faultsOf, isKept, mayBePurged, mustRemain, possibleBy, violation } from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
 
-/** Takes into account the level of each write and the disks that were lost. */
 export const acknowledgedWrites: Checker = function* (history) {
   for (const { region, sessions, wall } of history.settled ?? [])
     for (const session of history.sessions) {
@@ -16,14 +18,15 @@ export const acknowledgedWrites: Checker = function* (history) {
   yield* absences(history)
 }
 
-/** A session that was created and cannot have ended must exist. */
+/** Reports sessions that are missing although they were created, and can neither have ended nor expired. */
 const absences: Checker = function* (history) {
   for (const { region, sessions, wall } of history.settled ?? [])
     for (const session of history.sessions) {
       if (sessions.has(session.name)) continue
       const deeds = deedsOf(history, session)
       if (deeds.endsBegun(Number.POSITIVE_INFINITY).length > 0) continue
-      // Processes read by the user's id. It fails after a rotation that was not answered, or that [KEEP-1] allows to be lost.
+      // Processes read by the id that the user has. That id may be invalid after a rotation that was not answered, or
+      // that [KEEP-1] allows to be lost.
       const isUnsure = (op: Operation) => op.outcome === 'crashed' || (isKept(op) && !mustRemain(history, op))
       if (history.openings && deeds.all.some((op) => op.kind === 'rotate' && isUnsure(op))) continue
       // A renewal by a clock that was hours behind may have expired at once.
@@ -34,7 +37,7 @@ const absences: Checker = function* (history) {
           mustRemain(history, op) &&
           op.kind !== 'get' &&
           wall < op.seen.expiresAt - 2 * history.maxClockErrorMs &&
-          // Of concurrent uses, the one with the clock that is ahead counts, and its deadline may be earlier.
+          // Of concurrent renewals, the one whose clock is ahead wins, and its deadline may be earlier.
           deeds.all.every(
             (other) =>
               !other.seen ||

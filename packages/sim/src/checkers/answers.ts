@@ -1,9 +1,12 @@
-/** Checks that a client's answers are those that the server gave to the same call. */
+/**
+ * Checks that every answer of a client is one that the server gave to the same call [NET-1]. It matches each client
+ * call with the replica calls that the server recorded, by session, time and written data.
+ */
 import { violation } from '../world/expectations.js'
 import type { Checker, Operation, Service } from '../world/history.js'
 import { shownOf } from '../world/shown.js'
 
-/** The replica calls that each client call may cause. */
+/** The replica calls that each kind of client call may cause. */
 const BECOMES: { readonly [kind: string]: readonly string[] } = {
   create: ['create'],
   get: ['get'],
@@ -17,7 +20,7 @@ const BECOMES: { readonly [kind: string]: readonly string[] } = {
   rotate: ['rotate'],
 }
 
-/** Codes that must not occur between two sides of this repository. */
+/** Protocol errors, which must never occur between our own client and server. */
 const FAULTS: ReadonlySet<string> = new Set(['FRAME_UNEXPECTED', 'FRAME_INVALID', 'LINK_VERSION', 'TOKEN_REFUSED'])
 
 export const answers: Checker = function* ({ operations, clients }) {

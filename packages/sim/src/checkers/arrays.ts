@@ -1,10 +1,14 @@
-/** Checks the promises about arrays, by the ids of their elements. */
+/**
+ * Checks how concurrent edits of an array merge: insertions are kept and stay in order [LIST-1], removed elements stay
+ * removed [LIST-2], and elements are neither duplicated nor lose their changes [LIST-3]. Every element has a unique id,
+ * so each observed array can be compared with the recorded edits.
+ */
 import { deedsOf, isKept, isLostBetween, violation } from '../world/expectations.js'
 import type { ArrayDeed, Checker, History, ListElement, Operation, SessionName, Violation } from '../world/history.js'
 import { isInNewFormat } from './formats.js'
 import { type ObservedData, viewsOf } from './views.js'
 
-/** The age of the data of a near cache, at most. Milliseconds. */
+/** The maximum age of near-cache data, milliseconds. */
 const STALE_MS = 4_000
 
 interface ArrayView extends Pick<ObservedData, 'kept' | 'possible'> {
@@ -24,7 +28,10 @@ export const arrays: Checker = function* (history) {
 
 const isEdit = ({ kind, array }: Operation): boolean => kind === 'array' && array!.edit !== 'pair'
 
-/** True if no edit of the array can be concurrent with a write of the whole array, as earlier formats and clients make. */
+/**
+ * Returns true if no edit can be concurrent with a write of the whole array. Older formats and clients make such
+ * writes, and they do not merge.
+ */
 const merges = (history: History, session: SessionName): boolean => {
   if (history.clients?.speaksOld) return false
   const edits = deedsOf(history, session).writes.filter((op) => isEdit(op) && op.outcome !== 'absent')
@@ -50,7 +57,7 @@ const madeBy = (op: Operation, edit: string, id: string): boolean =>
 const isRewritten = ({ possible }: ArrayView, id: string, besides?: Operation): boolean =>
   possible.some((op) => op !== besides && attemptsOf(op).some((deed) => deed.changed?.id === id && !deed.isDeclared))
 
-/** These hold in every format. */
+/** Reports duplicate elements, and elements or values that nobody wrote. These rules hold in every storage format. */
 const strays = function* ({ list, possible }: ArrayView): Iterable<Violation> {
   const inserted = new Set(possible.flatMap(attemptsOf).flatMap((deed) => deed.inserted))
   for (const [at, { id, note, count }] of list.entries()) {
@@ -63,7 +70,7 @@ const strays = function* ({ list, possible }: ArrayView): Iterable<Violation> {
   }
 }
 
-/** True if the region that made a write held all that its caller had read. */
+/** Returns true if the region that made a write still held all the data that its caller had read. */
 const isGrounded = (history: History, op: Operation): boolean => {
   const base = op.array!.base ?? op
   if (op.foundElsewhere || base.region !== op.region) return false
@@ -76,7 +83,7 @@ const mergeFaults = function* (history: History, view: ArrayView): Iterable<Viol
   const shown = new Map(list.map((element) => [element.id, element]))
   const removed = new Set(possible.flatMap(attemptsOf).flatMap((deed) => deed.removed))
   const grounded = kept.filter((op) => isGrounded(history, op))
-  // A replacement drops concurrent insertions.
+  // Replacing the array drops concurrent insertions.
   const isReplaced = possible.some(({ array }) => array?.edit === 'clear')
   for (const op of isReplaced ? [] : [...possible.filter(({ kind }) => kind === 'create'), ...kept])
     for (const id of attemptsOf(op)[0]!.inserted)
@@ -97,7 +104,9 @@ const mergeFaults = function* (history: History, view: ArrayView): Iterable<Viol
   if (!possible.some(({ array }) => array?.edit === 'sort' || array?.edit === 'reverse')) yield* disorders(view)
 }
 
-/** The elements of one write keep their order. Only a writer that has read them can insert between them. */
+/**
+ * Checks that the elements of one write keep their order, and that only a writer that read them inserts between them.
+ */
 const disorders = function* ({ list, possible }: ArrayView): Iterable<Violation> {
   const deeds = possible.flatMap(attemptsOf)
   const ids = list.map(({ id }) => id)

@@ -1,15 +1,20 @@
-/** Checks that calls succeed if the regions that they need are healthy. */
+/**
+ * Checks that a call reaches its quorum whenever enough regions are healthy [QUO-6]. For each `QUORUM_UNMET`, it looks
+ * for a large enough set of regions without recent faults; if there is one, the failure is a violation.
+ */
 import { violation } from '../world/expectations.js'
 import type { Checker, History, Operation, Trouble } from '../world/history.js'
 
-/** Time after a repair for links and catch-ups. */
+/** The time that links and catch-ups may need after a repair. */
 const RECOVERY_MS = 30_000
 /** The longest additional delay that a hanging peer may cause. */
 const STALL_MS = 500
-/** Delays until an answer: there, to the disk, and back, and one more after a stall. */
+/**
+ * The number of network and disk delays allowed for an answer: a round trip with a disk write, repeated after a stall.
+ */
 const STEPS = 8
 
-/** Applies to calls in a healthy majority of regions. */
+/** Only calls that need at most a majority, and whose timeout is long enough, are checked. */
 export const availability: Checker = function* (history) {
   const { operations, usualDelayMs } = history
   for (const op of operations) {
@@ -24,7 +29,7 @@ export const availability: Checker = function* (history) {
   }
 }
 
-/** The largest set of regions, including that of the call, without recent faults in or between them. */
+/** Returns the largest set of regions, including that of the call, without recent faults in or between them. */
 const wellAround = (op: Operation, { troubles, incarnations }: History): readonly string[] => {
   const until = op.returnedAt ?? Number.POSITIVE_INFINITY
   const wrong = troubles.filter((trouble) => trouble.from <= until && trouble.until + RECOVERY_MS >= op.invokedAt)

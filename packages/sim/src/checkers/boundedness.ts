@@ -1,4 +1,7 @@
-/** Checks that queues and caches stay within their limits. */
+/**
+ * Checks that the queues and caches of replicas [BOUND-2] and servers [BUDGET-1] stay within their limits, in every
+ * status sample of a simulated run. Once the regions have settled, no call may be pending.
+ */
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 

@@ -1,4 +1,7 @@
-/** Checks that calls which one caller makes without awaiting them take effect as if it had awaited each. */
+/**
+ * Checks that calls which one caller makes without awaiting them take effect as if it had awaited each [NET-16]. It
+ * replays each such batch on a sequential model, and compares the model's answers with the real ones.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import type { ErrandCall } from '../processes/plan.js'
 import { violation } from '../world/expectations.js'
@@ -11,12 +14,15 @@ interface Modelled {
   readonly hasNewId: boolean
 }
 
-/** By the number of the session. Undefined for one that has ended, or was refused. */
+/** The modelled sessions, by number. An entry is undefined if the session has ended, or its creation was refused. */
 type Model = readonly (Modelled | undefined)[]
 
 const ABSENT: ErrandReply = { was: false }
 
-/** The sessions after one call, and its answer. @param at the number of the call */
+/**
+ * Returns the model after one call, and the expected answer.
+ * @param at the index of the call in its batch
+ */
 const applied = (model: Model, call: ErrandCall, at: number): [Model, ErrandReply] => {
   if (call.do === 'endSubject') return [model.map((each) => (each?.isLogin ? undefined : each)), { was: true }]
   const put = (next: Modelled | undefined, reply: ErrandReply = { data: next!.data }): [Model, ErrandReply] => [
@@ -49,7 +55,7 @@ const shownIn = (model: Model, session: number): ErrandReply =>
 const disorderIn = (errand: Errand, options: OptionsHistory, mayRepeat: boolean): string | undefined => {
   const { step, replies, afterwards } = errand
   const limit = (options.refusesLogins && options.maxPerSubject) || Number.POSITIVE_INFINITY
-  // Calls about different sessions do not wait for each other, so any login of too many may be the one that is refused.
+  // Calls on different sessions do not wait for each other, so with too many logins, any of them may be refused.
   const hasTooMany = step.calls.filter((call) => call.do === 'login' || call.do === 'elevate').length > limit
   const steps: [Model, ErrandReply][] = []
   for (const [at, call] of step.calls.entries()) {
@@ -63,9 +69,9 @@ const disorderIn = (errand: Errand, options: OptionsHistory, mayRepeat: boolean)
   const ofCalls = step.calls.flatMap((call, at) => {
     const [, expected] = steps[at]!
     if (call.do === 'endSubject') return []
-    // [PROC-6] An end that is repeated at the next owner finds the session ended.
+    // [PROC-6] An end that is retried at the shard's next owner finds the session already ended.
     if (call.do === 'end' && mayRepeat) return differs(`call ${at} (end)`, replies[at]!, [expected, ABSENT])
-    // The session in an answer may show later writes, and a read a later end.
+    // The session in an answer may include later writes, and a read may also reflect a later end.
     const later = steps
       .slice(at + 1)
       .map(([model]) => (model[call.session]?.hasNewId ? ABSENT : shownIn(model, call.session)))
@@ -77,10 +83,13 @@ const disorderIn = (errand: Errand, options: OptionsHistory, mayRepeat: boolean)
   return [...ofCalls, ...afterwards.flatMap((reply, at) => differs(`session ${at}`, reply, [shownIn(last, at)]))][0]
 }
 
-/** Sessions of longer errands may have expired. */
+/** Longer batches are skipped, because their sessions may have expired. */
 const MAX_ERRAND_MS = 30_000
 
-/** False if a call failed, so that it may have been made at any time, or if the storage lost writes meanwhile. */
+/**
+ * Returns false if a call failed, because it may then have applied at any time, or if the storage lost writes
+ * meanwhile.
+ */
 const isCertain = ({ losses }: History, { step, from, until, replies, afterwards }: Errand): boolean =>
   until - from < MAX_ERRAND_MS &&
   [...replies, ...afterwards].every((reply) => !('code' in reply) || reply.code === 'SUBJECT_LIMIT') &&

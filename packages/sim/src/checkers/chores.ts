@@ -1,4 +1,7 @@
-/** Checks that a rekey or a change of peers holds for every shard once it has resolved. */
+/**
+ * Checks that a `rekey` [CRYPT-4] or a change of peers [MEM-1] [MEM-2] holds for every shard once the call has
+ * resolved. processes/chores.ts inspects the shards during the simulated run; this checker reports its findings.
+ */
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 

@@ -1,11 +1,11 @@
 /**
- * Checks that clients' calls end in time, that clients return to their nearest server, and that servers forget
- * clients that are gone.
+ * Checks the clients of a simulated run: calls end in time [NET-2], clients return to their nearest server [NET-4], no
+ * connection ends with a protocol error [WIRE-4], and servers free the memory of clients that are gone [BUDGET-1].
  */
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-/** Timers need a turn, and a call that is due during a pause ends after it. */
+/** Allowed lateness: timers need a tick, and a call that is due during a pause ends after it. */
 const LATE_MS = 20
 
 export const clientsServed: Checker = function* ({ operations, clients }) {

@@ -1,10 +1,12 @@
-/** Checks that connected regions converge. */
+/**
+ * Checks that regions converge once all faults have healed [CONV-5]: every region must hold the same sessions with the
+ * same data and deadlines, and no session that nobody created. It also reports unexpected errors of the run.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 import { showData } from '../world/users.js'
 
-/** Regions must agree within the given rounds, on sessions that somebody created. */
 export const convergence: Checker = function* ({ settled, unsettled, operations, complaints }) {
   for (const what of complaints) yield violation('CONV-5', `unexpected: ${what}`)
   if (unsettled !== undefined) yield violation('CONV-5', `the healed regions do not agree: ${unsettled}`)
@@ -24,7 +26,7 @@ export const convergence: Checker = function* ({ settled, unsettled, operations,
       )
     }
   }
-  // Users cannot name a session if its creation or rotation was never answered.
+  // If a creation or rotation was never answered, its session may exist although no user knows its id.
   const unheard = operations.filter(
     ({ kind, outcome }) => (kind === 'create' || kind === 'rotate') && outcome !== 'ok' && outcome !== 'absent',
   ).length

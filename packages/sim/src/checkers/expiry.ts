@@ -1,8 +1,10 @@
-/** Checks that sessions are visible until their deadline, and not after it. */
+/**
+ * Checks that a session is visible until its deadline and never after it [EXP-1], and that no deadline exceeds the
+ * maximum lifetime [EXP-2]. The comparisons allow for the differences between the simulated clocks.
+ */
 import { deedsOf, isSeenByQuorum, isSeenLocally, looks, observerOf, violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-/** Allows for differences between clocks. */
 export const expiry: Checker = function* (history) {
   for (const { op, seen } of looks(history)) {
     if (seen.expiresAt <= op.wallLow)
@@ -22,6 +24,7 @@ export const expiry: Checker = function* (history) {
   yield* goneEarly(history)
 }
 
+/** Reports calls that found no session although it had neither ended nor reached its deadline. */
 const goneEarly: Checker = function* (history) {
   const { maxClockErrorMs } = history
   for (const session of history.sessions) {
@@ -38,19 +41,19 @@ const goneEarly: Checker = function* (history) {
       if (maker && !isAsked && !isSeenLocally(history, observer, maker)) continue
       const known = deeds.all.filter(
         (other) =>
-          // A read does not pass on what it has seen to other regions.
+          // A read does not propagate its result to other regions, so it proves nothing about them.
           other.seen &&
           other.kind !== 'get' &&
           (isSeenLocally(history, observer, other) || (op.kind === 'get' && isSeenByQuorum(history, observer, other))),
       )
-      // Of two uses, the later stamp sets the deadline, and a clock that is behind gives an earlier stamp.
+      // Of two renewals, the later timestamp sets the deadline, and a clock that is behind gives an earlier timestamp.
       const least = Math.min(...known.map(({ seen }) => seen!.expiresAt))
       const last = known.reduce((max, { seen }) => Math.max(max, seen!.expiresAt), 0)
       const others = deeds.all.filter(
         (other) => other.seen && other.invokedAt <= op.returnedAt! && !known.includes(other),
       )
       const floor = Math.min(last, ...others.map(({ seen }) => seen!.expiresAt))
-      // Of two creations under one id, the stricter limit counts, which a region may not know yet.
+      // Of two creations under one id, the stricter limit applies, which a region may not have received yet.
       const deadline = session.ownId ? floor : Math.max(least, floor)
       if (known.length > 0 && op.wallHigh < deadline - 2 * maxClockErrorMs)
         yield violation(

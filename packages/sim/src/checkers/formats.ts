@@ -1,4 +1,7 @@
-/** Checks that no store switches to the new format while a region holds it back. */
+/**
+ * Checks that no store switches to the new storage format while some region is still limited to the old one by
+ * `maxFormat` [FORMAT-1]. Other checkers use `isInNewFormat` for rules that only the new format guarantees.
+ */
 import { violation } from '../world/expectations.js'
 import type { Checker, History, Operation } from '../world/history.js'
 
@@ -7,7 +10,9 @@ export const formats: Checker = function* ({ samples, formats }) {
   if (early) yield violation('FORMAT-1', `${early.region} has format 5 at ${early.at} ms, while a region holds it back`)
 }
 
-/** True if all stores had the new format during a call. One that loses data may return to the earlier format. */
+/**
+ * Returns true if all stores had the new format during a call. A store that loses data may return to the old format.
+ */
 export const isInNewFormat = ({ formats, losses }: History, { invokedAt, returnedAt }: Operation): boolean => {
   const seenAt = formats?.allNewAt.findLast((at) => at < invokedAt)
   const until = returnedAt ?? Number.POSITIVE_INFINITY

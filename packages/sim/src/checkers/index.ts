@@ -1,4 +1,7 @@
-/** The list of all checkers. */
+/**
+ * The list of all checkers. A checker is a function that tests the history of a simulated run against rules of SPEC.md,
+ * and yields each violation.
+ */
 import type { Checker } from '../world/history.js'
 import { accounts } from './accounts.js'
 import { acknowledgedWrites } from './acknowledged-writes.js'
@@ -27,7 +30,7 @@ import { sessionGuarantees } from './session-guarantees.js'
 import { starts } from './starts.js'
 import { uniqueness } from './uniqueness.js'
 
-/** None shares code with the product. */
+/** The checkers share no code with the product, so that a bug cannot hide in both. */
 export const CHECKERS: readonly Checker[] = [
   chores,
   convergence,

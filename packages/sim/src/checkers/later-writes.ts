@@ -1,10 +1,13 @@
-/** Checks that the later of two writes wins, and that it wins all the fields that they share. */
+/**
+ * Checks that the later of two writes wins, and that it wins in all the fields that both have set [LATER-1]. Only
+ * writes that are ordered despite clock errors, and made in the new storage format, are compared.
+ */
 import { deedsOf, isKept, violation } from '../world/expectations.js'
 import type { Checker, History, Operation } from '../world/history.js'
 import { isInNewFormat } from './formats.js'
 import { viewsOf } from './views.js'
 
-/** The hybrid clock may count on within a millisecond. */
+/** A margin for the hybrid logical clock, which may run ahead of the wall clock. */
 const COUNTED_MS = 100
 
 export const laterWrites: Checker = function* (history) {
@@ -24,6 +27,6 @@ export const laterWrites: Checker = function* (history) {
   }
 }
 
-/** True if a write is later by every clock. */
+/** Returns true if `op` is later than `other` on every region's clock. */
 const isLater = ({ maxClockErrorMs }: History, op: Operation, other: Operation): boolean =>
   op.invokedAt > other.returnedAt! + 2 * maxClockErrorMs + COUNTED_MS

@@ -1,8 +1,11 @@
-/** Checks that visible data was written by somebody, and that each increment counts once. */
+/**
+ * Checks that merging invents no data: every visible value was written by some user [DOC-2], and no increment counts
+ * twice [DOC-3]. It tests every answer of a simulated run, and the final state of every region.
+ */
 import { deedsOf, faultsOf, looks, possibleBy, violation } from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
 
-/** Refused writes must never be visible. */
+/** A refused write counts as not made, so it must never be visible. */
 export const merges: Checker = function* (history) {
   const none: readonly Operation[] = []
   for (const { op, seen } of looks(history)) {

@@ -1,4 +1,7 @@
-/** Checks that a region is in one place at a time, and that a move without faults goes unnoticed. */
+/**
+ * Checks moves and splits of regions. A region runs in only one location at a time [MOVE-3], and leaves no sessions in
+ * the old one [MOVE-4]. Without faults, a move neither fails calls [MOVE-2] nor interrupts links for long [MOVE-7].
+ */
 
 import type { LocationUse, MovesHistory } from '../moves/history.js'
 import { violation } from '../world/expectations.js'
@@ -9,10 +12,10 @@ const MAX_LINK_PAUSE_MS = 5_000
 
 /** Errors with which a process may fail to start during faults. */
 const PASSING = ['STORE_FAILED', 'STORE_FENCED', 'UNAVAILABLE']
-/** Errors for options that the region has left. */
+/** Errors for a process whose options name a location or shard count that the region no longer has. */
 const REFUSALS = ['STORE_MOVED', 'INVALID_OPTION']
 
-/** A move that never completes shows as regions that do not agree. */
+/** A move that never completes is reported by the convergence checker instead. */
 export const moves: Checker = function* (history) {
   if (history.moves === undefined) return
   const { runs, entries } = history.moves
@@ -26,7 +29,7 @@ export const moves: Checker = function* (history) {
   if (history.moves.isCalm) yield* disturbances(history, history.moves)
 }
 
-/** Once a replica has run in a new place, no earlier place opens a replica or accepts an entry, until an undo. */
+/** Once a replica has run in a new location, no earlier one may open a replica or accept an entry, until an undo. */
 const secondPlaces = function* (runs: readonly LocationUse[], entries: readonly LocationUse[]) {
   const arrivals = runs.filter((run, at) => runs.findIndex(({ place }) => place === run.place) === at)
   for (const [uses, what] of [
@@ -44,6 +47,7 @@ const secondPlaces = function* (runs: readonly LocationUse[], entries: readonly 
     }
 }
 
+/** Reports processes that failed to start without a reason, or that started with outdated options. */
 const wrongStarts = function* ({ starts, isCalm }: MovesHistory) {
   for (const { process, at, kind, error } of starts) {
     const when = `${process} at ${at.toFixed(0)} ms`
@@ -58,7 +62,7 @@ const wrongStarts = function* ({ starts, isCalm }: MovesHistory) {
   }
 }
 
-/** Calls that need no other region succeed in time, and links pause briefly. */
+/** Checks that, without faults, calls that need no other region succeed in time, and links pause only briefly. */
 const disturbances = function* ({ operations, options }: History, { accountCalls, linkPause }: MovesHistory) {
   const calls = [
     ...operations.flatMap((op) =>

@@ -1,10 +1,13 @@
-/** Checks that near-cache answers came from the server and are not older than allowed. */
+/**
+ * Checks the near cache, in which a client keeps sessions locally [NET-5]. Every cached answer must be one that the
+ * server gave earlier, and the session must not have changed longer ago than the cache's staleness limit.
+ */
 import { deedsOf, isKept, violation } from '../world/expectations.js'
 import type { Checker, CommitsSeen, History, Operation } from '../world/history.js'
 import { shownOf } from '../world/shown.js'
 import { keyOf } from '../world/users.js'
 
-/** Events at the same time have no order. */
+/** A margin for comparing times, because simultaneous events have no order. */
 const MOMENT_MS = 1
 
 export const nearCache: Checker = function* (history) {
@@ -49,7 +52,7 @@ const commitsByKey = (commits: readonly CommitsSeen[]): Map<string, number[]> =>
 
 /**
  * After a connection has reported the end of a session, the client must not return earlier data of it. An `end` that
- * found no session, or had a superseded id, has ended nothing.
+ * found no session, or used a superseded id, does not count.
  */
 const afterItsEnd = function* (history: History, op: Operation, where: string) {
   const ended = deedsOf(history, op.session).all.find(

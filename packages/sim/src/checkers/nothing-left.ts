@@ -1,8 +1,10 @@
-/** Checks that nothing is kept after all sessions have expired. */
+/**
+ * Checks that expired data is really removed [EXP-4]. At the end of a simulated run, after all sessions and tombstones
+ * have expired, no region may hold a session, a tombstone, a cache entry or a record on disk.
+ */
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-/** No rows, no tombstones, and nothing in memory. */
 export const nothingLeft: Checker = function* ({ afterwards }) {
   for (const { region, sessions, status, diskRows } of afterwards ?? []) {
     if (sessions.size > 0) yield violation('EXP-4', `${region} still shows ${[...sessions.keys()].join(', ')}`)

@@ -1,4 +1,8 @@
-/** Checks that objects are never mixtures of two assignments. */
+/**
+ * Checks that an object is never a mixture of two assignments [DOC-6], and that an edit never lands in an object that
+ * replaced the edited one [DOC-7]. Simulated users write the same name into every field of `user`, so a field with
+ * another name reveals a violation.
+ */
 import { looks, violation } from '../world/expectations.js'
 import type { Checker, SessionData, Violation } from '../world/history.js'
 

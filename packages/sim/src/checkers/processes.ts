@@ -1,4 +1,7 @@
-/** Checks regions of several processes: one owner of each shard, and no answer older than an earlier one. */
+/**
+ * Checks regions that consist of several processes. Only the current owner of a shard may write to it [PROC-4], and the
+ * processes must behave like one: no answer is older than an earlier answer of the same region [PROC-1].
+ */
 import { deedsOf, isKept, isLostBetween, looks, mayBePurged, violation } from '../world/expectations.js'
 import type { Checker, History, Observation, Operation, SessionName, ShardOpening } from '../world/history.js'
 
@@ -29,7 +32,7 @@ const formerOwners = function* (openings: readonly ShardOpening[]) {
   }
 }
 
-/** An answer that a user has received, at whatever process. */
+/** An answer that a user received from any process. */
 interface Answer {
   readonly op: Operation
   readonly seen: Observation
@@ -77,6 +80,7 @@ const olderAnswers = function* (history: History, session: SessionName, answers:
 
 type Deeds = ReturnType<typeof deedsOf>
 
+/** Describes data of an earlier answer that a later answer lacks, if any. */
 const lacking = (deeds: Deeds, { seen }: Answer, op: Operation, { data }: Observation): string | undefined => {
   const { n = 0, cart = {} } = seen.data
   if ((data.n ?? 0) < n) return `n is ${data.n ?? 0}, not ${n}`
@@ -90,9 +94,10 @@ const lacking = (deeds: Deeds, { seen }: Answer, op: Operation, { data }: Observ
   return undefined
 }
 
+/** Describes a session that a later call did not find, unless it may have ended or expired. */
 const missing = (history: History, deeds: Deeds, { op, seen }: Answer, later: Operation): string | undefined => {
   const isOver =
-    // Of two creations under one id, the stricter limit counts.
+    // Of two creations under one id, the stricter limit applies.
     later.session.ownId ||
     later.kind === 'end' ||
     later.usedId !== op.usedId ||

@@ -1,4 +1,7 @@
-/** Checks that limits of logins, sinks, guests and restores keep their promises in regions of several processes. */
+/**
+ * Checks optional features in regions of several processes: the limit of sessions per subject [SUBJ-2], event sinks
+ * [EVENT-1], non-owners (scripts and commands, which should run no shards) [GUEST-1], and restores [BACKUP-3].
+ */
 
 import { isNonOwner } from '../processes/plan.js'
 import { violation } from '../world/expectations.js'
@@ -20,7 +23,10 @@ const exceededLimits = function* ({ options, unsettled }: History) {
       yield violation('SUBJ-2', `a subject has ${length} sessions in ${region}, and ${maxPerSubject} are allowed`)
 }
 
-/** Creations and ends reach the sink of their region, unless that has lost data or a guest without the sink stood in. */
+/**
+ * Creations and ends must reach their region's sink, unless the region lost data or a non-owner without the sink ran a
+ * shard.
+ */
 const missingEvents = function* ({ options, operations, openings, losses, unsettled }: History) {
   for (const [region, events] of Object.entries((!unsettled && options!.events) || {})) {
     if (losses.some((loss) => loss.region === region)) continue
@@ -37,7 +43,10 @@ const missingEvents = function* ({ options, operations, openings, losses, unsett
   }
 }
 
-/** Until the first fault, apps are running. In the end they are again, and a script may have taken their place. */
+/**
+ * A non-owner may run a shard only while no app is available. Apps are available before the first fault and at the end,
+ * but a script may keep a shard that it took over.
+ */
 const guestsWithShards = function* ({ openings, troubles, unsettled }: History) {
   const last = new Map(openings!.map((opening) => [`${opening.region} ${opening.shard}`, opening]))
   for (const opening of openings!.filter(({ role }) => isNonOwner(role))) {
@@ -49,7 +58,7 @@ const guestsWithShards = function* ({ openings, troubles, unsettled }: History) 
   }
 }
 
-/** A restored region shows no session whose end the other region holds. */
+/** A restored region must not return a session whose end the other region holds. */
 const restoredEnds = function* ({ losses, operations }: History) {
   for (const { region, at } of losses.filter(({ what }) => what === 'restore')) {
     if (losses.some((loss) => loss.region !== region)) continue

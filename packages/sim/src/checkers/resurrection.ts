@@ -1,4 +1,7 @@
-/** Checks that ended sessions never return. */
+/**
+ * Checks that an ended session never returns [END-1]. No call may find it in a region that must have seen the end, no
+ * region may hold it after all have settled, and an update must never create a session.
+ */
 import {
   deedsOf,
   isKept,
@@ -10,10 +13,6 @@ import {
 } from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
 
-/**
- * Applies to regions that know of the end, and to all regions once they have settled. An update must not create a
- * session.
- */
 export const resurrection: Checker = function* (history) {
   for (const session of history.sessions) {
     const deeds = deedsOf(history, session)

@@ -1,12 +1,17 @@
-/** Checks that a repeated write is applied once, and that clients report correctly if it was applied. */
+/**
+ * Checks the retries of clients: a write that is sent again is applied only once [NET-3], and the client reports
+ * correctly whether it was applied [NET-2]. Written values contain the number of their step, which matches each client
+ * call with the calls that the servers recorded.
+ */
 import { isKept, violation } from '../world/expectations.js'
 import type { Checker, History, Operation, Service } from '../world/history.js'
 
 /** Writes whose content identifies their step. */
 const NUMBERED: ReadonlySet<string> = new Set(['create', 'set', 'save', 'add', 'increment'])
 
-/** The longest time to an answer on a healthy connection, including the effects of a past fault. */
+/** The longest time that an answer may take on a healthy connection. */
 const PATIENCE_MS = 1_500
+/** How long a fault may still delay answers after it has ended. */
 const AFTERMATH_MS = 15_000
 
 export const retries: Checker = function* (history) {
@@ -56,7 +61,7 @@ const faultsOfEnd = function* (op: Operation, operations: readonly Operation[], 
     yield violation('NET-2', `${nameOf(op)} came to ${op.code}, and was done: ${placesOf(done)}`)
 }
 
-/** A server with free memory remembers its answers, so a client that reconnects gets them. */
+/** A server with a large enough reply cache keeps its answers, so a client that reconnects must get them. */
 const forgotten = function* ({ clients }: History, op: Operation, done: Service | undefined) {
   if (op.code !== 'CONNECTION_LOST' || done === undefined || !clients!.remembering.includes(done.region)) return
   const isBack = clients!.lines.some(
@@ -75,7 +80,7 @@ const forgotten = function* ({ clients }: History, op: Operation, done: Service 
     )
 }
 
-/** A write that may have been applied must have been sent. */
+/** A client may report a write as possibly applied only if it had a connection to send it on. */
 const neverAsked = function* ({ clients }: History, op: Operation) {
   if (op.outcome !== 'crashed' || op.code === undefined) return
   const isAsked = clients!.lines.some(

@@ -1,8 +1,10 @@
-/** Checks that reads in a region see its acknowledged writes. */
+/**
+ * Checks read-your-writes and monotonic reads within a region [GUAR-1]. A read must see every write that its region
+ * acknowledged earlier, for any user and across crashes, and a process must not return older data than it did before.
+ */
 import { isLostBetween, isSeenLocally, lackedBy, looks, mayBePurged, violation } from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
 
-/** Applies to writes of all users and across crashes. A process must not take back what it has shown. */
 export const sessionGuarantees: Checker = function* (history) {
   for (const look of looks(history)) {
     const { kind, client, region, invokedAt } = look.op
@@ -12,7 +14,7 @@ export const sessionGuarantees: Checker = function* (history) {
   yield* goingBack(history)
 }
 
-/** Counters must not fall, and items that nobody removed must not disappear, between two reads in one process. */
+/** Reports a counter that decreases between two reads in one process. */
 const goingBack: Checker = function* (history) {
   const last = new Map<string, Operation>()
   const inOrder = looks(history).sort((a, b) => a.op.returnedAt! - b.op.returnedAt!)
@@ -20,10 +22,10 @@ const goingBack: Checker = function* (history) {
     const place = `${op.region} ${op.incarnation} ${op.session.name}`
     const before = last.get(place)
     last.set(place, op)
-    // Overlapping calls have no order. Near caches get writes later.
+    // Near caches receive writes later, and overlapping calls have no order.
     if (op.isCached) continue
     if (!before?.seen || before.returnedAt! >= (op.asOf ?? op.invokedAt)) continue
-    // Either explains everything. A database can lose writes while its processes go on.
+    // A purge or a data loss explains older data. A database can lose writes while its processes keep running.
     if (mayBePurged(history, before, op.wallHigh) || isLostBetween(history, before, op)) continue
     const [was, is] = [before.seen.data.n ?? 0, seen.data.n ?? 0]
     if (is < was)

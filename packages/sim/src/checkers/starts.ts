@@ -1,16 +1,19 @@
-/** Checks that a region that has just started shows what the others had by then. */
+/**
+ * Checks that a region that has just started does not answer from stale data [CATCH-4]. Its first calls must reflect
+ * the writes and ends that other regions acknowledged before the start.
+ */
 import { deedsOf, isKept, lackedBy, mustRemain, violation } from '../world/expectations.js'
 import type { Checker, History, Operation } from '../world/history.js'
 import { keyOf } from '../world/users.js'
 
-/** Time after a repair for links and catch-ups. */
+/** The time that links and catch-ups may need after a repair. */
 const RECOVERY_MS = 15_000
-/** With slower wires or disks, a link or an answer may take longer than a call waits. */
+/** Runs with slower networks or disks are skipped: a link or an answer may then take longer than a call waits. */
 const MAX_DELAY_MS = 100
-/** Later calls are the matter of other checkers. */
+/** Only calls this soon after a start are checked. Other checkers cover later ones. */
 const YOUNG_MS = 10_000
 
-/** Applies to a start or takeover around which nothing else was wrong. */
+/** Only a start or takeover without other faults around it is checked. */
 export const starts: Checker = function* (history) {
   if (history.moves || history.usualDelayMs > MAX_DELAY_MS) return
   for (const op of history.operations) {
@@ -25,7 +28,7 @@ export const starts: Checker = function* (history) {
   }
 }
 
-/** When the region last opened the store or shard of the session. */
+/** Returns the time at which the region last opened the session's store or shard. */
 const startBefore = ({ incarnations, openings }: History, { region, invokedAt, session }: Operation): number => {
   const shards = 1 + Math.max(0, ...(openings ?? []).map(({ shard }) => shard))
   const shard = Math.floor((Number.parseInt(keyOf(session.id ?? '').slice(0, 2), 16) * shards) / 256)

@@ -1,12 +1,14 @@
-/** Checks that no number of a change or feed is used twice. */
+/**
+ * Checks that sequence numbers are never reused, even after crashes and restores [UNIQ-1].
+ *
+ * No actor (the author of a change) may give two changes the same number; the Automerge library decodes the changes
+ * seen on the network to verify this. A feed (the commits of one start of a region) must belong to a single start and
+ * never shrink, and no region may report more of a feed than exists.
+ */
 import { decodeChange } from '@automerge/automerge'
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-/**
- * Automerge decodes the changes on the wire: an actor must number them without gaps or repetitions. Feeds must have
- * one incarnation, never shrink, and nobody may claim more than they contain.
- */
 export const uniqueness: Checker = function* ({ changes, incarnations, samples }) {
   const hashes = new Map<string, string>()
   for (const bytes of changes) {

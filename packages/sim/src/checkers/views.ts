@@ -1,4 +1,7 @@
-/** All data that users were shown or that regions held at the end, with the writes that it must and may show. */
+/**
+ * Lists all session data that a simulated run has observed, in answers to users and in the regions' final state. Each
+ * item comes with the writes that it must and may include. The checkers of arrays and of write order use it.
+ */
 import {
   deedsOf,
   isSeenByQuorum,
@@ -12,13 +15,13 @@ import {
 import type { History, Operation, SessionData, SessionName } from '../world/history.js'
 
 export interface ObservedData {
-  /** Names the session, the place and the time. */
+  /** Names the session, region and time, for the message of a violation. */
   readonly where: string
   readonly session: SessionName
   readonly data: SessionData
-  /** Writes that it must show, unless others have replaced them. */
+  /** Writes that the data must include, unless later ones replaced them. */
   readonly kept: readonly Operation[]
-  /** Writes that it may show. */
+  /** Writes that the data may include. */
   readonly possible: readonly Operation[]
 }
 

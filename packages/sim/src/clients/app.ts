@@ -1,4 +1,7 @@
-/** A simulated app: a process with the real client, on its own machine. */
+/**
+ * A simulated app: a process that runs the real Sojourn client on its own machine. It tracks which connection carried
+ * each answer, so that checkers can match the answer with the server that gave it.
+ */
 import { type Client, type ClientOptions, connect, type LinkChange } from '@sojourn/client'
 import { type HostMachine, RunningHost } from '../machine/host.js'
 import type { Dialed } from '../machine/network.js'
@@ -12,11 +15,11 @@ export interface AppHost {
   readonly random: Prng
   /** Numbers the connections of all apps. */
   readonly nextConnection: () => number
-  /** The regions that a running replica knows, including its own. */
+  /** Returns the number of regions that a running replica knows, including its own. */
   readonly membersOf: (region: string) => number
   /** The current wall clock of each region. */
   readonly walls: () => ReadonlyMap<string, number>
-  /** True if wall clocks step or drift strongly in this world. */
+  /** True if wall clocks step or drift strongly in this run. */
   readonly clocksStep: boolean
   readonly linked: (app: App, change: LinkChange) => void
   /** Called when a process of the app has ended, for any reason. */
@@ -29,7 +32,7 @@ interface Line {
   readonly dialed: Dialed
 }
 
-/** The delay before an app without a server restarts, as under a supervisor. */
+/** The delay before an app retries after it found no server. */
 const RETRY_MS = 1_000
 /** The time between closing the client and the end of the process. */
 const LAST_WORDS_MS = 100
@@ -48,7 +51,7 @@ export class App {
   #lines = new Map<string, Line>()
   /** The connection of the last frame, and the event in which it arrived. */
   #heard: { readonly line: Line; readonly happened: number } | undefined
-  /** The total and current pauses of its processes, in simulated milliseconds. */
+  /** The total duration of past pauses, in simulated milliseconds. `#pausedAt` is the start of the current one. */
   #pausedMs = 0
   #pausedAt: number | undefined
   #repeated = 0
@@ -79,7 +82,9 @@ export class App {
     return typeof nearCache === 'object' ? this.place.clock.toWorld(nearCache.maxStale as number) : 0
   }
 
-  /** The client takes the time from the server's pings, and continues with its own clock in between. */
+  /**
+   * The largest error of the client's estimate of server time. It syncs on pings, and uses its own clock in between.
+   */
   get #clockSlackMs(): number {
     return this.#host.clocksStep ? this.maxStaleMs + 2 * MAX_CLOCK_ERROR_MS : this.maxStaleMs * 0.03 + 5
   }
@@ -100,7 +105,7 @@ export class App {
         clock: process.clock,
         random,
         dial: (url, handler, { connectTimeoutMs }) => {
-          const heard = (line: Line) => {
+          const noteFrame = (line: Line) => {
             this.#heard = { line, happened: this.place.time.happened }
           }
           const { opened, drained, closed } = handler
@@ -109,7 +114,7 @@ export class App {
             drained,
             closed,
             received: (frame: Uint8Array) => {
-              heard(line)
+              noteFrame(line)
               handler.received(frame)
             },
           }
@@ -152,7 +157,7 @@ export class App {
     return { region, incarnation, connection: number, members: this.#host.membersOf(region) }
   }
 
-  /** The users' way to call through the app; undefined while it has no client. */
+  /** Returns the target for users' calls through this app; undefined while it has no client. */
   door(members: number): CallTarget | undefined {
     const [client, process] = [this.#client, this.#process]
     if (client === undefined || process === undefined) return undefined
@@ -178,7 +183,7 @@ export class App {
     }
   }
 
-  /** Calls that clients repeated after a lost connection. */
+  /** The number of calls that its clients retried after a lost connection. */
   get repeated(): number {
     return this.#repeated + (this.#client?.status().totals.repeated ?? 0)
   }
@@ -201,7 +206,7 @@ export class App {
     this.#process.resume()
   }
 
-  /** As with SIGKILL. */
+  /** Ends the process at once, as SIGKILL does. */
   kill(): void {
     const process = this.#process
     if (process === undefined) return

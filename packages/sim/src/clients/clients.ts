@@ -1,4 +1,7 @@
-/** The apps of a world, their connections to regions, and their history. */
+/**
+ * The client side of a world (one simulated run): its apps, and the listeners through which regions serve them. It
+ * records connections, served calls and commits, from which the checkers test retries, failover and near caches.
+ */
 import type { LinkChange } from '@sojourn/client'
 import type { Replica } from '@sojourn/replica'
 import type { ClientsStatus } from '@sojourn/server'
@@ -17,7 +20,7 @@ import { RegionListener } from './listener.js'
 /** Faults after which clocks may be wrong. */
 const CLOCK_FAULTS: ReadonlySet<string> = new Set(['clock-step', 'clock-drift', 'clock-strobe'])
 
-/** Limits that make a server forget answers if they are small. */
+/** The limits that make a server evict cached answers if they are small. */
 const FORGETFUL = [
   'maxRemembered',
   'maxRememberedBytes',
@@ -26,7 +29,7 @@ const FORGETFUL = [
   'maxAwayMs',
 ] as const
 
-/** Reasons that follow from duplicated frames, which real transports never deliver. */
+/** Close reasons that mean a protocol error. They are violations unless a fault drops or duplicates frames. */
 const MISUNDERSTANDING = /^(FRAME|LINK_VERSION|CHANGE|RECORD)/
 
 /** Time for clients to return to their nearest server: the servers' wait for peers, and two checks of the client. */
@@ -69,14 +72,14 @@ export class Clients {
         membersOf: (region) => regions.get(region)!.members.length,
         walls: () => new Map([...regions].map(([region, { machine }]) => [region, machine.clock.wall])),
         clocksStep: plan.faults.some((fault) => CLOCK_FAULTS.has(fault)),
-        linked: ({ name: of }, { state, region, url, why = '' }) => {
-          trace.report(of, `${state} ${region ?? url} ${why}`)
-          this.#noteLine(of, state, region)
-          if (state !== 'up') this.misunderstood(`${of} and ${region ?? url}`, why)
+        linked: ({ name: appName }, { state, region, url, why = '' }) => {
+          trace.report(appName, `${state} ${region ?? url} ${why}`)
+          this.#noteLine(appName, state, region)
+          if (state !== 'up') this.misunderstood(`${appName} and ${region ?? url}`, why)
         },
-        gone: ({ name: of }) => {
-          this.#endLine(of)
-          users.appGone(of)
+        gone: ({ name: appName }) => {
+          this.#endLine(appName)
+          users.appGone(appName)
         },
       })
       this.apps.set(name, made)
@@ -99,7 +102,7 @@ export class Clients {
     if (open) open.until ??= this.#world.time.now
   }
 
-  /** Notes that one side closed a connection because of the other's messages. */
+  /** Records that one side closed a connection with a protocol error. */
   misunderstood(between: string, why: string): void {
     if (this.#isFaithful && MISUNDERSTANDING.test(why)) this.#misunderstandings.push(`${between}: ${why}`)
   }
@@ -112,7 +115,7 @@ export class Clients {
     replica.on('committed', (keys) => {
       if (process.isAlive()) this.#commits.push({ at: time.now, region: name, incarnation, keys })
     })
-    const door = new RegionListener({
+    const listener = new RegionListener({
       region: name,
       replica,
       process,
@@ -124,8 +127,8 @@ export class Clients {
       opened: () => trace.report(name, 'lets clients in'),
       complain: (what) => complaints.push(what),
     })
-    this.#doors.push(door)
-    return door
+    this.#doors.push(listener)
+    return listener
   }
 
   start(): void {
@@ -174,22 +177,22 @@ export class Clients {
     })
   }
 
-  /** Notes what servers keep after all clients have been gone long enough. */
+  /** Records the memory that servers still use after all clients have been gone long enough. */
   noteWhatIsLeft(): void {
-    this.#left = [...this.#regions.values()].flatMap(({ name, listener: door }) => {
-      const status = door?.status
+    this.#left = [...this.#regions.values()].flatMap(({ name, listener }) => {
+      const status = listener?.status
       if (status === undefined) return []
       const { connections, inFlight, remembered, watched, kept } = status
       return [{ region: name, left: { connections, inFlight, remembered, watched, ...kept } }]
     })
   }
 
-  /** Counts of the events that these worlds are meant to test. */
+  /** Counts of the events that these runs are meant to exercise. */
   get counts(): { readonly [what: string]: number } {
     const ofApps = this.#world.users.operations.filter(({ app }) => app !== undefined)
     const failed = (reason: string) => ofApps.filter(({ code }) => code === reason).length
     const doors = this.#doors.flatMap(({ status }) => status ?? [])
-    const sum = (of: (status: ClientsStatus) => number) => doors.reduce((all, status) => all + of(status), 0)
+    const sum = (countOf: (status: ClientsStatus) => number) => doors.reduce((all, status) => all + countOf(status), 0)
     return {
       'calls through clients': ofApps.length,
       'answers of near caches': ofApps.filter(({ isCached }) => isCached).length,
@@ -224,7 +227,7 @@ export class Clients {
   }
 }
 
-/** A read, which has no number because it writes nothing. */
+/** Builds a step for a final read. It needs no step number, because it writes nothing. */
 const lookBy = (app: string, at: number): OperationStep => ({
   do: 'get',
   at,

@@ -1,4 +1,7 @@
-/** Causes and repairs faults between apps and servers. */
+/**
+ * Injects and repairs faults on the client side of a simulated run: cut or slow connections between apps and servers,
+ * apps that pause or die, and servers that crash just before or after they send an answer.
+ */
 
 import type { SimulatedRegion } from '../regions/region.js'
 import { Remedies } from '../regions/remedies.js'
@@ -11,7 +14,7 @@ import type { App } from './app.js'
 /** Time for a process to end after its client was closed. */
 const RESTART_MS = 1_000
 
-/** The number of answers until a process dies, and if the last one is sent. */
+/** A pending crash of a server: the number of answers until it, and whether it comes before the last one is sent. */
 interface Fuse {
   left: number
   readonly before: boolean
@@ -88,7 +91,7 @@ export class ClientFaults {
     }
   }
 
-  /** Called before and after a region sends a frame to a client. */
+  /** Counts down to a pending crash. Called before and after a region sends a frame to a client. */
   burn(region: string, isSent: boolean): void {
     const fuse = this.#fuses.get(region)
     if (fuse === undefined || fuse.before === isSent || --fuse.left > 0) return
@@ -110,7 +113,7 @@ export class ClientFaults {
       for (const app of this.#apps.values()) app.start()
     }
     startAll()
-    // A closing app is started after it has ended.
+    // An app that is still closing can only be started after it has ended.
     this.#world.time.schedule(RESTART_MS, startAll)
   }
 }

@@ -1,4 +1,7 @@
-/** The client listener of a region, opened when the replica is ready, with its history. */
+/**
+ * Serves clients from a simulated region, as `sojourn serve` does: it waits until the replica is ready, and then starts
+ * the real client listener on simulated sockets. Every call that it serves is recorded for the checkers.
+ */
 import type { Replica } from '@sojourn/replica'
 import {
   type Bearer,
@@ -31,11 +34,11 @@ export interface RegionListenerOptions {
 
 export const CLIENT_PORT = 7_200
 
-/** As `sojourn serve` waits for peers and checks if it is ready. */
+/** How long to wait for peers, and how often to poll for readiness, as in `sojourn serve`. */
 const PEER_WAIT_MS = 5_000
 const READY_STEP_MS = 50
 
-/** Everybody may read and write. */
+/** Every client gets this identity, which may read and write. */
 const APPS: Bearer = { name: 'apps', scope: 'write' }
 
 export class RegionListener {
@@ -90,7 +93,7 @@ export class RegionListener {
     else opened()
   }
 
-  /** Accepts no more clients, and answers open calls for as long as the plan says. */
+  /** Stops accepting clients, and answers open calls for up to the plan's `drainMs`. */
   async close(): Promise<void> {
     this.#isClosing = true
     await this.#listener?.close({ drainMs: this.#options.plan.drainMs })

@@ -1,4 +1,7 @@
-/** Bugs that are put into the client and the servers' doors on purpose: worlds with apps in them must notice each. */
+/**
+ * Seeded bugs in the client and in the servers' client listener. Each is a deliberate edit of the compiled code, which
+ * simulated runs with apps must detect (see bugs/mutations.ts).
+ */
 import { mutation as ofReplicas, type SeededBug } from '../bugs/mutations.js'
 
 const mutation = (...bug: Parameters<typeof ofReplicas>): SeededBug => ({ ...ofReplicas(...bug), worlds: 'clients' })

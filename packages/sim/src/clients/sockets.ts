@@ -1,4 +1,7 @@
-/** Simulated connections in place of the WebSockets of a server's clients. */
+/**
+ * Adapts the simulated network to the WebSocket interface that a server's client listener expects, so that the real
+ * listener runs in virtual time. A hook around each send lets a fault crash the server at an answer.
+ */
 import type { Clock, Connection, ConnectionHandler, Transport } from '@sojourn/core/internal'
 import type { SocketConnection, SocketHandler } from '@sojourn/net'
 import type { ListenForSockets } from '@sojourn/server'
@@ -15,7 +18,7 @@ export interface ListeningProcess {
   readonly ports: { readonly transport: Transport }
 }
 
-/** Simulated listeners have no unauthenticated connections. */
+/** Simulated listeners never count unauthenticated connections. */
 const NOBODY = { connections: 0, evicted: 0 }
 
 export const simulatedSockets =
@@ -89,7 +92,7 @@ class SimulatedSocket implements SocketConnection {
   resume(): void {
     const held = this.#held ?? []
     this.#held = undefined
-    // Delivered in separate turns, as by a real socket.
+    // Each frame is delivered in its own tick, as by a real socket.
     for (const frame of held) this.#process.clock.soon(() => this.#received(frame))
   }
 

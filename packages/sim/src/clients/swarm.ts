@@ -1,6 +1,7 @@
 /**
- * Draws the apps of a world. They have their own random stream, so regions, their faults and direct users stay the
- * same.
+ * Adds apps to a random plan (the script of a simulated run): their clients' options, the servers' limits, calls, and
+ * faults between them. Apps have their own random streams, so the regions, their faults and their direct users stay as
+ * in the base plan of the seed.
  */
 import type { Level } from '@sojourn/core/internal'
 import { withArrays } from '../arrays/swarm.js'
@@ -22,13 +23,16 @@ import {
 } from '../world/plan.js'
 import { regionPlanOf } from '../world/swarm.js'
 
-/** Steps of apps have numbers from here on. */
+/** The first step number of apps' calls. */
 const FIRST_STEP = 10_001
 
-/** A version without digests cannot repair rows, nor return to regions that have switched their format without it. */
+/**
+ * Faults that the old link protocol cannot handle. Without digests it cannot repair rows, nor rejoin regions that
+ * switched their format in its absence.
+ */
 const NEEDS_NEW_LINKS: ReadonlySet<string> = new Set(['rot', 'old-row', 'membership'])
 
-/** Returns the world of a seed, with apps. */
+/** Returns the plan of a seed, with apps. */
 export const clientPlanOf = (seed: number): Plan => {
   const random = new Prng(`clients ${seed}`)
   const base = withOldLinks(random, regionPlanOf(seed))
@@ -103,7 +107,7 @@ const drawApp = (random: Prng, regions: readonly string[], mayBeOld: boolean): A
 
 const drawDoor = (random: Prng, mayBeOld: boolean): ListenerPlan => ({
   limits: {
-    // In some worlds, budgets are full most of the time, and requests are refused or answers forgotten.
+    // In some runs, limits are reached most of the time, so that requests are refused and cached answers evicted.
     ...(random.chance(0.1) && { maxInFlight: random.int(1, 4) }),
     ...(random.chance(0.1) && { maxQuorums: random.int(1, 2) }),
     ...(random.chance(0.3) && { maxRemembered: random.pick([1, 2, 8]) }),
@@ -153,7 +157,7 @@ const drawFaults = (random: Prng, { regions, endsAt }: Plan, apps: ClientsPlan['
         at: random.between(500, endsAt),
         fault,
         app,
-        // Mostly the server that the app is probably using.
+        // Prefers the server that the app is probably using.
         region: random.chance(0.7) ? apps[app]!.regions[0]! : random.pick(regions),
         ms: random.pick([100, 1_000, 8_000]),
         ways: random.pick(['to', 'from', 'both']),
@@ -194,7 +198,7 @@ const USUAL_OF_APPS: OperationWeights = {
   end: 3,
 }
 
-/** The session is created this long before the burst. */
+/** A burst's session is created this long before the burst. */
 const LEAD_MS = 250
 
 /** Calls of one app, or of all, at about the same time. */
@@ -204,7 +208,7 @@ interface Burst {
   /** Default: any app. */
   readonly app: string | undefined
   readonly slot: number | undefined
-  /** Mostly reads, to use near caches. */
+  /** True if the burst consists mostly of reads, which exercise near caches. */
   readonly reads: boolean
 }
 
@@ -225,7 +229,7 @@ const drawOperations = (
   for (let i = 0; i < count; i++) {
     const isFirst = i >= slots && i % size === 0
     if (isFirst) burst = drawBurst(random, plan, apps, slots, faults)
-    // Sessions of the previous burst have mostly expired.
+    // Each burst creates a session, because those of the previous burst have mostly expired.
     const isCreation = i < slots || (isFirst && random.chance(0.95))
     const kind = isCreation ? 'create' : burst.reads && random.chance(0.7) ? 'get' : random.weighted(weights)
     const app = burst.app ?? random.pick(apps)
@@ -248,7 +252,7 @@ const drawBurst = (
   const one = random.chance(0.5) ? random.pick(apps) : undefined
   const reads = random.chance(0.4)
   const others = steps.filter(({ do: what }) => what === 'fault')
-  // A fault in the middle of the burst.
+  // Starts the burst so that the fault falls within it.
   const before = (at: number) => Math.max(400 + LEAD_MS, at - random.between(0, spreadMs))
   if (faults.length > 0 && random.chance(0.6)) {
     const { at, app } = random.pick(faults)
@@ -288,7 +292,7 @@ const drawOperation = (random: Prng, { kind, at, n, app, slot, levels }: Drawn):
   ...(kind === 'create' && random.chance(0.15) && { padBytes: random.pick([200, 2_000]) }),
 })
 
-/** Steps of silences have numbers from here on. */
+/** The first step number of the calls in `drawSilences`. */
 const FIRST_OF_SILENCES = 20_001
 
 /**
@@ -319,7 +323,7 @@ const drawSilences = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps'])
   return out
 }
 
-/** Steps of returns have numbers from here on. */
+/** The first step number of the calls in `drawFailbacks`. */
 const FIRST_OF_RETURNS = 30_001
 
 /**

@@ -1,4 +1,7 @@
-/** Records the calls that a server makes on its replica for clients. */
+/**
+ * A proxy between a simulated server and its replica, which records every call that the server makes for a client. The
+ * checkers compare these records with the answers that clients returned, and detect writes that were applied twice.
+ */
 import type { Call, CallName, CreateOptions, Lifetimes, Session, SessionApi } from '@sojourn/core/internal'
 import { CALLS, isSojournError, SessionCalls } from '@sojourn/core/internal'
 import type { Service } from '../world/history.js'
@@ -53,7 +56,7 @@ export class Witness extends SessionCalls {
     } catch (error) {
       service.until = now()
       service.outcome = 'failed'
-      // The write is stored here, and not yet confirmed by other regions.
+      // The write is stored in this region, although too few others have confirmed it.
       if (isSojournError(error, 'QUORUM_UNMET')) {
         if (error.mayHaveApplied) service.outcome = 'ok'
         const session = error.session as Session<object> | undefined

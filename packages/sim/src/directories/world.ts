@@ -1,4 +1,8 @@
-/** Worlds of one real directory, which is opened in every way and by every path, split, backed up and restored. */
+/**
+ * A randomized test on a real directory. It opens the directory in every way (replica, app, command, server) and by
+ * every path, and splits, backs up and restores it. Each opening must either be refused or show exactly the live
+ * sessions [PROC-3] [BACKUP-3].
+ */
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -23,7 +27,7 @@ const SPLIT_MS = 120_000
 const BASE = { region: 'eu', fsync: 'never' } as const
 const REGION = { ...BASE, expectEmpty: true }
 
-/** Each gets the path that a user would give it. */
+/** The ways to open the directory. Each receives the path that a user would give it. */
 const WAYS = {
   replica: (location: string) => openReplica({ ...BASE, location }),
   app: (location: string, shards?: number) => openRegion({ ...REGION, location, shards }),
@@ -33,7 +37,7 @@ const WAYS = {
 }
 type Way = keyof typeof WAYS
 
-/** Plays the world of a seed and checks it: an opening is refused, or shows exactly the live sessions. */
+/** Runs the test for a seed, and returns its violations and transcript. */
 export const runDirectories = async (seed: number): Promise<LoginsResult> => {
   const root = mkdtempSync(join(tmpdir(), 'sojourn-world-'))
   const world = new DirectoryWorld(new Prng(`directories ${seed}`), root)
@@ -51,10 +55,10 @@ class DirectoryWorld {
   readonly #random: Prng
   readonly #root: string
   #shards: number
-  /** True for each session that lives, by its id. */
+  /** For each session id, true if the session is live. */
   readonly #sessions = new Map<string, boolean>()
   #backup: { readonly rows: (readonly Row[])[]; readonly ids: ReadonlySet<string>; readonly shards: number } | undefined
-  /** The names that lead to the sessions. The first is the data directory. */
+  /** The paths that lead to the sessions. The first is the data directory. */
   #paths: readonly string[] = ['data']
   #restores = 0
   #isBehind = false
@@ -78,11 +82,11 @@ class DirectoryWorld {
           random.pick(this.#paths),
           random.pick([undefined, 1, 2]),
         )
-    // No refusal has changed anything.
+    // Verifies that no refused opening has changed anything.
     await this.#mustOpen('server')
   }
 
-  /** The sessions are in the data directory of a server. */
+  /** Switches to the paths of a server's data directory, including a symbolic link to its store. */
   #moveTo(data: string): void {
     symlinkSync(join(this.#root, data, 'store'), join(this.#root, `${data}-link`))
     this.#paths = [data, `${data}/store`, `${data}-link`]
@@ -93,7 +97,7 @@ class DirectoryWorld {
       this.violations.push({ rule: 'PROC-3', what: `the directory is refused to its ${way}` })
   }
 
-  /** Returns false if it was refused. */
+  /** Opens, checks and uses the directory. Returns false if the opening was refused. */
   async #open(way: Way, path: string, shards: number | undefined): Promise<boolean> {
     const what = `${way} on ${path}${shards ? ` with ${shards} shards` : ''}`
     const opened = await WAYS[way](join(this.#root, path), shards).catch((error: unknown) => {
@@ -113,7 +117,7 @@ class DirectoryWorld {
     return true
   }
 
-  /** Stands in for the peers, which report what has ended. */
+  /** Stands in for the peers of a restored region, which report the sessions that have ended. */
   async #catchUp(region: Region): Promise<void> {
     if (!(await isRestored(region.storage))) return
     for (const [id, isLive] of this.#sessions) if (!isLive) await region.end(id)
@@ -121,11 +125,11 @@ class DirectoryWorld {
     this.#isBehind = false
   }
 
-  /** A restored region is split only after it has caught up. */
+  /** Waits for a split to finish. A restored region is split only after it has caught up. */
   async #awaitSplit(region: Region): Promise<void> {
     if (region.move && region.move.state !== 'done')
       await new Promise<void>((resolve, reject) => {
-        // A split in the background does not keep the process alive.
+        // Holds the timer, because a split in the background does not keep the process alive.
         const late = systemClock.after(SPLIT_MS, () => reject(new Error(`the split is still ${region.move?.state}`)))
         late.hold()
         region.on('move', ({ state }) => {

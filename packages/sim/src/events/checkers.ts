@@ -1,14 +1,19 @@
-/** Judges the events that sinks received by the calls that users made. */
+/**
+ * Checks the events that sinks received in a simulated run against the calls that users made. Every acknowledged
+ * transition is delivered [EVENT-1], none is invented [EVENT-2], an end is final [EVENT-3], another region delivers the
+ * events of a silent one [EVENT-4], expiries and revivals are reported [EVENT-5], and events carry only the allowed
+ * data [EVENT-7].
+ */
 import type { Violation } from '../world/history.js'
 
-/** The sink that all regions share. Each region also has one under its own name, which gets all that it sees. */
+/** The sink that all regions share. Each region also has a sink under its own name, which receives all that it sees. */
 export const SHARED = 'shared'
 
 export interface Received {
   readonly sink: string
   readonly region: string
   readonly at: number
-  /** Without the suffix of a partial end. */
+  /** The event's id, without the suffix of a partial end. */
   readonly id: string
   readonly isPartial: boolean
   readonly kind: string
@@ -20,11 +25,11 @@ export interface Received {
   }
 }
 
-/** A call that may have made a transition. */
+/** A call that may have caused a transition of a session, such as its creation or end. */
 export interface TransitionAttempt {
   readonly kind: string
   readonly region: string
-  /** Unknown for a creation without an answer. */
+  /** Undefined for a creation that was not answered. */
   handle: string | undefined
   /** The value that an update wrote. */
   readonly step: number
@@ -57,7 +62,7 @@ const distinct = (events: readonly Received[] = []): number => new Set(events.ma
 const sharedIn = ({ received }: EventHistory): Received[] => received.filter(({ sink }) => sink === SHARED)
 const deadlineOf = ({ data }: Received): number => Date.parse(data.expiresAt ?? '')
 
-/** The events of each session, as each region that lost nothing sent them to each sink. */
+/** Groups the events by session, region and sink, without the region that may have lost data. */
 const streamsOf = ({ received, victim }: EventHistory) =>
   groupBy(
     received.filter(({ region }) => region !== victim),

@@ -1,11 +1,13 @@
-/** Bugs that are put into the outbox on purpose. */
+/**
+ * Seeded bugs in the outbox, which delivers session events to sinks. Each is a deliberate edit of the compiled code,
+ * which the simulated runs of events/world.ts must detect (see bugs/mutations.ts).
+ */
 import { mutation, type SeededBug } from '../bugs/mutations.js'
 
 const ofEvents = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'events' })
 
 const OUTBOX = 'replica/dist/outbox'
 
-/** One bug at a time, and a checker of the worlds of events must see each. */
 export const EVENT_MUTATIONS: readonly SeededBug[] = [
   ofEvents(
     'advance-before-the-sink-confirms',

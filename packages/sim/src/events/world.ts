@@ -1,4 +1,8 @@
-/** Worlds whose regions deliver events to unreliable sinks, while they crash, are cut off, lose data and are removed. */
+/**
+ * A world (one simulated run) that tests the delivery of session events. Regions send events to unreliable sinks while
+ * they crash, are cut off and are removed; one of them, the victim, may also lose its data. Steps are drawn while the
+ * world runs, and checkers.ts tests the received events.
+ */
 import { type Clock, type CloudEvent, type EventSink, eventKind, PARTIAL_SUFFIX } from '@sojourn/core/internal'
 import { isSojournError, type Replica } from '@sojourn/replica'
 import { planOfLogins, REGIONS } from '../logins/plan.js'
@@ -18,7 +22,7 @@ const LOSSES = ['power', 'wipe', 'restore', 'gone', 'removed'] as const
 
 const hasRepaired = (replica: Replica): boolean => Object.values(replica.status().totals.repaired).some(Boolean)
 
-/** Plays the world of a seed and checks it. */
+/** Runs the world of a seed, and returns its violations and transcript. */
 export const runEvents = (seed: number): Promise<LoginsResult> => new EventWorld(seed).play()
 
 class EventWorld {
@@ -58,7 +62,7 @@ class EventWorld {
       session: { idleTimeout: IDLE_MS, maxLifetime: 3_600_000 },
       links: { heartbeat: 1_000, timeout: 3_000, maxReconnectDelay: 1_000 },
       limits: { checkpointBytes: random.pick([500, 100_000]), maxRecentBytes: random.pick([2_000, 100_000]) },
-      // Each process has its own sinks.
+      // A getter, so that each process gets its own sinks.
       get events() {
         return { sinks: sinks(), takeoverAfter: TAKEOVER_MS, timeout: 2_000, maxRetryDelay: 1_000, maxBatchEvents }
       },
@@ -107,7 +111,7 @@ class EventWorld {
     // A record that arrives by repair counts as the receiver's own, so its event is repeated (ADR 30).
     const isCalm = this.#isCalm && world.open.every(({ replica }) => !hasRepaired(replica!))
     const history = { attempts: this.#attempts, received: this.#received, victim: this.#victim, isCalm }
-    // A disk may have room again by the time that a failed start has cleaned up.
+    // Ignores starts that failed on a full disk: it may have space again by the time that the failure is reported.
     const complaints = world.complaints
       .filter((what) => !/cannot open: .*no space left/.test(what))
       .map((what) => ({ rule: 'crash', what }))
@@ -116,7 +120,9 @@ class EventWorld {
     return { seed: world.plan.seed, violations, transcript: world.trace.lines }
   }
 
-  /** Leaves the expiry of a session to a silent region. After a random loss, the next restart removes that region. */
+  /**
+   * Leaves a session's expiry to a region that has gone silent. Random faults rarely do: a restart removes that region.
+   */
   async #silenceVictim(): Promise<void> {
     const { regions, members, time, trace } = this.#world
     const victim = regions.get(this.#victim!)!
@@ -127,7 +133,7 @@ class EventWorld {
     trace.report(this.#victim!, '*** gone')
   }
 
-  /** Returns the deadlines of the sessions that live afterwards. */
+  /** Repairs all faults, and returns the deadlines of the sessions that are live afterwards. */
   async #heal(): Promise<Map<string, number>> {
     const world = this.#world
     this.#isHealed = true
@@ -185,7 +191,7 @@ class EventWorld {
     }
   }
 
-  /** Returns true if the call has certainly made a transition. */
+  /** Makes a call. Returns true if it has certainly caused a transition. */
   async #make(replica: Replica, attempt: TransitionAttempt, session: { id: string } | undefined): Promise<boolean> {
     const { kind, step } = attempt
     if (session === undefined) {

@@ -1,9 +1,11 @@
-/** Bugs that are put into logins, secrets and cutoffs on purpose. */
+/**
+ * Seeded bugs in logins, secrets and cutoffs (`endSubject`). Each is a deliberate edit of the compiled code, which the
+ * simulated runs of logins/world.ts must detect (see bugs/mutations.ts).
+ */
 import { mutation, type SeededBug } from '../bugs/mutations.js'
 
 const ofLogins = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'logins' })
 
-/** One bug at a time, and a checker of the worlds of logins must see each. */
 export const LOGIN_MUTATIONS: readonly SeededBug[] = [
   ofLogins(
     'open-after-the-grace',

@@ -1,4 +1,7 @@
-/** The regions of a world with logins: accurate clocks, no lost frames, and reliable disks. */
+/**
+ * The setup of the simulated runs that test logins and events: three regions with accurate clocks, no lost frames, and
+ * reliable disks. The plan has no steps, because these runs draw their calls and faults as they go.
+ */
 
 import type { Prng } from '../machine/prng.js'
 import type { Plan } from '../world/plan.js'

@@ -1,4 +1,9 @@
-/** Worlds in which users log in, rotate ids and end sessions. Accurate clocks determine the expected results. */
+/**
+ * A world (one simulated run) in which users log in, rotate ids and end sessions, while regions are cut off and killed.
+ * It keeps a model of every session, and checks superseded ids [CRED-1] [CRED-2], cutoffs, which end all earlier logins
+ * of a subject [CUT-1] [CUT-2], and the listing and limit of a subject's sessions [SUBJ-1] [SUBJ-2]. Clocks are
+ * accurate, so the time of a call determines the expected result.
+ */
 import type { Session, SubjectSession } from '@sojourn/core/internal'
 import { isSojournError, type Replica } from '@sojourn/replica'
 import { waysBetween } from '../machine/network.js'
@@ -16,9 +21,9 @@ const STEPS = 60
 interface KnownId {
   readonly id: string
   readonly session: KnownSession
-  /** The time from which the id must be invalid in regions that know of its successor; infinite if it has none. */
+  /** The time from which the id must be invalid in regions that have its successor; infinite if it has none. */
   deadFrom: number
-  /** The region that superseded it, which knows at once. */
+  /** The region that superseded the id, where it is invalid at once. */
   deadIn: string | undefined
 }
 
@@ -30,7 +35,7 @@ interface KnownSession {
   /** True after logins that may or may not have been applied, or that were concurrent. */
   isUnsure: boolean
   ended: boolean
-  /** True if it was ended in a region that did not know it, so that it may still exist elsewhere. */
+  /** True after an `end` in a region that did not have the session, which may therefore still exist elsewhere. */
   mayHaveEnded: boolean
 }
 
@@ -41,14 +46,14 @@ interface CutoffMade {
   readonly except: readonly string[]
 }
 
-/** The result of a world with logins. */
+/** The result of a world that draws its steps while it runs. */
 export interface LoginsResult {
   readonly seed: number
   readonly violations: readonly Violation[]
   readonly transcript: readonly string[]
 }
 
-/** Plays the world of a seed and checks it. */
+/** Runs the world of a seed, and returns its violations and transcript. */
 export const runLogins = async (seed: number): Promise<LoginsResult> => {
   const random = new Prng(`logins ${seed}`)
   const world = new Logins(planOfLogins(seed, random), random)
@@ -132,7 +137,7 @@ class Logins {
     this.#say(`${region} is killed, and starts again`)
   }
 
-  /** Makes a call. If its process dies, the result is unknown. */
+  /** Makes a call, and reports an error that the faults do not explain. */
   async #call(what: string, region: string, replica: Replica): Promise<void> {
     try {
       await this.#world.during(this.#perform(what, region, replica))
@@ -201,7 +206,7 @@ class Logins {
       this.#made(region, made, subject, at)
       return
     }
-    // Of concurrent logins in two regions one wins, so the result is known only if this region knew all earlier
+    // Of concurrent logins in two regions, one wins. The result is certain only if this region had seen all earlier
     // ones.
     session.isUnsure = session.login !== undefined || this.#hasOtherLogins(session)
     session.login = { subject, region, at }
@@ -209,7 +214,7 @@ class Logins {
     session.ids.push({ id: made.id, session, deadFrom: Number.POSITIVE_INFINITY, deadIn: undefined })
   }
 
-  /** True if another region rotated an id, which this region may not know. */
+  /** Returns true if some id of the session was superseded, which this region may not have seen. */
   #hasOtherLogins({ ids }: KnownSession): boolean {
     return ids.some(({ deadIn }) => deadIn !== undefined)
   }
@@ -223,7 +228,7 @@ class Logins {
   async #rotate(region: string, replica: Replica, known: KnownId): Promise<void> {
     const { session } = known
     const graceMs = this.#random.pick([0, 0, 1_000, 20_000])
-    // A login that this region does not know yet would win.
+    // A login that has not reached this region yet would win over the rotation.
     if (known.deadFrom <= this.#now) session.isUnsure = true
     const made = await replica.rotate(known.id, { grace: graceMs })
     this.#say(`${region} rotate ${session.handle.slice(0, 6)}, grace ${graceMs} ms`)
@@ -248,7 +253,7 @@ class Logins {
       if (await replica.get(wrong)) this.#broken('CRED-1', `${region} shows ${session.handle} under a wrong id`)
   }
 
-  /** The cutoff that certainly ends a session, because its login was earlier. */
+  /** Returns a cutoff that certainly ends the session, because its login was earlier. */
   #cutoffOf({ login, handle }: KnownSession): CutoffMade | undefined {
     return this.#cutoffs.find(
       ({ subject, at, except }) =>
@@ -340,7 +345,7 @@ class Logins {
     await this.#judgeLife(region, replica, session, cutoff)
   }
 
-  /** True if somebody may have used a superseded id, which ends the session here. */
+  /** Returns true if somebody may have used a superseded id, which ends the session with `reuse: 'end'`. */
   #mayBeReused({ ids }: KnownSession): boolean {
     return ids.length > 1 && Object.values(this.#plan.options).some(({ reuse }) => reuse === 'end')
   }
@@ -356,7 +361,7 @@ class Logins {
     return maxPerSubject !== undefined && session.login !== undefined && !this.#isLast(session)
   }
 
-  /** A session that nobody ended must exist, if only one region has created it and logged it in. */
+  /** Checks that a session still exists, unless something may have ended it or its state is uncertain. */
   async #judgeLife(
     region: string,
     replica: Replica,

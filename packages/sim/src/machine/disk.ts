@@ -1,4 +1,7 @@
-/** A simulated disk with a journal and rows, and its faults. */
+/**
+ * A simulated disk that implements the storage engine port: a journal and key-value rows, both in memory. Operations
+ * take virtual time, and the simulator can fill, stall, corrupt, wipe or restore the disk, or cut its power.
+ */
 import type { Journal, JournalEntry, Row, Rows, RowWrite, Storage, StorageEngine } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { Endpoint } from './network.js'
@@ -25,7 +28,7 @@ export interface DiskSpeed {
   readonly syncMs: number
   /** Average duration of an append, milliseconds; 0 completes it at once, as a local file does. */
   readonly appendMs: number
-  /** How long a row takes to be read on average, milliseconds; 0, which is the default: it is read at once. */
+  /** Average duration of reading a row, milliseconds. Default: 0, which reads synchronously. */
   readonly readMs?: number
 }
 
@@ -38,10 +41,10 @@ export type DiskPart = 'journal' | 'rows'
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')
 const unhex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
 
-/** The key of the row with the store's state. */
+/** The key of the row that holds the store's state, in hexadecimal. */
 const STATE_ROW = '73'
 
-/** The entry that another owner of the journal would append. */
+/** An empty journal entry, as another owner of the journal would append it. */
 const NOTHING_ENTRY = Uint8Array.of(4)
 
 /**
@@ -51,11 +54,11 @@ const NOTHING_ENTRY = Uint8Array.of(4)
 export class Disk {
   readonly #time: WorldTime
   readonly #random: Prng
-  /** Visible to reads. */
+  /** The rows that reads return. */
   #rows: RowMap = new Map()
   /** The previous value of each row. */
   #older = new Map<string, Uint8Array | undefined>()
-  /** The rows after a power failure, before random later batches. */
+  /** The synced rows. A power failure keeps these, plus a random number of the later batches. */
   #durableRows: RowMap = new Map()
   #unsynced: Unsynced[] = []
   /** The first entry has the number `#dropped + 1`. */
@@ -64,10 +67,10 @@ export class Disk {
   /** A power failure keeps the journal up to this entry. */
   #durableThrough = 0
   /** Writes in progress, oldest first. If the process dies, each may be applied or not. */
-  #underWay: { readonly take: () => void }[] = []
+  #underWay: { readonly apply: () => void }[] = []
   #readyAt = 0
   #lockedBy: Endpoint | undefined
-  /** The owner before another one appended; its next append must be refused. */
+  /** The owner that was fenced by {@link intrude}. Its next append must be refused. */
   #intruded: Endpoint | undefined
   #copy: Readonly<{ rows: RowMap; journal: Appended[]; dropped: number; at: number }> | undefined
   readonly speed: DiskSpeed
@@ -75,7 +78,7 @@ export class Disk {
   readonly full = new Set<DiskPart>()
   /** True if opening takes the store over from its owner, as in a shared database. Otherwise, it is refused. */
   isShared = false
-  /** Writes wait until then, as on a disk that hangs. */
+  /** Writes wait until this time, as on a disk that hangs. */
   stalledUntil = 0
   readonly totals = { batches: 0, appends: 0, refused: 0 }
 
@@ -140,7 +143,7 @@ export class Disk {
   }
 
   #append(host: Endpoint, after: number, bytes: Uint8Array): Promise<void> | undefined {
-    const take = () => {
+    const apply = () => {
       if (after !== this.#head)
         throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.#head}, not at ${after}`)
       if (this.#lockedBy !== host) throw new SojournError('STORE_FENCED', 'another owner')
@@ -150,9 +153,9 @@ export class Disk {
     }
     const isIdle = this.#underWay.length === 0 && this.stalledUntil <= this.#time.now
     if (this.speed.appendMs > 0 || !isIdle || !host.isAlive())
-      return this.#later(host, 'journal', this.#random.exponential(Math.max(this.speed.appendMs, 0.01)), take)
+      return this.#later(host, 'journal', this.#random.exponential(Math.max(this.speed.appendMs, 0.01)), apply)
     if (this.full.has('journal')) throw this.#refusal()
-    take()
+    apply()
     return undefined
   }
 
@@ -161,10 +164,10 @@ export class Disk {
     return new SojournError('STORE_FAILED', 'no space left on device')
   }
 
-  /** Completes an operation later, in order. */
-  #later(host: Endpoint, part: DiskPart, takesMs: number, take: () => void): Promise<void> {
+  /** Queues an operation behind the earlier ones, and applies it after `takesMs`. */
+  #later(host: Endpoint, part: DiskPart, takesMs: number, apply: () => void): Promise<void> {
     if (!host.isAlive()) return new Promise(() => {})
-    this.#underWay.push({ take })
+    this.#underWay.push({ apply })
     this.#readyAt = Math.max(this.#readyAt, this.#time.now, this.stalledUntil) + takesMs
     return new Promise((resolve, reject) => {
       this.#time.schedule(this.#readyAt - this.#time.now, () => {
@@ -172,7 +175,7 @@ export class Disk {
         this.#underWay.shift()
         try {
           if (this.full.has(part)) throw this.#refusal()
-          take()
+          apply()
           host.deliver(resolve)
         } catch (error) {
           host.deliver(() => reject(error))
@@ -245,13 +248,13 @@ export class Disk {
     }
   }
 
-  /** The process died, so each write in progress is applied or not. */
+  /** Handles the death of a process: applies a random prefix of its writes in progress, and releases its lock. */
   crashed(host: Endpoint): void {
     if (this.#lockedBy !== host) return
-    for (const { take } of this.#underWay) {
+    for (const { apply } of this.#underWay) {
       if (this.full.size > 0 || this.#random.chance(0.5)) break
       try {
-        take()
+        apply()
       } catch {
         break
       }
@@ -261,7 +264,7 @@ export class Disk {
     this.#readyAt = this.#time.now
   }
 
-  /** A power failure loses some unsynced writes at the end. Call {@link crashed} first. */
+  /** Simulates a power failure, which loses a random suffix of the unsynced writes. Call {@link crashed} first. */
   lostPower(): LostFrom {
     const kept = this.#random.int(0, this.#unsynced.length)
     for (const { writes } of this.#unsynced.slice(0, kept)) applyTo(this.#durableRows, writes)
@@ -274,7 +277,7 @@ export class Disk {
     return lost?.at
   }
 
-  /** Deletes the directory. */
+  /** Erases the disk. */
   wipe(): LostFrom {
     const wasEmpty = this.#rows.size === 0 && this.#journal.length === 0
     this.#set(new Map(), [], 0)
@@ -291,13 +294,13 @@ export class Disk {
     this.#durableThrough = this.#head
   }
 
-  /** Saves a copy of this directory, or of another. */
+  /** Saves a backup of this disk, or of another, for {@link restore}. */
   copy(source: Disk = this): void {
     const [rows, journal] = [new Map(source.#rows), source.#journal.map((entry) => ({ ...entry }))]
     this.#copy = { rows, journal, dropped: source.#dropped, at: this.#time.now }
   }
 
-  /** Replaces the directory with the copy. */
+  /** Replaces the contents with the backup. */
   restore(): LostFrom {
     if (this.#copy === undefined) return undefined
     const { rows, journal, dropped, at } = this.#copy
@@ -305,7 +308,7 @@ export class Disk {
     return at
   }
 
-  /** Appends as another owner of the journal. */
+  /** Appends an entry as another owner of the journal would, which fences the current owner. */
   intrude(): void {
     this.#intruded = this.#lockedBy
     this.#journal.push({ bytes: NOTHING_ENTRY, at: this.#time.now })
@@ -380,7 +383,7 @@ export class Disk {
     return [...this.#rows.values()]
   }
 
-  /** The number of rows by the first byte of their key. */
+  /** Counts the rows by the first byte of their key. */
   count(): { readonly [kind: string]: number } {
     const out: Record<string, number> = {}
     for (const key of this.#rows.keys()) {

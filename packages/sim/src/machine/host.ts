@@ -1,4 +1,7 @@
-/** A process that runs, pauses or dies, and uses the clock of its machine. */
+/**
+ * A simulated operating-system process. It gives the product a clock whose timers run in virtual time, and delivers
+ * every event to it, so that the simulator can pause or kill the process between any two events.
+ */
 import type { Clock } from '@sojourn/core/internal'
 import type { Endpoint, Network } from './network.js'
 import type { MachineClock, WorldTime } from './time.js'
@@ -14,7 +17,7 @@ export interface HostMachine {
 /** The minimum delay of a timer. With a much smaller one, floating-point time would not advance. */
 const MIN_TIMER_MS = 0.001
 
-/** Thrown by a listener of the app, whose handler for uncaught errors lets the process go on. */
+/** Thrown on purpose by an app's event listener. The process survives it, as with an `uncaughtException` handler. */
 export class ListenerError extends Error {}
 
 export class RunningHost implements Endpoint {
@@ -64,7 +67,7 @@ export class RunningHost implements Endpoint {
       }
   }
 
-  /** As with SIGSTOP: the process does nothing while time continues. */
+  /** Suspends the process while time goes on, as SIGSTOP does. */
   pause(): void {
     this.#paused = true
   }
@@ -73,11 +76,11 @@ export class RunningHost implements Endpoint {
     this.#paused = false
     const backlog = this.#backlog
     this.#backlog = []
-    // In separate turns, as in a real event loop.
+    // Each event runs in its own tick, as in a real event loop.
     for (const run of backlog) this.#place.time.schedule(0, () => this.deliver(run))
   }
 
-  /** As with SIGKILL. Without power, connections are not closed either. */
+  /** Ends the process, as SIGKILL does. If the machine has no power, its connections are not closed. */
   kill(hasPower: boolean): void {
     this.#alive = false
     this.#hasPower = hasPower

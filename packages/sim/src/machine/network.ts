@@ -1,4 +1,7 @@
-/** The simulated network. */
+/**
+ * The simulated network, which implements the transport port in virtual time. A wire is one direction between two
+ * machines, written `from>to`. Each wire has its own latency, bandwidth, loss and duplication, and can be blocked.
+ */
 import type { Connection, ConnectionHandler, ErrorCode, Transport } from '@sojourn/core/internal'
 import type { Prng } from './prng.js'
 import type { WorldTime } from './time.js'
@@ -36,18 +39,22 @@ export interface NetworkTotals {
   reset: number
 }
 
+/** One end of a connection. */
 interface Side {
   readonly host: Endpoint
   handler: ConnectionHandler | undefined
   buffered: number
-  /** The departure of the last byte and the arrival of the last frame. */
+  /** When the last sent byte leaves this side. `arrivesAt` is when the last sent frame reaches the other. */
   departedAt: number
   arrivesAt: number
-  /** Sent frames in order, until they arrive. Rounding may swap the times of two frames that are due together. */
+  /**
+   * The frames in transit, in order. A queue is needed because rounding may swap the times of two frames that are due
+   * together.
+   */
   readonly underWay: Uint8Array[]
-  /** The owner was notified, or closed it. */
+  /** True once the owner has closed this side, or was notified of the close. */
   closed: boolean
-  /** A frame was lost, and everything after it. */
+  /** True once a frame was dropped after a reset. All later frames are dropped, too. */
   isCut: boolean
 }
 
@@ -76,7 +83,7 @@ export class Network {
   readonly #blocked = new Map<string, number>()
   /** Events that wait for a direction to be unblocked, in order. */
   readonly #held = new Map<string, (() => void)[]>()
-  /** By machine and port. */
+  /** The listeners, keyed by `machine:port`. */
   readonly #listeners = new Map<string, { host: Endpoint; accept: (connection: Connection) => ConnectionHandler }>()
   readonly #pairs = new Set<Pair>()
   readonly #tap: Tap
@@ -112,7 +119,10 @@ export class Network {
     else this.#free(way)
   }
 
-  /** Blocks directions, as `from>to`. @param reset also resets the connections, so that they need not time out */
+  /**
+   * Blocks directions, given as `from>to`.
+   * @param reset also resets the connections, so that they need not time out
+   */
   cut(ways: readonly string[], reset: boolean): void {
     for (const way of ways) this.block(...endsOf(way))
     if (reset) for (const way of ways) this.reset(...endsOf(way))
@@ -129,7 +139,7 @@ export class Network {
     for (const run of held) run()
   }
 
-  /** Resets the connections between two machines. Frames in transit arrive at random. */
+  /** Resets the connections between two machines. Each frame in transit may or may not arrive. */
   reset(a: string, b: string): void {
     for (const pair of [...this.#pairs]) {
       const names = pair.sides.map(({ host }) => host.machine)
@@ -207,12 +217,15 @@ export class Network {
     return this.#listeners.get(`${machine}:${port}`)?.host.isAlive() ?? false
   }
 
-  /** Delivers something else than a frame, such as a statement to a database, in any order. */
+  /** Delivers a message outside any connection, such as a database statement. Such messages may overtake each other. */
   carry(from: string, to: string, arrive: () => void): void {
     this.#travel(from, to, this.#latency(from, to), arrive)
   }
 
-  /** @param url contains the machine and port */
+  /**
+   * Opens a connection.
+   * @param url names the target machine and port
+   */
   dial(near: Endpoint, url: string, handler: ConnectionHandler, connectTimeoutMs: number): Dialed {
     const { hostname: target, host: address, pathname, search } = new URL(url)
     const dialer: Side = newSide(near, handler)
@@ -309,7 +322,7 @@ export class Network {
 
   #arrive(pair: Pair, mine: number, frame: Uint8Array): void {
     const [near, far] = [pair.sides[mine]!, pair.sides[1 - mine]!]
-    // A reset connection delivers frames at random.
+    // After a reset, each frame in transit is dropped with a probability of one half.
     if (pair.state === 'gone' && this.#random.chance(0.5)) {
       near.isCut = this.#isOrderly
       return
@@ -324,7 +337,7 @@ export class Network {
     })
   }
 
-  /** Closes one side. The other learns of it after all earlier frames. */
+  /** Closes one side, like a TCP FIN. The other side is notified after all earlier frames have arrived. */
   #fin(pair: Pair, mine: number, why: string): void {
     const [near, far] = [pair.sides[mine]!, pair.sides[1 - mine]!]
     const [from, to] = [near.host.machine, far.host.machine]
@@ -337,10 +350,10 @@ export class Network {
   }
 }
 
-/** The ends of a direction. */
+/** Splits `from>to` into its two machines. */
 export const endsOf = (way: string): [string, string] => way.split('>') as [string, string]
 
-/** The directions between machines, both ways. */
+/** Returns both directions between each machine of `some` and each machine of `others`. */
 export const waysBetween = (some: readonly string[], others: readonly string[]): string[] =>
   some.flatMap((one) => others.flatMap((other) => (one === other ? [] : [`${one}>${other}`, `${other}>${one}`])))
 

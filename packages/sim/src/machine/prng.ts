@@ -1,4 +1,4 @@
-/** The seeded random generator of simulated worlds. */
+/** The seeded random generator from which the simulator takes all randomness, so that a seed reproduces a run. */
 import { createHash } from 'node:crypto'
 import type { Random } from '@sojourn/core/internal'
 
@@ -13,7 +13,7 @@ export class Prng implements Random {
     this.#state = new Uint32Array([0, 4, 8, 12].map((at) => digest.readUInt32LE(at)))
   }
 
-  /** An independent generator. */
+  /** Derives an independent generator. Drawing from it does not affect this one. */
   fork(label: string): Prng {
     return new Prng(`${this.#label}/${label}`)
   }
@@ -32,7 +32,7 @@ export class Prng implements Random {
     return result
   }
 
-  /** In [0, 1). */
+  /** Returns a number in [0, 1). */
   fraction(): number {
     return this.#next() / 2 ** 32
   }
@@ -41,7 +41,7 @@ export class Prng implements Random {
     return this.fraction() < probability
   }
 
-  /** An integer, including both limits. */
+  /** Returns an integer from `min` to `max`, inclusive. */
   int(min: number, max: number): number {
     return min + Math.floor(this.fraction() * (max - min + 1))
   }
@@ -50,7 +50,7 @@ export class Prng implements Random {
     return min + this.fraction() * (max - min)
   }
 
-  /** Mostly close to the mean, sometimes far above it. */
+  /** Draws from an exponential distribution: mostly small values, and sometimes one far above the mean. */
   exponential(mean: number): number {
     return -Math.log(1 - this.fraction()) * mean
   }
@@ -59,7 +59,7 @@ export class Prng implements Random {
     return list[Math.floor(this.fraction() * list.length)]!
   }
 
-  /** One of the names, according to their weights. */
+  /** Picks one of the names, with a probability proportional to its weight. */
   weighted<K extends string>(weights: { readonly [name in K]?: number }): K {
     const entries = Object.entries(weights) as [K, number][]
     let left = this.fraction() * entries.reduce((sum, [, weight]) => sum + weight, 0)

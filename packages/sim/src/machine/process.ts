@@ -1,4 +1,8 @@
-/** A region's process, with the four ports of a replica. It can be made to die during a call. */
+/**
+ * The simulated process of a single-process region. It supplies the four ports that a replica needs (clock, randomness,
+ * storage and transport), and counts the writes and sends on them, so that a fault can crash the process in the middle
+ * of an operation.
+ */
 import type { Clock, Journal, Random, StorageEngine, Transport } from '@sojourn/core/internal'
 import type { Disk } from './disk.js'
 import { type HostMachine, RunningHost } from './host.js'
@@ -10,11 +14,11 @@ export interface Machine extends HostMachine {
 }
 
 export class Process extends RunningHost {
-  /** The number of the process on its machine. */
+  /** Counts the starts of the region's process, from 1. */
   readonly incarnation: number
   readonly #machine: Machine
-  /** Remaining port calls before the process dies. */
-  #fuse: { calls: number; readonly blow: () => void } | undefined
+  /** The pending crash, with the number of port calls that remain until it. */
+  #fuse: { calls: number; readonly crash: () => void } | undefined
   readonly ports: {
     readonly clock: Clock
     readonly random: Random
@@ -78,9 +82,9 @@ export class Process extends RunningHost {
     }
   }
 
-  /** Dies during the n-th call that writes or sends, so between any two awaits. */
-  dieAfter(calls: number, blow: () => void): void {
-    this.#fuse = { calls, blow }
+  /** Schedules `crash` for the n-th port call that writes or sends, so that it can fall between any two awaits. */
+  dieAfter(calls: number, crash: () => void): void {
+    this.#fuse = { calls, crash }
   }
 
   /** Cancels {@link dieAfter}. */
@@ -90,9 +94,9 @@ export class Process extends RunningHost {
 
   #burn(): void {
     if (!this.isAlive() || this.#fuse === undefined || --this.#fuse.calls > 0) return
-    const { blow } = this.#fuse
+    const { crash } = this.#fuse
     this.#fuse = undefined
-    blow()
+    crash()
   }
 
   override kill(hasPower: boolean): void {

@@ -1,4 +1,7 @@
-/** A replica or a region in a process of its own. After the process has ended, it can be started again. */
+/**
+ * The life cycle of a replica or region in a simulated process: start, open, pause, stop, kill and restart. A program
+ * outlives its processes, like a service under a supervisor. Subclasses decide what is opened, and with which options.
+ */
 import { isSojournError, type SessionApi } from '@sojourn/core/internal'
 import type { CallTarget } from '../world/calls.js'
 import type { World } from '../world/world.js'
@@ -30,9 +33,9 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
     this.world = world
   }
 
-  /** The codes of faults that the faults of the world explain. Any other is a bug. */
+  /** The fault codes that injected faults can explain. Any other code is reported as a bug. */
   protected abstract readonly expected: ReadonlySet<string>
-  /** Creates the process with this number. */
+  /** Creates the process for the given start number. */
   protected abstract launch(incarnation: number): P
   protected abstract open(process: P): Promise<T>
   protected abstract hasOpened(opened: T, process: P): void
@@ -53,7 +56,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
     return true
   }
 
-  /** The option that holds the format back, until {@link upgrade}. */
+  /** The option that keeps the old storage format, until {@link upgrade} is called. */
   protected get hold(): { readonly maxFormat?: number } {
     return !this.#isUpgraded && this.world.plan.held?.includes(this.region) ? { maxFormat: 4 } : {}
   }
@@ -93,7 +96,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
     return this.#running
   }
 
-  /** Undefined while the program accepts no calls. */
+  /** The open replica or region; undefined while the program accepts no calls. */
   get opened(): T | undefined {
     return this.#isClosing ? undefined : this.#opened
   }
@@ -173,7 +176,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
     })
   }
 
-  /** As with SIGSTOP. Returns false if there is nothing to pause. */
+  /** Suspends the process, as SIGSTOP does. Returns false if there is nothing to pause. */
   pause(): boolean {
     if (!this.#running || this.#running.isPaused) return false
     this.#running.pause()
@@ -184,7 +187,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
     if (this.#running?.isPaused) this.#running.resume()
   }
 
-  /** As with SIGKILL, or when the machine loses its power. */
+  /** Ends the process at once, as SIGKILL or a power failure does. */
   kill(hasPower = true): void {
     const process = this.#running
     if (process === undefined) return

@@ -1,4 +1,7 @@
-/** The event queue of a world. */
+/**
+ * Virtual time: the event queue that drives a simulated run, and the clocks of its machines. Time jumps from one event
+ * to the next, so hours pass in seconds, and the order of events is deterministic.
+ */
 import type { Timer } from '@sojourn/core/internal'
 
 interface Happening {
@@ -9,12 +12,12 @@ interface Happening {
 
 const HAPPENINGS_A_TURN = 64
 
-/** The interval at which people look at a condition. Milliseconds. */
+/** The interval at which {@link WorldTime.until} polls its condition, milliseconds. */
 const LOOK_MS = 50
 
 const EPOCH_MS = Date.UTC(2030, 0, 1)
 
-/** Events of the same time run in the order in which they were scheduled. */
+/** The event queue. Events that are due at the same time run in the order in which they were scheduled. */
 export class WorldTime {
   /** Milliseconds since the start of the world. */
   #now = 0
@@ -27,7 +30,7 @@ export class WorldTime {
     return this.#now
   }
 
-  /** The number of past events. Resolved promises belong to the event that caused them. */
+  /** The number of events that have run. Promise callbacks belong to the event that resolved them. */
   get happened(): number {
     return this.#happened
   }
@@ -44,7 +47,7 @@ export class WorldTime {
       cancel: () => {
         happening.run = undefined
       },
-      // A world runs only while it is advanced.
+      // Virtual timers never keep the real process alive, so these have nothing to do.
       hold() {},
       release() {},
     }
@@ -54,17 +57,17 @@ export class WorldTime {
     return new Promise((resolve) => this.schedule(ms, resolve))
   }
 
-  /** Checks a condition at intervals, until it holds or the time is over. */
+  /** Polls a condition until it holds or `maxMs` have passed. */
   async until(isSo: () => boolean, maxMs = Number.POSITIVE_INFINITY): Promise<void> {
     for (let waitedMs = 0; waitedMs < maxMs && !isSo(); waitedMs += LOOK_MS) await this.pass(LOOK_MS)
   }
 
   /**
-   * Runs all events of the next `ms`, or until `isEnough`.
+   * Runs all events of the next `ms`, or stops early once `shouldStop` returns true.
    *
-   * All promise callbacks run before the next event, because the replica awaits only ports, and simulated ports
-   * resolve only in events. Each event is an immediate, after which Node.js empties its promise queue. Many run in
-   * one turn of the event loop, because a turn costs more than most of them.
+   * All promise callbacks run before the next event, because the replica awaits only ports, and simulated ports resolve
+   * only in events. Each event is an immediate, after which Node.js empties its promise queue. Many events share one
+   * tick of the event loop, because a tick costs more than most events do.
    */
   advance(ms: number, isEnough: () => boolean = () => false): Promise<void> {
     const until = this.#now + ms

@@ -1,4 +1,8 @@
-/** Users who log in on several devices, carry positions from region to region, and end all their sessions. */
+/**
+ * Simulated users with accounts, for runs in which regions move. They log in on several devices, carry read-your-writes
+ * positions from region to region, and end all their sessions with a cutoff (`endSubject`). checkers/accounts.ts tests
+ * the recorded answers.
+ */
 import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
 import type { CallTarget } from '../world/calls.js'
 import type { World } from '../world/world.js'
@@ -7,11 +11,11 @@ import { ACCOUNT_MS, type AccountStep } from './plan.js'
 
 type Counted = Session<{ n: number }>
 
-/** What a browser keeps. */
+/** The state that a browser keeps: its session, and the position of its last write. */
 interface Cookie {
   readonly device: Device
   written: string | undefined
-  /** The count at that position. */
+  /** The counter's value at that position. */
   count: number
 }
 
@@ -22,13 +26,13 @@ export class Accounts {
   /** The last login of each subject on each device. */
   readonly #cookies = new Map<string, Cookie>()
 
-  /** @param wallHigh the highest wall clock of the world */
+  /** @param wallHigh returns the highest wall clock of all regions */
   constructor(world: World, wallHigh: () => number) {
     this.#world = world
     this.#wallHigh = wallHigh
   }
 
-  /** A read of every device. */
+  /** The subject and device of every login, for the final reads. */
   get reads(): Pick<AccountStep, 'subject' | 'device'>[] {
     return [...this.#cookies.keys()].map((name) => JSON.parse(name))
   }

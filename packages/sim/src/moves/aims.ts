@@ -1,4 +1,7 @@
-/** Small worlds of moves, for the seeded bugs that random ones rarely show. */
+/**
+ * Handwritten plans (scripts of simulated runs) for the seeded bugs in moves that random plans rarely expose. Each one
+ * injects a fault at the exact phase of a move that the bug needs.
+ */
 
 import type { ProcessFaultStep } from '../processes/plan.js'
 import type { Plan, Step } from '../world/plan.js'
@@ -19,7 +22,7 @@ const account = (at: number, call: AccountStep['call'], region: string, device =
   process: device % PROCESSES.length,
 })
 
-/** A fault of ap at a moment of its move, and calls after it. */
+/** Injects a fault into region ap at a phase of its move, and makes calls after it. */
 const ambush = (moment: Moment, fault: ProcessFaultStep['fault'], ms: number, calls: readonly Step[]): Step => ({
   ...{ do: 'ambush', at: 0, region: 'ap', moment, skips: 0 },
   steps: [{ do: 'process-fault', at: 0, fault, region: 'ap', process: undefined, ms, reset: false }, ...calls],
@@ -28,7 +31,7 @@ const ambush = (moment: Moment, fault: ProcessFaultStep['fault'], ms: number, ca
 const DEVICES = [0, 1, 2, 3, 4, 5, 6, 7, 8]
 
 const AIMS: { readonly [bug: string]: Aim } = {
-  // The logins reach ap after its split, and the cutoff reaches eu after its own: the link breaks before it delivers it.
+  // The logins reach ap after its split. The cutoff reaches eu after eu's split, because the link breaks first.
   'cut-off-one-successor': {
     ...{ starts: { ap: 3_000, eu: 1_000 }, shards: 1, placement: { shards: 4, location: 0 } },
     steps: [
@@ -38,7 +41,7 @@ const AIMS: { readonly [bug: string]: Aim } = {
       ]),
     ],
   },
-  // The coordinator hangs for longer than the other owners wait, and their last writes are not copied any more.
+  // The coordinator hangs for longer than the other owners wait, so their last writes are no longer copied.
   'stay-without-the-note': {
     ...{ starts: { ap: 2_000 }, shards: 4, placement: { shards: 4, location: 1, movedFrom: 0 } },
     steps: [
@@ -55,7 +58,7 @@ const AIMS: { readonly [bug: string]: Aim } = {
 
 export const AIMED_AT_MOVES = Object.keys(AIMS)
 
-/** Only the seed and the settings of the plan remain. */
+/** Returns the plan for a bug. Only the seed and the options of the given plan are kept. */
 export const aimedAtMoves = (bug: string, { seed, options }: Plan): Plan => {
   const { starts, shards, placement, steps } = AIMS[bug]!
   const regions = Object.keys(starts)

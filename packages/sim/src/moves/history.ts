@@ -1,29 +1,32 @@
-/** The records that worlds of moves keep for their checkers. */
+/**
+ * The records that a simulated run with moves adds to its history, for checkers/moves.ts and checkers/accounts.ts. A
+ * move takes a region to another storage location, or splits it into more shards.
+ */
 import type { AccountStep, Rollout } from './plan.js'
 
-/** A replica has opened in a place, or the place has accepted an entry of a journal. */
+/** Records that a replica opened in a store (`place`), or that the store accepted a journal entry. */
 export interface LocationUse {
   readonly region: string
   readonly place: string
   readonly shard: number
   readonly incarnation: number
-  /** How often the operator had undone a move of the region. */
+  /** How many moves of the region the operator had undone by then. */
   readonly undos: number
-  /** When the process asked for the shard, or sent the entry. */
+  /** When the process requested the shard, or sent the entry. */
   readonly from: number
   readonly until: number
 }
 
-/** A process has opened its region, or failed to. */
+/** Records that a process opened its region, or failed to. */
 export interface Start {
   readonly process: string
   readonly at: number
-  /** That of the rollout from which it has its options. `outdated` if another one has begun since. */
+  /** The kind of the rollout that supplied its options; `outdated` if another rollout has begun since. */
   readonly kind: Rollout['kind'] | 'outdated'
   readonly error: { readonly code: string; readonly message: string } | undefined
 }
 
-/** A session of a user. */
+/** A user's login on one device. */
 export interface Device {
   readonly name: string
   readonly subject: number
@@ -31,7 +34,7 @@ export interface Device {
   readonly region: string
   readonly from: number
   readonly until: number
-  /** The highest wall clock of the world when the login was answered. */
+  /** The highest wall clock of all regions when the login was answered. */
   readonly wallHigh: number
 }
 
@@ -39,14 +42,14 @@ export interface AccountCall {
   readonly step: AccountStep
   /** Undefined for a login and a cutoff. */
   readonly device: Device | undefined
-  /** For `read`: the count at the position that it gave. */
+  /** For `read`: the counter's value at the position that the read passed. */
   readonly wanted: number | undefined
   readonly from: number
-  /** The lowest wall clock of the region then. */
+  /** The lowest wall clock of the region when the call began. */
   readonly wallLow: number
-  /** Undefined if its process has ended before the answer. */
+  /** Undefined if the process ended before the answer. */
   until: number | undefined
-  /** The code of its error. */
+  /** The error code, if the call failed. */
   code: string | undefined
   /** The count that the answer shows; undefined without a session. */
   count: number | undefined
@@ -58,12 +61,12 @@ export interface MovesHistory {
   readonly entries: readonly LocationUse[]
   readonly starts: readonly Start[]
   readonly accountCalls: readonly AccountCall[]
-  /** Reads from then on were made after all had settled. */
+  /** Reads from this time on were made after all regions had settled. */
   readonly settledAt: number
-  /** The rows of sessions in places that a region has left, at the end. */
+  /** The number of session rows that remain at the end in each region's former stores. */
   readonly leftBehind: { readonly [region: string]: number }
-  /** True if there was no fault, and no process had options that the region had left. */
+  /** True if there was no fault, and no process was left with outdated options. */
   readonly isCalm: boolean
-  /** The longest time for which a range of keys had no link between two regions. Measured in calm worlds. */
+  /** The longest time for which a range of keys had no link between two regions. Measured only without faults. */
   readonly linkPause: { readonly ms: number; readonly what: string }
 }

@@ -1,18 +1,21 @@
-/** Measures for how long a range of keys has no link between two regions. */
+/**
+ * Measures how long replication between two simulated regions pauses during a move, which [MOVE-7] limits. It tracks
+ * fixed ranges of keys instead of shards, because a split changes the number of shards.
+ */
 
 import type { WorldTime } from '../machine/time.js'
 import type { Site } from '../processes/site.js'
 import type { MovesHistory } from './history.js'
 
 const LOOK_MS = 250
-/** No region has more shards. */
+/** The number of key ranges. No simulated region has more shards than this. */
 const RANGES = 16
 
 export class LinkPauses {
   longest: MovesHistory['linkPause'] = { ms: 0, what: '' }
   readonly #sites: readonly Site[]
   readonly #time: WorldTime
-  /** When each was last seen with a link. */
+  /** When each range was last seen with a link, by range and pair of regions. */
   readonly #linkedAt = new Map<string, number>()
 
   constructor(sites: readonly Site[], time: WorldTime) {
@@ -20,7 +23,7 @@ export class LinkPauses {
     this.#time = time
   }
 
-  /** @param isOver ends the measurement */
+  /** Polls the links until `isOver` returns true. */
   watch(isOver: () => boolean): void {
     const { now } = this.#time
     for (const site of this.#sites)

@@ -1,4 +1,8 @@
-/** Watches what the processes of a region do to its places: the steps of moves, and the replicas that run there. */
+/**
+ * Wraps the storage of a simulated region to observe its moves. From the notes and rows that processes write, it infers
+ * the phase that a move has reached, so that faults can be injected at that phase. It also records in which store each
+ * replica ran and wrote, for checkers/moves.ts.
+ */
 import type { OpenedStorage, RowWrite, SharedEngine, SharedStorage } from '@sojourn/core/internal'
 import type { ShardHost } from '@sojourn/replica'
 import type { RunningHost } from '../machine/host.js'
@@ -11,7 +15,7 @@ import type { World } from '../world/world.js'
 import type { LocationUse } from './history.js'
 import type { Moment } from './plan.js'
 
-/** The average time of reading or writing a note, in which a process may die. Milliseconds. */
+/** The average time to read or write a note, during which a process may die, in milliseconds. */
 const NOTE_MS = 0.3
 
 const NOTED: { readonly [note: string]: Moment } = {
@@ -24,27 +28,27 @@ const NOTED: { readonly [note: string]: Moment } = {
 const momentOfNote = (name: string, text: string): Moment | undefined =>
   name.startsWith('outcome-') ? (text === 'stayed' ? 'stay' : 'decide') : NOTED[name]
 
-/** A connection of a process to a place. */
+/** A process's connection to a store. */
 interface Visit {
   readonly process: RegionProcess
   readonly incarnation: number
   readonly running: RunningHost
   readonly location: Location
   readonly place: string
-  /** When it last asked for each shard. */
+  /** When the process last requested each shard. */
   readonly askedAt: Map<number, number>
 }
 
 export class LocationWatcher {
   readonly runs: LocationUse[] = []
-  /** The last entry of each opening. */
+  /** The last accepted journal entry of each opened shard. */
   readonly entries = new Map<OpenedStorage, LocationUse>()
   readonly #site: Site
   readonly #world: World
   readonly #random: Prng
   readonly #reached: (moment: Moment, process: RegionProcess) => void
   readonly #visits = new WeakMap<SharedStorage, Visit>()
-  /** Processes that have completed a successor, and mark its predecessor next. */
+  /** Processes that have completed a new shard. Their next synced write to the old store is its move marker. */
   readonly #marking = new WeakSet<RunningHost>()
   #undos = 0
 
@@ -55,7 +59,7 @@ export class LocationWatcher {
     this.#reached = reached
   }
 
-  /** A location with splits, for the process that is starting. */
+  /** Returns the observed engine of a location, with support for splits, for a process that is starting. */
   engineFor(process: RegionProcess, number: number): SharedEngine {
     const { incarnation } = process
     const running = process.running!
@@ -72,7 +76,7 @@ export class LocationWatcher {
     }
   }
 
-  /** Writes the notes of `sojourn move undo`. The target was emptied, and no process runs. */
+  /** Writes the notes that `sojourn move undo` writes. The target must have been emptied, and no process may run. */
   undoMove(target: Location): void {
     const { homes, locations } = this.#site
     if (target.has(homes.at(-1)!)) homes.pop()
@@ -85,7 +89,7 @@ export class LocationWatcher {
     })
   }
 
-  /** See `RegionHost`. */
+  /** Records each replica that opens. It is passed to `hostRegion`. */
   readonly shardHost = (shard: number, storage: SharedStorage): ShardHost => {
     const visit = this.#visits.get(storage)!
     const from = visit.askedAt.get(shard)!
@@ -104,7 +108,7 @@ export class LocationWatcher {
     return { region: this.#site.name, undos: this.#undos, place, shard, incarnation, from, until: this.#world.time.now }
   }
 
-  /** It never ends in a process that has died. */
+  /** Waits for a short random time. Never resolves in a process that has died. */
   #delay({ clock }: RunningHost): Promise<void> {
     return new Promise((resolve) => clock.after(this.#random.exponential(NOTE_MS), resolve))
   }
@@ -170,7 +174,7 @@ export class LocationWatcher {
     return 'finish'
   }
 
-  /** Reports a moment before an operation, and after it. */
+  /** Reports a phase both before and after an operation. */
   #during<T>(moment: Moment | undefined, { process, running }: Visit, operate: () => Promise<T>): Promise<T> {
     if (moment === undefined) return operate()
     this.#reached(moment, process)

@@ -1,11 +1,15 @@
-/** Adds outdated copies, and standbys that lag, to the plan of a world of moves. */
+/**
+ * Adds a mishap to a random plan (the script of a simulated run) with moves. A mishap is a problem with the target of a
+ * move: it holds an outdated copy, a copy of the region competes for it, or its database fails over. mishaps.ts carries
+ * it out.
+ */
 
 import { Prng } from '../machine/prng.js'
 import { isNonOwner, type SitePlan } from '../processes/plan.js'
 import type { Plan } from '../world/plan.js'
 import type { Mishap, Rollout } from './plan.js'
 
-/** One move of one region gets a mishap. A copy or a standby needs the old key, so worlds with a rekey get none. */
+/** Gives one move of one region a mishap. Plans with a rekey get none, because a copy or standby needs the old key. */
 export const withMishap = (plan: Plan): Plan => {
   const random = new Prng(`mishap ${plan.seed}`)
   const processes = plan.processes!
@@ -33,7 +37,7 @@ export const withMishap = (plan: Plan): Plan => {
 
 const storageOf = ({ storage, later }: SitePlan, location: number) => [storage, ...later!][location]!
 
-/** The mishaps that can meet a rollout. It must be the first to name its location. */
+/** Returns the mishaps that are possible in a rollout, which must be the first one to name its location. */
 const kindsFor = (site: SitePlan, rollouts: readonly Rollout[], at: number): Mishap['kind'][] => {
   const { kind, placement, processes } = rollouts[at]!
   const { location, movedFrom } = placement

@@ -1,4 +1,8 @@
-/** Spoils the target of a move with an outdated copy or a failover, and applies the remedy that the manual gives. */
+/**
+ * Carries out a mishap during a simulated move: the target holds an outdated copy of the region, a copy competes for
+ * it, or its database fails over. It then applies the remedy that the manual prescribes, so that both the refusal and
+ * the recovery are tested.
+ */
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
 import type { World } from '../world/world.js'
@@ -6,12 +10,12 @@ import type { LocationWatcher } from './location-watcher.js'
 import type { Moment, Rollout } from './plan.js'
 import { Stranger } from './stranger.js'
 
-/** How long a process is given to show what it does with a copy. Milliseconds. */
+/** How long a process runs with an outdated copy before the operator reacts, milliseconds. */
 const TRIAL_MS = 1_500
-/** How long the database is away while its standby takes over. Milliseconds. */
+/** How long the database is unavailable while its standby takes over, milliseconds. */
 const FAILOVER_MS = 100
 
-/** Gives a process the options of a rollout. */
+/** Restarts a process with the options of a rollout. */
 type Restart = (process: RegionProcess, rollout: Rollout) => Promise<void>
 
 export class Mishaps {
@@ -19,11 +23,11 @@ export class Mishaps {
   readonly #world: World
   readonly #places: LocationWatcher
   readonly #restart: Restart
-  /** Resolves a wait for a step of the move. */
+  /** Resolves the current wait for a phase of the move. */
   #reached: ((moment: Moment) => void) | undefined
   /** True once a process has refused the target since its standby began to lag. */
   #isRefused = false
-  /** True from then until the region has recovered from the failover. */
+  /** True from when the standby begins to lag until the region has recovered from the failover. */
   isLagging = false
 
   constructor(site: Site, world: World, places: LocationWatcher, restart: Restart) {
@@ -37,12 +41,15 @@ export class Mishaps {
     this.#reached?.(moment)
   }
 
-  /** Called with each fault, and each error of a start. */
+  /** Called with each fault that a process reports, and each error of a start. */
   heard({ code }: { readonly code: string }): void {
     if (code === 'STORE_CORRUPT' || code === 'INVALID_OPTION') this.#isRefused = true
   }
 
-  /** @param roll restarts all processes with the options of the rollout */
+  /**
+   * Performs a rollout together with its mishap.
+   * @param roll restarts all processes with the options of the rollout
+   */
   async around(rollout: Rollout, roll: (rollout: Rollout) => Promise<void>): Promise<void> {
     const { kind } = rollout.mishap!
     this.#report(`mishap: ${kind}`)
@@ -51,7 +58,9 @@ export class Mishaps {
     await roll(rollout)
   }
 
-  /** The target is a copy of the old place, or a copy has moved there. A process still gets the new options. */
+  /**
+   * Fills the target with a copy of the old store, directly or by a trial move, and gives a process the new options.
+   */
   async #tryOutdatedTarget(rollout: Rollout): Promise<void> {
     const { time } = this.#world
     const { locations, homes } = this.#site
@@ -70,18 +79,18 @@ export class Mishaps {
     await this.#restart(first, rollout)
   }
 
-  /** While the move waits for the other processes, one with a copy of the old place gets the same options. */
+  /** While the move waits for the other processes, starts one that moves a copy of the old store to the same target. */
   async #startRival(rollout: Rollout): Promise<void> {
     const { time } = this.#world
     const { placement, mishap, processes } = rollout
     const [first, target] = [this.#site.processes[processes[0]!]!, this.#site.locations[placement.location]!]
     await this.#restart(first, rollout)
-    // Otherwise, the copy would be the first to ask for the target.
+    // The real region must have reserved the target, or the copy would be the first to request it.
     if (!target.notesIn(target.name)?.has('arrival')) return
     await this.#withStranger(rollout, () => time.pass(TRIAL_MS), mishap!.afterMs)
   }
 
-  /** Copies the old place to the last location, from which a process moves it to the target. */
+  /** Copies the old store to the spare (last) location, and runs a process that moves it from there to the target. */
   async #withStranger({ placement }: Rollout, use: (stranger: Stranger) => Promise<void>, afterMs = 0): Promise<void> {
     const { locations } = this.#site
     locations.at(-1)!.copyFrom(locations[placement.movedFrom!]!)
@@ -93,7 +102,9 @@ export class Mishaps {
     stranger.dismiss()
   }
 
-  /** The standby of the target stops when the copying begins, and takes over after the switch with a part of the rest. */
+  /**
+   * Stops the target's standby when the copying begins, and promotes it after the switch with only some later writes.
+   */
   async #failOver(rollout: Rollout, roll: (rollout: Rollout) => Promise<void>): Promise<void> {
     const { time } = this.#world
     const { name, locations, processes, openings } = this.#site

@@ -1,4 +1,7 @@
-/** Bugs that are put into moves and splits on purpose: worlds of moves must notice each. */
+/**
+ * Seeded bugs in moves and splits. Each is a deliberate edit of the compiled code, which simulated runs with moves must
+ * detect (see bugs/mutations.ts).
+ */
 import type { SeededBug, SourceEdit } from '../bugs/mutations.js'
 
 const edit = (file: string, find: string, replace: string): SourceEdit => ({ file, find, replace })

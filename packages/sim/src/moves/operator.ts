@@ -1,4 +1,8 @@
-/** Rolls new options out to the processes of a region, as docs/scaling.md tells operators to. */
+/**
+ * The simulated operator, who moves or splits a region as docs/scaling.md prescribes. Each rollout restarts the
+ * region's processes one by one with new options. The operator then waits until the move is done, and releases the old
+ * location.
+ */
 import { isSojournError } from '@sojourn/core/internal'
 import { hostRegion, type Region, releaseOldLocation } from '@sojourn/region'
 import type { RunningHost } from '../machine/host.js'
@@ -11,7 +15,7 @@ import { Mishaps } from './mishaps.js'
 import type { LocationPlan, Rollout } from './plan.js'
 
 const RELEASE_MS = 250
-/** A rollout goes on after this time, if a process does not stop or start. Milliseconds. */
+/** A rollout continues after this time if a process does not stop or start, in milliseconds. */
 const PATIENCE_MS = 5_000
 
 export class Operator {
@@ -20,7 +24,7 @@ export class Operator {
   readonly #site: Site
   readonly #world: World
   readonly #places: LocationWatcher
-  /** The rollout from which each process has its options. */
+  /** The rollout that supplied each process's options. */
   readonly #given = new Map<RegionProcess, Pick<Rollout, 'placement' | 'kind'>>()
   #current: Pick<Rollout, 'placement' | 'kind'>
   #isOver = false
@@ -44,7 +48,7 @@ export class Operator {
     const running = process.running!
     const engineOf = (number: number) => this.#places.engineFor(process, number)
     const note = (error: Start['error']) => {
-      // A command takes the number of shards that it finds.
+      // A command adopts the number of shards that it finds, so it may open despite stale options.
       const mayOpen = host.isCommand && given.kind === 'stale' && locations[location]!.has(this.#site.homes.at(-1)!)
       const kind = mayOpen || (given.kind === 'forward' && given !== this.#current) ? 'outdated' : given.kind
       if (!running.isAlive()) return
@@ -74,7 +78,7 @@ export class Operator {
     }
   }
 
-  /** Releases the old place as soon as a process reports that it is kept, unless a standby lags. */
+  /** Releases the old location as soon as a process reports that it is being kept, unless a standby lags. */
   async #release(region: Region, running: RunningHost): Promise<void> {
     for (; running.isAlive(); await this.#world.time.pass(RELEASE_MS))
       if (region.move?.keptUntil && !this.mishaps.isLagging) await releaseOldLocation(region.storage).catch(() => {})
@@ -116,7 +120,7 @@ export class Operator {
     faults.troubles.push({ region: this.#site.name, ways: [], from, until: time.now })
   }
 
-  /** Describes what the operator still waits for. */
+  /** Describes what the operator is still waiting for; undefined once all rollouts are complete. */
   get waiting(): string | undefined {
     return this.#lacking() ?? (this.#isOver ? undefined : `the rollouts of ${this.#site.name} are not over`)
   }

@@ -1,35 +1,39 @@
-/** The part of a plan about moves and splits. */
+/**
+ * The part of a plan (the script of a simulated run) that describes moves, which take a region to another storage
+ * location, and splits, which give it more shards. Plans are stored as JSON, so keys must not change.
+ */
 import type { Level } from '@sojourn/core/internal'
 
-/** The options that say where a region is. Locations are given by their number. */
+/** The options that determine where a region is stored. Locations are given by their index. */
 export interface LocationPlan {
   readonly shards: number
   readonly location: number
   readonly movedFrom?: number
-  /** True if the option `shards` is left out, so that the region keeps its number. */
+  /** True if the `shards` option is omitted, so that the region keeps its number of shards. */
   readonly keepsShards?: boolean
 }
 
-/** Processes restart one by one with other options. A rollout begins when the previous one of its region is over. */
+/** A rolling restart of processes with new options. It begins when the region's previous rollout is over. */
 export interface Rollout {
   /** The earliest start, milliseconds. */
   readonly at: number
   readonly placement: LocationPlan
-  /** Their numbers, in the order of the restarts. */
+  /** The numbers of the processes, in the order of their restarts. */
   readonly processes: readonly number[]
   /** The pause before each restart, and the time for which the process is down. Milliseconds. */
   readonly pauseMs: number
   /**
-   * `forward` is over when the region has arrived. `trial` may be taken `back`, which a region that has moved meanwhile
-   * refuses. `stale` has the options of a place that the region has left. `spoilt` is `forward` during a mishap.
+   * `forward` is over when the region has moved. A `trial` may be reverted by `back`, which a region that has already
+   * moved refuses. `stale` has the options of a store that the region has left. `spoilt` is `forward` during a mishap.
    */
   readonly kind: 'forward' | 'trial' | 'back' | 'stale' | 'spoilt'
   readonly mishap?: Mishap
 }
 
 /**
- * `seeded`: the target is a copy of the old place. `rehearsed`: a copy has moved there. `rival`: a copy asks for the
- * target while the move waits. `failover`: the target returns to a state from before or soon after the switch.
+ * A problem with the target of a move. `seeded`: the target is a copy of the old store. `rehearsed`: a copy has already
+ * moved there. `rival`: a copy requests the target while the move waits. `failover`: the target returns to a state from
+ * before or soon after the switch.
  */
 export interface Mishap {
   readonly kind: 'seeded' | 'rehearsed' | 'rival' | 'failover'
@@ -40,9 +44,10 @@ export interface Mishap {
 }
 
 /**
- * The steps of a move, as the storage sees them: the new place is reserved, a successor gets rows, and then its state,
- * the old shard is marked, the note of the attempt is written to move or to stay, the notes of both places are written,
- * a successor opens, the old place is erased, and that is noted.
+ * The phases of a move, as the storage sees them. The target is reserved (`reserve`). Each new shard receives its rows
+ * (`copy`) and its state (`finish`), and the old shard gets a move marker (`mark`). The outcome is recorded, either to
+ * move (`decide`) or to abort (`stay`). The old and the new store are updated (`depart`, `arrive`), and a new shard
+ * opens (`run`). Finally, the old store is erased (`erase`), and that is recorded (`clear`).
  */
 export const MOMENTS = [
   'reserve',
@@ -62,7 +67,9 @@ export type Moment = (typeof MOMENTS)[number]
 /** How long the sessions of accounts live. Milliseconds. */
 export const ACCOUNT_MS = 120_000
 
-/** A call about a user with several devices. `count` increments, and `read` gives the position of the last count. */
+/**
+ * A call of a user with several devices. `count` increments a counter, and `read` passes the position of that write.
+ */
 export interface AccountStep {
   readonly do: 'account'
   readonly at: number

@@ -1,13 +1,16 @@
-/** Draws the way of the regions of a world: their splits, their locations, and the rollouts that lead there. */
+/**
+ * Draws the moves of a simulated region: the sequence of its shard counts and storage locations, and the rollouts
+ * (rolling restarts with new options) that lead through them, including trials and rollbacks.
+ */
 import type { Prng } from '../machine/prng.js'
 import type { LocationPlan, Rollout } from './plan.js'
 
-/** The time for each change of the placement. Milliseconds. */
+/** The time allowed for each move or split, milliseconds. */
 export const STAGE_MS = 9_000
-/** Users have their sessions by then. Milliseconds. */
+/** The earliest start of a move, when users have created their sessions, in milliseconds. */
 export const FIRST_STAGE_MS = 2_000
 
-/** The numbers of shards in turn. Where one is repeated, regions only change their location. */
+/** Possible sequences of shard counts. Where a count repeats, regions only change their location. */
 const SHARDS = [
   [1, 1],
   [1, 2],
@@ -25,7 +28,7 @@ const SHARDS = [
 
 export const drawShards = (random: Prng): readonly number[] => random.pick(SHARDS)
 
-/** The placements of one region, from its first. Linked regions have the same shards, but move by themselves. */
+/** Draws the successive placements of one region. Linked regions have equal shard counts, but move independently. */
 export const drawWay = (random: Prng, shards: readonly number[]): LocationPlan[] => {
   const way: LocationPlan[] = [{ shards: shards[0]!, location: 0 }]
   for (const count of shards.slice(1)) {
@@ -39,10 +42,13 @@ export const drawWay = (random: Prng, shards: readonly number[]): LocationPlan[]
   return way
 }
 
-/** The options after a move is done. */
+/** Returns the options without `movedFrom`, as they are after a move is done. */
 const withoutOrigin = ({ shards, location }: LocationPlan): LocationPlan => ({ shards, location })
 
-/** @param count the number of processes */
+/**
+ * Draws the rollouts for a sequence of placements.
+ * @param count the number of processes
+ */
 export const drawRollouts = (random: Prng, way: readonly LocationPlan[], count: number): Rollout[] => {
   const all = Array.from({ length: count }, (_, process) => process)
   const pauseMs = random.pick([0, 20, 300])
@@ -53,7 +59,7 @@ export const drawRollouts = (random: Prng, way: readonly LocationPlan[], count: 
     const [last, at] = [way[stage]!, FIRST_STAGE_MS + stage * STAGE_MS + random.between(0, 2_000)]
     if (random.chance(0.75)) return rollout(at, 'forward', next)
     const some = random.shuffled(all).slice(0, random.int(1, count))
-    // The first try may be another split.
+    // The trial may be a different split than the final one.
     const isOther = next.location === last.location && next.shards > 2 * last.shards && random.chance(0.5)
     return [
       rollout(at, 'trial', isOther ? { ...next, shards: 2 * last.shards } : next, some),

@@ -1,4 +1,7 @@
-/** A process that runs a copy of a region. It has no peers and no users, and no checker takes it for the region. */
+/**
+ * A simulated process that runs a copy of a region's data, as an operator might to rehearse a move. mishaps.ts uses it
+ * to occupy the target of a real move. It has no peers and no users, and the checkers ignore it.
+ */
 import { hostRegion } from '@sojourn/region'
 import { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
@@ -6,7 +9,7 @@ import { splitLocation } from '../processes/tables.js'
 import type { World } from '../world/world.js'
 import type { LocationPlan } from './plan.js'
 
-/** It shares the machine of the region's first process. */
+/** It needs its own port, because it shares the machine of the region's first process. */
 const PORT = 7_301
 
 export class Stranger extends RegionProcess {

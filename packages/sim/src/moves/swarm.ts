@@ -1,4 +1,8 @@
-/** Draws worlds in which regions get more shards or another location. */
+/**
+ * Draws a random plan (the script of a simulated run) in which regions split into more shards or move to another
+ * storage location while they serve. The critical phases of a move are brief, so most faults and some calls are
+ * triggered by a phase instead of a time.
+ */
 
 import { Prng } from '../machine/prng.js'
 import { withOptions } from '../processes/option-swarm.js'
@@ -9,14 +13,14 @@ import { regionPlanOf } from '../world/swarm.js'
 import { ACCOUNT_MS, type AccountStep, type LocationPlan, MOMENTS, type Moment } from './plan.js'
 import { drawRollouts, drawShards, drawWay, FIRST_STAGE_MS, STAGE_MS } from './rollouts.js'
 
-/** Sessions that users share, and users with devices. */
+/** The numbers of shared sessions, of users with accounts, and of devices per user. */
 const SLOTS = 16
 const SUBJECTS = 4
 const DEVICES = 3
-/** Calls for each stage, at random times. */
+/** The number of calls at random times for each move. */
 const CALLS = 100
 
-/** Settings, wires and disks are those of the regions' own worlds. */
+/** Options, network and disks come from the base plan of the same seed. */
 export const movePlanOf = (seed: number): Plan => {
   const random = new Prng(`plan of moves ${seed}`)
   const base = regionPlanOf(seed)
@@ -105,7 +109,7 @@ class Steps {
       ...{ do: kind, at, n, client: `c${random.int(0, 3)}`, slot: random.int(0, SLOTS - 1), ...this.#where(region) },
       ...{ read: random.weighted(this.#levels), write: random.weighted(this.#levels) },
       ...((kind === 'set' || kind === 'save') && { field: `f${random.int(0, 2)}` }),
-      // Each has its own size, so that none counts twice.
+      // Each amount is unique, which reveals an increment that was applied twice.
       ...(kind === 'increment' && { by: n }),
       ...(kind === 'create' && random.chance(0.3) && { idleMs: random.int(2_000, 8_000) }),
     }
@@ -135,7 +139,7 @@ class Steps {
     return times(count, () => this.#any(this.#random.between(FIRST_STAGE_MS, endsAt)))
   }
 
-  /** Draws ambushes for each move of each region. */
+  /** Calls `draw` for each move of each region, with a helper that builds steps triggered by that move's phases. */
   #eachMove(draw: (region: string, ambush: Ambush, way: readonly [LocationPlan, LocationPlan]) => Step[]): Step[] {
     return [...this.#ways].flatMap(([region, way]) =>
       way.slice(1).flatMap((next, stage) => {
@@ -146,7 +150,7 @@ class Steps {
     )
   }
 
-  /** Calls during the switch, which lasts too briefly for random ones. */
+  /** Draws calls during the switch, which is too brief for calls at random times to hit. */
   bursts(): Step[] {
     const random = this.#random
     return this.#eachMove((region, ambush) =>
@@ -169,7 +173,7 @@ class Steps {
       })
       const others = times(random.int(0, 1), () => this.#fault(random.between(FIRST_STAGE_MS, endsAt), region, way))
       const rift = this.#regions.length > 1 && random.chance(0.3) ? [this.#rift(region, ambush)] : []
-      // Events wait during the whole move.
+      // Takes the sink down, so that events are pending during the whole move.
       const sinkDown = { do: 'process-fault', at: 0, fault: 'sink-down', region, process: 0, reset: false } as const
       return [...aimed, ...others, ...rift, ambush('reserve', 0, [{ ...sinkDown, ms: random.pick([1_000, 6_000]) }])]
     })
@@ -185,7 +189,7 @@ class Steps {
     return { do: 'process-fault', at, fault, region, location, process, ms, reset: random.chance(0.5) }
   }
 
-  /** A region switches without noticing a partition, and with a cutoff of logins that have not arrived. */
+  /** A region switches during a partition that it has not noticed, with a cutoff of logins that it has not received. */
   #rift(region: string, ambush: Ambush): AmbushStep {
     const other = this.#random.pick(this.#regions.filter((name) => name !== region))
     const subject = SUBJECTS + ++this.#n

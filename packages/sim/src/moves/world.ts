@@ -1,4 +1,8 @@
-/** A world of processes whose regions get more shards or another location. Faults and calls wait for the steps of moves. */
+/**
+ * A world (one simulated run) whose regions split into more shards or move to another storage location while they
+ * serve. It adds an operator to each region of several processes, and triggers faults and calls when a move reaches a
+ * given phase.
+ */
 
 import type { ProcessesPlan } from '../processes/plan.js'
 import type { RegionProcess } from '../processes/region-process.js'
@@ -14,7 +18,7 @@ import { LocationWatcher } from './location-watcher.js'
 import { Operator } from './operator.js'
 import type { Moment, Rollout } from './plan.js'
 
-/** Processes hand their shards over at shorter intervals, until each has its share. Milliseconds. */
+/** Shards count as balanced once none has changed its owner for this long, in milliseconds. */
 const HANDOVER_MS = 1_500
 /** Time for the last reads of accounts. Milliseconds. */
 const READS_MS = 3_000
@@ -27,7 +31,7 @@ export class MoveWorld extends ProcessWorld {
   readonly #operators = new Map<string, Operator>()
   readonly #accounts = new Accounts(this, () => Math.max(...[...this.sites.values()].map(({ wall }) => wall[1])))
   readonly #pauses = new LinkPauses([...this.sites.values()], this.time)
-  /** With the number of moments that must still pass. */
+  /** The armed triggers, each with the number of times that its phase is still to be ignored. */
   readonly #ambushes = new Map<AmbushStep, number>()
   readonly #counts: { [what: string]: number } = {}
   #isHealed = false
@@ -50,14 +54,14 @@ export class MoveWorld extends ProcessWorld {
     return this.processes.rollouts![this.plan.regions[0]!]!.at(-1)!.placement.shards
   }
 
-  /** False also if a process may be left with options that no longer lead to the region. */
+  /** True if the plan has no faults, and leaves no process with options that no longer lead to the region. */
   get #isCalm(): boolean {
     const isFault = (step: Step): boolean => 'fault' in step || (step.do === 'ambush' && step.steps.some(isFault))
     const leavesBehind = (region: string) => {
       const { processes, later = [] } = this.processes.sites[region]!
       const apps = processes.flatMap(({ role }, number) => (role === 'command' ? [] : number))
       const isWholeTrial = (each: Rollout) => each.kind === 'trial' && apps.every((app) => each.processes.includes(app))
-      // No move waits for a command.
+      // A move does not wait for a command, so it may leave one behind.
       return (
         this.processes.rollouts![region]!.some(isWholeTrial) || (later.length > 0 && apps.length < processes.length)
       )
@@ -110,7 +114,7 @@ export class MoveWorld extends ProcessWorld {
     return waiting ?? (isBusy ? 'shards are still handed over' : super.disagreement())
   }
 
-  /** Every device comes to every region, with its last position. */
+  /** Finally reads every device's session in every region, with its last position. */
   override async settle(): Promise<void> {
     await super.settle()
     this.#settledAt = this.time.now

@@ -1,14 +1,17 @@
-/** Adds rekeys, changes of peers and listeners that throw to the plan of a world of processes or moves. */
+/**
+ * Adds administrative calls to a random plan (the script of a simulated run) whose regions have several processes:
+ * rekeys, changes of peers, and event listeners that throw. They are timed to coincide with faults or phases of a move.
+ */
 
 import { Prng } from '../machine/prng.js'
 import { MOMENTS } from '../moves/plan.js'
 import type { Plan, Step } from '../world/plan.js'
 import type { ChoreKind, ProcessFaultStep } from './plan.js'
 
-/** Shards are paused or change their owner at these steps of a move. */
+/** The phases of a move in which shards are paused or change their owner. */
 const SWITCH = ['finish', 'mark', 'decide', 'depart', 'arrive', 'run'] as const
 
-/** Half of the worlds stay as they are, and so do those without faults, whose calls must all succeed. */
+/** Leaves half of the plans unchanged, and also those without faults, whose calls must all succeed. */
 export const withChores = (plan: Plan): Plan => {
   const random = new Prng(`chores ${plan.seed}`)
   const processes = plan.processes!
@@ -29,14 +32,16 @@ export const withChores = (plan: Plan): Plan => {
   }
 }
 
-/** A rekey drops the journal, which sinks may still need. A storage that goes back needs the old key again. */
+/**
+ * A rekey drops the journal, which sinks may still need. A storage that is rolled back would need the old key again.
+ */
 const mayRekey = ({ processes, steps }: Plan, region: string): boolean => {
   const { storage, lagMs } = processes!.sites[region]!
   const isRestored = steps.some((step) => 'fault' in step && step.fault === 'region-restore')
   return !processes!.options?.['events.sinks'] && !isRestored && (storage === 'directory' || lagMs === 0)
 }
 
-/** A peer is added while shards are paused for a switch. That is given up, because a process hangs, and they go on. */
+/** Adds a peer while shards are paused for a move. A hanging process aborts the move, and the shards resume. */
 const drawStalledSwitch = (random: Prng, region: string): Step => {
   const fault = { do: 'process-fault', region, process: undefined, reset: false } as const
   const steps: Step[] = [
@@ -46,7 +51,7 @@ const drawStalledSwitch = (random: Prng, region: string): Step => {
   return { do: 'ambush', at: 0, region, moment: random.pick(['finish', 'mark']), skips: 0, steps }
 }
 
-/** It meets a step of a move, or another fault. Listeners are there before that. */
+/** Draws one call at a phase of a move, or near another fault. Listeners are registered before that moment. */
 const drawChore = (random: Prng, { processes, steps, endsAt }: Plan, region: string, fault: ChoreKind): Step => {
   const { sites, leaseMs, rollouts } = processes!
   const chore = (at: number): ProcessFaultStep => ({

@@ -1,4 +1,7 @@
-/** Calls that an app makes to a running region as a whole: rekeys, changes of peers, and listeners that throw. */
+/**
+ * Makes administrative calls on a running simulated region: rekeys, changes of peers, and registering listeners that
+ * throw. It then inspects the shards, and records those that contradict a resolved call for checkers/chores.ts.
+ */
 import { isSojournError } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 import { firstKeyOf } from '@sojourn/wire'
@@ -8,7 +11,7 @@ import type { World } from '../world/world.js'
 import type { Location } from './location.js'
 import type { RegionProcess } from './region-process.js'
 
-/** Stores name the keys that they need in the clear. */
+/** Stores record the names of the keys that they need in plain text, so rows can be searched for this name. */
 const OLD_KEY = 'the-old-key'
 const NEW_KEY = { 'the-new-key': new Uint8Array(32).fill(9) }
 const BOTH_KEYS = { [OLD_KEY]: new Uint8Array(32).fill(8), ...NEW_KEY }
@@ -20,7 +23,7 @@ const RINGS = {
   after: { active: 'the-new-key', keys: NEW_KEY },
 }
 
-/** A region that never starts. */
+/** The peer that is added and removed. This region never starts. */
 const PEER = 'planned'
 export const EVENTS = [
   'fault',
@@ -36,7 +39,7 @@ export const EVENTS = [
 const LOOK_MS = 50
 const REPEAT_MS = 500
 
-/** See `Site`. */
+/** The parts of `Site` that are needed here. */
 interface ChoreSite {
   readonly name: string
   readonly processes: readonly RegionProcess[]
@@ -47,7 +50,7 @@ interface ChoreSite {
 interface PeerChange {
   readonly isAdded: boolean
   isDone: boolean
-  /** The replicas that were checked since. */
+  /** The replicas that have been checked since the change. */
   readonly seen: WeakSet<object>
 }
 
@@ -56,7 +59,7 @@ export class Chores {
   readonly #world: World
   #rekey: keyof typeof RINGS = 'before'
   #rekeyFailure = 'it has no answer'
-  /** The last one of each process. It ends with the process. */
+  /** The last change of peers in each process. It is forgotten when the process ends. */
   readonly #peerChanges = new WeakMap<Region, PeerChange>()
   #isWatchingPeers = false
   readonly oldKeys: ChoresHistory['oldKeys'][number][] = []
@@ -67,12 +70,12 @@ export class Chores {
     this.#world = world
   }
 
-  /** The option `encryption` of a process that starts now. */
+  /** The `encryption` option for a process that starts now. */
   get ring(): (typeof RINGS)[keyof typeof RINGS] {
     return RINGS[this.#rekey]
   }
 
-  /** Describes a rekey that is not over. */
+  /** Describes an unfinished rekey, if there is one. */
   get waiting(): string | undefined {
     return this.#rekey === 'during' ? `the rekey of ${this.#site.name} is not over: ${this.#rekeyFailure}` : undefined
   }
@@ -101,7 +104,7 @@ export class Chores {
     return isDone === true
   }
 
-  /** Notes the shards that still need the key that was destroyed. */
+  /** Records the shards that still need the destroyed key. */
   lookAtKeys(): void {
     if (this.#rekey !== 'after') return
     const place = this.#site.homes.at(-1)!
@@ -111,7 +114,7 @@ export class Chores {
         this.oldKeys.push({ place, shard, at: this.#world.time.now })
   }
 
-  /** Adds or removes the peer in every process that is open. Others start without it. */
+  /** Adds or removes the peer in every open process. Processes that start later do not have it. */
   changePeer(isAdded: boolean): void {
     for (const process of this.#site.processes) process.call(() => void this.#changePeerAt(process, isAdded))
     if (!this.#isWatchingPeers) void this.#watchPeers()
@@ -125,7 +128,7 @@ export class Chores {
     change.isDone = await this.#attempt(process, isAdded ? 'addPeer' : 'removePeer', call)
   }
 
-  /** Ends with the first shard that serves with other peers than its process has confirmed. */
+  /** Polls the shards, until one serves with other peers than its process has confirmed. */
   async #watchPeers(): Promise<void> {
     const { time } = this.#world
     this.#isWatchingPeers = true

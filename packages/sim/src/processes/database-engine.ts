@@ -1,4 +1,7 @@
-/** A simulated database that several processes share, as the storage of a region. */
+/**
+ * A shared storage engine on the simulated database, which stands in for engines such as PostgreSQL. The processes of a
+ * region register as members, and each takes a time-limited lease on the shards that it runs.
+ */
 import type { Member, Roster, SharedEngine, SharedStorage, SharedStorageOptions, Storage } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { Endpoint } from '../machine/network.js'
@@ -16,7 +19,7 @@ export interface DatabaseEngineOptions {
   /** A statement without an answer after this time breaks the connection, milliseconds. */
   readonly timeoutMs: number
   readonly hasNotes?: boolean | undefined
-  /** Called when a shard is opened. Returns what to call for each accepted write. */
+  /** Called when a shard is opened. Returns a callback for each write that the storage accepts. */
   readonly opened: (shard: number) => () => void
 }
 
@@ -34,7 +37,10 @@ export const databaseEngine = (options: DatabaseEngineOptions): SharedEngine => 
   },
 })
 
-/** @throws STORE_FAILED */
+/**
+ * Runs a statement.
+ * @throws STORE_FAILED if the connection is lost
+ */
 const askOn = async <T>(
   line: DatabaseLine,
   statement: SimulatedStatement<T>,
@@ -54,7 +60,10 @@ class DatabaseStorage implements SharedStorage {
   readonly #options: DatabaseEngineOptions
   readonly #shared: SharedStorageOptions
   #shards = 0
-  /** If the answer to an opening is lost, nobody runs the shard, and its lease must expire. */
+  /**
+   * The shards whose leases are renewed. If the answer to an opening is lost, the shard is not listed, and its lease
+   * expires.
+   */
   readonly #opened = new Map<number, SimulatedShardStorage>()
 
   constructor(line: DatabaseLine, options: DatabaseEngineOptions, shared: SharedStorageOptions) {
@@ -110,7 +119,7 @@ class DatabaseStorage implements SharedStorage {
       const table = tables.shards[shard]!
       const { lease } = table
       const isFree = lease === undefined || !isValid(tables, lease, now)
-      // A standby may lack the last leases, whose owners still rely on them.
+      // After a failover, wait for one lease period: the standby may lack leases that their owners still rely on.
       if (!isFree || now < tables.promotedAt + leaseMs) return undefined
       table.lease = { owner: member, claim, timeline: tables.timeline, until: now + leaseMs }
       return { head: headOf(table), bytes: bytesOf(table), place: `timeline ${tables.timeline}` }

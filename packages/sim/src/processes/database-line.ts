@@ -1,13 +1,16 @@
-/** A process's connection to a simulated database. */
+/**
+ * A process's connection to the simulated database. Statements and answers travel over the simulated network in order.
+ * When the connection breaks, the caller cannot know if a statement ran, and the next statement reconnects.
+ */
 import type { Clock } from '@sojourn/core/internal'
 import type { Endpoint } from '../machine/network.js'
 import type { SimulatedDatabase, SimulatedStatement } from './database.js'
 import { tablesOf } from './tables.js'
 
-/** The connection ended before the answer. The statement may have been executed, or may still be. */
+/** The connection ended before the answer. The statement may have been executed, or may still be executed later. */
 export class LineLost extends Error {}
 
-/** A statement on its way there, or whose answer is on its way back. */
+/** A statement that has been sent and not yet answered. */
 interface Asked {
   readonly execute: () => void
   readonly lost: (why: string) => void
@@ -20,11 +23,11 @@ interface Session {
   readonly answers: (() => void)[]
   readonly unanswered: Set<Asked>
   isBroken: boolean
-  /** A statement was lost, and all after it. */
+  /** True once a statement was dropped. All later ones are dropped, too. */
   isCut: boolean
 }
 
-/** The longest time until a process hears that its connection was reset, milliseconds. */
+/** The longest time until a process notices that its connection was reset, milliseconds. */
 const RESET_MS = 30
 
 export class DatabaseLine {
@@ -37,7 +40,7 @@ export class DatabaseLine {
 
   /**
    * @param timeoutMs a statement without an answer after this time breaks the connection
-   * @param split selects the tables
+   * @param split selects the tables of a split; undefined for the original ones
    */
   constructor(database: SimulatedDatabase, host: Endpoint, clock: Clock, timeoutMs: number, split?: string) {
     this.#split = split
@@ -48,9 +51,9 @@ export class DatabaseLine {
   }
 
   /**
-   * Connects if necessary.
+   * Sends a statement, and connects first if necessary.
    * @param executed called by the server at the time of the execution
-   * @throws LineLost
+   * @throws ConnectionLost
    */
   ask<T>(statement: SimulatedStatement<T>, executed?: (value: T) => void): Promise<T> {
     const session = this.#open()

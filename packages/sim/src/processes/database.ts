@@ -1,10 +1,13 @@
-/** A simulated database server with a standby that may miss the last statements. */
+/**
+ * A simulated database server, on which the processes of a region share their storage. It can hang, slow down, reset
+ * its connections, and fail over to a standby that may lack the last statements.
+ */
 import type { Network } from '../machine/network.js'
 import type { Prng } from '../machine/prng.js'
 import type { MachineClock, WorldTime } from '../machine/time.js'
 import { copyOf, newTables, type SimulatedTables, tablesOf } from './tables.js'
 
-/** Reads or changes the tables at once. The standby repeats it, so it depends on nothing but its arguments. */
+/** Reads or changes the tables atomically. The standby replays it, so it must depend only on its arguments. */
 export type SimulatedStatement<T> = (tables: SimulatedTables, now: number) => T
 
 interface Replayed {
@@ -24,7 +27,7 @@ export interface DatabaseOptions {
   readonly random: Prng
   /** The average duration of a statement, milliseconds. */
   readonly statementMs: number
-  /** How far the standby lags, milliseconds; 0 if statements are answered when the standby has them. */
+  /** How far the standby lags, milliseconds; 0 for synchronous replication. */
   readonly lagMs: number
 }
 
@@ -34,24 +37,24 @@ export interface DatabaseConnection {
   reset(): void
 }
 
-/** Statements run one after the other. A connection is to one server, so a failover breaks all of them. */
+/** Statements run one after the other. A connection belongs to one server, so a failover breaks all connections. */
 export class SimulatedDatabase {
   readonly #options: DatabaseOptions
   #tables = newTables()
   #standby = newTables()
-  /** Statements that the standby has not repeated yet. */
+  /** Statements that the standby has not replayed yet. */
   #behind: Replayed[] = []
-  /** Replaced when the server fails. */
+  /** Statements that wait to run. A failover replaces the array, which cancels the one in progress. */
   #queue: (() => void)[] = []
   #isBusy = false
   #hangsUntil = 0
   #server = 0
   readonly #connected = new Set<DatabaseConnection>()
-  /** How much longer than usual statements take. */
+  /** The factor by which statements take longer than usual. */
   slowness = 1
   /** Connections are refused until then. */
   downUntil = 0
-  /** See `DatabaseOptions`. */
+  /** The current lag of the standby, milliseconds. */
   lagMs: number
 
   constructor(options: DatabaseOptions) {
@@ -84,7 +87,7 @@ export class SimulatedDatabase {
     return this.time.now < this.downUntil
   }
 
-  /** The first byte of the key of each row, as a character. */
+  /** Returns the kind of each row: the first byte of its key, as a character. */
   kinds(split?: string): string[] {
     return tablesOf(this.#tables, split).shards.flatMap(({ rows }) =>
       [...rows.keys()].map((key) => String.fromCharCode(Number.parseInt(key.slice(0, 2), 16))),
@@ -113,7 +116,7 @@ export class SimulatedDatabase {
     }
   }
 
-  /** Runs a statement after all earlier ones. Calls back with the answer, or not at all if the server fails before. */
+  /** Queues a statement. Calls back with its result, or never if the server fails first. */
   run<T>(statement: SimulatedStatement<T>, answer: (value: T) => void): void {
     this.#queue.push(() => answer(this.#execute(statement)))
     this.#next()
@@ -137,7 +140,7 @@ export class SimulatedDatabase {
     })
   }
 
-  /** Lets statements wait, over open connections. */
+  /** Holds all statements for `ms`, while connections stay open. */
   hang(ms: number): void {
     const { time } = this.#options
     this.#hangsUntil = time.now + ms
@@ -153,7 +156,7 @@ export class SimulatedDatabase {
     return result
   }
 
-  /** Repeats the next statement on the standby. */
+  /** Replays the next statement on the standby. */
   #replay(): void {
     const { statement, now } = this.#behind.shift()!
     statement(this.#standby, now)
@@ -184,7 +187,7 @@ export class SimulatedDatabase {
     return lost?.at
   }
 
-  /** Returns a function that replaces the tables by their present state, without members and leases. */
+  /** Takes a backup without members and leases. Returns a function that restores it. */
   backUp(): (notes: SimulatedTables['notes']) => void {
     const { shards, region } = copyOf(this.#tables)
     return (notes) => {
@@ -193,10 +196,10 @@ export class SimulatedDatabase {
     }
   }
 
-  /** Replaces the tables by a dump of another database, or by none. The leases in a dump expire. */
+  /** Replaces the tables by a dump of another database, or by empty ones. The leases in a dump are left to expire. */
   replace(other: SimulatedDatabase | undefined): void {
     this.#set(other ? other.#tables : newTables())
-    // Statements on their way find no tables.
+    // Acts as a new server, so that statements in transit are refused.
     this.#server++
   }
 
@@ -211,7 +214,7 @@ export class SimulatedDatabase {
   }
 
   heal(): void {
-    // A failover ends early, and leases count from there.
+    // If healing cuts a failover short, the wait for old leases counts from now.
     if (this.isDown) this.#tables.promotedAt = Math.min(this.#tables.promotedAt, this.#options.clock.wall)
     this.#hangsUntil = 0
     this.downUntil = 0

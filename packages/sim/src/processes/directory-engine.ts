@@ -1,4 +1,7 @@
-/** A simulated directory that the processes of a machine share, as the storage of a region. */
+/**
+ * A shared storage engine on a simulated directory, which the processes of one machine use together. Each shard has its
+ * own simulated disk, and a lock on that disk takes the place of a database's lease.
+ */
 import type { Member, OpenedStorage, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { Disk } from '../machine/disk.js'
@@ -6,10 +9,10 @@ import type { Endpoint } from '../machine/network.js'
 import { StampDisk } from './stamp-disk.js'
 import { notesBy } from './tables.js'
 
-/** The address of a process that only visits a place. */
+/** The address of a process that opens the storage only briefly, and accepts no connections. */
 const NO_SOCKET = 'ws://127.0.0.1:0'
 
-/** Each shard has a directory of its own, whose lock ends with its process. */
+/** Each shard has its own subdirectory, whose lock is released when its process ends. */
 export class Directory {
   readonly disks: readonly Disk[]
   region: string | undefined
@@ -17,7 +20,7 @@ export class Directory {
   readonly members = new Map<Member, Endpoint>()
   readonly notes = new Map<string, string>()
   readonly owners: (Member | undefined)[]
-  /** The id of the process that has opened each shard, until it closes it. */
+  /** The id of the process that opened each shard. A clean close removes it; a crash does not. */
   readonly named = new Map<number, string>()
   readonly marks = new StampDisk()
 
@@ -39,9 +42,9 @@ export interface DirectoryEngineOptions {
   /** The process that uses the engine. */
   readonly host: Endpoint
   readonly hasNotes?: boolean | undefined
-  /** Default: false, as in a version without marks. */
+  /** True if the process supports version stamps. Default: false, as in older versions. */
   readonly hasMarks?: boolean
-  /** Called when a shard is opened. Returns what to call for each accepted write. */
+  /** Called when a shard is opened. Returns a callback for each write that the storage accepts. */
   readonly opened: (shard: number) => () => void
 }
 
@@ -51,7 +54,7 @@ export const directoryEngine = (options: DirectoryEngineOptions): SharedEngine =
     directory.region ??= region
     if (directory.region !== region)
       throw new SojournError('STORE_FOREIGN', `${location} belongs to region ${directory.region}`)
-    // Members are found by their sockets, and a visitor has none.
+    // Members are discovered by their sockets, so a process without one is not listed.
     if (!member.address.startsWith(NO_SOCKET)) directory.members.set(member, host)
     return new DirectoryStorage(location, member, options)
   },
@@ -115,10 +118,10 @@ class DirectoryStorage implements SharedStorage {
   }
 }
 
-/** The same storage, which reports accepted writes and its end. */
+/** Wraps a storage so that it reports accepted writes and its close. */
 const watched = (storage: Storage, accepted: () => void, closed: () => void): Storage => {
   const { journal, rows } = storage
-  /** A closed journal does not see the entries of the next owner. */
+  /** The head at the time of the close: a closed journal must not see the entries of the next owner. */
   let lastHead: number | undefined
   return {
     ...storage,

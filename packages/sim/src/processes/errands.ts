@@ -1,19 +1,22 @@
-/** Makes the calls of errands, and records their answers. */
+/**
+ * Runs batches in a simulated region. A batch is a list of calls that one caller makes at once, without awaiting any.
+ * The answers are recorded for checkers/call-order.ts, which expects those of a sequential caller.
+ */
 import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
 import type { CallTarget } from '../world/calls.js'
 import type { Errand, ErrandReply, SessionData } from '../world/history.js'
 import type { World } from '../world/world.js'
 import type { ErrandCall, ErrandStep } from './plan.js'
 
-/** The subject that errands share. */
+/** The subject that several batches share, to test the limit of sessions per subject. */
 export const CROWD = 'crowd'
 
-/** As long as a world lasts. */
+/** Long enough that no session expires during a run. */
 const IDLE_MS = 60_000
 
 const idOf = ({ n }: ErrandStep, session: number): string => `errand-${n}-${session}`
 
-/** The value of an update is the number of the call, as text. */
+/** Makes one call of a batch. An update writes the index of its call, as text. */
 const make = (
   api: SessionApi,
   step: ErrandStep,
@@ -43,7 +46,7 @@ const make = (
 
 export class Errands {
   readonly #world: World
-  /** Those whose process has not ended before their last answer. */
+  /** The batches whose process lived until their last answer. */
   readonly done: Errand[] = []
 
   constructor(world: World) {

@@ -1,4 +1,8 @@
-/** Faults of processes that share a region, and of their storage. */
+/**
+ * Injects and repairs the faults of a simulated run whose regions have several processes. Processes die, pause or are
+ * cut off, and their shared directory or database fills up, hangs or fails over. The duration of every fault is
+ * recorded, so that checkers can tell when a failed call is excusable.
+ */
 
 import { waysBetween } from '../machine/network.js'
 import { Remedies } from '../regions/remedies.js'
@@ -11,7 +15,7 @@ import type { ProcessFaultKind, ProcessFaultStep, StampFaultKind } from './plan.
 import type { RegionProcess } from './region-process.js'
 import type { Site } from './site.js'
 
-/** How much longer statements take on a slow database. */
+/** The factor by which statements take longer on a slow database. */
 const SLOWNESS = 50
 
 export class ProcessFaults {
@@ -97,7 +101,8 @@ export class ProcessFaults {
     }
   }
 
-  #spoil(ms: number, set: (isSpoilt: boolean) => void): true {
+  /** Turns a fault on, and turns it off again after `ms`. */
+  #spoil(ms: number, set: (isOn: boolean) => void): true {
     set(true)
     this.#remedies.later(ms, () => set(false))
     return true
@@ -157,7 +162,7 @@ export class ProcessFaults {
     }
     for (const { locations } of this.#sites.values()) for (const { database } of locations) database?.heal()
     startAll()
-    // A closing process is started after it has ended.
+    // A process that is still closing can only be started after it has ended.
     this.#world.time.schedule(10_000, startAll)
   }
 }

@@ -1,4 +1,7 @@
-/** A directory or a database of a region, with the places of its splits. */
+/**
+ * A storage location of a simulated region: a directory or a database. A split (an increase of the shard count) creates
+ * a further store within the location, named `location#shards`. A *place* is the name of any such store.
+ */
 import { type SharedEngine, SojournError } from '@sojourn/core/internal'
 import { Disk } from '../machine/disk.js'
 import type { RunningHost } from '../machine/host.js'
@@ -10,7 +13,7 @@ import { Directory, directoryEngine } from './directory-engine.js'
 import type { SitePlan } from './plan.js'
 import { splitOf, tablesOf } from './tables.js'
 
-/** A statement without an answer breaks the connection after this share of a lease. */
+/** A statement without an answer breaks the connection after this fraction of the lease period. */
 const STATEMENT_SHARE = 0.3
 
 interface LocationPlan {
@@ -18,7 +21,7 @@ interface LocationPlan {
   readonly storage: SitePlan['storage']
 }
 
-/** The first location has the name of the region. */
+/** Lists all locations that a region will use. The first one has the region's name. */
 export const locationsOf = (region: string, { storage, later = [] }: SitePlan): LocationPlan[] => [
   { name: region, storage },
   ...later.map((next, at) => ({ name: `${region}-${at + 2}`, storage: next })),
@@ -31,7 +34,7 @@ export class Location {
   readonly name: string
   /** Undefined for a directory. */
   readonly database: SimulatedDatabase | undefined
-  /** By the name of the place. Each is created by the first process that connects to it. */
+  /** The directories, by the name of their place. The first process that connects to one creates it. */
   readonly directories = new Map<string, Directory>()
   readonly #region: string
   readonly #world: World
@@ -52,7 +55,10 @@ export class Location {
     return place === this.name || place.startsWith(`${this.name}#`)
   }
 
-  /** @param opened called when a shard is opened. Returns what to call for each accepted write */
+  /**
+   * Returns the storage engine for one process.
+   * @param opened called when a shard is opened; returns a callback for each write that the storage accepts
+   */
   engineFor(host: RunningHost, hasMarks: boolean, opened: (place: string, shard: number) => () => void): SharedEngine {
     const { database } = this
     const { hasNotes, leaseMs } = this.#world.plan.processes!
@@ -96,7 +102,7 @@ export class Location {
         else full.clear()
   }
 
-  /** Returns a function that puts the backup in place. Splits are not part of it. */
+  /** Takes a backup, without splits. Returns a function that restores it. */
   backUp(): () => void {
     const restoreTables = this.database?.backUp()
     const directory = this.directories.get(this.name)
@@ -108,7 +114,7 @@ export class Location {
     }
   }
 
-  /** Becomes a snapshot of another location of its kind, with the splits. */
+  /** Overwrites this location with a snapshot of another one of the same kind, including its splits. */
   copyFrom(other: Location): void {
     this.database?.replace(other.database!)
     for (const [place, { disks, region, notes }] of other.directories) {
@@ -122,13 +128,13 @@ export class Location {
     }
   }
 
-  /** Deletes everything. No process may use it. */
+  /** Deletes everything. No process may be using the location. */
   empty(): void {
     this.database?.replace(undefined)
     this.directories.clear()
   }
 
-  /** The notes of a place; undefined if it does not exist. */
+  /** Returns the notes (small named texts beside the shards) of a place; undefined if the place does not exist. */
   notesIn(place: string): Map<string, string> | undefined {
     return this.database?.notes(splitOf(place)) ?? this.directories.get(place)?.notes
   }
@@ -143,7 +149,7 @@ export class Location {
     return this.database?.values(splitOf(place)) ?? this.directories.get(place)!.disks.map((disk) => disk.values)
   }
 
-  /** Numbers of rows by the first byte of their key. A kind may appear several times. */
+  /** Counts the rows by the first byte of their key. A kind may appear several times. */
   rowsIn(place: string): [kind: string, count: number][] {
     if (this.database) return this.database.kinds(splitOf(place)).map((kind) => [kind, 1])
     return (this.directories.get(place)?.disks ?? []).flatMap((disk) => Object.entries(disk.count()))

@@ -1,9 +1,12 @@
-/** Bugs that are put into regions of several processes on purpose: worlds with such regions must notice each. */
+/**
+ * Seeded bugs in shard ownership, fencing and cached copies. Each is a deliberate edit of the compiled code, which
+ * simulated regions of several processes must detect (see bugs/mutations.ts).
+ */
 import { mutation as ofReplicas, type SeededBug } from '../bugs/mutations.js'
 
 const mutation = (...bug: Parameters<typeof ofReplicas>): SeededBug => ({ ...ofReplicas(...bug), worlds: 'processes' })
 
-/** A write that names no claim. */
+/** Adds a write method that does not check the lease. */
 const UNFENCED = {
   file: 'sim/dist/processes/shard-storage.js',
   find: 'async #append(after, bytes) {',

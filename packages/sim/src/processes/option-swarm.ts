@@ -1,14 +1,20 @@
-/** Adds options, guests, errands and restores to the plan of a world of processes. */
+/**
+ * Extends a random plan (the script of a simulated run) whose regions have several processes. It adds random options,
+ * non-owners (scripts and commands), batches of calls that are not awaited, and restores from a backup.
+ */
 import { CALL_OPTIONS } from '@sojourn/core/internal'
 import { Prng } from '../machine/prng.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import { drawOptions } from './options.js'
 import type { ErrandCall, ErrandStep, ProcessesPlan, ProcessFaultStep, Role, SitePlan } from './plan.js'
 
-/** Fields of session data that a layer could take for options of the call. */
+/** Names of call options. Used as fields of session data, they reveal a layer that confuses data with options. */
 const FIELDS = [...new Set(Object.values(CALL_OPTIONS).flatMap((options) => Object.keys(options)))]
 
-/** A third of the worlds stays as it is. @param restores the share of the others in which a region is restored */
+/**
+ * Leaves about a third of the plans unchanged.
+ * @param restores the fraction of the other plans in which a region is restored
+ */
 export const withOptions = (plan: Plan, processes: ProcessesPlan, restores = 0.25): Plan => {
   const random = new Prng(`options of processes ${plan.seed}`)
   if (random.chance(0.3)) return plan
@@ -29,7 +35,7 @@ export const withOptions = (plan: Plan, processes: ProcessesPlan, restores = 0.2
   }
 }
 
-/** The first process is never a guest, and at most one is. */
+/** Assigns roles to the processes. At most one is a non-owner, and never the first. */
 const withRoles = (random: Prng, site: SitePlan, isRestored: boolean): SitePlan => {
   const last = site.processes.length - 1
   const roleOf = (number: number): Role => {
@@ -46,7 +52,7 @@ const drawErrands = (
   options: NonNullable<ProcessesPlan['options']>,
 ): ErrandStep[] => {
   const faults = steps.filter((step): step is ProcessFaultStep => step.do === 'process-fault')
-  // Beyond the limit, logins end others some time later.
+  // Stays within the limit, because further logins would end other sessions at an unpredictable time.
   const maxLogins = options['session.atLimit'] === 'refuse' ? undefined : (options['session.maxPerSubject'] as number)
   return Array.from({ length: random.int(4, 16) }, (_, n): ErrandStep => {
     const fault = faults.length > 0 && random.chance(0.5) ? random.pick(faults) : undefined
@@ -83,11 +89,11 @@ const drawCalls = (random: Prng, maxLogins = Number.POSITIVE_INFINITY): ErrandCa
   return calls
 }
 
-/** Calls around a restore have numbers from here on, and their sessions these slots. */
+/** The first step number of the calls around a restore. Their sessions use `SLOTS`. */
 const FIRST_RESTORED = 40_001
 const SLOTS = [200, 201, 202, 203]
 
-/** Sessions end after a backup, and are read while the restored region cannot reach the other one. */
+/** Ends sessions after a backup, and reads them while the restored region cannot reach the other one. */
 const drawRestore = (random: Prng, { endsAt }: Plan, region: string, { processes }: SitePlan): Step[] => {
   const at = random.between(2_000, Math.max(2_000, endsAt - 12_000))
   let n = FIRST_RESTORED

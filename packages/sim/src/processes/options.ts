@@ -1,4 +1,7 @@
-/** Draws the options of a world of processes from the option table, so that each meets every other. */
+/**
+ * Draws random options for simulated regions of several processes. They come from the product's option table, so that
+ * over many runs each option is combined with every other.
+ */
 import { type EventSink, insideOf, type Options } from '@sojourn/core/internal'
 import type { RegionOptions } from '@sojourn/region'
 import { REGION_OPTIONS } from '@sojourn/region/options'
@@ -7,7 +10,7 @@ import { isNonOwner, type ProcessesPlan, type Role } from './plan.js'
 
 type Drawn = NonNullable<ProcessesPlan['options']>
 
-/** Values for options whose rule lists none. An option without any keeps the value of the plan. */
+/** Values for options whose table entry lists no choices. An option with an empty list keeps the plan's value. */
 const VALUES: { readonly [path: string]: readonly Drawn[string][] } = {
   acceptedSecret: ['another secret for worlds only'],
   subjectKey: ['a key of subjects for worlds only'],
@@ -19,11 +22,11 @@ const VALUES: { readonly [path: string]: readonly Drawn[string][] } = {
   'session.maxPerSubject': [1, 2, 5],
   'processes.maxGrants': [1],
   'processes.maxGrantsInAll': [2],
-  // Each call of a user names its levels, and the plan has drawn this for each region.
+  // Each call names its own consistency levels, and the plan has already drawn `fsync` for each region.
   'consistency.read': [],
   'consistency.write': [],
   fsync: [],
-  // A user who missed the answer to a rotation would end the session.
+  // With `reuse: 'end'`, a user who missed the answer to a rotation would end the session.
   reuse: [],
 }
 
@@ -34,7 +37,9 @@ const pathsIn = (table: Options, prefix = ''): [path: string, values: readonly D
     return inside ? pathsIn(inside, `${path}.`) : [[path, VALUES[path] ?? option.words ?? []]]
   })
 
-/** The options that worlds set, with their values. A new option with a choice of words is among them by itself. */
+/**
+ * The options that are drawn, with their values. A new option with a fixed list of choices is included automatically.
+ */
 const DRAWN_OPTIONS = pathsIn(REGION_OPTIONS).filter(([, values]) => values.length > 0)
 
 export const drawOptions = (random: Prng): Drawn =>

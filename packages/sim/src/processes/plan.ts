@@ -1,4 +1,7 @@
-/** The part of a plan about regions of several processes. */
+/**
+ * The part of a plan (the script of a simulated run) that describes regions of several processes: their storage, the
+ * roles of their processes, their faults, and batches of calls. Plans are stored as JSON, so keys must not change.
+ */
 import type { Rollout } from '../moves/plan.js'
 
 /** Faults of processes, and of the storage that they share. */
@@ -15,13 +18,13 @@ export const PROCESS_FAULTS = [
   'storage-reset',
   'storage-failover',
 ] as const
-/** Faults of the files of marks. `marks-crash` kills a process between a commit and its mark. */
+/** Faults of the version stamp files. `marks-crash` kills a process between a commit and the update of its stamp. */
 export type StampFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
-/** Faults that only worlds of moves draw. `region-power` and `storage-full` need a directory. */
+/** Faults that occur only in runs with moves. `region-power` and `storage-full` need a directory. */
 type MoveFaultKind = 'region-kill' | 'region-power' | 'storage-full' | 'sink-down'
-/** Calls of an app to the region as a whole. `peer-change` adds a peer, and removes it after its duration. */
+/** Administrative calls on a region. `peer-change` adds a peer, and removes it after the step's duration. */
 export type ChoreKind = 'rekey' | 'peer-change' | 'listeners-throw' | 'event-misspelt'
-/** A backup, and later its restore, are drawn together. */
+/** `region-backup` and a later `region-restore` are always drawn together. */
 export type ProcessFaultKind =
   | (typeof PROCESS_FAULTS)[number]
   | MoveFaultKind
@@ -37,21 +40,21 @@ export interface ProcessFaultStep {
   readonly region: string
   /** The number of the process in its region, from 0. Undefined for the process that runs the first shard. */
   readonly process: number | undefined
-  /** The number of the storage, if the region has several. Default: 0. */
+  /** The index of the affected storage location, if the region has several. Default: 0. */
   readonly location?: number
   /** Duration, milliseconds. */
   readonly ms: number
-  /** True if connections are reset at once instead of waiting. */
+  /** True if connections are reset at once, instead of timing out. */
   readonly reset: boolean
 }
 
-/** One call of an errand. `session` is a number within the errand, which also has one subject. */
+/** One call of a batch. `session` numbers the sessions within the batch, which all log in as the same subject. */
 export type ErrandCall =
   | { readonly do: 'create' | 'login' | 'get' | 'increment' | 'elevate' | 'end'; readonly session: number }
   | { readonly do: 'update'; readonly session: number; readonly field: string }
   | { readonly do: 'endSubject' }
 
-/** Calls that one caller makes at once, without awaiting any, about sessions that nobody else uses. */
+/** A batch: calls that one caller makes at once, without awaiting any, on sessions that nobody else uses. */
 export interface ErrandStep {
   readonly do: 'errand'
   readonly at: number
@@ -59,13 +62,14 @@ export interface ErrandStep {
   readonly region: string
   readonly process: number
   readonly calls: readonly ErrandCall[]
-  /** True if its subject is one that other errands have, too. Then only the limit of logins is judged. */
+  /** True if other batches use the same subject. Then only the limit of sessions per subject is checked. */
   readonly isCrowd?: boolean
 }
 
 /**
- * An `app` calls `openRegion`, and a `script` does so with other settings. A `command` is like `sojourn import`. A
- * `server` opens a restored region, and takes no calls until that has caught up.
+ * How a process opens its region. An `app` calls `openRegion`, and a `script` does so with different settings. A
+ * `command` acts like `sojourn import`. A `server` can open a restored region, and accepts no calls until it has caught
+ * up.
  */
 export type Role = 'app' | 'script' | 'command' | 'server'
 
@@ -82,7 +86,7 @@ export interface SitePlan {
     readonly clock: number
     readonly drift: number
     readonly role?: Role
-    /** Default: false, as in a database, and in versions that grant all copies. */
+    /** True if the process supports version stamps. Default: false, as with a database and in older versions. */
     readonly hasMarks?: boolean
   }[]
   /** The average duration of a statement, milliseconds. */
@@ -95,14 +99,17 @@ export interface ProcessesPlan {
   readonly sites: { readonly [region: string]: SitePlan }
   readonly shards: number
   readonly leaseMs: number
-  /** True if the world goes on until all sessions have expired, which takes most of its time. */
+  /** True if the run continues until all sessions have expired, which takes most of its time. */
   readonly expires: boolean
   /** The average delay between processes of one region, and to their storage, milliseconds. */
   readonly nearMs: number
-  /** Further options of all processes, by their path. Those that are no plain data are `true`; `encryption` is `ring` for a rekey. */
+  /**
+   * Further options of all processes, by their path. `true` stands for a value that is not plain data, and `encryption`
+   * is `ring` if the run has a rekey.
+   */
   readonly options?: { readonly [path: string]: string | number | boolean }
-  /** True if the storage keeps notes, which a restore needs. */
+  /** True if the storage keeps notes (small named texts beside the shards), which restores and moves need. */
   readonly hasNotes?: boolean
-  /** For worlds of moves: the changes of options in each region, in their order. */
+  /** For runs with moves: the rolling restarts of each region, in order. */
   readonly rollouts?: { readonly [region: string]: readonly Rollout[] }
 }

@@ -1,4 +1,7 @@
-/** One of the processes of a simulated region. */
+/**
+ * One process of a simulated region that has several. It runs the real `hostRegion` on a virtual clock, network and
+ * shared storage, in the role that the plan gives it (app, server, script or command).
+ */
 import type { EventSink, SharedEngine, Transport } from '@sojourn/core/internal'
 import { forgetRestored, hostRegion, isRestored, type Region, type RegionOptions } from '@sojourn/region'
 import type { ReplicaStatus } from '@sojourn/replica'
@@ -20,16 +23,16 @@ const READY_STEP_MS = 50
 /** The region to which the process belongs. */
 export interface ProcessHost {
   readonly name: string
-  /** The lowest and the highest of the wall clocks. */
+  /** The lowest and the highest wall clock among the region's processes. */
   readonly wall: CallTarget['wall']
-  /** A number for a new process, unique in the region. */
+  /** Returns a number for a new process, unique in the region. */
   nextIncarnation(): number
   engineFor(host: RunningHost, process: RegionProcess): SharedEngine
   newSink(): EventSink
   readonly chores: { readonly ring: NonNullable<RegionOptions['encryption']> }
-  /** The status of all shards. Undefined while one moves. */
+  /** The status of all shards. Undefined while a shard has no owner. */
   readonly served: readonly ReplicaStatus[] | undefined
-  /** The machine to which the address of another region leads now. */
+  /** Returns the machine to which another region's address currently leads. */
   linkedAt(region: string): string
   /** Called when a process has ended, for any reason. */
   ended(host: RunningHost): void
@@ -41,7 +44,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
   readonly role: Role
   /** Set as soon as the region is open, before the process takes calls. */
   hosted: Region | undefined
-  /** Worlds of moves change the options here. */
+  /** Opens the region. Runs with moves replace it to change the options. */
   opener: typeof hostRegion = hostRegion
   readonly #host: ProcessHost
 
@@ -51,11 +54,11 @@ export class RegionProcess extends Program<RunningHost, Region> {
     this.role = role
     this.#host = host
     const { sites, options = {} } = world.plan.processes!
-    // The check of a limit reports that a shard does not answer, and is repeated.
+    // The check of the session limit reports a shard that does not answer, and retries.
     if ('session.maxPerSubject' in options) this.expected.add('UNAVAILABLE')
     const rolesIn = (site: SitePlan) => site.processes.map((each) => each.role)
     if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expected.add('OPTIONS_DIFFER')
-    // A guest that stands in records no events, so the sink gets a gap.
+    // A non-owner that takes over a shard records no events, so the sink is notified of a gap.
     if (rolesIn(sites[host.name]!).some(isNonOwner)) this.expected.add('SINK_FAILED')
   }
 
@@ -80,7 +83,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
     })
   }
 
-  /** Waits as `sojourn serve` does. */
+  /** Waits until a restored region has caught up, as `sojourn serve` does. */
   async #whenCaughtUp(region: Region, running: RunningHost): Promise<Region> {
     const { clock } = running
     if (!(await isRestored(region.storage))) return region
@@ -126,7 +129,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
     }
   }
 
-  /** The address of another region leads to one of its processes. */
+  /** Returns a transport that resolves another region's address to one of its processes. */
   #transport(running: RunningHost): Transport {
     const transport = this.place.network.transport(running)
     return {

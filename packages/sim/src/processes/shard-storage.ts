@@ -1,4 +1,8 @@
-/** A shard in a simulated database, as the storage of a replica. */
+/**
+ * One shard in the simulated database, as the storage (journal and rows) of a replica. Every statement carries the
+ * random token of the process's lease, and the database refuses it once the lease has another token. This fences off
+ * former owners.
+ */
 import type { Clock, Journal, JournalEntry, Random, Row, Rows, RowWrite, Storage } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { SimulatedStatement } from './database.js'
@@ -8,7 +12,7 @@ import { bytesOf, headOf, type ShardTable } from './tables.js'
 export interface ShardStorageOptions {
   readonly line: DatabaseLine
   readonly shard: number
-  /** The claim under which the shard was opened. */
+  /** The lease token under which the shard was opened. */
   readonly claim: string
   readonly head: number
   readonly bytes: number
@@ -16,7 +20,7 @@ export interface ShardStorageOptions {
   readonly place: string
   readonly clock: Clock
   readonly random: Random
-  /** How long to ask for the result of a write whose connection is lost, milliseconds. */
+  /** How long to retry a statement while the database is unreachable, milliseconds. */
   readonly patienceMs: number
   /** Called at the time at which the database accepts a write. */
   readonly accepted: () => void
@@ -26,15 +30,16 @@ export const hex = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')
 const unhex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
 
-/** Entries and rows of one answer. */
+/** The most journal entries or rows in one answer. */
 const PAGE = 64
 const RETRY_MS = 50
 
 const FENCED = Symbol('another owner')
 
 /**
- * A write whose answer was lost may have been kept, or may still arrive. So the process takes a new claim, which
- * refuses whatever was sent before, and repeats the write. An entry that is already there is recognized by its id.
+ * A write whose answer was lost may have been applied, or may still arrive. So the process replaces its lease token,
+ * which invalidates every statement sent before, and retries the write. An entry that is already in the journal is
+ * recognized by its id.
  */
 export class SimulatedShardStorage implements Storage {
   readonly #options: ShardStorageOptions
@@ -42,13 +47,13 @@ export class SimulatedShardStorage implements Storage {
   readonly rows: Rows
   readonly place: string
   #claim: string
-  /** Replaces the current claim, perhaps already. Until that is known, no write may follow. */
+  /** The token that is replacing the current one, and may already have. No write may follow until that is known. */
   #next: string | undefined
   #reclaiming: Promise<void> | undefined
   #isClosed = false
   #head: number
   #bytes: number
-  /** The last write of rows, because they count in the order of the calls. */
+  /** The last write of rows. Writes are chained, because they must apply in the order of the calls. */
   #writing: Promise<unknown> = Promise.resolve()
 
   constructor(options: ShardStorageOptions) {
@@ -61,7 +66,7 @@ export class SimulatedShardStorage implements Storage {
     this.rows = this.#rowsOf()
   }
 
-  /** The claims that this process may have, and renews. */
+  /** The lease tokens that this process may hold, and therefore renews. */
   get claims(): string[] {
     if (this.#isClosed) return []
     return this.#next === undefined ? [this.#claim] : [this.#claim, this.#next]
@@ -77,7 +82,7 @@ export class SimulatedShardStorage implements Storage {
         return self.#bytes
       },
       append: (after, bytes) => this.#append(after, new Uint8Array(bytes)),
-      // An answered statement is on the disk.
+      // An answered statement is already durable.
       sync: async () => {},
       read: (after) => this.#read(after),
       readsAnytime: true,
@@ -150,7 +155,10 @@ export class SimulatedShardStorage implements Storage {
     }
   }
 
-  /** A former owner must not mix the rows of the next one with its own. @throws STORE_FENCED */
+  /**
+   * Reads under the lease, so that a former owner never mixes the next owner's rows with its own.
+   * @throws STORE_FENCED
+   */
   async #see<T>(look: (table: ShardTable) => T): Promise<T> {
     const { line, shard } = this.#options
     for (;;) {
@@ -162,13 +170,16 @@ export class SimulatedShardStorage implements Storage {
         }),
       )
       if (seen !== FENCED) return seen
-      // The process may have replaced the claim itself, and not know it yet.
+      // The process may have replaced the token itself, without having received the answer yet.
       if (this.#next !== undefined) await this.#reclaim()
       else if (claim === this.#claim) throw taken()
     }
   }
 
-  /** @throws STORE_FENCED, STORE_FAILED */
+  /**
+   * Writes under the lease, and retries with a new token if the connection is lost.
+   * @throws STORE_FENCED, STORE_FAILED
+   */
   async #write<T>(change: (table: ShardTable) => T): Promise<T> {
     const { line, shard, accepted } = this.#options
     let mayHaveApplied = false
@@ -191,7 +202,7 @@ export class SimulatedShardStorage implements Storage {
     }
   }
 
-  /** Replaces the claim, so that earlier statements are refused if they still arrive. */
+  /** Replaces the lease token, so that earlier statements are refused if they still arrive. */
   #reclaim(): Promise<void> {
     this.#reclaiming ??= this.#replaceClaim().finally(() => {
       this.#reclaiming = undefined
@@ -217,7 +228,7 @@ export class SimulatedShardStorage implements Storage {
     this.#next = undefined
   }
 
-  /** Repeats a statement that can do no harm, until the patience is over. */
+  /** Retries an idempotent statement for up to `retryForMs`. */
   async #patiently<T>(ask: () => Promise<T>, more: { readonly mayHaveApplied?: boolean } = {}): Promise<T> {
     const { clock, patienceMs } = this.#options
     const until = clock.monotonic() + patienceMs

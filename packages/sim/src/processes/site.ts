@@ -1,4 +1,7 @@
-/** A region of several processes on one storage. */
+/**
+ * A site is a simulated region that consists of several processes on one shared storage. It owns the processes, their
+ * storage locations and the event sink, and records every opening of a shard for the checkers.
+ */
 import { type EventSink, eventKind, type SharedEngine } from '@sojourn/core/internal'
 import type { ReplicaStatus } from '@sojourn/replica'
 import type { RunningHost } from '../machine/host.js'
@@ -25,11 +28,11 @@ export interface ShardSeen {
 export class Site {
   readonly name: string
   readonly processes: readonly RegionProcess[]
-  /** Processes that run a copy of the region. */
+  /** Processes that run a copy of the region's data, to test that a move is not confused by it. */
   readonly strangers: RegionProcess[] = []
-  /** The first one, and those to which the region moves. */
+  /** The first location, and those to which the region moves. */
   readonly locations: readonly Location[]
-  /** The places in which replicas have run, in that order. Only worlds of moves add to it. */
+  /** The stores in which the region has run, in order. Only moves and splits add to it. */
   readonly homes: string[]
   readonly chores: Chores
   readonly #world: World
@@ -63,7 +66,7 @@ export class Site {
     return ++this.#incarnations
   }
 
-  /** A storage of the region for one of its processes. */
+  /** Returns the storage engine of a location, for one of the region's processes. */
   engineFor(host: RunningHost, { incarnation, role, number }: RegionProcess, location = 0): SharedEngine {
     const { hasMarks = false } = this.#world.plan.processes!.sites[this.name]!.processes[number]!
     const opened = (place: string, shard: number) => this.#opened({ place, shard, incarnation, role })
@@ -87,7 +90,7 @@ export class Site {
     }
   }
 
-  /** Kills all processes, and puts the backup in place. Returns false if there is none. */
+  /** Kills all processes, and restores the backup. Returns false if there is none. */
   restore(): boolean {
     if (this.#restore === undefined) return false
     for (const process of this.processes) process.kill()
@@ -95,7 +98,7 @@ export class Site {
     return true
   }
 
-  /** The status of each shard, as servers ask each other for it. Undefined while one moves. */
+  /** The status of each shard, as servers request it from each other. Undefined while a shard has no owner. */
   get served(): ReplicaStatus[] | undefined {
     const replicas = new Map(this.processes.flatMap(({ hosted }) => [...(hosted?.replicas ?? [])]))
     const all = Array.from({ length: this.#world.plan.processes!.shards }, (_, shard) => replicas.get(shard))
@@ -106,7 +109,7 @@ export class Site {
     for (const { directories } of this.locations) for (const directory of directories.values()) directory.ended(host)
   }
 
-  /** Stops the machine of a region with a directory. Returns false if it has none. */
+  /** Cuts the power of the machine that has the region's directory. Returns false if the region has no directory. */
   losePower(): boolean {
     const directories = this.locations.flatMap((each) => [...each.directories])
     if (directories.length === 0) return false
@@ -129,14 +132,14 @@ export class Site {
     }
   }
 
-  /** The machine to which the address of another region leads now, as a load balancer chooses it. */
+  /** Returns the machine to which a region's address currently leads, as a load balancer would choose it. */
   linkedAt(region: string): string {
     const site = this.#sites.get(region)!
     const listening = site.processes.filter(({ name }) => this.#world.network.hasListener(name, LINK_PORT))
     return site.#balancer.pick(listening.length > 0 ? listening : site.processes).name
   }
 
-  /** The shards that run, each once for every process that believes to run it. */
+  /** The running shards. A shard appears once for each process that considers itself its owner. */
   get shards(): ShardSeen[] {
     return this.processes.flatMap((process) =>
       (process.opened?.status().shards ?? []).flatMap(({ number, replica }) =>
@@ -145,18 +148,18 @@ export class Site {
     )
   }
 
-  /** @param number undefined for the process that runs the first shard */
+  /** Returns a process by its number, or, without a number, the one that runs the first shard. */
   process(number: number | undefined): RegionProcess {
     return number === undefined ? (this.shards[0]?.process ?? this.processes[0]!) : this.processes[number]!
   }
 
-  /** The lowest and the highest of the wall clocks. */
+  /** The lowest and the highest wall clock among the processes. */
   get wall(): readonly [low: number, high: number] {
     const walls = this.processes.map(({ place }) => place.clock.wall)
     return [Math.min(...walls), Math.max(...walls)]
   }
 
-  /** The number of rows by the first byte of their key. */
+  /** Counts the rows by the first byte of their key. */
   count(places: readonly string[] = this.homes): { readonly [kind: string]: number } {
     const out: Record<string, number> = {}
     for (const place of places)

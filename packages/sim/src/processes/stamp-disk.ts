@@ -1,4 +1,8 @@
-/** The simulated files in which the processes of a directory mark changed sessions. */
+/**
+ * Simulates the files of version stamps in a shared directory. The owner of a shard changes a session's stamp on every
+ * write, and other processes compare the stamp before they use a cached copy. Faults can fill, break or delete the
+ * files.
+ */
 import type { MarkFile, MarkFiles } from '@sojourn/core/internal'
 
 interface Inode {
@@ -12,12 +16,12 @@ export class StampDisk {
   /** Called before each write to a file. It may kill the writer. */
   writing: ((writer: object) => void) | undefined
 
-  /** Processes keep the files that they have opened. */
+  /** Unlinks all files. Processes can still use the ones that they have open. */
   deleteAll(): void {
     this.#files.clear()
   }
 
-  /** The files, as one process sees them. */
+  /** Returns the file API for one process. */
   of(host: { isAlive(): boolean }): MarkFiles {
     const mayShorten = () => host.isAlive() && this.state !== 'broken'
     const opened = (inode: Inode): MarkFile => ({

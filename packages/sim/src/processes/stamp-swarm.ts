@@ -1,4 +1,8 @@
-/** Gives the processes of a directory marks, and draws the situations in which their copies could outlive a change. */
+/**
+ * Adds tests of version stamps to a random plan (the script of a simulated run). Processes that share a directory
+ * compare these stamps to validate their cached copies of sessions. Each episode drawn here cuts one reader off while
+ * others write, so that a stale copy would show.
+ */
 
 import { Prng } from '../machine/prng.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
@@ -6,7 +10,7 @@ import type { ProcessFaultKind, ProcessFaultStep, SitePlan } from './plan.js'
 
 type Mishap = readonly ProcessFaultKind[]
 
-/** Faults of the owner of a shard while a process with a copy hears nothing. */
+/** The faults that hit the owner of a shard while the reader is cut off. */
 const MISHAPS: readonly Mishap[] = [
   [],
   ['process-kill'],
@@ -16,17 +20,17 @@ const MISHAPS: readonly Mishap[] = [
   ['marks-broken'],
   ['marks-broken', 'process-close'],
 ]
-/** Only marks hide the state before a commit whose owner has died without an answer (ADR 26). */
+/** Only version stamps invalidate a copy if the owner dies between a commit and its answer (ADR 26). */
 const CRASH: Mishap = ['marks-crash']
 
-/** The time of one episode, and that of its faults. Milliseconds. */
+/** The duration of one episode, and that of its faults, in milliseconds. */
 const EPISODE_MS = 3_000
 const FAULT_MS = 1_000
-/** Their calls have numbers from here on, and their sessions these slots. */
+/** The first step number and the first session slot of the episodes. */
 const FIRST_CALL = 50_001
 const FIRST_SLOT = 300
 
-/** In some directories, some or all processes are of a version without marks. */
+/** In some directories, some or all processes run an older version without stamps. */
 export const withStamps = (plan: Plan): Plan => {
   const random = new Prng(`marks of processes ${plan.seed}`)
   const sites = { ...plan.processes!.sites }
@@ -47,11 +51,11 @@ interface Stage {
   readonly region: string
   readonly site: SitePlan
   readonly at: number
-  /** The number of the first episode in the world. */
+  /** The number of the first episode within the plan. */
   readonly first: number
 }
 
-/** All processes read a session. Then one hears nothing and goes on reading, while the others change the session. */
+/** All processes read a session. Then one is cut off and keeps reading, while the others change the session. */
 const drawEpisodes = (random: Prng, { region, site, at: start, first }: Stage, mishaps: readonly Mishap[]): Step[] =>
   mishaps.flatMap((mishap, index) => {
     const [at, number] = [start + index * EPISODE_MS, first + index]
@@ -71,7 +75,7 @@ const drawEpisodes = (random: Prng, { region, site, at: start, first }: Stage, m
       call('create', -700, random.pick(all)),
       // The first read connects, and the second one gets a copy.
       ...all.flatMap((process) => [call('get', -500, process), call('get', -300, process)]),
-      // These are pushed to the copies.
+      // The owner pushes these writes to the cached copies.
       call('add', -250, random.pick(writers)),
       call('increment', -200, random.pick(writers)),
       call('get', -150, reader),
@@ -83,7 +87,7 @@ const drawEpisodes = (random: Prng, { region, site, at: start, first }: Stage, m
     ]
   })
 
-/** The mishap that a seeded bug needs, and the number of processes without marks. */
+/** For each seeded bug: the faults that expose it, and the number of processes without stamps. */
 const AIMS: { readonly [bug: string]: readonly [mishap: Mishap, earlier: number] } = {
   'mark-after-the-answer': [[], 0],
   'keep-the-marks-of-a-dead-owner': [CRASH, 0],
@@ -96,7 +100,9 @@ const AIMS: { readonly [bug: string]: readonly [mishap: Mishap, earlier: number]
 
 export const AIMED_AT_STAMPS: readonly string[] = Object.keys(AIMS)
 
-/** A world of directories with four processes, in which only the episodes happen that a bug needs. */
+/**
+ * Returns a plan that targets one seeded bug: directories with four processes, and only the episodes that expose it.
+ */
 export const aimedAtStamps = (bug: string, plan: Plan): Plan => {
   const random = new Prng(`aim at marks ${plan.seed}`)
   const [mishap, earlier] = AIMS[bug]!

@@ -1,4 +1,8 @@
-/** Draws worlds in which each region has several processes. */
+/**
+ * Draws a random plan (the script of a simulated run) in which each region has several processes. Besides random calls
+ * and faults, it aims calls at the moments that break such regions: reads around a write, concurrent updates, writes
+ * just before a fault, and takeovers of shards.
+ */
 import { withArrays } from '../arrays/swarm.js'
 import { Prng } from '../machine/prng.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
@@ -13,12 +17,12 @@ import {
 } from './plan.js'
 import { withStamps } from './stamp-swarm.js'
 
-/** The wall clocks of processes of one region differ by less than this, milliseconds. */
+/** The largest offset of a process's wall clock from its region's, milliseconds. */
 const CLOCK_ERROR_MS = 50
 
 const MAX_WORLD_MS = 60_000
 
-/** Users and options are those of the regions' own worlds. */
+/** Users and options come from the base plan of the same seed. */
 export const processPlanOf = (seed: number): Plan => {
   const random = new Prng(`plan of processes ${seed}`)
   const base = shortened(regionPlanOf(seed))
@@ -49,7 +53,7 @@ export const processPlanOf = (seed: number): Plan => {
   return withStamps(withArrays(withOptions(plan, processes)))
 }
 
-/** Handovers take seconds, so long worlds find no more than short ones. */
+/** Compresses a plan in time. Handovers take only seconds, so long runs find no more bugs than short ones. */
 const shortened = (plan: Plan): Plan => {
   const scale = Math.min(1, MAX_WORLD_MS / plan.endsAt)
   return {
@@ -87,7 +91,7 @@ const drawSite = (random: Prng, clockMs: number): SitePlan => {
   }
 }
 
-/** Reads at other processes, just before a call and just after it, when they may still have an older copy. */
+/** Draws reads at random processes just before and after a call, when they may still have an older cached copy. */
 const drawEchoes = (random: Prng, step: OperationStep, sites: ProcessesPlan['sites']): OperationStep[] => {
   const { region, slot, at, client } = step
   const processes = sites[region]!.processes.length
@@ -104,11 +108,13 @@ const drawEchoes = (random: Prng, step: OperationStep, sites: ProcessesPlan['sit
   return delays.map(read)
 }
 
-/** Interrupted writes have numbers from here on. */
+/** The first step number of interrupted writes. */
 const FIRST_INTERRUPTED = 10_001
 const INTERRUPTED = 4
 
-/** Increments just before a fault, whose answers are lost in part. Each has its own size, so that none counts twice. */
+/**
+ * Draws increments just before a fault, so that some answers are lost. Each amount is unique, which reveals a repeat.
+ */
 const drawInterrupted = (
   random: Prng,
   { region, at }: ProcessFaultStep,
@@ -124,10 +130,10 @@ const drawInterrupted = (
     }
   })
 
-/** Rivals have the number of the other update and this. */
+/** Added to the step number of an update, to give that of its concurrent twin. */
 const RIVAL = 30_000
 
-/** An update of the same field at another process, at the same time. */
+/** Draws an update of the same field at a random process, at about the same time. */
 const drawRival = (random: Prng, step: OperationStep, sites: ProcessesPlan['sites']): OperationStep => ({
   ...step,
   n: RIVAL + step.n,
@@ -138,27 +144,27 @@ const drawRival = (random: Prng, step: OperationStep, sites: ProcessesPlan['site
 /** How long other processes may show copies of a session after its owner has died, milliseconds. */
 const GRANT_MS = 500
 
-/** Calls during takeovers have numbers from here on. */
+/** The first step number of calls during takeovers. */
 const FIRST_TAKEOVER = 20_001
 
-/** How an owner loses its shards. */
+/** The combinations of faults by which an owner loses its shards. */
 const LOSSES = {
   directory: [['process-apart', 'process-kill']],
   database: [
     ['process-pause'],
     ['process-cut', 'successors-apart'],
     ['process-apart', 'process-kill'],
-    // It does not hear that the standby may lack its lease.
+    // The owner is cut off, so it cannot notice that the standby may lack its lease.
     ['process-cut', 'storage-failover'],
   ],
 } as const satisfies { readonly [storage in SitePlan['storage']]: readonly (readonly ProcessFaultKind[])[] }
 
-/** How long a database is away while its standby takes over. Milliseconds. */
+/** How long a database is unavailable while its standby takes over, milliseconds. */
 const FAILOVER_MS = 100
 
 /**
- * The owner of a shard dies, or loses its lease and comes back. Users change a session at other processes and read it at
- * all of them, so that an answer of the former owner, or a copy that it has granted, shows.
+ * The owner of a shard dies, or loses its lease and comes back. Users change a session at other processes and read it
+ * at all of them. This reveals a stale answer from the former owner, or from a copy that it granted.
  */
 const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, leaseMs }: ProcessesPlan): Step[] => {
   if (random.chance(0.3)) return []
@@ -190,7 +196,7 @@ const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, l
     call({ do: 'create', at: at - 500 }),
     ...processes.map((_, process) => call({ do: 'get', at: at - 100, process })),
     ...losses.map((kind) => fault(kind)),
-    // It does not hear of the next owner.
+    // Cuts the reader off from the database, so that it does not learn of the next owner.
     ...(storage === 'database' && random.chance(0.5) ? [fault('process-cut', reader)] : []),
     ...processes.flatMap((_, process) => (process === reader ? [] : calls(10, { do: 'increment', by: 1, process }))),
     ...processes.flatMap((_, process) => calls(10, { do: 'get', process })),

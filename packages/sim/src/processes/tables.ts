@@ -1,13 +1,16 @@
-/** The tables of a region in a simulated database. */
+/**
+ * The schema of the simulated database: the members of a region, its notes, and each shard's lease, journal and rows.
+ * Tables are plain objects, so that a standby or a backup can copy them.
+ */
 import type { Member, SharedStorage } from '@sojourn/core/internal'
 
 /** The right to write to a shard. */
 export interface Lease {
   readonly owner: Member
-  /** Random, and new each time that the lease is taken. After a failover, a number could be used twice. */
+  /** A random token, new each time that the lease is taken. A counter could repeat a value after a failover. */
   readonly claim: string
   readonly timeline: number
-  /** By the database's clock, milliseconds. */
+  /** The expiry by the database's clock, milliseconds. */
   readonly until: number
 }
 
@@ -36,7 +39,7 @@ export interface SimulatedTables {
   readonly splits: Map<string, SimulatedTables>
   /** The number of failovers that may have lost the last statements. Leases of an earlier timeline are void. */
   timeline: number
-  /** The time of the last one, by the database's clock. */
+  /** The time of the last such failover, by the database's clock. */
   promotedAt: number
 }
 
@@ -52,7 +55,7 @@ export const newTables = (): SimulatedTables => ({
 
 export const newShard = (): ShardTable => ({ lease: undefined, dropped: 0, entries: [], rows: new Map() })
 
-/** Values are never changed in place, so they are shared. */
+/** Copies the tables. Stored values are never changed in place, so the copy shares them. */
 export const copyOf = ({ shards, members, notes, splits, ...rest }: SimulatedTables): SimulatedTables => ({
   ...rest,
   members: new Map(members),
@@ -66,7 +69,10 @@ export const copyOf = ({ shards, members, notes, splits, ...rest }: SimulatedTab
   })),
 })
 
-/** The tables of a split, which are on the same server. @param split undefined for the first ones */
+/**
+ * Returns the tables of a split, which are on the same server.
+ * @param split undefined for the original tables
+ */
 export const tablesOf = (root: SimulatedTables, split: string | undefined): SimulatedTables => {
   if (split === undefined) return root
   const tables = root.splits.get(split) ?? root.splits.set(split, newTables()).get(split)!
@@ -75,7 +81,7 @@ export const tablesOf = (root: SimulatedTables, split: string | undefined): Simu
   return tables
 }
 
-/** Engines name the place of a split `location#shards`. */
+/** Names the store of a split as engines do: `location#shards`. */
 export const splitLocation = (root: string, shards: number): string => `${root}#${shards}`
 export const splitOf = (place: string): string | undefined => place.split('#')[1]
 
@@ -84,7 +90,10 @@ export const headOf = ({ dropped, entries }: ShardTable): number => dropped + en
 /** The size of the journal. */
 export const bytesOf = ({ entries }: ShardTable): number => entries.reduce((sum, { bytes }) => sum + bytes.length, 0)
 
-/** The notes of a region. @param use runs a statement about them */
+/**
+ * Implements the notes API (small named texts beside the shards).
+ * @param use runs a statement on the notes
+ */
 export const notesBy = (
   use: <T>(statement: (notes: Map<string, string>) => T) => Promise<T>,
 ): NonNullable<SharedStorage['notes']> => ({

@@ -1,4 +1,7 @@
-/** A world whose regions have several processes each. */
+/**
+ * A world (one simulated run) whose regions each consist of several processes, which share a directory or database and
+ * divide its shards among them. It routes calls to processes, and collects the history that the checkers need.
+ */
 
 import type { Wire } from '../machine/network.js'
 import type { CallTarget } from '../world/calls.js'
@@ -14,16 +17,16 @@ import { isNonOwner, type ProcessesPlan } from './plan.js'
 import type { RegionProcess } from './region-process.js'
 import { machineOf, type ShardSeen, Site } from './site.js'
 
-/** Guests start when the apps run. */
+/** Scripts and commands start this much later, when the apps are running. */
 const GUESTS_AFTER_MS = 250
-/** Time for sinks, and for ending the sessions beyond a limit, after the regions agree. */
+/** Time after the regions agree, for sinks to receive their events and for sessions beyond a limit to be ended. */
 const AFTERMATH_MS = 12_000
 
 export class ProcessWorld extends World {
   readonly sites = new Map<string, Site>()
   readonly faults: ProcessFaults
   readonly processes: ProcessesPlan
-  /** Shards whose replica was seen. */
+  /** The starts of replicas that are already recorded in `incarnations`. */
   readonly #seen = new Set<string>()
   readonly #errands = new Errands(this)
   readonly #crowd: { [region: string]: string[] } = {}
@@ -98,7 +101,7 @@ export class ProcessWorld extends World {
     }
   }
 
-  /** If a process is down, a load balancer chooses the next one. */
+  /** If the chosen process is down, the next one takes the call, as behind a load balancer. */
   protected call(
     { region, process }: Pick<OperationStep, 'region' | 'process'>,
     make: (door: CallTarget) => void,
@@ -165,18 +168,19 @@ export class ProcessWorld extends World {
     const { shards, wall } = this.sites.get(region)!
     const expired = [...sessions.values()].filter(({ expiresAt }) => expiresAt <= wall[1]).length
     const sum = (of: (seen: ShardSeen) => number) => shards.reduce((total, seen) => total + of(seen), 0)
-    // Nobody counts the sessions of a shard that is moving.
+    // A shard that is changing its owner reports no count.
     const counted = shards.length < this.shardCount ? sessions.size : sum(({ replica }) => replica.sessions)
     return {
       region,
       sessions,
       unknownKeys: [],
       status: {
-        // Some have expired since they were read. Those whose creation was never answered have no name.
+        // Some sessions have expired since they were read. Those whose creation was never answered were not read at
+        // all.
         sessions: Math.min(sessions.size, expired + counted),
         expired: sum(({ replica }) => replica.expired),
         tombstones: sum(({ replica }) => replica.tombstones),
-        // A purge of expired sessions can be on its way to the database.
+        // Pending commits are left out: a purge of expired sessions may be on its way to the database.
         pending: sum(({ replica: { pending } }) => pending.reads + pending.writes),
         cacheEntries: sum(({ replica }) => replica.cache.entries),
       },
@@ -216,7 +220,7 @@ export class ProcessWorld extends World {
   }
 }
 
-/** The wires between all processes, and from each to the database of its region. */
+/** Returns the network between all processes, and from each to the databases. */
 const wiresOf = ({ regions, wires }: Plan, { sites, nearMs }: ProcessesPlan): { readonly [way: string]: Wire } => {
   const near: Wire = { latencyMs: nearMs / 2, jitterMs: nearMs / 2, bytesPerMs: 1e5, loss: 0, duplication: 0 }
   const machines = regions.flatMap((region) => [

@@ -1,4 +1,8 @@
-/** Faults of networks, disks, clocks and processes. */
+/**
+ * Injects and repairs the faults of a simulated run whose regions have one process each. This file handles crashes,
+ * restarts, restores and membership changes, and delegates network, clock and disk faults. It records the duration of
+ * every fault, so that checkers can tell when a failed call is excusable.
+ */
 import type { Trouble } from '../world/history.js'
 import { FAULTS_BETWEEN, type FaultKind, type FaultStep } from '../world/plan.js'
 import type { World } from '../world/world.js'
@@ -15,11 +19,10 @@ const BETWEEN: ReadonlySet<FaultKind> = new Set(FAULTS_BETWEEN)
 const LASTING: ReadonlySet<FaultKind> = new Set(['crash-in-call', 'restore', 'rollback', 'rot', 'old-row', 'fence'])
 const STOPS: ReadonlySet<FaultKind> = new Set(['kill', 'restart', 'reconfigure', 'wipe'])
 
-/** Causes and repairs faults. */
 export class Faults {
   readonly #world: World
   readonly #regions: ReadonlyMap<string, SimulatedRegion>
-  /** The current members of the store. */
+  /** The regions that currently belong to the cluster. */
   readonly #members: Set<string>
   readonly #remedies: Remedies
   readonly #wires: WireFaults
@@ -182,7 +185,7 @@ export class Faults {
 
   /**
    * Removes a region, and adds it again later with an empty disk.
-   * @param whileRunning true if the others are notified, false if they are restarted without it
+   * @param whileRunning true to change the peers of the other regions at run time, false to restart them
    */
   #leave(region: SimulatedRegion, ms: number, whileRunning: boolean): boolean {
     const members = this.#members

@@ -1,4 +1,7 @@
-/** Faults of the clock and the disk of a region's machine. */
+/**
+ * Injects faults into the machine of a simulated region: its clock steps, drifts or oscillates, and its disk fills up,
+ * stalls, corrupts data or is taken by another owner. Possible data losses are recorded for the checkers.
+ */
 import type { DiskPart } from '../machine/disk.js'
 import { FAULTS_OF_MACHINES, type FaultKind, type FaultStep, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
 import type { World } from '../world/world.js'
@@ -10,7 +13,7 @@ export type MachineFaultKind = (typeof FAULTS_OF_MACHINES)[number]
 export const isMachineFault = (fault: FaultKind): fault is MachineFaultKind =>
   (FAULTS_OF_MACHINES as readonly FaultKind[]).includes(fault)
 
-/** The parts of a disk that are full together. */
+/** The combinations of disk parts that a `disk-full` fault can fill. */
 const FULL: readonly (readonly DiskPart[])[] = [['journal', 'rows'], ['journal'], ['rows']]
 
 export class MachineFaults {
@@ -78,7 +81,7 @@ export class MachineFaults {
     this.bound(region)
   }
 
-  /** Keeps a clock close to true time. */
+  /** Steps a clock back toward true time if its error exceeds `MAX_CLOCK_ERROR_MS`. */
   bound(region: SimulatedRegion): void {
     const { clock } = region.machine
     const { error } = clock

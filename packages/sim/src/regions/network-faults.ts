@@ -1,4 +1,7 @@
-/** Faults of the wires between regions. */
+/**
+ * Injects network faults between simulated regions: partitions, flapping links, slow readers, latency spikes, and lost
+ * or duplicated frames. It translates each fault of a plan into the primitives of wire-faults.ts.
+ */
 
 import type { Prng } from '../machine/prng.js'
 import { FAULTS_BETWEEN, type FaultKind, type FaultStep } from '../world/plan.js'

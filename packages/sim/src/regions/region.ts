@@ -1,4 +1,7 @@
-/** A region of a simulated world that has one process. */
+/**
+ * A simulated region that consists of one process: a real replica on a virtual clock, disk and network. In runs with
+ * apps, it also serves clients.
+ */
 import { isSojournError } from '@sojourn/core/internal'
 import { openReplica, type Replica } from '@sojourn/replica'
 import type { RegionListener } from '../clients/listener.js'
@@ -8,8 +11,9 @@ import type { CallTarget } from '../world/calls.js'
 import { MAX_CLOCK_SKEW_MS, type RegionOptions } from '../world/plan.js'
 import type { World } from '../world/world.js'
 
+/** What a region needs from the simulated world around it. */
 export interface SimulatedRegionHost {
-  /** The current members of the store. */
+  /** The regions that currently belong to the cluster. */
   readonly members: ReadonlySet<string>
   /** Called when the region is open. Returns its client listener, if the world has apps. */
   readonly openListener: (region: SimulatedRegion, replica: Replica, process: Process) => RegionListener | undefined
@@ -20,7 +24,7 @@ export interface SimulatedRegionHost {
 export const LINK_PORT = 7_100
 const addressOf = (name: string): string => `ws://${name}:${LINK_PORT}`
 
-/** The options with which a process is linked to the other regions. */
+/** Returns the options that link a process to the other regions. */
 export const linkOptions = (machine: string, regions: readonly string[], own = machine) => ({
   listen: { host: machine, port: LINK_PORT },
   peers: Object.fromEntries(regions.flatMap((name) => (name === own ? [] : [[name, addressOf(name)]]))),
@@ -55,7 +59,7 @@ export class SimulatedRegion extends Program<Process, Replica> {
     return this.opened
   }
 
-  /** Does nothing if the region is no member. */
+  /** Does nothing if the region has been removed from the cluster. */
   override start(): void {
     if (this.#host.members.has(this.name)) super.start()
   }
@@ -131,7 +135,7 @@ export class SimulatedRegion extends Program<Process, Replica> {
         if (name !== this.name && !this.members.includes(name)) replica.addPeer(name, addressOf(name))
       this.members = now
     } catch (error) {
-      // Another owner has just taken the store. The region starts again, with these members.
+      // Another owner has just taken the store. The region will restart with the current members.
       if (!isSojournError(error, 'STORE_FENCED')) throw error
     }
   }

@@ -1,4 +1,7 @@
-/** Repairs faults, each at its time or all at once. */
+/**
+ * Schedules the repairs of injected faults. Each repair runs when its fault's duration is over, or earlier when the
+ * simulated run heals everything at once.
+ */
 import type { Timer } from '@sojourn/core/internal'
 import type { WorldTime } from '../machine/time.js'
 
@@ -19,6 +22,7 @@ export class Remedies {
     this.#time = time
   }
 
+  /** Schedules a repair, which {@link all} runs early. */
   later(ms: number, undo: () => void): void {
     const timer = this.#time.schedule(ms, () => {
       this.#active.delete(timer)
@@ -44,7 +48,7 @@ export class Remedies {
     this.#active.set(timer, () => {})
   }
 
-  /** Makes all pending repairs now. */
+  /** Runs all pending repairs now. */
   all(): void {
     for (const [timer, undo] of [...this.#active]) {
       timer.cancel()

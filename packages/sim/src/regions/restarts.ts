@@ -1,6 +1,6 @@
 /**
- * Draws clean restarts, and disks that are restored to an earlier restart. They have their own random stream, so
- * the rest of the world stays the same.
+ * Adds clean restarts and rollbacks to a plan (the script of a simulated run). A rollback restores a disk to its state
+ * at an earlier restart. These steps have their own random stream, so the rest of the plan stays the same.
  */
 
 import { Prng } from '../machine/prng.js'
@@ -9,9 +9,9 @@ import type { FaultStep, Plan } from '../world/plan.js'
 export const withRestarts = (plan: Plan): Plan => {
   const random = new Prng(`restarts ${plan.seed}`)
   const { regions, endsAt, faults } = plan
-  // If the disk alters records, more restarts would lose the writes on them, which tests nothing new.
+  // With corrupted rows, more restarts would only lose the writes on those rows, which tests nothing new.
   if (!random.chance(0.25) || faults.includes('rot') || faults.includes('old-row')) return plan
-  // Mostly one region, so that its records have many incarnations.
+  // Prefers one region, so that its records are written by many incarnations.
   const chosen = random.pick(regions)
   const draw = (fault: 'restart' | 'rollback', waits: readonly number[]): FaultStep => ({
     do: 'fault',
@@ -23,7 +23,7 @@ export const withRestarts = (plan: Plan): Plan => {
   })
   const restarts = Array.from({ length: random.int(1, 12) }, () => draw('restart', [50, 300, 3_000]))
   const rollbacks = Array.from({ length: random.int(0, 4) }, () => draw('rollback', [3_000, 12_000, 30_000]))
-  // Users change old data before any peer can tell that it is old.
+  // Partitions the restored region, so that users change old data before a peer can reveal that it is old.
   const cuts = rollbacks
     .filter(() => random.chance(0.6))
     .map(({ at, region, ms }): FaultStep => {

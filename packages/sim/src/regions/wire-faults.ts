@@ -1,10 +1,13 @@
-/** Cuts wires, or makes them worse, for a time. */
+/**
+ * Temporarily blocks or degrades wires of the simulated network, and schedules their repair. A wire is one direction
+ * between two machines, written `from>to`. The faults of regions, apps and processes all build on this.
+ */
 import { endsOf, type Network, type Wire } from '../machine/network.js'
 import type { Remedies } from './remedies.js'
 
 export class WireFaults {
   readonly #network: Network
-  /** The wires of the plan. */
+  /** The healthy wires, as the plan defines them. */
   readonly #wires: { readonly [way: string]: Wire }
   readonly #remedies: Remedies
 

@@ -1,4 +1,7 @@
-/** A world whose regions have one process each, and perhaps apps that call them over the network. */
+/**
+ * The basic kind of world (one simulated run): regions of one process each, and optionally apps that call them over the
+ * network. Random plans, scenarios, and the worlds of logins and events all run on it.
+ */
 
 import { Clients } from '../clients/clients.js'
 import { Disk } from '../machine/disk.js'
@@ -14,7 +17,7 @@ import { SimulatedRegion, type SimulatedRegionHost } from './region.js'
 
 export class RegionWorld extends World {
   readonly regions: ReadonlyMap<string, SimulatedRegion>
-  /** The current members of the store. */
+  /** The regions that currently belong to the cluster. */
   readonly members: Set<string>
   readonly faults: Faults
   /** Undefined if the plan has no apps. */
@@ -88,7 +91,7 @@ export class RegionWorld extends World {
     if (!(await super.agrees())) return false
     const { faults } = this.plan
     if (!faults.includes('rot') && !faults.includes('old-row')) return true
-    // Altered data is not in any feed, so digests have to find it.
+    // Corrupted rows appear in no feed, so only a comparison of digests finds them.
     for (const { replica } of this.open) await this.during(replica!.compareDigests())
     await this.time.advance(2_000)
     return super.agrees()
@@ -123,7 +126,7 @@ export class RegionWorld extends World {
       }
       await this.during(scan())
       const pending = () => Object.values(replica.status().pending).reduce((sum, count) => sum + count)
-      // Lets commits reach the disk, and the last calls their timeout.
+      // Waits for commits to reach the disk, and for the last calls to time out.
       for (let tries = 0; tries < 100 && pending() > 0; tries++) {
         await this.time.advance(200)
         await this.during(scan())
@@ -151,7 +154,7 @@ export class RegionWorld extends World {
     const { faults } = this.plan
     this.clients?.noteWhatIsLeft()
     if (faults.includes('old-row')) {
-      // After a kill, the rows are scanned, which finds deleted rows that the engine restored.
+      // A start after a kill scans the rows, and so finds deleted rows that the fault brought back.
       for (const region of this.programs) {
         region.kill()
         region.start()

@@ -1,6 +1,7 @@
 /**
- * The store that the demo compares with: a session is one value, and the last writer wins. It has every advantage but
- * merging: exact clocks, tombstones, relays around cut links, and no lost message.
+ * The conventional store that the demo page compares Sojourn with: a session is one value, and the last writer wins. To
+ * keep the comparison fair, it has every advantage except merging: exact clocks, tombstones, relays around cut links,
+ * and no lost messages.
  */
 import type { Network } from '../machine/network.js'
 import type { WorldTime } from '../machine/time.js'

@@ -1,9 +1,12 @@
-/** Finds the changes in a frame between replicas, which the page draws as dots. */
+/**
+ * Classifies the change that a frame between two replicas carries, so that the demo page can draw it as a dot on a
+ * link.
+ */
 import { decodeChange, decodeItem, type Item } from '@sojourn/core/internal'
 import { decodeMessage } from '@sojourn/wire'
 import { PRODUCTS, type Product } from './clicks.js'
 
-/** `session`: a whole session, after a login or in a catch-up. */
+/** The content of a frame. `session` is a whole session, sent after a login or in a catch-up. */
 export type Cargo = Product | 'logout' | 'session'
 
 const ONE_CLICK = { maxChangeBytes: 65_536, maxOps: 16, maxPreds: 16, maxDeps: 1_024, maxKeyBytes: 16 }
@@ -14,7 +17,7 @@ const cargoOf = (item: Item): Cargo => {
   return PRODUCTS.find((product) => ops.some((op) => op.action === 'set' && op.value === product)) ?? 'session'
 }
 
-/** Undefined for handshakes, heartbeats and acknowledgements. */
+/** Returns the content of a frame; undefined for handshakes, heartbeats and acknowledgements. */
 export const cargoIn = (frame: Uint8Array): Cargo | undefined => {
   const message = decodeMessage(frame, frame.length)
   if (message.type === 'records' && message.records.length > 0) return 'session'

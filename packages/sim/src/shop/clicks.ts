@@ -1,4 +1,7 @@
-/** The clicks of the demo page. They are words, so that a history fits on a command line. */
+/**
+ * The clicks that a visitor can make on the demo page, which simulates a shop in three regions. Each click is a word
+ * such as `eu.login`, so that a history fits on the command line of `npm run replay`.
+ */
 import type { Prng } from '../machine/prng.js'
 
 export const REGIONS = ['eu', 'us', 'ap'] as const
@@ -6,9 +9,9 @@ export const LINKS = ['eu-us', 'eu-ap', 'us-ap'] as const
 export const PRODUCTS = ['tea', 'honey'] as const
 /** One-way delay of a link, milliseconds. A handshake must fit into the default `links.timeout`. */
 export const LATENCY_MS = { min: 20, usual: 80, max: 400 }
-/** A world remembers all of its clicks, and refuses more than these. */
+/** The simulation keeps all clicks in memory, so it refuses more than this number. */
 export const MAX_CLICKS = 20_000
-/** A world stands still this long after the last click, milliseconds. Connected regions agree well before. */
+/** Simulated time stops this long after the last click, in milliseconds. Connected regions converge well before. */
 export const QUIET_MS = 15_000
 
 export type RegionName = (typeof REGIONS)[number]
@@ -16,7 +19,7 @@ export type LinkName = (typeof LINKS)[number]
 export type Product = (typeof PRODUCTS)[number]
 export type ShopAction = 'login' | Product | 'logout'
 
-/** A number sets the latency of a link. */
+/** A click on a region or a link. A number sets the link's latency. */
 export type Click = `${RegionName}.${ShopAction | 'stop' | 'start'}` | `${LinkName}.${'cut' | 'heal' | number}`
 
 /** Clicks, and pauses in whole milliseconds. */
@@ -33,7 +36,7 @@ export const REPAIRS: readonly Click[] = [
   ...REGIONS.map((region) => `${region}.start` as const),
 ]
 
-/** Mostly shopping, with a fault now and then. The button may be disabled at the moment. */
+/** Draws a click: mostly shopping, and sometimes a fault. Its button may be disabled at the moment. */
 export const randomClick = (random: Prng): Click => {
   if (random.chance(0.8))
     return `${random.pick(REGIONS)}.${random.weighted({ tea: 12, honey: 12, login: 10, logout: 1, stop: 1, start: 5 })}`

@@ -1,4 +1,7 @@
-/** Counts the lost writes of a store, from its acknowledgements and reads alone. Both stores are judged by this code. */
+/**
+ * Counts the writes that a store of the demo page has lost, using only its acknowledgements and reads. The same code
+ * scores both Sojourn and the last-writer-wins store that the page compares it with.
+ */
 import { byName, type Product, REGIONS, type RegionName, type ShopAction } from './clicks.js'
 
 export interface ShopWrite {
@@ -22,9 +25,9 @@ export type ReadResult = readonly CartLine[] | undefined
 export interface WriteFate {
   /** The time at which each region first showed the write, or a logout that supersedes it. */
   readonly arrivals: { [region in RegionName]?: number }
-  /** The region that acknowledged the write has stopped showing it, and no logout was the reason. */
+  /** True if the region that acknowledged the write no longer shows it, although there was no logout. */
   isLost: boolean
-  /** A logout ended the session of this login or cart line. */
+  /** True if a logout ended the session of this login or cart line. */
   isEnded: boolean
   /** The write whose copy replaced it, if the store reports one. */
   lostTo?: ShopWrite | undefined
@@ -42,7 +45,7 @@ export class Ledger {
     return this.#lost
   }
 
-  /** The latest session that a region has heard of, which its shop shows. */
+  /** Returns the latest session that has reached a region, which its shop displays. */
   shownIn(region: RegionName): { readonly session: number; readonly cart: ReadResult } {
     const session = this.#latest[region]
     return { session, cart: this.#copies[region].get(session) }
@@ -58,7 +61,7 @@ export class Ledger {
     return (this.#bySession.get(session) ?? []).filter((write) => this.fates.get(write)!.isLost)
   }
 
-  /** A logout that ended the session without having seen this write. */
+  /** Returns a logout that ended the session without having seen this write, if any. */
   logoutOver(write: ShopWrite): ShopWrite | undefined {
     if (!this.fates.get(write)?.isEnded) return undefined
     return this.concurrentWith(write).find(({ action }) => action === 'logout')
@@ -72,7 +75,9 @@ export class Ledger {
     return REGIONS.every((region) => region in fate.arrivals) ? 'kept' : 'on its way'
   }
 
-  /** Other writes to the session, of which neither knew of the other when it was made. */
+  /**
+   * Returns the writes to the same session that were concurrent with this one: neither had reached the other's region.
+   */
   concurrentWith(write: ShopWrite): ShopWrite[] {
     const knew = (later: ShopWrite, earlier: ShopWrite) =>
       (this.fates.get(earlier)?.arrivals[later.region] ?? Number.POSITIVE_INFINITY) <= later.at
@@ -86,7 +91,7 @@ export class Ledger {
     this.#bySession.set(write.session, [...(this.#bySession.get(write.session) ?? []), write])
   }
 
-  /** Judges the writes of a session by a read in a region. */
+  /** Records the result of a read in a region, and updates the state of the session's writes. */
   read(region: RegionName, session: number, copy: ReadResult, at: number, writer?: ShopWrite): void {
     this.#copies[region].set(session, copy)
     this.#latest[region] = Math.max(this.#latest[region], session)

@@ -1,4 +1,7 @@
-/** The command `npm run replay`. */
+/**
+ * The command `npm run replay`. It replays clicks of the demo page without a browser, on Sojourn and on a
+ * last-writer-wins store, and prints which writes each of them kept or lost.
+ */
 import { text } from 'node:stream/consumers'
 import { parseArgs } from 'node:util'
 import { type Click, LATENCY_MS, LINKS, MAX_CLICKS, QUIET_MS, REGIONS, REPAIRS } from './clicks.js'

@@ -1,4 +1,7 @@
-/** A shop with a real replica, on a simulated machine. */
+/**
+ * One region of the demo page's shop: a real replica on a simulated machine. It reads each session after every commit,
+ * and reports the result to the ledger, which counts lost writes.
+ */
 import { openReplica, type Replica, sessionKey } from '@sojourn/replica'
 import { Disk } from '../machine/disk.js'
 import { type HostMachine, RunningHost } from '../machine/host.js'
@@ -27,7 +30,10 @@ export class ShopRegion {
   readonly #cookies: Cookies
   /** The sessions that were ever committed here. A restart must not lose one. */
   readonly #sessions = new Set<number>()
-  /** This session is read after the acknowledgement. Before it, a logout would look like a loss. */
+  /**
+   * The session being written. It is read only after the acknowledgement, because a logout would look like a loss
+   * before.
+   */
   #writing: number | undefined
   #running: { readonly host: RunningHost; readonly replica: Replica } | undefined
 
@@ -69,7 +75,7 @@ export class ShopRegion {
     for (const session of this.#sessions) await this.#read(replica, session)
   }
 
-  /** As with `kill -9`. */
+  /** Kills the process, as `kill -9` does. */
   stop(): void {
     const { host } = this.#running!
     this.#running = undefined

@@ -1,4 +1,7 @@
-/** The world of the demo page: three shops on real replicas, and the same clicks on a last-writer-wins store. */
+/**
+ * The simulation behind the demo page: three shops on real replicas, in virtual time. Every click also goes to a
+ * last-writer-wins store, so that the page can show which writes each store loses.
+ */
 import { crc32 } from 'node:zlib'
 import { Network, waysBetween } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
@@ -23,7 +26,7 @@ import {
 import { Ledger, type ShopWrite } from './ledger.js'
 import { Cookies, ShopRegion } from './shop-region.js'
 
-/** A change on a link. */
+/** A change in transit on a link, for the page to animate. */
 export interface Flight {
   readonly number: number
   readonly from: string
@@ -35,13 +38,13 @@ export interface Flight {
 
 /** Keeps a session far below `limits.maxSessionBytes`. */
 export const MAX_CART_LINES = 200
-/** Enough for the first handshakes. */
+/** Enough time for the first handshakes. */
 const LINKING_MS = 2_000
 const MEAN_RANDOM_PAUSE_MS = 150
 
 /**
- * Time passes only in calls, one at a time, and in whole milliseconds. So the seed and the script determine every byte,
- * however a page divides the pauses into frames.
+ * Time passes only in calls, one at a time, and in whole milliseconds. The seed and the script therefore determine
+ * every byte, however the page divides the pauses into animation frames.
  */
 export class ShopWorld {
   readonly seed: number
@@ -110,7 +113,7 @@ export class ShopWorld {
     return this.#regions[region].isRunning
   }
 
-  /** False if the button is disabled. */
+  /** Returns false if the click's button is disabled. */
   allows(click: Click): boolean {
     if (this.isFull) return false
     const [target, action] = click.split('.') as [RegionName | LinkName, string]
@@ -125,7 +128,7 @@ export class ShopWorld {
     return action === 'logout' || (action !== 'login' && cart.length < MAX_CART_LINES)
   }
 
-  /** Skips clicks on disabled buttons. */
+  /** Plays clicks and pauses. Skips clicks on disabled buttons. */
   async play(script: ClickScript): Promise<void> {
     for (const step of script) {
       if (typeof step === 'number') await this.#pause(step)
@@ -134,7 +137,7 @@ export class ShopWorld {
     }
   }
 
-  /** Clicks an enabled button, and pauses. */
+  /** Clicks a random enabled button, and pauses. */
   async clickAtRandom(): Promise<void> {
     let click = randomClick(this.#clicker)
     while (!this.allows(click) && !this.isFull) click = randomClick(this.#clicker)

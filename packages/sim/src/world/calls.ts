@@ -1,4 +1,7 @@
-/** The steps of users as calls of the session API, and what the answers mean. */
+/**
+ * Turns the steps of a plan (the script of a simulated run) into calls of the session API, and classifies their errors.
+ * The simulated users in users.ts make these calls, and so does the nemesis, which tests real processes.
+ */
 import type { Level, ReplaceOptions, Session, SessionApi } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
 import { editArray, elementsOf } from '../arrays/edits.js'
@@ -13,40 +16,42 @@ export interface Answerer {
   readonly members: number
 }
 
-/** The state of a client, which selects its server itself. */
+/**
+ * The state of an app's client. A client selects its server itself, so the region of a call is known only afterwards.
+ */
 export interface ClientState {
   readonly app: string
-  /** The server that answers in the current event, if any. */
+  /** Returns the server whose frame is being handled in the current event, if any. */
   readonly answerer: () => Answerer | undefined
   /** The server to which the client is connected, and which keeps its near cache up to date. */
   readonly current: () => Answerer | undefined
-  /** The number of hits in the near cache. */
+  /** Returns the number of near-cache hits so far. */
   readonly hits: () => number
   readonly walls: () => ReadonlyMap<string, number>
   readonly maxStaleMs: number
   /** The largest error of the client's estimate of the server's clock. */
   readonly clockSlackMs: number
-  /** The time limit of a call with this timeout, in simulated milliseconds. */
+  /** Returns the longest time that a call with this timeout may take, in simulated milliseconds. */
   readonly patienceMs: (timeoutMs: number) => number
-  /** The total pauses of the client's processes. */
+  /** Returns the total time for which the app's processes have been paused. */
   readonly pausedMs: () => number
 }
 
 /** The destination of a user's call: a simulated replica, or a server over the network. */
 export interface CallTarget {
   readonly region: string
-  /** The current process of the region. */
+  /** Identifies the running process. It grows with each restart. */
   readonly incarnation: number
   /** The number of the process, if the region has several. */
   readonly process?: number | undefined
-  /** The number of regions that it knows, including itself. */
+  /** The number of regions that the target knows, including its own. */
   readonly members: number
   /** The lower and upper limit of the region's current wall clock. */
   readonly wall: readonly [low: number, high: number]
   /** True if the region's clock differs by more than the regions tolerate. */
   readonly hasWrongClock?: boolean
   readonly api: SessionApi
-  /** True if a current answer is known to come from the process at which `op` started. */
+  /** Returns true if an answer that arrives now certainly comes from the process at which `op` started. */
   vouches(op: Operation): boolean
   /** Set if the call uses a client. Then the region is that of the answering server. */
   readonly client?: ClientState
@@ -65,6 +70,7 @@ const writeOptions = (step: OperationStep) => ({ write: step.write ?? 'local', t
 
 export const timeoutOf = ({ timeoutMs }: OperationStep): number => timeoutMs ?? TIMEOUT_MS
 
+/** Returns the number of regions that a consistency level requires. */
 export const needOf = (level: Level, members: number): number =>
   level === 'local' ? 1 : level === 'majority' ? Math.floor(members / 2) + 1 : level === 'all' ? members : level
 
@@ -91,9 +97,9 @@ export const rotate = (api: SessionApi, id: string, step: OperationStep): Promis
   api.rotate<SessionData>(id, writeOptions(step))
 
 /**
- * Makes the calls that concern one existing session.
+ * Makes a call that reads or edits an existing session.
  * @param base the last state of the session that this user has read
- * @param found called with the data that a draft function has read
+ * @param onDraftRead called whenever a draft function reads the session
  */
 export const use = (
   api: SessionApi,
@@ -101,7 +107,7 @@ export const use = (
   step: OperationStep,
   id: string,
   base: SessionData | undefined,
-  found: () => void = () => {},
+  onDraftRead: () => void = () => {},
 ): Promise<Session<SessionData> | undefined> => {
   const options = writeOptions(step)
   switch (op.kind) {
@@ -113,7 +119,7 @@ export const use = (
       return api.update<Mutable>(
         id,
         (draft) => {
-          found()
+          onDraftRead()
           op.found = draft[op.field!]
           draft[op.field!] = op.value
           changeUser(draft, op)
@@ -124,7 +130,7 @@ export const use = (
       return api.update<Mutable>(
         id,
         (draft) => {
-          found()
+          onDraftRead()
           draft.cart ??= {}
           draft.cart[op.value!] = 1
         },
@@ -134,7 +140,7 @@ export const use = (
       return api.update<Mutable>(
         id,
         (draft) => {
-          found()
+          onDraftRead()
           const items = Object.keys(draft.cart ?? {}).sort()
           op.found = items[op.n % Math.max(1, items.length)]
           if (op.found !== undefined) delete draft.cart![op.found as string]
@@ -144,15 +150,15 @@ export const use = (
     case 'save':
       return save(api, id, op, { ...options, base: base! })
     case 'array':
-      return editArray(api, op, step, id, op.array!.base && base, options, found)
+      return editArray(api, op, step, id, op.array!.base && base, options, onDraftRead)
     default:
       return api.get<SessionData>(id, { read: step.read ?? 'local', timeout: timeoutOf(step) })
   }
 }
 
 /**
- * Additional changes with the write of a register: the second field logs a user in, the third records the user, and the
- * first one sometimes logs out.
+ * Changes the `user` object together with a register: writing `f1` logs a user in, writing `f2` adds a field to the
+ * user, and writing `f0` sometimes logs the user out.
  */
 const changeUser = (draft: Mutable, { field, value, n }: Operation): void => {
   if (field === 'f1') draft.user = { name: value!, [n % 2 === 0 ? 'badge' : 'role']: value! }
@@ -168,7 +174,7 @@ const save = (api: SessionApi, id: string, op: Operation, options: ReplaceOption
   return api.replace<SessionData>(id, next, { ...options, ...(op.field === 'f1' && { assigned: ['/user'] }) })
 }
 
-/** The outcome of a failed call; undefined for an unexpected error. */
+/** Classifies a failed call. Returns undefined for an unexpected error. */
 export const outcomeOf = (error: unknown): Outcome | undefined => {
   if (!isSojournError(error)) return undefined
   if (error.code === 'SESSION_NOT_FOUND' && !error.mayHaveApplied) return 'absent'

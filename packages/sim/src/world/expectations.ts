@@ -1,19 +1,21 @@
-/** The reference model of sessions. */
+/**
+ * The reference model that the checkers share. From the history of a simulated run, it derives which writes an answer
+ * must show and which it may show.
+ *
+ * The model uses only the calls of users, their answers and the recorded data losses. It knows nothing of the product's
+ * changes, actors, feeds or version vectors; it assumes only that an overwritten value never replaces its successor.
+ */
 import type { History, Loss, Observation, Operation, SessionData, SessionName, Violation } from './history.js'
 import { keyOf, showData } from './users.js'
 
-/**
- * The model derives what sessions may show from the calls of clients and their answers. It knows nothing of
- * changes, actors, feeds or vectors, only that a write cannot be undone by the one that it replaced.
- */
 
-/** True if a call changed something that its region keeps. */
+/** Returns true if the call was applied in its own region, whether or not it reached its quorum. */
 export const isKept = ({ outcome }: Operation): boolean => outcome === 'ok' || outcome === 'unmet'
 
 const WRITES: ReadonlySet<string> = new Set(['create', 'set', 'save', 'add', 'drop', 'increment', 'array'])
 const isWrite = ({ kind }: Operation): boolean => WRITES.has(kind)
 
-/** Regions that may have lost a call's write by then. */
+/** Returns the regions that may have lost a call's write by the time `by`. */
 const losers = (losses: readonly Loss[], op: Operation, by: number): Set<string> => {
   const key = op.session.id && keyOf(op.session.id)
   const covering = losses.filter(
@@ -27,7 +29,10 @@ const losers = (losses: readonly Loss[], op: Operation, by: number): Set<string>
   return new Set(covering.map(({ region }) => region))
 }
 
-/** True if a region may have lost what an answer showed, before a later one. A former owner may show it until it hears of the loss. */
+/**
+ * Returns true if a region may have lost the data of one answer before a later answer. The former owner of a shard may
+ * still return that data until it notices the loss.
+ */
 export const isLostBetween = ({ losses }: History, { region, returnedAt, session }: Operation, later: Operation) =>
   losses.some(
     ({ key, ...loss }) =>
@@ -37,14 +42,14 @@ export const isLostBetween = ({ losses }: History, { region, returnedAt, session
       loss.at <= later.returnedAt!,
   )
 
-/** If every region held a write before one lost it, that region has it again once it has caught up. */
+/** Returns true if a lost write is back: every region held it before the loss, and this region has caught up since. */
 const isBackAgain = ({ sparedBefore, wholeAt }: Loss, { returnedAt }: Operation, by: number): boolean =>
   sparedBefore !== undefined &&
   returnedAt !== undefined &&
   returnedAt < sparedBefore &&
   (wholeAt ?? Number.POSITIVE_INFINITY) <= by
 
-/** The number of regions that are known to hold an acknowledged write. */
+/** Returns the number of regions that are known to hold an acknowledged write. */
 const keptIn = (op: Operation): number => (op.outcome === 'ok' ? op.need : 1)
 
 /** True if an acknowledged write must be present once all regions have settled. */
@@ -54,17 +59,18 @@ export const mustRemain = (history: History, op: Operation): boolean => {
   return keptIn(op) === 1 ? !lost.has(op.region) : lost.size < keptIn(op)
 }
 
+/** Describes where and when a call read a session, which determines the writes that it must see. */
 export interface Observer {
   readonly region: string
-  /** The number of regions that were asked. */
+  /** The number of regions that the read consulted. */
   readonly need: number
   readonly members: number
   readonly at: number
-  /** Losses until then may explain the answer. */
+  /** Data losses up to this time may explain the answer. */
   readonly lossesUntil: number
   /**
-   * The connection of an answer, and the time of the request. Earlier answers on that connection must be taken into
-   * account.
+   * The connection that carried the answer. The answer must reflect all answers that arrived on this connection before
+   * the request was made at `askedAt`.
    */
   readonly connection?: number | undefined
   readonly askedAt: number
@@ -77,7 +83,7 @@ export const observerOf = (op: Operation): Observer => ({
   need: op.need,
   members: op.members,
   at: op.asOf ?? op.invokedAt,
-  // The call of a client, or in a region of several processes, can outlast a restart that loses data.
+  // A call through a client, or in a region of several processes, can outlast a restart that loses data.
   lossesUntil: op.process === undefined && op.connection === undefined ? op.invokedAt : (op.returnedAt ?? op.invokedAt),
   connection: op.connection,
   askedAt: op.invokedAt,
@@ -85,8 +91,8 @@ export const observerOf = (op: Operation): Observer => ({
 })
 
 /**
- * True if the observer must see a write of its own region: it was acknowledged before and not lost since. Appends
- * may take no time, and simultaneous events have no order.
+ * Returns true if the observer must see a write of its own region, because it was acknowledged earlier and not lost
+ * since. The comparison is strict: appends may take no time, and simultaneous events have no order.
  */
 export const isSeenLocally = (history: History, observer: Observer, op: Operation): boolean =>
   isKept(op) &&
@@ -95,7 +101,7 @@ export const isSeenLocally = (history: History, observer: Observer, op: Operatio
   op.region === observer.region &&
   !losers(history.losses, op, observer.lossesUntil).has(op.region)
 
-/** True if the regions that were asked must include one that holds the write. */
+/** Returns true if the quorums of the read and the write overlap, so that the observer must see the write. */
 export const isSeenByQuorum = (history: History, observer: Observer, op: Operation): boolean =>
   op.outcome === 'ok' &&
   op.returnedAt! < observer.at &&
@@ -103,7 +109,7 @@ export const isSeenByQuorum = (history: History, observer: Observer, op: Operati
   losers(history.losses.filter(isUnnoticed), op, observer.lossesUntil).size === 0 &&
   losers(history.losses, op, observer.lossesUntil).size < op.need
 
-/** A region notices a corrupt row, and then does not count for that session. Other losses leave no trace. */
+/** A region detects a corrupt row, and then stays out of quorums for that session. It cannot detect other losses. */
 const isUnnoticed = ({ what, key }: Loss): boolean => what !== 'rot' || key === undefined
 
 /**
@@ -115,7 +121,7 @@ export const mayBePurged = (history: History, op: Operation, wall: number): bool
   return op.seen === undefined || wall >= op.seen.expiresAt + purgeGraceMs - 2 * maxClockErrorMs
 }
 
-/** The calls on a session up to a given time. */
+/** All calls on one session, with the queries that checkers make about them. */
 class Deeds {
   readonly session: SessionName
   readonly all: readonly Operation[]
@@ -131,32 +137,32 @@ class Deeds {
     )
   }
 
-  /** Ends and rotations started by then, which may have ended the session or the id. */
+  /** Returns the ends and rotations that had started by the time `by`, and so may have ended the session or the id. */
   endsBegun(by: number, id?: string): Operation[] {
     return this.all.filter(
       (op) => (op.kind === 'end' || this.#isRotated(op, id)) && op.invokedAt <= by && op.outcome !== 'absent',
     )
   }
 
-  /** Calls that are known to have ended the session by then. */
+  /** Returns the calls that had certainly ended the session by the time `by`. */
   endsKept(by: number, id?: string): Operation[] {
-    // An end that finds no live session counts, too, unless its id may have been superseded or taken again.
+    // An end that found no live session also counts, unless its id may have been superseded or reused.
     const hasOneId = !this.session.ownId && !this.all.some(({ kind }) => kind === 'rotate')
     const ends = (op: Operation) => op.kind === 'end' && (op.wasAlive === true || hasOneId)
     return this.all.filter((op) => (ends(op) || this.#isRotated(op, id)) && isKept(op) && op.returnedAt! < by)
   }
 
-  /** Rotation ends the session of an id that a client chose, and otherwise only the id that was used. */
+  /** A rotation ends the whole session if the client chose its id. Otherwise, it ends only the id that was used. */
   #isRotated({ kind, usedId }: Operation, id: string | undefined): boolean {
     return kind === 'rotate' && (this.session.ownId || (id !== undefined && usedId === id))
   }
 
-  /** The rotation that created an id; undefined if the session was created with it. */
+  /** Returns the rotation that created an id, or undefined if the session was created with that id. */
   makerOf(id: string | undefined): Operation | undefined {
     return this.all.find(({ kind, madeId }) => kind === 'rotate' && madeId !== undefined && madeId === id)
   }
 
-  /** All values of a register that these writes replaced, directly or indirectly. */
+  /** Returns all values of a register that these writes replaced, directly or indirectly. */
   replacedBy(writes: readonly Operation[], field: string): Set<unknown> {
     const out = new Set<unknown>()
     for (const write of writes) {
@@ -188,7 +194,8 @@ export const deedsOf = (history: History, session: SessionName): Deeds => indexO
 const FIELDS = ['f0', 'f1', 'f2'] as const
 
 /**
- * Finds errors in data that a user was shown.
+ * Compares session data with the writes. Reports values that are lost, values that nobody wrote, and counters that are
+ * too high.
  * @param kept writes that must be visible
  * @param possible writes that may be visible
  */
@@ -265,17 +272,17 @@ const sumFaults = function* (
 const answered = (op: Operation): string =>
   `and ${op.client} was answered "${op.outcome}" for ${op.kind}${op.value ? ` ${op.value}` : ''} in ${op.region} at ${op.returnedAt!.toFixed(0)} ms (level ${op.level})`
 
-/** The writes that may be visible up to `until`. A refused one never is (ADR 6). */
+/** Returns the writes that may be visible up to `until`. A refused write is never visible (ADR 6). */
 export const possibleBy = (deeds: Deeds, until = Number.POSITIVE_INFINITY): Operation[] =>
   deeds.writes.filter(({ invokedAt, outcome }) => invokedAt <= until && outcome !== 'absent' && outcome !== 'refused')
 
-/** Calls that returned session data. */
+/** Returns the calls that returned session data, each with that data. */
 export const looks = (history: History): { readonly op: Operation; readonly seen: Observation }[] =>
   history.operations.flatMap((op) =>
     op.seen && op.kind !== 'rotate' && op.returnedAt !== undefined ? [{ op, seen: op.seen }] : [],
   )
 
-/** Describes the writes that an answer should have included. */
+/** Describes each write that an answer should have included, but did not. */
 export const lackedBy = function* (
   history: History,
   { op, seen }: { readonly op: Operation; readonly seen: Observation },

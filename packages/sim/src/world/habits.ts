@@ -1,4 +1,4 @@
-/** Draws how often users make each call, and at which levels. */
+/** Draws the workload of a simulated run: how often users make each call, and at which consistency levels. */
 import type { Level } from '@sojourn/core/internal'
 import type { Prng } from '../machine/prng.js'
 import { OPERATIONS } from './plan.js'
@@ -6,7 +6,7 @@ import { OPERATIONS } from './plan.js'
 /** Relative frequencies of calls. */
 export type OperationWeights = { readonly [kind in (typeof OPERATIONS)[number]]: number }
 
-/** Mostly reads and edits. */
+/** The default workload, which consists mostly of reads and edits. */
 export const USUAL: OperationWeights = {
   create: 6,
   get: 20,
@@ -20,10 +20,10 @@ export const USUAL: OperationWeights = {
   end: 3,
 }
 
-/** Draws frequencies up to the usual ones, so that worlds differ. */
+/** Scales each weight by a random factor, so that every run has a different workload. */
 export const drawWeights = (random: Prng, usual: OperationWeights): OperationWeights =>
   Object.fromEntries(OPERATIONS.map((kind) => [kind, random.between(0.2, 1) * usual[kind]])) as OperationWeights
 
-/** Relative frequencies of levels. */
+/** Draws the relative frequencies of consistency levels. */
 export const drawLevels = (random: Prng): { readonly [level in Level & string]?: number } =>
   random.pick([{ local: 1 }, { majority: 1 }, { local: 3, majority: 2, all: 0.3 }])

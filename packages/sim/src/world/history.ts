@@ -1,4 +1,8 @@
-/** The history of a world, which checkers judge. */
+/**
+ * The history of a world (one simulated run): every call with its answer, every fault and data loss, and samples of the
+ * regions' state. It is the only input of the checkers, the functions that test a run against the rules of SPEC.md.
+ * Times are simulated milliseconds since the start of the run, unless they belong to a wall clock.
+ */
 import type { Level } from '@sojourn/core/internal'
 import type { MovesHistory } from '../moves/history.js'
 import type { ErrandStep, Role } from '../processes/plan.js'
@@ -25,20 +29,21 @@ export interface ListElement {
   readonly count: number
 }
 
-/** What a user did to the array, by the ids of its elements. */
+/** The effect of one edit on the array, in terms of element ids. */
 export interface ArrayDeed {
   readonly read: readonly string[]
   readonly inserted: readonly string[]
   readonly removed: readonly string[]
-  /** The element of which a field was changed, as it was before. */
+  /** The previous state of the element whose field was changed, if any. */
   readonly changed?: ListElement | undefined
-  /** True if `merge` named the array. Otherwise, a changed element is written whole. */
+  /** True if the call listed the array in `merge`. Otherwise, a changed element is written as one value. */
   readonly isDeclared?: boolean
 }
 
 /**
- * Session data of simulated worlds: registers, a cart, an array, a counter, and a user that is always assigned whole. Each
- * field of the user names its user, which reveals mixtures.
+ * The session data of simulated users: registers (fields that hold one value), a cart, an array, a counter, and a
+ * `user` object that is always assigned whole. Every field of `user` holds the user's name, so a mixture of two
+ * assignments is detectable.
  */
 export interface SessionData {
   readonly user?: { readonly [field: string]: string }
@@ -48,49 +53,54 @@ export interface SessionData {
   readonly [register: string]: unknown
 }
 
-/** The result of a call. `unmet`: applied in its region without reaching its quorum. `crashed`: unknown. */
+/**
+ * The result of a call. `unmet` means that it was applied in its region but missed its quorum. `crashed` means that the
+ * caller cannot know whether it was applied.
+ */
 export type Outcome = 'pending' | 'ok' | 'absent' | 'unmet' | 'refused' | 'crashed'
 
+/** A session as a call returned it. */
 export interface Observation {
   readonly data: SessionData
   readonly createdAt: number
   readonly expiresAt: number
 }
 
+/** One call of a user, with its result. */
 export interface Operation {
   readonly n: number
   readonly kind: OperationKind
   readonly client: string
   /** The region that served the call; empty if no server answered an app. */
   region: string
-  /** The process of the region. */
+  /** Identifies the process that served the call. It grows with each restart. */
   incarnation: number
-  /** Its number, if the region has several. Then the call may have been answered by another one. */
+  /** The number of the called process, if the region has several. Another process may have produced the answer. */
   readonly process?: number | undefined
   /** The app whose client made the call. */
   readonly app?: string | undefined
-  /** The number of the connection that brought the answer, or whose near cache did. */
+  /** The number of the connection that carried the answer, or that filled the near cache. */
   connection?: number | undefined
   /** True if the answer came from the near cache. */
   isCached?: boolean | undefined
-  /** The earliest time from which cached data may be. */
+  /** For a cached answer: the earliest time whose state it may show. */
   asOf?: number | undefined
-  /** True if a draft function read in another region than it wrote. */
+  /** True if a draft function read the session in one region, and its write went to another. */
   foundElsewhere?: boolean | undefined
-  /** The latest time for the client to finish, without pauses of its process. */
+  /** The time by which the client must finish the call. Pauses of its process extend it. */
   dueAt?: number | undefined
   readonly session: SessionName
-  /** Undefined for a creation. */
+  /** The id that the call used. Undefined for a creation with a generated id. */
   readonly usedId: string | undefined
   readonly level: Level
-  /** The number of regions that the level requires, by the members that the region knew. */
+  /** The number of regions that the level requires, given the members that the region knew. */
   need: number
   members: number
   readonly field?: string | undefined
   readonly by?: number | undefined
   /** The written value or item. */
   readonly value?: string | undefined
-  /** For `array`, and the creation of an array. `base` is the call whose answer a slow request has edited. */
+  /** Set for an array edit and for the creation of an array. `base` is the call whose answer a slow request edited. */
   readonly array?: { readonly edit: ArrayEdit; readonly base?: Operation; readonly attempts: ArrayDeed[] } | undefined
   readonly idleMs?: number | undefined
   readonly timeoutMs: number
@@ -99,11 +109,11 @@ export interface Operation {
   /** The range of the region's wall clock during the call. */
   wallLow: number
   wallHigh: number
-  /** The clock was off by more than regions tolerate, so the deadlines that it set are not checked. */
+  /** True if the clock was off by more than regions tolerate. The deadlines that it set are then not checked. */
   hadWrongClock: boolean
   outcome: Outcome
   code: string | undefined
-  /** The previous value, or the presence of the item. */
+  /** The value that a draft function read: the register's previous value, or the cart item that it removed. */
   found: unknown
   /** The session that the call returned. */
   seen: Observation | undefined
@@ -120,9 +130,9 @@ export interface Service {
   readonly region: string
   readonly incarnation: number
   readonly kind: string
-  /** The session's id, or the new one of a creation or rotation. */
+  /** The session's id. For a creation with a generated id, it is set when the call returns. */
   id: string | undefined
-  /** The step, if the written data identifies it. */
+  /** The number of the plan's step, if the written data identifies it. */
   readonly n: number | undefined
   readonly from: number
   until: number | undefined
@@ -160,7 +170,7 @@ export interface AppTrouble {
 export interface AppState {
   readonly app: string
   readonly region: string | undefined
-  /** The server that it should use; undefined if that has no room for all clients. */
+  /** The region that the client should use; undefined if that server limits its connections. */
   readonly nearest: string | undefined
   readonly inFlight: number
 }
@@ -181,17 +191,17 @@ export interface ClientHistory {
   readonly maxStaleMs: { readonly [app: string]: number }
   readonly settled: readonly AppState[]
   readonly left: readonly ListenerState[]
-  /** Connections that one side closed because of the other's messages. */
+  /** Connections that one side closed because it could not accept the other's messages. */
   readonly misunderstandings: readonly string[]
   readonly speaksOld: boolean
-  /** Regions with enough memory to remember their answers for as long as any call lasts. */
+  /** Regions whose reply cache is large enough to keep every answer for as long as a call lasts. */
   readonly remembering: readonly string[]
 }
 
-/** A process has opened a shard of its region. */
+/** Records that a process opened a shard of its region. */
 export interface ShardOpening {
   readonly region: string
-  /** The location, or a split in it. */
+  /** The name of the storage: a location, or a split within it. */
   readonly place: string
   readonly shard: number
   readonly incarnation: number
@@ -201,27 +211,27 @@ export interface ShardOpening {
   lastWriteAt: number | undefined
 }
 
-/** The answer to a call of an errand: the data of a session, whether it was there, or the code of an error. */
+/** The answer to one call of a batch: session data, a flag that says if the session existed, or an error code. */
 export type ErrandReply = { readonly data: SessionData } | { readonly was: boolean } | { readonly code: string }
 
-/** An errand whose calls were all answered. */
+/** A batch (calls made at once, without awaiting each other) whose calls were all answered. */
 export interface Errand {
   readonly step: ErrandStep
   readonly from: number
   readonly until: number
   readonly replies: readonly ErrandReply[]
-  /** Reads of its sessions, by their number, after all answers. */
+  /** The reads of the batch's sessions after all answers, indexed by session number. */
   readonly afterwards: readonly ErrandReply[]
 }
 
-/** The records that worlds of processes keep about their options. */
+/** The history that is specific to regions of several processes with randomly drawn options. */
 export interface OptionsHistory {
   readonly errands: readonly Errand[]
   readonly maxPerSubject: number | undefined
   readonly refusesLogins: boolean
-  /** The sessions of the subject that errands share, in each region, when all had settled. */
+  /** The sessions of the subject that batches share, in each region, after the regions have settled. */
   readonly crowd: { readonly [region: string]: readonly string[] }
-  /** As `kind key`, for each region. Undefined without a sink. */
+  /** The events that each region's sink received, as `kind key`. Undefined without a sink. */
   readonly events: { readonly [region: string]: ReadonlySet<string> } | undefined
 }
 
@@ -233,7 +243,7 @@ export interface Loss {
   readonly from: number
   /** The key of the session, or undefined for all. */
   readonly key?: string | undefined
-  /** Earlier acknowledged writes were in every region by then, so this region has them again once it has caught up. */
+  /** Writes acknowledged before this time were in every region, so this region recovers them when it catches up. */
   readonly sparedBefore?: number | undefined
   /** The time when every region held everything again; undefined if that was not observed. */
   readonly wholeAt?: number | undefined
@@ -244,15 +254,15 @@ export interface Loss {
 export interface Trouble {
   /** The affected region; undefined for faults between regions. */
   readonly region?: string | undefined
-  /** Directions, as `from>to`. */
+  /** The affected network directions, as `from>to`. */
   readonly ways: readonly string[]
   readonly from: number
   readonly until: number
-  /** True if processes only end, and their connections with them. */
+  /** True if the fault only stops processes, which closes their connections. */
   readonly isStop?: boolean
 }
 
-/** A region has opened its store. */
+/** Records that a region opened its store. Each such start is an incarnation, and has its own feed of commits. */
 export interface IncarnationSeen {
   readonly region: string
   readonly at: number
@@ -261,6 +271,7 @@ export interface IncarnationSeen {
   readonly head: number
 }
 
+/** The status of one replica, sampled at regular intervals. */
 export interface StateSample {
   readonly at: number
   readonly region: string
@@ -278,14 +289,14 @@ export interface StateSample {
   readonly uncheckpointedBytes: number
   /** The memory that a server uses for clients, with its limits. */
   readonly kept?: { readonly [what: string]: readonly [value: number, bound: number] }
-  /** Undefined if it cannot be read. */
+  /** The number of rows on disk by kind; undefined if they cannot be read. */
   readonly diskRows: { readonly [kind: string]: number } | undefined
 }
 
 /** The state of a region at the end of a phase. */
 export interface FinalState {
   readonly region: string
-  /** By session name. */
+  /** The live sessions, by name. */
   readonly sessions: ReadonlyMap<string, Observation>
   /** Keys of sessions that no user created. */
   readonly unknownKeys: readonly string[]
@@ -300,11 +311,11 @@ export interface FinalState {
   readonly wall: number
 }
 
-/** Shards that were seen to contradict a call which had resolved. */
+/** Shards whose state contradicted a `rekey`, `addPeer` or `removePeer` call that had already resolved. */
 export interface ChoresHistory {
-  /** They name the key that a rekey has replaced. */
+  /** Shards that still name the key that a rekey replaced. */
   readonly oldKeys: readonly { readonly place: string; readonly shard: number; readonly at: number }[]
-  /** They serve without a peer that was added, or with one that was removed. */
+  /** Shards that served without an added peer, or with a removed one. */
   readonly missedPeers: readonly {
     readonly process: string
     readonly shard: number
@@ -323,29 +334,29 @@ export interface History {
   readonly samples: readonly StateSample[]
   /** Automerge changes on the wire, without duplicates. */
   readonly changes: readonly Uint8Array[]
-  /** For worlds with apps. */
+  /** Set if the world has apps that call over the network. */
   readonly clients?: ClientHistory | undefined
-  /** For worlds in which regions have several processes, in the order of their times. */
+  /** Set if regions have several processes. Each region's openings are in chronological order. */
   readonly openings?: readonly ShardOpening[] | undefined
   readonly options?: OptionsHistory | undefined
   readonly chores?: ChoresHistory | undefined
-  /** For worlds of moves. */
+  /** Set if regions move or split. */
   readonly moves?: MovesHistory | undefined
   readonly formats?: {
-    /** Until then, all processes of some region held the new format back. */
+    /** Until this time, all processes of some region were limited to the old storage format. */
     readonly heldUntil: number
-    /** The times at which all stores of all regions were seen with it. */
+    /** The sample times at which all stores of all regions had the new format. */
     readonly allNewAt: readonly number[]
   }
   /** Unexpected faults that replicas reported. */
   readonly complaints: readonly string[]
   /** The state after all repairs and time to settle; undefined if the run ended earlier. */
   readonly settled: readonly FinalState[] | undefined
-  /** Differences that remained after the time to settle. */
+  /** Describes a difference between regions that remained after the time to settle. */
   readonly unsettled: string | undefined
   /** The state after all sessions have expired. */
   readonly afterwards: readonly FinalState[] | undefined
-  /** The lowest limits of the world. */
+  /** The limits that no sample may exceed. */
   readonly bounds: {
     readonly maxPendingCommits: number
     readonly maxRecentBytes: number
@@ -371,4 +382,5 @@ export interface Violation {
   readonly what: string
 }
 
+/** Tests a history against some rules of SPEC.md, and yields each violation. */
 export type Checker = (history: History) => Iterable<Violation>

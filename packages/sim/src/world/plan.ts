@@ -1,4 +1,8 @@
-/** The plan of a world: its users and faults, with their times. */
+/**
+ * The plan of a world (one simulated run): its regions, network and disks, and a timed list of steps, which are calls
+ * of users and faults. Plans are plain data, so they can be drawn from a seed, shrunk, and stored as JSON. Renaming a
+ * key breaks the stored plans in test/long/found-worlds.
+ */
 import type { ClientOptions } from '@sojourn/client'
 import type { Level } from '@sojourn/core/internal'
 import type { ReplicaOptions } from '@sojourn/replica'
@@ -21,7 +25,7 @@ export const OPERATIONS = [
   'rotate',
   'end',
 ] as const
-/** Edits of arrays are drawn separately. */
+/** Array edits are not part of `OPERATIONS`, because arrays/swarm.ts draws them separately. */
 export type OperationKind = (typeof OPERATIONS)[number] | 'array'
 
 /** `note` and `count` change a field of an element. `pair` sets two registers beside the array. */
@@ -54,7 +58,7 @@ export interface OperationStep {
   readonly app?: string
   /** The number of the called process, if the region has several. Default: the process that runs the first shard. */
   readonly process?: number | undefined
-  /** The number of a shared session. */
+  /** Selects the session: users share numbered slots, each of which holds the session that was last created in it. */
   readonly slot: number
   readonly read?: Level
   readonly write?: Level
@@ -79,7 +83,7 @@ export interface OperationStep {
   readonly isDeclared?: boolean
 }
 
-/** A process restarts, and no longer holds the format back. */
+/** Restarts a process without `maxFormat`, so that it allows the new storage format. */
 export interface UpgradeStep {
   readonly do: 'upgrade'
   readonly at: number
@@ -112,8 +116,8 @@ export const FAULTS_BETWEEN = [
 ] as const
 
 /**
- * All faults. Each world uses a random selection of them (swarm testing: Groce and others, ISSTA 2012); the last
- * kind is drawn separately.
+ * All faults. Each world uses a random selection of them (swarm testing: Groce and others, ISSTA 2012). `rollback` is
+ * drawn separately, in regions/restarts.ts.
  */
 export const FAULTS = [
   ...FAULTS_BETWEEN,
@@ -142,7 +146,7 @@ export interface FaultStep {
   readonly ms: number
   /** Blocked directions, as `from>to`. */
   readonly ways?: readonly string[]
-  /** True if connections are reset at once instead of waiting. */
+  /** True if connections are reset at once, instead of timing out. */
   readonly reset?: boolean
   /** The meaning depends on the fault: milliseconds of a clock step, calls until a crash, a probability or a rate. */
   readonly amount?: number
@@ -179,9 +183,9 @@ export interface ClientFaultStep {
   readonly before?: boolean
 }
 
-/** A process with a client, on its own machine. */
+/** An app: a process with a client, on its own machine. */
 export interface AppPlan {
-  /** The nearest first. */
+  /** The regions whose servers it knows, nearest first. */
   readonly regions: readonly string[]
   /** The initial error of its wall clock in milliseconds, and its drift. */
   readonly clock: number
@@ -195,7 +199,7 @@ export interface AppPlan {
 /** The server settings of a region. */
 export interface ListenerPlan {
   readonly limits: Partial<ClientLimits>
-  /** The latest protocol version. */
+  /** The highest protocol version that the server speaks. */
   readonly maxVersion?: number
   /** Time to answer clients before a stop, milliseconds. */
   readonly drainMs: number
@@ -204,22 +208,24 @@ export interface ListenerPlan {
 export interface ClientsPlan {
   readonly apps: { readonly [app: string]: AppPlan }
   readonly doors: { readonly [region: string]: ListenerPlan }
-  /** `from>to`, between apps and regions. */
+  /** The network between apps and regions, keyed by `from>to`. */
   readonly wires: { readonly [way: string]: Wire }
   /** True if a client or server uses an older protocol version, which cannot mark objects as new. */
   readonly speaksOld: boolean
 }
 
-/** Steps that wait for a moment of a move. Their times count from then. */
+/** Steps that are triggered when a move reaches a given phase. Their times are relative to that trigger. */
 export interface AmbushStep {
   readonly do: 'ambush'
-  /** It waits from then on. */
+  /** The time at which the trigger is armed. */
   readonly at: number
   readonly region: string
   readonly moment: Moment
-  /** So many such moments pass first. Each operation gives one when it begins, and one when it has ended. */
+  /**
+   * How often the phase is ignored first. Each storage operation reports its phase twice: at its start and at its end.
+   */
   readonly skips: number
-  /** A fault without a process strikes the one that takes the step of the move. */
+  /** A fault that names no process hits the process that reached the phase. */
   readonly steps: readonly Step[]
 }
 
@@ -241,12 +247,12 @@ export type RegionOptions = Partial<
   >
 >
 
-/** A world and all of its events, as data. Equal plans have equal histories. */
+/** The complete description of a world. Equal plans produce equal histories. */
 export interface Plan {
   readonly seed: number
   readonly regions: readonly string[]
   readonly options: { readonly [region: string]: RegionOptions }
-  /** `from>to` */
+  /** The network between regions, keyed by `from>to`. */
   readonly wires: { readonly [way: string]: Wire }
   readonly disks: { readonly [region: string]: DiskSpeed }
   /** The initial error of each wall clock, milliseconds. */

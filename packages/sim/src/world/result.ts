@@ -1,4 +1,4 @@
-/** The result of a world, and its judgement. */
+/** The result of a world (one simulated run), and the function that checks its history against SPEC.md. */
 import { CHECKERS } from '../checkers/index.js'
 import type { ProcessFaultKind } from '../processes/plan.js'
 import type { History, Violation } from './history.js'
@@ -15,12 +15,12 @@ export interface RunResult {
     readonly operations: number
     readonly frames: number
     readonly faults: { readonly [fault in FaultKind | ClientFaultKind | ProcessFaultKind]?: number }
-    /** Counts of events in worlds with apps. */
+    /** Counts of notable events, by description. Each kind of world has its own. */
     readonly clients: { readonly [what: string]: number }
-    /** Rounds until the regions converged after all repairs. */
+    /** The number of one-second rounds that the regions needed to converge after all repairs. */
     readonly rounds: number
   }
 }
 
-/** Applies all checkers. */
+/** Runs all checkers, and returns the violations that they find. */
 export const judge = (history: History): Violation[] => CHECKERS.flatMap((check) => [...check(history)])

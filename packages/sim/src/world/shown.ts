@@ -1,6 +1,6 @@
-/** Converts sessions to text for comparison. */
+/** Converts a session to canonical text, so that checkers can compare a client's answer with the server's. */
 
-/** Equal data gives equal text. */
+/** Sorts keys, so that equal sessions give equal text. */
 export const shownOf = ({ data, expiresAt }: { readonly data: object; readonly expiresAt: number }): string =>
   `${expiresAt} ${JSON.stringify(sorted(data))}`
 

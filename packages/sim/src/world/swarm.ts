@@ -1,4 +1,8 @@
-/** Draws the plan of a seed. */
+/**
+ * Draws a random plan (the regions, calls and faults of one simulated run) from a seed. This is swarm testing: each
+ * plan enables only a random subset of faults and draws its own limits, so that rare combinations get exercised. The
+ * order of the draws matters, because changing it changes the plan of every seed.
+ */
 import { withArrays } from '../arrays/swarm.js'
 import type { DiskSpeed } from '../machine/disk.js'
 import type { Wire } from '../machine/network.js'
@@ -17,16 +21,16 @@ import {
 } from './plan.js'
 import { LIMITS } from './world.js'
 
-/** Most worlds have three regions. */
+/** The names of regions. Most worlds use the first three. */
 const NAMES = ['ap', 'eu', 'us', 'sa', 'af'] as const
 
 /** Faults that lose data. They are rare enough for most worlds to have none. */
 const LOSING: ReadonlySet<FaultKind> = new Set(['power', 'wipe', 'restore', 'rot', 'old-row', 'membership'])
 
-/** Equal seeds give equal plans. */
+/** Returns the plan of a world whose regions have one process each. Equal seeds give equal plans. */
 export const planOf = (seed: number): Plan => withArrays(regionPlanOf(seed))
 
-/** The part that all kinds of worlds share. */
+/** Draws the base plan, which the other kinds of worlds extend. */
 export const regionPlanOf = (seed: number): Plan => {
   const random = new Prng(`plan ${seed}`)
   const count = random.weighted({ 2: 1, 3: 8, 5: 1 })
@@ -58,6 +62,7 @@ const drawFaults = (random: Prng): FaultKind[] => {
   return FAULTS.filter((kind) => kind !== 'rollback' && random.chance(density) && (loses || !LOSING.has(kind)))
 }
 
+/** The settings that all regions of a world have in common. */
 interface Shared {
   readonly idleMs: number
   readonly lifeMs: number
@@ -67,7 +72,7 @@ interface Shared {
 const drawShared = (random: Prng): Shared => ({
   idleMs: random.pick([8_000, 30_000, 120_000]),
   lifeMs: random.pick([60_000, 300_000, 600_000]),
-  // A shorter grace than the clock error would break promises by configuration.
+  // A grace period shorter than the clock error would be a misconfiguration, under which the guarantees do not hold.
   purgeGraceMs: random.pick([5_000, 15_000, 60_000]),
 })
 
@@ -90,7 +95,7 @@ const drawOptions = (random: Prng, { idleMs, lifeMs, purgeGraceMs }: Shared, reg
     checkpointRows: random.pick([1, 4, 512]),
     targetFrameBytes: random.pick([200, 1_000, 16 * 1024]),
     maxPendingFrames: random.pick([8, 64, 1_024]),
-    // With fewer feeds, each forgotten one costs a longer catch-up.
+    // A small limit makes regions forget feeds, and each forgotten feed costs a longer catch-up.
     maxVectorFeeds: random.pick([regions * 2, 16, 64]),
   },
 })
@@ -156,7 +161,7 @@ const drawOperations = (random: Prng, regions: readonly string[], shared: Shared
       ...(kind === 'create' && random.chance(0.1) && { lifeMs: random.int(5_000, shared.lifeMs) }),
     })
     const last = out.at(-1)!
-    // Another region takes the same id at the same time.
+    // Lets another region create a session with the same id at about the same time.
     if (last.ownId)
       out.push({ ...last, n: count + n, region: random.pick(regions), at: last.at + random.between(0, 50) })
   }
@@ -230,7 +235,10 @@ const drawDetails = (
   }
 }
 
-/** Isolates one region, two halves, or a pair, or leaves a star or a ring if there are enough regions. */
+/**
+ * Returns the directions to block. The partition isolates one region, separates two halves or one pair, or leaves only
+ * a star or, with enough regions, a ring.
+ */
 const drawPartition = (random: Prng, region: string, regions: readonly string[]): string[] => {
   const shapes = ['alone', 'halves', 'pair', 'bridge'] as const
   const shape = random.pick(regions.length > 3 ? ([...shapes, 'ring'] as const) : shapes)

@@ -1,7 +1,9 @@
-/** The trace of a world, as text for people and as a hash. */
+/**
+ * Records the events of a world (one simulated run), as a transcript for people and as a hash for determinism tests.
+ */
 import { createHash, type Hash } from 'node:crypto'
 
-/** Longer traces keep the first half and the last lines. */
+/** The transcript is cut off after this many lines. Later lines still go into the hash. */
 const MAX_LINES = 20_000
 
 /** Equal hashes show that two runs had the same events. */
@@ -21,7 +23,7 @@ export class Trace {
     if (this.lines.length < MAX_LINES) this.lines.push(line)
   }
 
-  /** Adds to the hash only. */
+  /** Adds an event to the hash, but not to the transcript. */
   note(what: string, bytes?: Uint8Array): void {
     this.#hash.update(`${this.#now()} ${what}`)
     if (bytes) this.#hash.update(bytes)

@@ -1,4 +1,7 @@
-/** The simulated users. */
+/**
+ * The simulated users. They carry out the calls of a plan against a replica or client, and record each call and its
+ * answer as an `Operation` of the history, which the checkers test afterwards.
+ */
 import { createHash } from 'node:crypto'
 import type { Level, Session } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
@@ -28,7 +31,10 @@ export interface UsersOptions {
 /** A call in progress. */
 interface Pending {
   readonly door: CallTarget
-  /** For calls through a client: the range of each region's wall clock, and the client's time at the start. */
+  /**
+   * For calls through a client: the range of each region's wall clock. `hits` and `pausedMs` are the client's counters
+   * at the start.
+   */
   readonly walls: Map<string, [low: number, high: number]>
   readonly hits: number
   readonly pausedMs: number
@@ -39,19 +45,18 @@ interface Pending {
 /** The longest time between two creations under one id that a client chose, milliseconds. */
 const SAME_ID_MS = 3_000
 
-/** The key of an id, computed independently of the product. */
+/** Returns the storage key of a session id, computed independently of the product. */
 export const keyOf = (id: string): string =>
   createHash('sha256')
     .update(/^[\w-]{22}\.[\w-]{22}$/.test(id) ? id.slice(0, 22) : id)
     .digest('hex')
     .slice(0, 32)
 
-/** Users make calls and record the answers. */
 export class Users {
   readonly #options: UsersOptions
   readonly #slots = new Map<number, { session: SessionName; madeAt: number }>()
   readonly #pending = new Map<Operation, Pending>()
-  /** The last call that gave a client the data of a session. */
+  /** The last call that returned a session's data to a user, keyed by `user session`. */
   readonly #read = new Map<string, Operation>()
   readonly #withArrays = new Set<SessionName>()
   readonly operations: Operation[] = []
@@ -61,7 +66,7 @@ export class Users {
     this.#options = options
   }
 
-  /** Resolves when the call has ended; undefined if there is no session to call about. */
+  /** Makes the call of a step, and resolves when it has ended. Returns undefined if the step's slot has no session. */
   perform(step: OperationStep, door: CallTarget): Promise<void> | undefined {
     const now = this.#options.now()
     const slot = this.#slots.get(step.slot)
@@ -105,7 +110,7 @@ export class Users {
     return this.#follow(op, door, use(door.api, op, step, id, base, this.#finding(op, door)), () => {})
   }
 
-  /** Records where a draft function reads. */
+  /** Returns a callback that records the region in which a draft function reads. */
   #finding(op: Operation, { client }: CallTarget): () => void {
     const pending = this.#pending.get(op)!
     return () => {
@@ -217,7 +222,7 @@ export class Users {
     this.#options.report(op.app ?? op.region, `${describe(op)} → ${resultOf(op)}`)
   }
 
-  /** Records which server answered a client. */
+  /** Records which server answered a client's call, and that server's wall clock. */
   #place(op: Operation, pending: Pending, client: ClientState): void {
     const by = op.isCached ? client.current() : client.answerer()
     op.dueAt! += client.pausedMs() - pending.pausedMs
@@ -235,7 +240,7 @@ export class Users {
     op.wallHigh = high
   }
 
-  /** A wall clock has stepped, so calls in progress have seen both times. */
+  /** Widens the clock range of calls in progress. Call it before and after a wall clock steps. */
   clockMoved(region: string): void {
     for (const [op, { door, walls }] of this.#pending) {
       if (door.client) sawWall(walls, region, door.client.walls().get(region)!)
@@ -250,13 +255,13 @@ export class Users {
     op.hadWrongClock ||= door.hasWrongClock ?? false
   }
 
-  /** A process died, so the results of its calls are unknown. */
+  /** Marks the pending calls of a dead process as having an unknown result. */
   gone(region: string, incarnation: number): void {
     for (const [op, { door }] of [...this.#pending])
       if (!door.client && op.region === region && op.incarnation === incarnation) this.#settle(op, door, 'crashed')
   }
 
-  /** An app's process died and will not receive its answers. */
+  /** Marks the pending calls of a dead app as having an unknown result. */
   appGone(app: string): void {
     for (const [op, { door }] of [...this.#pending]) if (door.client?.app === app) this.#settle(op, door, 'crashed')
   }
@@ -309,7 +314,7 @@ const describe = (op: Operation): string => {
   return `${op.client} ${op.kind} ${op.session.name}${what && ` ${what}`}${value}${level}${where}`
 }
 
-/** Longest value in a transcript, characters. */
+/** Values in a transcript are cut off after this many characters. */
 const MAX_SHOWN = 24
 
 const showElement = ({ id, note, count }: ListElement): string => [id, note, count].filter(Boolean).join(':')

@@ -1,4 +1,8 @@
-/** The parts of every simulated world: users, a network, and a record of all that happens. */
+/**
+ * The base class of worlds. A world is one simulated run: real regions on a virtual clock, network and disks, driven by
+ * a plan of calls and faults. This class owns the users, the network and the history that checkers test afterwards.
+ * Subclasses supply the regions' processes and their faults, and run.ts drives the phases.
+ */
 import type { ReplicaStatus } from '@sojourn/replica'
 import { endsOf, Network, type Wire } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
@@ -33,7 +37,7 @@ export abstract class World {
   readonly users: Users
   readonly random: Prng
   readonly incarnations: IncarnationSeen[] = []
-  /** Unexpected faults. */
+  /** Errors that no injected fault explains. Each one counts as a violation. */
   readonly complaints: string[] = []
   readonly #losses: Loss[] = []
   readonly #samples: StateSample[] = []
@@ -43,8 +47,8 @@ export abstract class World {
   readonly #changes = new Map<string, Uint8Array>()
 
   /**
-   * @param kind with the seed, determines all random numbers
-   * @param wires between machines, as `from>to`
+   * @param kind seeds all random numbers, together with the plan's seed
+   * @param wires the network between machines, keyed by `from>to`
    * @param isOrderly see {@link Network}
    */
   constructor(plan: Plan, kind: string, wires: { readonly [way: string]: Wire }, isOrderly: boolean) {
@@ -75,17 +79,17 @@ export abstract class World {
   abstract readonly faults: { readonly troubles: Trouble[] }
   abstract readonly totals: Pick<RunResult['totals'], 'faults' | 'clients'>
   protected abstract inject(fault: Exclude<Step, OperationStep | UpgradeStep>): void
-  /** Finds a process for a user's call. */
+  /** Selects the process for a user's call, and runs `make` in it. */
   protected abstract call(step: OperationStep, make: (door: CallTarget) => void): void
-  /** Called regularly, to note the status of all replicas. */
+  /** Called at regular intervals to sample the status of all replicas. */
   protected abstract observe(): void
   /** Repairs everything and stops further faults. */
   abstract healAll(): void
-  /** Describes what is not settled; undefined if all regions run and agree. */
+  /** Describes why the regions have not converged; undefined if all of them run and agree. */
   abstract disagreement(): string | undefined
   /** Reads all sessions. */
   abstract states(): Promise<FinalState[]>
-  /** The rows of a region by the first byte of their key. */
+  /** Counts the rows of a region by the first byte of their key. */
   abstract rowsOf(region: string): FinalState['diskRows']
 
   /** The number of shards of each region at the end. */
@@ -130,7 +134,10 @@ export abstract class World {
     return this.disagreement() === undefined
   }
 
-  /** Waits until all regions agree. Returns the number of rounds of a second; undefined if they do not within `max`. */
+  /**
+   * Advances time in rounds of one second until all regions agree. Returns the number of rounds, or undefined if they
+   * still differ after `max`.
+   */
   async agree(max: number, min = 1): Promise<number | undefined> {
     for (let round = 1; round <= max; round++) {
       await this.time.advance(1_000)
@@ -150,9 +157,9 @@ export abstract class World {
   }
 
   /**
-   * Notes that a region may have lost writes.
-   * @param from the time of the first one; undefined if none is lost
-   * @param key the session; undefined for all
+   * Records that a region may have lost writes.
+   * @param from the time of the first lost write; undefined if none was lost
+   * @param key the affected session; undefined for all
    */
   lost(region: string, from: number | undefined, what: string, key?: string): void {
     if (from !== undefined) this.#losses.push({ region, at: this.time.now, from, key, what })
@@ -258,7 +265,7 @@ export const differenceOf = (replicas: readonly Linked[]): string | undefined =>
   return undefined
 }
 
-/** Small limits for every world, so that they are reached. */
+/** The limits of every world. They are small, so that short runs reach them. */
 export const LIMITS = {
   maxPendingCommits: 200,
   maxPendingQuorums: 100,
@@ -271,7 +278,7 @@ export const LIMITS = {
   maxRecordBytes: 128 * 1024,
 } as const satisfies RegionOptions['limits']
 
-/** Upper bounds for regions with this many peers, given these limits. */
+/** Returns the upper bounds that follow from `LIMITS` for a region with this many peers. */
 export const boundsOf = (peers: number): History['bounds'] => ({
   maxPendingCommits: LIMITS.maxPendingCommits,
   maxRecentBytes: LIMITS.maxRecentBytes,

@@ -1,6 +1,6 @@
 /**
- * Worlds of users who log in, get new ids, and end their sessions on other devices, while regions are cut off and
- * killed.
+ * Runs the simulations in which users log in, rotate ids and end their sessions on other devices, while regions are cut
+ * off and killed.
  */
 import { runLogins } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
@@ -12,15 +12,15 @@ const expectClean = async (seed: number): Promise<void> => {
   expect(broken, `npm run sim -- --logins --seed ${seed}\n${transcript.slice(-40).join('\n')}`).toEqual([])
 }
 
-describe('simulated worlds of logins', () => {
+describe('simulated regions with logins', () => {
   it.each(worldSeeds(60))(
-    '[SIM-7] [CRED-1] [CRED-2] [CUT-1] [CUT-2] [SUBJ-1] [SUBJ-2] no rule is broken in the worlds from $first on',
+    '[SIM-7] [CRED-1] [CRED-2] [CUT-1] [CUT-2] [SUBJ-1] [SUBJ-2] keep the rules of ids, cutoffs and subjects under faults, from seed $first',
     async ({ seeds }) => {
       for (const seed of seeds) await expectClean(seed)
     },
   )
 
-  it('[SIM-7] a seed is one history', async () => {
+  it('[SIM-7] produce the same transcript for the same seed, and a different one for another seed', async () => {
     expect((await runLogins(7)).transcript).toEqual((await runLogins(7)).transcript)
     expect((await runLogins(8)).transcript).not.toEqual((await runLogins(7)).transcript)
   })

@@ -1,3 +1,4 @@
+/** Runs the basic simulations (one process for each region), and checks that they are deterministic and fast. */
 import { type Plan, planOf, runPlan } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 import { cpuMs } from '../../../../test/support/cpu-time.js'
@@ -7,25 +8,26 @@ import { expectClean, worldSeeds } from '../../../../test/support/simulation/cle
 const each = <T>(record: Readonly<Record<string, T>>, change: (value: T) => T): Record<string, T> =>
   Object.fromEntries(Object.entries(record).map(([name, value]) => [name, change(value)]))
 
+/** Makes every read of a row asynchronous, and shrinks the cache so that most reads reach the disk. */
 const late = (plan: Plan): Plan => ({
   ...plan,
   disks: each(plan.disks, (disk) => ({ ...disk, readMs: 1 })),
   options: each(plan.options, (options) => ({ ...options, limits: { ...options.limits, maxCacheEntries: 1 } })),
 })
 
-describe('simulated worlds', () => {
+describe('a simulated run', () => {
   it.each(worldSeeds(25))(
-    '[SIM-1] [LIST-1] [LIST-2] [LIST-3] [LATER-1] [CONV-5] [KEEP-1] [GUAR-1] [UNIQ-1] [BOUND-2] no rule is broken in the worlds from $first on',
+    '[SIM-1] [LIST-1] [LIST-2] [LIST-3] [LATER-1] [CONV-5] [KEEP-1] [GUAR-1] [UNIQ-1] [BOUND-2] breaks no rule under random calls and faults, from seed $first',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(planOf(seed)))
     },
   )
 
-  it('[SIM-1] [STORE-1] no rule is broken where rows are read as promises, and the cache has room for one session', async () => {
+  it('[SIM-1] [STORE-1] breaks no rule when rows are read asynchronously and the cache holds only one session', async () => {
     for (let seed = 1; seed <= runs(10); seed++) expectClean(await runPlan(late(planOf(seed))))
   })
 
-  it('[SIM-2] a seed is one history: twice the same trace, and another seed another', async () => {
+  it('[SIM-2] produces the same trace for the same seed, and a different one for another seed', async () => {
     const hashes = new Set<string>()
     for (const seed of [5, 9]) {
       const [one, two] = [await runPlan(planOf(seed)), await runPlan(planOf(seed))]
@@ -36,7 +38,7 @@ describe('simulated worlds', () => {
     expect(hashes.size).toBe(2)
   })
 
-  it('[SIM-5] is at least a hundred times faster than the time that it simulates, with three regions', async () => {
+  it('[SIM-5] simulates three regions at least 100 times faster than real time', async () => {
     const plan = Array.from({ length: 100 }, (_, seed) => planOf(seed + 1)).find(({ regions }) => regions.length === 3)
     const before = cpuMs()
     const { totals } = await runPlan(plan!)

@@ -1,6 +1,6 @@
 /**
- * Deliberate bugs, which must still find their lines. `test/long/mutations.test.ts` checks that the simulator notices
- * them.
+ * Checks that the seeded (deliberate) bugs still match the compiled product. `test/long/mutations.test.ts` checks that
+ * the simulator detects them.
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,13 +9,13 @@ import { describe, expect, it } from 'vitest'
 import { OWN_BUGS } from '../../../../test/nemesis/src/bugs.js'
 import { filesBelow, ROOT, readSource } from '../../../../test/support/sources.js'
 
-describe('bugs that are put in on purpose', () => {
-  it('[SIM-4] there are at least twenty ways to break the product', () => {
+describe('seeded bugs', () => {
+  it('[SIM-4] number at least twenty, and have unique names', () => {
     expect(ALL_MUTATIONS.length).toBeGreaterThanOrEqual(20)
     expect(new Set(ALL_MUTATIONS.map(({ name }) => name)).size).toBe(ALL_MUTATIONS.length)
   })
 
-  it('[SIM-4] [NEM-5] each finds its text in the compiled product, also those of the nemesis and of stored plans', () => {
+  it('[SIM-4] [NEM-5] quote text that exists in the compiled product, including those of the nemesis and stored plans', () => {
     const stored = filesBelow('test/long/found-worlds', '.json').map((name) => {
       const { bug } = JSON.parse(readSource(name).text) as FoundWorld
       return { name, edits: typeof bug === 'string' ? [] : bug }

@@ -1,4 +1,4 @@
-/** Simulated connections deliver frames in order, like TCP. */
+/** Checks that simulated connections deliver frames in order, like TCP. */
 import type { Connection, ConnectionHandler } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 import { Network } from '../../src/machine/network.js'
@@ -21,7 +21,9 @@ const host = (machine: string) => ({
 const options = { maxFrameBytes: 100, connectTimeoutMs: 5_000, maxHandshakes: 1, maxHandshakesPerAddress: 1 }
 const sent = Array.from({ length: 50 }, (_, n) => n)
 
-/** The delivery of fifty one-byte frames in a new world, whose times lose the most precision. */
+/**
+ * Sends fifty one-byte frames on a new network, where rounding of times matters most, and returns their arrival order.
+ */
 const arriving = async (label: string): Promise<number[]> => {
   const time = new WorldTime()
   const network = new Network(time, new Prng(label), () => {})
@@ -52,6 +54,6 @@ const arriving = async (label: string): Promise<number[]> => {
   return received
 }
 
-it('[SIM-1] frames that a slow one holds up arrive at one moment, in the order in which they were sent', async () => {
+it('[SIM-1] a simulated connection keeps the order of frames that queue up behind a delayed one', async () => {
   for (let world = 0; world < 50; world++) expect(await arriving(`world ${world}`)).toEqual(sent)
 })
