@@ -40,11 +40,11 @@ const history = (operations: readonly Operation[], loss: Loss): History => ({
   operations,
   sessions: [SESSION],
   losses: [loss],
-  troubles: [],
+  faultWindows: [],
   incarnations: [],
   samples: [],
   changes: [],
-  complaints: [],
+  unexpectedErrors: [],
   settled: ['eu', 'us', 'ap'].map((region) => ({
     region,
     sessions: new Map(),

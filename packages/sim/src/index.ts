@@ -18,8 +18,8 @@ export { RegionWorld } from './regions/world.js'
 export { runPlan } from './run.js'
 export { runScenario, ScenarioError } from './scenario.js'
 export type { CallTarget } from './world/calls.js'
-export { drawWeights, type OperationWeights, USUAL } from './world/habits.js'
 export type {
+  FaultWindow,
   FinalState,
   History,
   IncarnationSeen,
@@ -29,7 +29,6 @@ export type {
   SessionData,
   SessionName,
   StateSample,
-  Trouble,
   Violation,
 } from './world/history.js'
 export {
@@ -43,5 +42,6 @@ export {
 export type { RunResult } from './world/result.js'
 export { planOf } from './world/swarm.js'
 export { Users } from './world/users.js'
+export { drawWeights, type OperationWeights, USUAL } from './world/workload.js'
 export { boundsOf, LIMITS } from './world/world.js'
 export { BASIC_PLANS, flagOf, PLANS, type WorldKind } from './worlds.js'

@@ -73,8 +73,8 @@ process.removeAllListeners('warning')
 
 class UsageError extends Error {}
 
-const count = (value: string | undefined, name: string, otherwise: number): number => {
-  if (value === undefined) return otherwise
+const parseCount = (value: string | undefined, name: string, fallback: number): number => {
+  if (value === undefined) return fallback
   const number = Number(value)
   if (!Number.isSafeInteger(number) || number < 1) throw new UsageError(`--${name} is ${value}; give an integer from 1`)
   return number
@@ -93,19 +93,19 @@ const main = async (): Promise<number> => {
     process.stdout.write(USAGE)
     return 0
   }
-  const from = count(values.from, 'from', values.soak ? 1 + (Math.floor(performance.timeOrigin) % 1e9) : 1)
-  if (values.mutations) return mutate(count(values.jobs, 'jobs', availableParallelism()))
-  if (values.plan !== undefined) return replayStored(values.plan, count(values.seeds, 'seeds', 1))
+  const from = parseCount(values.from, 'from', values.soak ? 1 + (Math.floor(performance.timeOrigin) % 1e9) : 1)
+  if (values.mutations) return runMutations(parseCount(values.jobs, 'jobs', availableParallelism()))
+  if (values.plan !== undefined) return replayStored(values.plan, parseCount(values.seeds, 'seeds', 1))
   const story = (['logins', 'events', 'directories'] as const).find((kind) => values[kind])
   if (story)
     return values.seed === undefined
-      ? playStories(story, from, count(values.seeds, 'seeds', 1_000))
-      : replayStory(story, count(values.seed, 'seed', 1))
+      ? playStories(story, from, parseCount(values.seeds, 'seeds', 1_000))
+      : replayStory(story, parseCount(values.seed, 'seed', 1))
   const kind: WorldKind = (['clients', 'processes', 'moves'] as const).find((each) => values[each]) ?? 'regions'
   const plan = PLANS[kind]
-  if (values.seed !== undefined) return show(await runPlan(plan(count(values.seed, 'seed', 1))))
-  const seeds = values.soak ? Number.POSITIVE_INFINITY : count(values.seeds, 'seeds', 1_000)
-  const jobs = Math.min(count(values.jobs, 'jobs', availableParallelism()), seeds)
+  if (values.seed !== undefined) return show(await runPlan(plan(parseCount(values.seed, 'seed', 1))))
+  const seeds = values.soak ? Number.POSITIVE_INFINITY : parseCount(values.seeds, 'seeds', 1_000)
+  const jobs = Math.min(parseCount(values.jobs, 'jobs', availableParallelism()), seeds)
   const totals = noTotals()
   const started = performance.now()
   const failed = await runAll({ from, seeds, jobs, kind, keepGoing: values['keep-going'] ?? false }, totals, () => {
@@ -166,7 +166,7 @@ const runAll = async (
   return failed
 }
 
-const mutate = async (jobs: number): Promise<number> => {
+const runMutations = async (jobs: number): Promise<number> => {
   const { table, allCaught } = await tryMutations(jobs, ({ name, within }, caught) =>
     process.stderr.write(
       `${name}: ${caught ? `${caught.rule} at seed ${caught.seed}: ${caught.what}` : `not noticed within ${within} seeds`}\n`,
@@ -213,14 +213,14 @@ const show = (result: RunResult): number => {
 }
 
 /** Reruns and shrinks a failing plan, and prints its steps, transcript and violations. */
-const explain = async (plan: Plan, asFound: boolean): Promise<RunResult> => {
+const explain = async (plan: Plan, skipShrinking: boolean): Promise<RunResult> => {
   const { seed } = plan
   const found = await runPlan(plan)
   process.stdout.write(`seed ${seed}: ${found.plan.faults.join(' ') || 'no faults'}\n${verdict(found)}\n\n`)
   const progress = (runs: number, steps: number) => {
     if (process.stderr.isTTY) process.stderr.write(`\r\x1b[Kshrinking: ${runs} worlds tried, ${steps} steps`)
   }
-  const result = asFound ? found : await shrink(found, { maxRuns: 400, progress })
+  const result = skipShrinking ? found : await shrink(found, { maxRuns: 400, progress })
   if (process.stderr.isTTY) process.stderr.write('\r\x1b[K')
   process.stdout.write(`schedule, ${result.plan.steps.length} of ${found.plan.steps.length} steps:\n`)
   for (const step of result.plan.steps) process.stdout.write(`  ${showStep(step)}\n`)

@@ -63,12 +63,12 @@ const play = async (world: World): Promise<Pick<RunResult, 'violations'> & { rea
   trace.report('world', unsettled ? `=== no agreement: ${unsettled}` : `=== agreed after ${rounds} rounds`)
 
   const expires = unsettled === undefined && (plan.processes?.expires ?? true)
-  const afterwards = expires ? await passing(world) : undefined
+  const afterwards = expires ? await expireEverything(world) : undefined
   return { violations: judge(world.history({ settled, unsettled, afterwards })), rounds: rounds ?? MAX_ROUNDS }
 }
 
 /** Waits until all sessions and tombstones have expired, and returns the state of each region. */
-const passing = async (world: World): Promise<FinalState[]> => {
+const expireEverything = async (world: World): Promise<FinalState[]> => {
   // Allows for clock errors and the interval between scans.
   await world.time.advance(world.keptMs + 30_000)
   const states = await world.states()

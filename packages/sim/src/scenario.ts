@@ -55,7 +55,7 @@ export const runScenario = async (text: string): Promise<string> => {
   return out.join('\n')
 }
 
-const NO_LOSS = { latencyMs: 40, jitterMs: 0, bytesPerMs: 10_000, loss: 0, duplication: 0 }
+const RELIABLE_WIRE = { latencyMs: 40, jitterMs: 0, bytesPerMs: 10_000, loss: 0, duplication: 0 }
 
 class Scenario {
   readonly #world: RegionWorld
@@ -85,7 +85,7 @@ class Scenario {
       seed: 0,
       regions: names,
       options: each(options),
-      wires: Object.fromEntries(ways.map((way) => [way, NO_LOSS])),
+      wires: Object.fromEntries(ways.map((way) => [way, RELIABLE_WIRE])),
       disks: each({ writeMs: 0, syncMs: 0, appendMs: 0 }),
       clocks: each(0),
       wildClocks: true,
@@ -104,9 +104,9 @@ class Scenario {
   async run(command: string): Promise<string[]> {
     const call = /^(\w+): (\w+) (\w+)\s*(.*)$/.exec(command)
     if (call) return [await this.#call(this.#region(call[1]!), call[2]!, call[3]!, call[4]!.trim())]
-    const [what, ...words] = command.split(/\s+/)
+    const [verb, ...words] = command.split(/\s+/)
     const { time, faults } = this.#world
-    switch (what) {
+    switch (verb) {
       case 'wait':
         await time.advance(parseDuration(words[0] as Duration, 'wait'))
         return []
@@ -152,11 +152,11 @@ class Scenario {
       case 'pause':
       case 'wipe':
         this.#region(words[0]!)
-        faults.inject({ do: 'fault', at: 0, fault: what satisfies FaultKind, region: words[0]!, ms: 1e12 })
+        faults.inject({ do: 'fault', at: 0, fault: verb satisfies FaultKind, region: words[0]!, ms: 1e12 })
         await time.advance(100)
         return []
       default:
-        throw new ScenarioError(`no command is called ${what}`)
+        throw new ScenarioError(`no command is called ${verb}`)
     }
   }
 
@@ -183,19 +183,19 @@ class Scenario {
     return id
   }
 
-  async #call({ name, replica }: SimulatedRegion, what: string, session: string, text: string): Promise<string> {
+  async #call({ name, replica }: SimulatedRegion, verb: string, session: string, text: string): Promise<string> {
     if (!replica) return 'nobody answers: the region is down'
     const level = /\s*@(\w+)$/.exec(text)
     const rest = level ? text.slice(0, level.index).trim() : text
     const at = (level?.[1] ?? 'local') as 'local'
-    const work = this.#begin(replica, name, what, session, rest, at)
+    const work = this.#begin(replica, name, verb, session, rest, at)
     return this.#outcome(work)
   }
 
   async #begin(
     replica: Replica,
     region: string,
-    what: string,
+    verb: string,
     session: string,
     rest: string,
     level: 'local',
@@ -203,11 +203,11 @@ class Scenario {
     const [pointer = '', ...words] = rest.split(/\s+/)
     const value = words.join(' ')
     const write = { write: level }
-    switch (what) {
+    switch (verb) {
       case 'create': {
-        const made = await replica.create<Data>(JSON.parse(rest || '{}'), write)
-        this.#ids.set(session, made.id)
-        return made
+        const created = await replica.create<Data>(JSON.parse(rest || '{}'), write)
+        this.#ids.set(session, created.id)
+        return created
       }
       case 'get':
         return replica.get(this.#id(session), { read: level })
@@ -219,12 +219,12 @@ class Scenario {
       case 'save': {
         const base = this.#read.get(`${region} ${session}`)
         if (!base) throw new ScenarioError(`${region} has not read ${session}`)
-        return replica.replace(this.#id(session), changed(base, pointer, JSON.parse(value)), { ...write, base })
+        return replica.replace(this.#id(session), withValue(base, pointer, JSON.parse(value)), { ...write, base })
       }
       case 'set':
-        return replica.update<Data>(this.#id(session), (draft) => changed(draft, pointer, JSON.parse(value)), write)
+        return replica.update<Data>(this.#id(session), (draft) => withValue(draft, pointer, JSON.parse(value)), write)
       case 'remove':
-        return replica.update<Data>(this.#id(session), (draft) => changed(draft, pointer, undefined), write)
+        return replica.update<Data>(this.#id(session), (draft) => withValue(draft, pointer, undefined), write)
       case 'increment':
         return replica.increment(this.#id(session), pointer, Number(value || 1), write)
       case 'touch':
@@ -232,12 +232,12 @@ class Scenario {
       case 'end':
         return replica.end(this.#id(session), write)
       case 'rotate': {
-        const made = await replica.rotate(this.#id(session), write)
-        this.#ids.set(pointer, made.id)
-        return made
+        const created = await replica.rotate(this.#id(session), write)
+        this.#ids.set(pointer, created.id)
+        return created
       }
       default:
-        throw new ScenarioError(`no call is named ${what}`)
+        throw new ScenarioError(`no call is named ${verb}`)
     }
   }
 
@@ -258,7 +258,7 @@ class Scenario {
 }
 
 /** Returns the data with one value changed, or removed if it is undefined. */
-const changed = (data: Data, pointer: string, value: unknown): Data => {
+const withValue = (data: Data, pointer: string, value: unknown): Data => {
   const copy = structuredClone(data)
   const path = pointer.split('/').slice(1)
   const last = path.pop()

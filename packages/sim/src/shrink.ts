@@ -32,8 +32,11 @@ export const shrink = async (failed: RunResult, { maxRuns, progress }: ShrinkOpt
   for (let size = Math.ceil(best.plan.steps.length / 2); size >= 1 && runs < maxRuns; size = nextSize(size)) {
     for (let at = 0; at < best.plan.steps.length && runs < maxRuns; ) {
       const { steps } = best.plan
-      const left: readonly Step[] = [...steps.slice(0, at), ...steps.slice(at + size)]
-      if (left.length === 0 || !(await attempt({ ...best.plan, steps: left, faults: faultsIn(left, best.plan) })))
+      const remaining: readonly Step[] = [...steps.slice(0, at), ...steps.slice(at + size)]
+      if (
+        remaining.length === 0 ||
+        !(await attempt({ ...best.plan, steps: remaining, faults: faultsIn(remaining, best.plan) }))
+      )
         at += size
     }
   }
@@ -43,6 +46,6 @@ export const shrink = async (failed: RunResult, { maxRuns, progress }: ShrinkOpt
 const nextSize = (size: number): number => (size === 1 ? 0 : Math.ceil(size / 2))
 
 const faultsIn = (steps: readonly Step[], plan: Plan): Plan['faults'] => {
-  const left = new Set(steps.flatMap((step) => (step.do === 'fault' ? [step.fault] : [])))
-  return plan.faults.filter((fault) => left.has(fault))
+  const remaining = new Set(steps.flatMap((step) => (step.do === 'fault' ? [step.fault] : [])))
+  return plan.faults.filter((fault) => remaining.has(fault))
 }

@@ -8,7 +8,7 @@ import { runEvents } from './events/world.js'
 import { runLogins } from './logins/world.js'
 import { withMishap } from './moves/mishap-swarm.js'
 import { movePlanOf } from './moves/swarm.js'
-import { withChores } from './processes/chore-swarm.js'
+import { withAdminCalls } from './processes/admin-swarm.js'
 import { processPlanOf } from './processes/swarm.js'
 import type { Plan } from './world/plan.js'
 import { planOf } from './world/swarm.js'
@@ -24,8 +24,8 @@ export const BASIC_PLANS = {
 /** For each kind, the function that draws the plan of a seed. */
 export const PLANS: typeof BASIC_PLANS = {
   ...BASIC_PLANS,
-  processes: (seed) => withChores(processPlanOf(seed)),
-  moves: (seed) => withMishap(withChores(movePlanOf(seed))),
+  processes: (seed) => withAdminCalls(processPlanOf(seed)),
+  moves: (seed) => withMishap(withAdminCalls(movePlanOf(seed))),
 }
 
 export type WorldKind = keyof typeof PLANS

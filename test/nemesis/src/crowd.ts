@@ -47,7 +47,7 @@ export class Crowd {
 
   #newUsers(): Users {
     const { now, report, complain } = this.#options
-    return new Users({ now, report, complain })
+    return new Users({ now, report, reportError: complain })
   }
 
   /** The users of this round, with their calls. */
@@ -129,7 +129,7 @@ export class Crowd {
   async look(session: SessionName, region: RegionName, read: Level): Promise<void> {
     const door = this.#settledDoor(region, await this.client(region))
     const n = ++this.#n
-    await this.#users.look(
+    await this.#users.read(
       session,
       { do: 'get', at: 0, n, client: REPORTER, region, slot: -1, read, timeoutMs: 4_000 },
       door,
@@ -183,7 +183,7 @@ const doorTo = (
   api: Client,
   clock: Region['clock'],
   isClockWrong: () => boolean,
-  vouches: () => boolean,
+  isSameProcess: () => boolean,
 ): CallTarget => ({
   region,
   incarnation,
@@ -195,7 +195,7 @@ const doorTo = (
     return isClockWrong()
   },
   api,
-  vouches,
+  isSameProcess,
 })
 
 const drawStep = (client: string, n: number, plan: UserPlan, random: Prng, region: string): OperationStep => {

@@ -1,4 +1,4 @@
-import type { Loss, Trouble } from '@sojourn/sim'
+import type { FaultWindow, Loss } from '@sojourn/sim'
 import { newSignal, pause } from './pause.js'
 import type { Region } from './region.js'
 import { type FaultKind, type FaultStep, showStep, USERS } from './schedule.js'
@@ -12,9 +12,9 @@ export interface FaultsHost {
   readonly region: (name: string) => Region
   readonly wires: Wires
   readonly watch: Watch
-  /** The losses and troubles of the run so far. */
+  /** The losses and fault windows of the run so far. */
   readonly losses: Loss[]
-  readonly troubles: Trouble[]
+  readonly faultWindows: FaultWindow[]
   /** The kinds of faults that are impossible here, with the reasons. */
   readonly missing: ReadonlyMap<FaultKind, string>
   report(what: string): void
@@ -74,7 +74,7 @@ export class Faults {
   }
 
   #inject(step: FaultStep): void {
-    const { now, missing, watch, troubles } = this.#host
+    const { now, missing, watch, faultWindows } = this.#host
     const region = this.#host.region(step.region)
     const why = missing.get(step.fault) ?? this.#whyNot(step, region, watch)
     if (why !== undefined) {
@@ -84,17 +84,17 @@ export class Faults {
     this.#tally.injected.set(step.fault, (this.#tally.injected.get(step.fault) ?? 0) + 1)
     this.#host.report(`*** ${showStep({ ...step, at: now() })}`)
     const ways = (step.ways ?? []).filter((way) => !way.split('>').includes(USERS))
-    const trouble = {
+    const faultWindow = {
       region: step.ways === undefined ? step.region : undefined,
       ways,
       from: now(),
       until: Number.POSITIVE_INFINITY,
     }
-    troubles.push(trouble)
+    faultWindows.push(faultWindow)
     const done = this.#apply(step, region)
       .catch((error: unknown) => this.#host.failed(error))
       .finally(() => {
-        trouble.until = now()
+        faultWindow.until = now()
         this.#active.delete(step)
         this.#host.report(`*** over: ${step.fault} ${step.ways?.join(' ') ?? step.region}`)
       })

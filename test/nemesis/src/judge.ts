@@ -25,10 +25,10 @@ export type Round = Pick<
   | 'operations'
   | 'sessions'
   | 'losses'
-  | 'troubles'
+  | 'faultWindows'
   | 'incarnations'
   | 'samples'
-  | 'complaints'
+  | 'unexpectedErrors'
   | 'unsettled'
   | 'clocksStepped'
 > & {

@@ -1,4 +1,4 @@
-import type { Trouble } from '@sojourn/sim'
+import type { FaultWindow } from '@sojourn/sim'
 import type { RegionName } from './schedule.js'
 
 /** Detects that the machine itself is overloaded, which is not a fault of the product. */
@@ -7,18 +7,18 @@ const EVERY_MS = 50
 /** After a longer delay, all processes may have been affected. */
 const LATE_MS = 200
 
-/** Records delays of this process as troubles of every region. Returns a function that ends it. */
+/** Records delays of this process as faults of every region. Returns a function that ends it. */
 export const watchMachine = (
   regions: readonly RegionName[],
   now: () => number,
-  troubles: Trouble[],
+  faultWindows: FaultWindow[],
 ): { readonly stop: () => void; readonly worstMs: () => number } => {
   let last = now()
   let worst = 0
   const timer = setInterval(() => {
     const at = now()
     const late = at - last - EVERY_MS
-    if (late > LATE_MS) for (const region of regions) troubles.push({ region, ways: [], from: last, until: at })
+    if (late > LATE_MS) for (const region of regions) faultWindows.push({ region, ways: [], from: last, until: at })
     worst = Math.max(worst, late)
     last = at
   }, EVERY_MS)

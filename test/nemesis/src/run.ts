@@ -1,6 +1,6 @@
 import { createWriteStream, mkdirSync, mkdtempSync, rmSync, type WriteStream, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type Loss, Prng, type Trouble, type Violation } from '@sojourn/sim'
+import { type FaultWindow, type Loss, Prng, type Violation } from '@sojourn/sim'
 import { Archive, common } from './archive.js'
 import { bugEnv } from './bugs.js'
 import { Crowd } from './crowd.js'
@@ -68,7 +68,7 @@ export class Run {
   readonly #log: WriteStream
   readonly #start = performance.now()
   readonly #losses: Loss[] = []
-  readonly #troubles: Trouble[] = []
+  readonly #faultWindows: FaultWindow[] = []
   #complaints: string[] = []
   readonly #archive = new Archive()
   readonly #regions: readonly Region[]
@@ -119,7 +119,7 @@ export class Run {
         }),
     )
     this.#watch = new Watch(this.#regions, this.#now, this.#losses)
-    this.#machine = watchMachine(REGIONS, this.#now, this.#troubles)
+    this.#machine = watchMachine(REGIONS, this.#now, this.#faultWindows)
     const why = this.#region(smallRegionOf(options.seed)).directory.mount()
     if (why) this.missing.set('fill', `no small file system can be mounted: ${why}`)
   }
@@ -197,7 +197,7 @@ export class Run {
         wires: this.#wires!,
         watch: this.#watch,
         losses: this.#losses,
-        troubles: this.#troubles,
+        faultWindows: this.#faultWindows,
         missing: this.missing,
         report: (what) => this.#report(what),
         failed: (error) => this.#complain(`the nemesis failed: ${error instanceof Error ? error.stack : error}`),
@@ -251,10 +251,10 @@ export class Run {
       operations: users.operations,
       sessions: users.sessions,
       losses: this.#losses.slice(lossesBefore),
-      troubles: this.#troubles,
+      faultWindows: this.#faultWindows,
       incarnations: this.#watch.incarnations,
       samples: this.#watch.samples,
-      complaints: this.#complaints,
+      unexpectedErrors: this.#complaints,
       unsettled: settled.unsettled,
       settled: settled.states,
       clocksStepped: faults.clocksStepped,

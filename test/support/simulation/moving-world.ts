@@ -98,7 +98,7 @@ export class MovingWorld {
       ...{ clock, shared, movedFrom: shared, random: this.random.fork(`process ${this.#starts++}`) },
       transport: { ...direct, dial: (url, ...more) => direct.dial(this.#balanced(url), ...more) },
       processes: {
-        listen: simulatedSockets({ clock, ports: { transport: direct } }, { burn() {} }),
+        listen: simulatedSockets({ clock, ports: { transport: direct } }, { onSend() {} }),
         dial: (url, handler, { connectTimeoutMs }) => network.dial(host, url, handler, connectTimeoutMs),
       },
     }

@@ -75,7 +75,7 @@ export class VirtualProcesses {
     const process = new Process({ name, time, clock, network: this.#network, disk: this.disks[0]! }, random)
     const { transport } = process.ports
     const sockets: ProcessSockets = {
-      listen: simulatedSockets(process, { burn() {} }),
+      listen: simulatedSockets(process, { onSend() {} }),
       dial: (url, handler, { connectTimeoutMs, maxFrameBytes }) =>
         transport.dial(url, handler, { connectTimeoutMs, maxFrameBytes, maxHandshakes: 9, maxHandshakesPerAddress: 9 }),
     }

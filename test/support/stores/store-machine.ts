@@ -116,7 +116,7 @@ export class StoreMachine {
     if (store === undefined || !process.isAlive()) return false
     this.#store = store
     this.#rekey = sealed && new Rekey(sealed.encryption!, store, process.ports.clock)
-    process.defuse()
+    process.cancelCrash()
     return true
   }
 

@@ -3,12 +3,12 @@
  * effect of each edit is recorded, so that checkers/arrays.ts can test how concurrent edits merge.
  */
 import type { ReplaceOptions, Session, SessionApi, UpdateOptions } from '@sojourn/core/internal'
-import type { ArrayDeed, ListElement, Operation, SessionData } from '../world/history.js'
+import type { ArrayEffect, ListElement, Operation, SessionData } from '../world/history.js'
 import type { ArrayEdit, OperationStep } from '../world/plan.js'
 
 type Draft = { list: { id: string; note?: string; count: number }[]; [register: string]: unknown }
 
-const DECLARED = { merge: ['/list'] }
+const MERGE_OPTION = { merge: ['/list'] }
 /** These edits would replace the whole array unless the call lists it in `merge`. */
 const ONLY_IN_MERGE: readonly ArrayEdit[] = ['splice', 'sort', 'reverse']
 
@@ -51,14 +51,14 @@ const record = (draft: Draft, op: Operation, edit: ArrayEdit, isDeclared: boolea
     const old = before.get(id)
     return old !== undefined && (old.note !== note || old.count !== count)
   })
-  const deed: ArrayDeed = {
+  const effect: ArrayEffect = {
     read: [...before.keys()],
     inserted: [...after].filter((id) => !before.has(id)),
     removed: [...before.keys()].filter((id) => !after.has(id)),
     changed: changed && before.get(changed.id),
     isDeclared,
   }
-  op.array!.attempts.push(deed)
+  op.array!.attempts.push(effect)
 }
 
 /**
@@ -72,7 +72,7 @@ export const editArray = (
   id: string,
   base: SessionData | undefined,
   options: UpdateOptions,
-  found: () => void,
+  onDraftRead: () => void,
 ): Promise<Session<SessionData>> => {
   const { edit } = op.array!
   const isDeclared = step.isDeclared === true || ONLY_IN_MERGE.includes(edit)
@@ -80,13 +80,13 @@ export const editArray = (
     return api.update<Draft>(
       id,
       (draft) => {
-        found()
+        onDraftRead()
         record(draft, op, edit, isDeclared)
       },
-      { ...options, ...(isDeclared && DECLARED) },
+      { ...options, ...(isDeclared && MERGE_OPTION) },
     )
   const next = structuredClone(base) as Draft
   record(next, op, edit, true)
-  const saving: ReplaceOptions = { ...options, base, ...DECLARED, counters: ['/list/*/count'] }
+  const saving: ReplaceOptions = { ...options, base, ...MERGE_OPTION, counters: ['/list/*/count'] }
   return api.replace<SessionData>(id, next, saving)
 }

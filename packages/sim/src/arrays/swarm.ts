@@ -17,7 +17,7 @@ import {
 const FIRST_STEP = 50_001
 /** The slot of the first session that lives through an upgrade. */
 const FIRST_SLOT = 300
-const FIRST_OF_FAILOVER = 60_001
+const FIRST_FAILOVER_STEP = 60_001
 const FAILOVER_SLOT = 310
 const FAILOVER_MS = 6_000
 
@@ -29,7 +29,7 @@ export const withArrays = (plan: Plan): Plan => {
   const held = random.chance(0.3) && !plan.faults.includes('membership') ? drawHeld(random, plan) : []
   const upgrades = held.flatMap((region) => drawUpgrades(random, plan, region))
   const failover = random.chance(0.3) ? drawFailover(random, plan) : []
-  const edits = new Edits(random, calls)
+  const edits = new EditGenerator(random, calls)
   const added = [
     ...Array.from({ length: random.int(4, 12) }, () => edits.burst(random.pick(calls))).flat(),
     ...(upgrades.length > 0 ? edits.around(upgrades) : []),
@@ -56,7 +56,7 @@ const drawUpgrades = (random: Prng, { endsAt, processes }: Plan, region: string)
 
 /** A user changes a field several times in a region that is cut off, and later once in another region. */
 const drawFailover = (random: Prng, { regions, wires, processes, endsAt }: Plan): Step[] => {
-  let n = FIRST_OF_FAILOVER
+  let n = FIRST_FAILOVER_STEP
   const [from, to] = random.shuffled(regions) as [string, string]
   const at = random.between(3_000, endsAt - 2 * FAILOVER_MS)
   const call = (kind: OperationStep['do'], region: string, afterMs: number): OperationStep => ({
@@ -76,7 +76,7 @@ const drawFailover = (random: Prng, { regions, wires, processes, endsAt }: Plan)
   ]
 }
 
-class Edits {
+class EditGenerator {
   readonly #random: Prng
   /** The other calls of the plan, whose users, regions and sessions the edits share. */
   readonly #calls: readonly OperationStep[]
@@ -87,8 +87,8 @@ class Edits {
     this.#random = random
     this.#calls = calls
     // Omits some edits in some plans: after a reordering the order cannot be checked, nor insertions after `clear`.
-    const left = [...(random.chance(0.5) ? ['sort', 'reverse'] : []), ...(random.chance(0.7) ? ['clear'] : [])]
-    this.#kinds = ARRAY_EDITS.filter((edit) => !left.includes(edit) && random.chance(0.8))
+    const omitted = [...(random.chance(0.5) ? ['sort', 'reverse'] : []), ...(random.chance(0.7) ? ['clear'] : [])]
+    this.#kinds = ARRAY_EDITS.filter((edit) => !omitted.includes(edit) && random.chance(0.8))
   }
 
   #step(slot: number, at: number, more: Partial<OperationStep> = {}): OperationStep {

@@ -30,7 +30,7 @@ const fault = (at: number, region: string, kind: FaultStep['fault'], ms: number,
   ...more,
 })
 
-const alone = ({ regions }: Plan, region: string): Step =>
+const isolate = ({ regions }: Plan, region: string): Step =>
   fault(2_000, region, 'partition', 15_000, { ways: waysBetween([region], regions), reset: true })
 
 const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at))
@@ -49,7 +49,7 @@ const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
   'serve-before-catching-up': missedEnd,
   'ask-only-who-is-linked': missedEnd,
   'count-an-ack-twice': (plan, last) => [
-    alone(plan, last),
+    isolate(plan, last),
     ...times(8, (at) => call(3_000 + 200 * at, 'ap', 'add', EVERYWHERE)),
     call(6_000, last, 'get'),
   ],
@@ -58,7 +58,7 @@ const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
     fault(2_000, 'ap', 'partition', 5_000, { ways: waysBetween(['ap'], plan.regions) }),
     call(2_010, 'eu', 'end', { write: 'majority', timeoutMs: 5_000 }),
     call(2_700, 'ap', 'get', { read: 'majority', timeoutMs: 5_000 }),
-    { ...alone(plan, 'ap'), at: 2_800 },
+    { ...isolate(plan, 'ap'), at: 2_800 },
   ],
   // eu receives the end from ap but does not relay it, because ap seems to be linked with the last region.
   'claim-without-needs': (_, last) => [
@@ -68,7 +68,7 @@ const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
     call(3_500, last, 'get'),
   ],
   'drop-the-journal-before-its-rows': (plan) => [
-    alone(plan, 'ap'),
+    isolate(plan, 'ap'),
     ...times(300, (at) => call(2_100 + 50 * at, 'ap', 'add')),
     ...times(20, (at) => fault(2_500 + 700 * at, 'ap', 'crash-in-call', 100, { amount: 1 + ((plan.seed + at) % 20) })),
   ],

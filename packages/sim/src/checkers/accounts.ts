@@ -16,28 +16,34 @@ export const accounts: Checker = function* (history) {
     const { step, device, from, until, code } = call
     if (device === undefined) continue
     const isSettled = from >= moves.settledAt && unsettled === undefined
-    const what = `${step.call} of ${device.name} in ${step.region} at ${from.toFixed(0)} ms`
-    if (until !== undefined && code === undefined) yield* wrongAnswers(history, call, device, isSettled, what)
-    else if (isSettled) yield violation('MOVE-6', `${what} came to ${code ?? 'nothing'}, after all had settled`)
+    const description = `${step.call} of ${device.name} in ${step.region} at ${from.toFixed(0)} ms`
+    if (until !== undefined && code === undefined) yield* wrongAnswers(history, call, device, isSettled, description)
+    else if (isSettled) yield violation('MOVE-6', `${description} came to ${code ?? 'nothing'}, after all had settled`)
   }
 }
 
-const wrongAnswers = function* (history: History, call: AccountCall, device: Device, isSettled: boolean, what: string) {
+const wrongAnswers = function* (
+  history: History,
+  call: AccountCall,
+  device: Device,
+  isSettled: boolean,
+  description: string,
+) {
   const { step, count, wanted, from, until } = call
   const cutoffs = history.moves!.accountCalls.filter(
     (each) => each.step.call === 'cutoff' && each.step.subject === device.subject && each.from <= until!,
   )
   if (count === undefined) {
-    const mayBeOver =
+    const mayHaveEnded =
       cutoffs.some((each) => (each.until ?? until!) + 2 * history.maxClockErrorMs >= device.from || each.code) ||
       history.options?.maxPerSubject !== undefined ||
       until! - device.from > ACCOUNT_MS - 2 * history.maxClockErrorMs
-    if (!mayBeOver && (step.call === 'read' || step.region === device.region))
-      yield violation('MOVE-6', `${what} finds no session`)
+    if (!mayHaveEnded && (step.call === 'read' || step.region === device.region))
+      yield violation('MOVE-6', `${description} finds no session`)
     return
   }
   if (step.call === 'read' && count < wanted!)
-    yield violation('MOVE-6', `${what} shows the count ${count}, and its position is that of ${wanted}`)
+    yield violation('MOVE-6', `${description} shows the count ${count}, and its position is that of ${wanted}`)
   const cutoff = cutoffs.find(
     (each) =>
       each.until! < from &&
@@ -48,6 +54,6 @@ const wrongAnswers = function* (history: History, call: AccountCall, device: Dev
   if (cutoff)
     yield violation(
       'CUT-1',
-      `${what} shows a login of ${device.until.toFixed(0)} ms, which ${cutoff.step.region} has ended at ${cutoff.until!.toFixed(0)} ms`,
+      `${description} shows a login of ${device.until.toFixed(0)} ms, which ${cutoff.step.region} has ended at ${cutoff.until!.toFixed(0)} ms`,
     )
 }

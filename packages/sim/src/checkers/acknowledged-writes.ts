@@ -2,7 +2,15 @@
  * Checks that no acknowledged write is lost [KEEP-1]. After the regions have settled, each must show every write,
  * unless the simulated faults destroyed all the copies that the write's consistency level required.
  */
-import { deedsOf, faultsOf, isKept, mayBePurged, mustRemain, possibleBy, violation } from '../world/expectations.js'
+import {
+  faultsOf,
+  isApplied,
+  mayBePurged,
+  mustRemain,
+  possibleWrites,
+  sessionLogOf,
+  violation,
+} from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
 
 export const acknowledgedWrites: Checker = function* (history) {
@@ -10,45 +18,45 @@ export const acknowledgedWrites: Checker = function* (history) {
     for (const session of history.sessions) {
       const seen = sessions.get(session.name)
       if (seen === undefined) continue
-      const deeds = deedsOf(history, session)
-      const kept = deeds.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
-      for (const { kind, what } of faultsOf(deeds, seen.data, kept, possibleBy(deeds)))
+      const log = sessionLogOf(history, session)
+      const kept = log.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
+      for (const { kind, what } of faultsOf(log, seen.data, kept, possibleWrites(log)))
         if (kind === 'lost') yield violation('KEEP-1', `in ${region}, at the end, ${what}`)
     }
-  yield* absences(history)
+  yield* missingSessions(history)
 }
 
 /** Reports sessions that are missing although they were created, and can neither have ended nor expired. */
-const absences: Checker = function* (history) {
+const missingSessions: Checker = function* (history) {
   for (const { region, sessions, wall } of history.settled ?? [])
     for (const session of history.sessions) {
       if (sessions.has(session.name)) continue
-      const deeds = deedsOf(history, session)
-      if (deeds.endsBegun(Number.POSITIVE_INFINITY).length > 0) continue
+      const log = sessionLogOf(history, session)
+      if (log.endsBegun(Number.POSITIVE_INFINITY).length > 0) continue
       // Processes read by the id that the user has. That id may be invalid after a rotation that was not answered, or
       // that [KEEP-1] allows to be lost.
-      const isUnsure = (op: Operation) => op.outcome === 'crashed' || (isKept(op) && !mustRemain(history, op))
-      if (history.openings && deeds.all.some((op) => op.kind === 'rotate' && isUnsure(op))) continue
+      const isUnsure = (op: Operation) => op.outcome === 'crashed' || (isApplied(op) && !mustRemain(history, op))
+      if (history.openings && log.all.some((op) => op.kind === 'rotate' && isUnsure(op))) continue
       // A renewal by a clock that was hours behind may have expired at once.
-      if (deeds.all.some(({ hadWrongClock }) => hadWrongClock)) continue
-      const alive = deeds.all.find(
+      if (log.all.some(({ hadWrongClock }) => hadWrongClock)) continue
+      const proofOfLife = log.all.find(
         (op) =>
           op.seen &&
           mustRemain(history, op) &&
           op.kind !== 'get' &&
           wall < op.seen.expiresAt - 2 * history.maxClockErrorMs &&
           // Of concurrent renewals, the one whose clock is ahead wins, and its deadline may be earlier.
-          deeds.all.every(
+          log.all.every(
             (other) =>
               !other.seen ||
               other.seen.expiresAt > wall + 2 * history.maxClockErrorMs ||
               (other.returnedAt ?? Number.POSITIVE_INFINITY) + 2 * history.maxClockErrorMs <= op.invokedAt,
           ),
       )
-      if (alive)
+      if (proofOfLife)
         yield violation(
           'KEEP-1',
-          `in ${region}, at the end, ${session.name} is missing, which ${alive.kind} in ${alive.region} had live until ${alive.seen!.expiresAt}; it is ${wall}`,
+          `in ${region}, at the end, ${session.name} is missing, which ${proofOfLife.kind} in ${proofOfLife.region} had live until ${proofOfLife.seen!.expiresAt}; it is ${wall}`,
         )
     }
 }

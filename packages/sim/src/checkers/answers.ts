@@ -2,12 +2,13 @@
  * Checks that every answer of a client is one that the server gave to the same call [NET-1]. It matches each client
  * call with the replica calls that the server recorded, by session, time and written data.
  */
+
+import { canonicalText } from '../world/canonical-text.js'
 import { violation } from '../world/expectations.js'
-import type { Checker, Operation, Service } from '../world/history.js'
-import { shownOf } from '../world/shown.js'
+import type { Checker, Operation, ServedCall } from '../world/history.js'
 
 /** The replica calls that each kind of client call may cause. */
-const BECOMES: { readonly [kind: string]: readonly string[] } = {
+const REPLICA_CALLS: { readonly [kind: string]: readonly string[] } = {
   create: ['create'],
   get: ['get'],
   set: ['replace'],
@@ -21,23 +22,28 @@ const BECOMES: { readonly [kind: string]: readonly string[] } = {
 }
 
 /** Protocol errors, which must never occur between our own client and server. */
-const FAULTS: ReadonlySet<string> = new Set(['FRAME_UNEXPECTED', 'FRAME_INVALID', 'LINK_VERSION', 'TOKEN_REFUSED'])
+const PROTOCOL_ERRORS: ReadonlySet<string> = new Set([
+  'FRAME_UNEXPECTED',
+  'FRAME_INVALID',
+  'LINK_VERSION',
+  'TOKEN_REFUSED',
+])
 
 export const answers: Checker = function* ({ operations, clients }) {
   if (clients === undefined) return
-  const byPlace = new Map<string, Service[]>()
-  for (const service of clients.services) {
-    const place = placeOf(service.region, service.incarnation, service.id)
-    byPlace.set(place, [...(byPlace.get(place) ?? []), service])
+  const servedByKey = new Map<string, ServedCall[]>()
+  for (const servedCall of clients.servedCalls) {
+    const key = lookupKey(servedCall.region, servedCall.incarnation, servedCall.id)
+    servedByKey.set(key, [...(servedByKey.get(key) ?? []), servedCall])
   }
   for (const op of operations) {
     if (op.app === undefined) continue
-    if (op.code !== undefined && FAULTS.has(op.code))
+    if (op.code !== undefined && PROTOCOL_ERRORS.has(op.code))
       yield violation('NET-1', `${op.kind} of ${op.app} at ${op.invokedAt.toFixed(0)} ms came to ${op.code}`)
     if (op.seen === undefined || op.isCached) continue
-    const shown = shownOf(op.seen)
-    const given = byPlace.get(placeOf(op.region, op.incarnation, op.usedId ?? op.madeId)) ?? []
-    if (!given.some((service) => isAnswerTo(service, op) && service.shown === shown))
+    const shown = canonicalText(op.seen)
+    const candidates = servedByKey.get(lookupKey(op.region, op.incarnation, op.usedId ?? op.madeId)) ?? []
+    if (!candidates.some((servedCall) => isAnswerTo(servedCall, op) && servedCall.shown === shown))
       yield violation(
         'NET-1',
         `${op.kind} ${op.session.name} of ${op.app} at ${op.invokedAt.toFixed(0)} ms shows ${shown}, which ${op.region} did not answer`,
@@ -45,11 +51,11 @@ export const answers: Checker = function* ({ operations, clients }) {
   }
 }
 
-const placeOf = (region: string, incarnation: number, id: string | undefined): string =>
+const lookupKey = (region: string, incarnation: number, id: string | undefined): string =>
   `${region} ${incarnation} ${id}`
 
-const isAnswerTo = ({ kind, n, until }: Service, op: Operation): boolean =>
-  BECOMES[op.kind]!.includes(kind) &&
+const isAnswerTo = ({ kind, n, until }: ServedCall, op: Operation): boolean =>
+  REPLICA_CALLS[op.kind]!.includes(kind) &&
   until !== undefined &&
   until >= op.invokedAt &&
   until <= op.returnedAt! &&

@@ -3,8 +3,8 @@
  * removed [LIST-2], and elements are neither duplicated nor lose their changes [LIST-3]. Every element has a unique id,
  * so each observed array can be compared with the recorded edits.
  */
-import { deedsOf, isKept, isLostBetween, violation } from '../world/expectations.js'
-import type { ArrayDeed, Checker, History, ListElement, Operation, SessionName, Violation } from '../world/history.js'
+import { isApplied, isLostBetween, sessionLogOf, violation } from '../world/expectations.js'
+import type { ArrayEffect, Checker, History, ListElement, Operation, SessionName, Violation } from '../world/history.js'
 import { isInNewFormat } from './formats.js'
 import { type ObservedData, viewsOf } from './views.js'
 
@@ -16,12 +16,15 @@ interface ArrayView extends Pick<ObservedData, 'kept' | 'possible'> {
 }
 
 export const arrays: Checker = function* (history) {
-  const merging = new Set(history.sessions.filter((session) => merges(history, session)))
+  const merging = new Set(history.sessions.filter((session) => alwaysMerges(history, session)))
   for (const { where, session, data, kept, possible } of viewsOf(history)) {
     const { list } = data
     if (list === undefined) continue
     const view = { list, possible, kept: kept.filter((op) => isEdit(op) && isInNewFormat(history, op)) }
-    for (const { rule, what } of [...strays(view), ...(merging.has(session) ? mergeFaults(history, view) : [])])
+    for (const { rule, what } of [
+      ...inventedElements(view),
+      ...(merging.has(session) ? mergeFaults(history, view) : []),
+    ])
       yield violation(rule, `${where} has [${list.map(({ id }) => id).join(' ')}]: ${what}`)
   }
 }
@@ -32,9 +35,9 @@ const isEdit = ({ kind, array }: Operation): boolean => kind === 'array' && arra
  * Returns true if no edit can be concurrent with a write of the whole array. Older formats and clients make such
  * writes, and they do not merge.
  */
-const merges = (history: History, session: SessionName): boolean => {
+const alwaysMerges = (history: History, session: SessionName): boolean => {
   if (history.clients?.speaksOld) return false
-  const edits = deedsOf(history, session).writes.filter((op) => isEdit(op) && op.outcome !== 'absent')
+  const edits = sessionLogOf(history, session).writes.filter((op) => isEdit(op) && op.outcome !== 'absent')
   const isEverywhere = (whole: Operation, edit: Operation) =>
     whole.outcome === 'ok' &&
     whole.need === whole.members &&
@@ -45,9 +48,9 @@ const merges = (history: History, session: SessionName): boolean => {
 }
 
 /** A draft function may run several times. If the call was answered, the last run counts. */
-const attemptsOf = (op: Operation): readonly ArrayDeed[] => {
+const attemptsOf = (op: Operation): readonly ArrayEffect[] => {
   const attempts = op.array?.attempts ?? []
-  return isKept(op) ? attempts.slice(-1) : attempts
+  return isApplied(op) ? attempts.slice(-1) : attempts
 }
 
 const madeBy = (op: Operation, edit: string, id: string): boolean =>
@@ -55,11 +58,13 @@ const madeBy = (op: Operation, edit: string, id: string): boolean =>
 
 /** True if another write may have replaced the element as one value. */
 const isRewritten = ({ possible }: ArrayView, id: string, besides?: Operation): boolean =>
-  possible.some((op) => op !== besides && attemptsOf(op).some((deed) => deed.changed?.id === id && !deed.isDeclared))
+  possible.some(
+    (op) => op !== besides && attemptsOf(op).some((effect) => effect.changed?.id === id && !effect.isDeclared),
+  )
 
 /** Reports duplicate elements, and elements or values that nobody wrote. These rules hold in every storage format. */
-const strays = function* ({ list, possible }: ArrayView): Iterable<Violation> {
-  const inserted = new Set(possible.flatMap(attemptsOf).flatMap((deed) => deed.inserted))
+const inventedElements = function* ({ list, possible }: ArrayView): Iterable<Violation> {
+  const inserted = new Set(possible.flatMap(attemptsOf).flatMap((effect) => effect.inserted))
   for (const [at, { id, note, count }] of list.entries()) {
     if (list.findIndex((each) => each.id === id) < at) yield violation('LIST-3', `${id} appears twice`)
     if (!inserted.has(id)) yield violation('LIST-1', `nobody inserted ${id}`)
@@ -71,7 +76,7 @@ const strays = function* ({ list, possible }: ArrayView): Iterable<Violation> {
 }
 
 /** Returns true if the region that made a write still held all the data that its caller had read. */
-const isGrounded = (history: History, op: Operation): boolean => {
+const hadItsBase = (history: History, op: Operation): boolean => {
   const base = op.array!.base ?? op
   if (op.foundElsewhere || base.region !== op.region) return false
   if (base === op && op.app === undefined && op.process === undefined) return true
@@ -81,14 +86,14 @@ const isGrounded = (history: History, op: Operation): boolean => {
 const mergeFaults = function* (history: History, view: ArrayView): Iterable<Violation> {
   const { list, kept, possible } = view
   const shown = new Map(list.map((element) => [element.id, element]))
-  const removed = new Set(possible.flatMap(attemptsOf).flatMap((deed) => deed.removed))
-  const grounded = kept.filter((op) => isGrounded(history, op))
+  const removed = new Set(possible.flatMap(attemptsOf).flatMap((effect) => effect.removed))
+  const withBase = kept.filter((op) => hadItsBase(history, op))
   // Replacing the array drops concurrent insertions.
   const isReplaced = possible.some(({ array }) => array?.edit === 'clear')
   for (const op of isReplaced ? [] : [...possible.filter(({ kind }) => kind === 'create'), ...kept])
     for (const id of attemptsOf(op)[0]!.inserted)
       if (!shown.has(id) && !removed.has(id)) yield violation('LIST-1', `${id} is missing, which nobody removed`)
-  for (const op of grounded) {
+  for (const op of withBase) {
     const { removed: gone, changed } = attemptsOf(op)[0]!
     for (const id of gone) if (shown.has(id)) yield violation('LIST-2', `${id} is back, which step ${op.n} removed`)
     const now = changed && shown.get(changed.id)
@@ -98,25 +103,25 @@ const mergeFaults = function* (history: History, view: ArrayView): Iterable<Viol
   for (const { id, count } of list) {
     // A draft assigns the number, which may replace concurrent increments.
     if (possible.some((op) => madeBy(op, 'count', id) && !op.array!.base) || isRewritten(view, id)) continue
-    const least = grounded.filter((op) => madeBy(op, 'count', id)).length
+    const least = withBase.filter((op) => madeBy(op, 'count', id)).length
     if (count < least) yield violation('LIST-3', `${id} has the count ${count} after ${least} increments`)
   }
-  if (!possible.some(({ array }) => array?.edit === 'sort' || array?.edit === 'reverse')) yield* disorders(view)
+  if (!possible.some(({ array }) => array?.edit === 'sort' || array?.edit === 'reverse')) yield* orderFaults(view)
 }
 
 /**
  * Checks that the elements of one write keep their order, and that only a writer that read them inserts between them.
  */
-const disorders = function* ({ list, possible }: ArrayView): Iterable<Violation> {
-  const deeds = possible.flatMap(attemptsOf)
+const orderFaults = function* ({ list, possible }: ArrayView): Iterable<Violation> {
+  const effects = possible.flatMap(attemptsOf)
   const ids = list.map(({ id }) => id)
-  for (const { inserted } of deeds) {
-    const places = inserted.map((id) => ids.indexOf(id)).filter((at) => at >= 0)
-    if (places.some((at, index) => at < (places[index - 1] ?? 0)))
+  for (const { inserted } of effects) {
+    const positions = inserted.map((id) => ids.indexOf(id)).filter((at) => at >= 0)
+    if (positions.some((at, index) => at < (positions[index - 1] ?? 0)))
       yield violation('LIST-1', `${inserted.join(' ')} have changed their order`)
     const hasRead = (id: string) =>
-      deeds.some((deed) => deed.inserted.includes(id) && deed.read.some((each) => inserted.includes(each)))
-    const stranger = ids.slice(places[0], places.at(-1) ?? 0).find((id) => !inserted.includes(id) && !hasRead(id))
-    if (stranger) yield violation('LIST-1', `${stranger} has come between ${inserted.join(' ')}`)
+      effects.some((effect) => effect.inserted.includes(id) && effect.read.some((each) => inserted.includes(each)))
+    const intruder = ids.slice(positions[0], positions.at(-1) ?? 0).find((id) => !inserted.includes(id) && !hasRead(id))
+    if (intruder) yield violation('LIST-1', `${intruder} has come between ${inserted.join(' ')}`)
   }
 }

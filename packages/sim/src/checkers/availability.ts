@@ -3,7 +3,7 @@
  * for a large enough set of regions without recent faults; if there is one, the failure is a violation.
  */
 import { violation } from '../world/expectations.js'
-import type { Checker, History, Operation, Trouble } from '../world/history.js'
+import type { Checker, FaultWindow, History, Operation } from '../world/history.js'
 
 /** The time that links and catch-ups may need after a repair. */
 const RECOVERY_MS = 30_000
@@ -12,33 +12,41 @@ const STALL_MS = 500
 /**
  * The number of network and disk delays allowed for an answer: a round trip with a disk write, repeated after a stall.
  */
-const STEPS = 8
+const MAX_DELAYS = 8
 
 /** Only calls that need at most a majority, and whose timeout is long enough, are checked. */
 export const availability: Checker = function* (history) {
   const { operations, usualDelayMs } = history
   for (const op of operations) {
     if (op.code !== 'QUORUM_UNMET' || op.need > Math.floor(op.members / 2) + 1) continue
-    if (op.timeoutMs < STALL_MS + STEPS * usualDelayMs) continue
-    const well = wellAround(op, history)
-    if (well.length >= op.need)
+    if (op.timeoutMs < STALL_MS + MAX_DELAYS * usualDelayMs) continue
+    const healthy = healthyRegionsFor(op, history)
+    if (healthy.length >= op.need)
       yield violation(
         'QUO-6',
-        `${op.kind} at ${op.level} in ${op.region} at ${op.invokedAt.toFixed(0)} ms was unmet, though all was well in and between ${well.join(', ')}`,
+        `${op.kind} at ${op.level} in ${op.region} at ${op.invokedAt.toFixed(0)} ms was unmet, though all was well in and between ${healthy.join(', ')}`,
       )
   }
 }
 
 /** Returns the largest set of regions, including that of the call, without recent faults in or between them. */
-const wellAround = (op: Operation, { troubles, incarnations }: History): readonly string[] => {
+const healthyRegionsFor = (op: Operation, { faultWindows, incarnations }: History): readonly string[] => {
   const until = op.returnedAt ?? Number.POSITIVE_INFINITY
-  const wrong = troubles.filter((trouble) => trouble.from <= until && trouble.until + RECOVERY_MS >= op.invokedAt)
+  const recentFaults = faultWindows.filter(
+    (faultWindow) => faultWindow.from <= until && faultWindow.until + RECOVERY_MS >= op.invokedAt,
+  )
   const open = incarnations.filter(({ at }) => at + RECOVERY_MS < op.invokedAt).map(({ region }) => region)
-  const candidates = [...new Set(open)].filter((region) => !wrong.some((trouble) => trouble.region === region))
+  const candidates = [...new Set(open)].filter(
+    (region) => !recentFaults.some((faultWindow) => faultWindow.region === region),
+  )
   if (!candidates.includes(op.region)) return []
   let best: readonly string[] = []
   for (const set of subsets(candidates))
-    if (set.includes(op.region) && set.length > best.length && !wrong.some((trouble) => isBetween(trouble, set)))
+    if (
+      set.includes(op.region) &&
+      set.length > best.length &&
+      !recentFaults.some((faultWindow) => isBetween(faultWindow, set))
+    )
       best = set
   return best
 }
@@ -46,5 +54,5 @@ const wellAround = (op: Operation, { troubles, incarnations }: History): readonl
 const subsets = (all: readonly string[]): string[][] =>
   Array.from({ length: 2 ** all.length }, (_, bits) => all.filter((_, index) => (bits >> index) & 1))
 
-const isBetween = ({ ways }: Trouble, set: readonly string[]): boolean =>
+const isBetween = ({ ways }: FaultWindow, set: readonly string[]): boolean =>
   ways.some((way) => way.split('>').every((end) => set.includes(end)))

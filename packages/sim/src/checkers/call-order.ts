@@ -3,11 +3,11 @@
  * replays each such batch on a sequential model, and compares the model's answers with the real ones.
  */
 import { isDeepStrictEqual } from 'node:util'
-import type { ErrandCall } from '../processes/plan.js'
+import type { BatchCall } from '../processes/plan.js'
 import { violation } from '../world/expectations.js'
-import type { Checker, Errand, ErrandReply, History, OptionsHistory, SessionData } from '../world/history.js'
+import type { Batch, BatchReply, Checker, History, OptionsHistory, SessionData } from '../world/history.js'
 
-interface Modelled {
+interface ModelSession {
   readonly data: SessionData
   readonly isLogin: boolean
   /** True after `elevate`, whose new id the other calls do not have. */
@@ -15,17 +15,17 @@ interface Modelled {
 }
 
 /** The modelled sessions, by number. An entry is undefined if the session has ended, or its creation was refused. */
-type Model = readonly (Modelled | undefined)[]
+type Model = readonly (ModelSession | undefined)[]
 
-const ABSENT: ErrandReply = { was: false }
+const ABSENT: BatchReply = { was: false }
 
 /**
  * Returns the model after one call, and the expected answer.
  * @param at the index of the call in its batch
  */
-const applied = (model: Model, call: ErrandCall, at: number): [Model, ErrandReply] => {
+const applyCall = (model: Model, call: BatchCall, at: number): [Model, BatchReply] => {
   if (call.do === 'endSubject') return [model.map((each) => (each?.isLogin ? undefined : each)), { was: true }]
-  const put = (next: Modelled | undefined, reply: ErrandReply = { data: next!.data }): [Model, ErrandReply] => [
+  const put = (next: ModelSession | undefined, reply: BatchReply = { data: next!.data }): [Model, BatchReply] => [
     Object.assign([...model], { [call.session]: next }),
     reply,
   ]
@@ -48,25 +48,24 @@ const applied = (model: Model, call: ErrandCall, at: number): [Model, ErrandRepl
   }
 }
 
-const shownIn = (model: Model, session: number): ErrandReply =>
-  model[session] ? { data: model[session].data } : ABSENT
+const shownIn = (model: Model, session: number): BatchReply => (model[session] ? { data: model[session].data } : ABSENT)
 
 /** Describes the first answer that no sequential caller would get. */
-const disorderIn = (errand: Errand, options: OptionsHistory, mayRepeat: boolean): string | undefined => {
-  const { step, replies, afterwards } = errand
+const firstMismatch = (batch: Batch, options: OptionsHistory, mayRepeat: boolean): string | undefined => {
+  const { step, replies, afterwards } = batch
   const limit = (options.refusesLogins && options.maxPerSubject) || Number.POSITIVE_INFINITY
   // Calls on different sessions do not wait for each other, so with too many logins, any of them may be refused.
   const hasTooMany = step.calls.filter((call) => call.do === 'login' || call.do === 'elevate').length > limit
-  const steps: [Model, ErrandReply][] = []
+  const steps: [Model, BatchReply][] = []
   for (const [at, call] of step.calls.entries()) {
     const model = steps.at(-1)?.[0] ?? []
-    steps.push(hasTooMany && 'code' in replies[at]! ? [model, replies[at]] : applied(model, call, at))
+    steps.push(hasTooMany && 'code' in replies[at]! ? [model, replies[at]] : applyCall(model, call, at))
   }
-  const differs = (what: string, reply: ErrandReply, allowed: readonly ErrandReply[]) =>
+  const differs = (what: string, reply: BatchReply, allowed: readonly BatchReply[]) =>
     allowed.some((each) => isDeepStrictEqual(each, reply))
       ? []
       : `${what} came to ${JSON.stringify(reply)}, not ${JSON.stringify(allowed[0])}`
-  const ofCalls = step.calls.flatMap((call, at) => {
+  const callMismatches = step.calls.flatMap((call, at) => {
     const [, expected] = steps[at]!
     if (call.do === 'endSubject') return []
     // [PROC-6] An end that is retried at the shard's next owner finds the session already ended.
@@ -80,27 +79,30 @@ const disorderIn = (errand: Errand, options: OptionsHistory, mayRepeat: boolean)
   })
   const [last] = steps.at(-1)!
   if (last.filter((each) => each?.isLogin).length > limit) return `more than ${limit} logins were accepted`
-  return [...ofCalls, ...afterwards.flatMap((reply, at) => differs(`session ${at}`, reply, [shownIn(last, at)]))][0]
+  return [
+    ...callMismatches,
+    ...afterwards.flatMap((reply, at) => differs(`session ${at}`, reply, [shownIn(last, at)])),
+  ][0]
 }
 
 /** Longer batches are skipped, because their sessions may have expired. */
-const MAX_ERRAND_MS = 30_000
+const MAX_BATCH_MS = 30_000
 
 /**
  * Returns false if a call failed, because it may then have applied at any time, or if the storage lost writes
  * meanwhile.
  */
-const isCertain = ({ losses }: History, { step, from, until, replies, afterwards }: Errand): boolean =>
-  until - from < MAX_ERRAND_MS &&
+const isCheckable = ({ losses }: History, { step, from, until, replies, afterwards }: Batch): boolean =>
+  until - from < MAX_BATCH_MS &&
   [...replies, ...afterwards].every((reply) => !('code' in reply) || reply.code === 'SUBJECT_LIMIT') &&
   !losses.some((loss) => loss.region === step.region && loss.at >= from && loss.from <= until)
 
 export const callOrder: Checker = function* (history) {
-  for (const errand of history.options?.errands ?? []) {
-    const { step, from, until } = errand
-    if (step.isCrowd || !isCertain(history, errand)) continue
+  for (const batch of history.options?.batches ?? []) {
+    const { step, from, until } = batch
+    if (step.isCrowd || !isCheckable(history, batch)) continue
     const hasNewOwner = history.openings!.some(({ region, at }) => region === step.region && at > from && at <= until)
-    const what = disorderIn(errand, history.options!, hasNewOwner)
+    const what = firstMismatch(batch, history.options!, hasNewOwner)
     if (what)
       yield violation(
         'NET-16',

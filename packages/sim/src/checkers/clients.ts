@@ -10,7 +10,7 @@ const LATE_MS = 20
 
 export const clientsServed: Checker = function* ({ operations, clients }) {
   if (clients === undefined) return
-  for (const what of clients.misunderstandings) yield violation('WIRE-4', `a connection was ended: ${what}`)
+  for (const what of clients.protocolErrors) yield violation('WIRE-4', `a connection was ended: ${what}`)
   for (const op of operations) {
     if (op.app === undefined || op.dueAt === undefined) continue
     const what = `${op.kind} of ${op.app} at ${op.invokedAt.toFixed(0)} ms`

@@ -7,8 +7,8 @@ import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 import { showData } from '../world/users.js'
 
-export const convergence: Checker = function* ({ settled, unsettled, operations, complaints }) {
-  for (const what of complaints) yield violation('CONV-5', `unexpected: ${what}`)
+export const convergence: Checker = function* ({ settled, unsettled, operations, unexpectedErrors }) {
+  for (const what of unexpectedErrors) yield violation('CONV-5', `unexpected: ${what}`)
   if (unsettled !== undefined) yield violation('CONV-5', `the healed regions do not agree: ${unsettled}`)
   const [first, ...others] = settled ?? []
   if (first === undefined) return
@@ -27,14 +27,14 @@ export const convergence: Checker = function* ({ settled, unsettled, operations,
     }
   }
   // If a creation or rotation was never answered, its session may exist although no user knows its id.
-  const unheard = operations.filter(
+  const unanswered = operations.filter(
     ({ kind, outcome }) => (kind === 'create' || kind === 'rotate') && outcome !== 'ok' && outcome !== 'absent',
   ).length
   for (const { region, unknownKeys } of settled ?? [])
-    if (unknownKeys.length > unheard)
+    if (unknownKeys.length > unanswered)
       yield violation(
         'CONV-5',
-        `${region} holds ${unknownKeys.length} sessions that nobody made, ${unheard} can be explained`,
+        `${region} holds ${unknownKeys.length} sessions that nobody made, ${unanswered} can be explained`,
       )
 }
 

@@ -2,11 +2,18 @@
  * Checks that a session is visible until its deadline and never after it [EXP-1], and that no deadline exceeds the
  * maximum lifetime [EXP-2]. The comparisons allow for the differences between the simulated clocks.
  */
-import { deedsOf, isSeenByQuorum, isSeenLocally, looks, observerOf, violation } from '../world/expectations.js'
+import {
+  answersWithData,
+  isSeenByQuorum,
+  isSeenLocally,
+  observerOf,
+  sessionLogOf,
+  violation,
+} from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
 export const expiry: Checker = function* (history) {
-  for (const { op, seen } of looks(history)) {
+  for (const { op, seen } of answersWithData(history)) {
     if (seen.expiresAt <= op.wallLow)
       yield violation(
         'EXP-1',
@@ -21,25 +28,25 @@ export const expiry: Checker = function* (history) {
   for (const { region, sessions, wall } of history.settled ?? [])
     for (const [name, seen] of sessions)
       if (seen.expiresAt <= wall - 1_000) yield violation('EXP-1', `${name} is listed in ${region} past its deadline`)
-  yield* goneEarly(history)
+  yield* expiredEarly(history)
 }
 
 /** Reports calls that found no session although it had neither ended nor reached its deadline. */
-const goneEarly: Checker = function* (history) {
+const expiredEarly: Checker = function* (history) {
   const { maxClockErrorMs } = history
   for (const session of history.sessions) {
-    const deeds = deedsOf(history, session)
+    const log = sessionLogOf(history, session)
     // A renewal by a clock that was hours behind may have expired at once.
-    if (deeds.all.some(({ hadWrongClock }) => hadWrongClock)) continue
-    for (const op of deeds.all) {
+    if (log.all.some(({ hadWrongClock }) => hadWrongClock)) continue
+    for (const op of log.all) {
       if (op.outcome !== 'absent' || op.kind === 'create' || op.kind === 'end') continue
-      if (deeds.endsBegun(op.returnedAt!, op.usedId).length > 0) continue
+      if (log.endsBegun(op.returnedAt!, op.usedId).length > 0) continue
       const observer = observerOf(op)
       // The rotation that created this id may not have arrived.
-      const maker = deeds.makerOf(op.usedId)
-      const isAsked = op.kind === 'get' && maker && isSeenByQuorum(history, observer, maker)
-      if (maker && !isAsked && !isSeenLocally(history, observer, maker)) continue
-      const known = deeds.all.filter(
+      const rotation = log.rotationThatCreated(op.usedId)
+      const isRotationInQuorum = op.kind === 'get' && rotation && isSeenByQuorum(history, observer, rotation)
+      if (rotation && !isRotationInQuorum && !isSeenLocally(history, observer, rotation)) continue
+      const known = log.all.filter(
         (other) =>
           // A read does not propagate its result to other regions, so it proves nothing about them.
           other.seen &&
@@ -49,7 +56,7 @@ const goneEarly: Checker = function* (history) {
       // Of two renewals, the later timestamp sets the deadline, and a clock that is behind gives an earlier timestamp.
       const least = Math.min(...known.map(({ seen }) => seen!.expiresAt))
       const last = known.reduce((max, { seen }) => Math.max(max, seen!.expiresAt), 0)
-      const others = deeds.all.filter(
+      const others = log.all.filter(
         (other) => other.seen && other.invokedAt <= op.returnedAt! && !known.includes(other),
       )
       const floor = Math.min(last, ...others.map(({ seen }) => seen!.expiresAt))

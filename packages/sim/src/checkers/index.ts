@@ -5,12 +5,12 @@
 import type { Checker } from '../world/history.js'
 import { accounts } from './accounts.js'
 import { acknowledgedWrites } from './acknowledged-writes.js'
+import { adminCalls } from './admin-calls.js'
 import { answers } from './answers.js'
 import { arrays } from './arrays.js'
 import { availability } from './availability.js'
 import { boundedness } from './boundedness.js'
 import { callOrder } from './call-order.js'
-import { chores } from './chores.js'
 import { clientsServed } from './clients.js'
 import { convergence } from './convergence.js'
 import { expiry } from './expiry.js'
@@ -32,7 +32,7 @@ import { uniqueness } from './uniqueness.js'
 
 /** The checkers share no code with the product, so that a bug cannot hide in both. */
 export const CHECKERS: readonly Checker[] = [
-  chores,
+  adminCalls,
   convergence,
   acknowledgedWrites,
   resurrection,

@@ -2,21 +2,21 @@
  * Checks that the later of two writes wins, and that it wins in all the fields that both have set [LATER-1]. Only
  * writes that are ordered despite clock errors, and made in the new storage format, are compared.
  */
-import { deedsOf, isKept, violation } from '../world/expectations.js'
+import { isApplied, sessionLogOf, violation } from '../world/expectations.js'
 import type { Checker, History, Operation } from '../world/history.js'
 import { isInNewFormat } from './formats.js'
 import { viewsOf } from './views.js'
 
 /** A margin for the hybrid logical clock, which may run ahead of the wall clock. */
-const COUNTED_MS = 100
+const LOGICAL_CLOCK_MARGIN_MS = 100
 
 export const laterWrites: Checker = function* (history) {
   const isNew = (op: Operation) => isInNewFormat(history, op)
   for (const { where, session, data, kept, possible } of viewsOf(history)) {
     if (data.left !== data.right && possible.every((op) => op.array?.edit !== 'pair' || isNew(op)))
       yield violation('LATER-1', `${where} has left ${data.left} and right ${data.right}, which every write sets alike`)
-    if (deedsOf(history, session).all.some(({ hadWrongClock }) => hadWrongClock)) continue
-    for (const shown of possible.filter((op) => op.field && data[op.field] === op.value && isKept(op))) {
+    if (sessionLogOf(history, session).all.some(({ hadWrongClock }) => hadWrongClock)) continue
+    for (const shown of possible.filter((op) => op.field && data[op.field] === op.value && isApplied(op))) {
       const later = kept.find((op) => op.field === shown.field && isLater(history, op, shown) && isNew(op))
       if (later)
         yield violation(
@@ -29,4 +29,4 @@ export const laterWrites: Checker = function* (history) {
 
 /** Returns true if `op` is later than `other` on every region's clock. */
 const isLater = ({ maxClockErrorMs }: History, op: Operation, other: Operation): boolean =>
-  op.invokedAt > other.returnedAt! + 2 * maxClockErrorMs + COUNTED_MS
+  op.invokedAt > other.returnedAt! + 2 * maxClockErrorMs + LOGICAL_CLOCK_MARGIN_MS

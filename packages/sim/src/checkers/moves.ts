@@ -11,7 +11,7 @@ const MAX_WAIT_MS = 2_000
 const MAX_LINK_PAUSE_MS = 5_000
 
 /** Errors with which a process may fail to start during faults. */
-const PASSING = ['STORE_FAILED', 'STORE_FENCED', 'UNAVAILABLE']
+const TRANSIENT_ERRORS = ['STORE_FAILED', 'STORE_FENCED', 'UNAVAILABLE']
 /** Errors for a process whose options name a location or shard count that the region no longer has. */
 const REFUSALS = ['STORE_MOVED', 'INVALID_OPTION']
 
@@ -20,8 +20,8 @@ export const moves: Checker = function* (history) {
   if (history.moves === undefined) return
   const { runs, entries } = history.moves
   for (const undos of new Set(runs.map((run) => run.undos))) {
-    const isThen = (use: LocationUse) => use.undos === undos
-    yield* secondPlaces(runs.filter(isThen), entries.filter(isThen))
+    const isInSamePeriod = (use: LocationUse) => use.undos === undos
+    yield* usesOfOldLocations(runs.filter(isInSamePeriod), entries.filter(isInSamePeriod))
   }
   yield* wrongStarts(history.moves)
   for (const [region, rows] of Object.entries(history.unsettled ? {} : history.moves.leftBehind))
@@ -30,7 +30,7 @@ export const moves: Checker = function* (history) {
 }
 
 /** Once a replica has run in a new location, no earlier one may open a replica or accept an entry, until an undo. */
-const secondPlaces = function* (runs: readonly LocationUse[], entries: readonly LocationUse[]) {
+const usesOfOldLocations = function* (runs: readonly LocationUse[], entries: readonly LocationUse[]) {
   const arrivals = runs.filter((run, at) => runs.findIndex(({ place }) => place === run.place) === at)
   for (const [uses, what] of [
     [runs, 'ran'],
@@ -52,7 +52,7 @@ const wrongStarts = function* ({ starts, isCalm }: MovesHistory) {
   for (const { process, at, kind, error } of starts) {
     const when = `${process} at ${at.toFixed(0)} ms`
     const allowed = [
-      ...(isCalm ? [] : PASSING),
+      ...(isCalm ? [] : TRANSIENT_ERRORS),
       ...(kind === 'forward' || (isCalm && kind !== 'stale') ? [] : REFUSALS),
       ...(kind === 'spoilt' ? ['STORE_CORRUPT'] : []),
     ]
@@ -71,7 +71,7 @@ const disturbances = function* ({ operations, options }: History, { accountCalls
     ...accountCalls.flatMap(({ step: { call, region, write }, from, until, code }) =>
       call === 'read' || write !== 'local' ? [] : { kind: call, region, from, until, code },
     ),
-    ...(options?.errands ?? []).flatMap(({ step: { region }, from, replies }) =>
+    ...(options?.batches ?? []).flatMap(({ step: { region }, from, replies }) =>
       replies.flatMap((reply) => ('code' in reply ? { kind: 'errand', region, from, until: from, ...reply } : [])),
     ),
   ]

@@ -2,28 +2,29 @@
  * Checks the near cache, in which a client keeps sessions locally [NET-5]. Every cached answer must be one that the
  * server gave earlier, and the session must not have changed longer ago than the cache's staleness limit.
  */
-import { deedsOf, isKept, violation } from '../world/expectations.js'
+
+import { canonicalText } from '../world/canonical-text.js'
+import { isApplied, sessionLogOf, violation } from '../world/expectations.js'
 import type { Checker, CommitsSeen, History, Operation } from '../world/history.js'
-import { shownOf } from '../world/shown.js'
 import { keyOf } from '../world/users.js'
 
 /** A margin for comparing times, because simultaneous events have no order. */
-const MOMENT_MS = 1
+const MARGIN_MS = 1
 
 export const nearCache: Checker = function* (history) {
   const { operations, clients } = history
   if (clients === undefined) return
-  const given = new Map<string, number[]>()
-  for (const { region, incarnation, id, shown, until } of clients.services) {
+  const answerTimes = new Map<string, number[]>()
+  for (const { region, incarnation, id, shown, until } of clients.servedCalls) {
     if (shown === undefined || until === undefined) continue
-    const what = `${region} ${incarnation} ${id} ${shown}`
-    given.set(what, [...(given.get(what) ?? []), until])
+    const answerKey = `${region} ${incarnation} ${id} ${shown}`
+    answerTimes.set(answerKey, [...(answerTimes.get(answerKey) ?? []), until])
   }
   const commits = commitsByKey(clients.commits)
   for (const op of operations) {
     if (!op.isCached || op.seen === undefined) continue
-    const shown = shownOf(op.seen)
-    const times = (given.get(`${op.region} ${op.incarnation} ${op.usedId} ${shown}`) ?? []).filter(
+    const shown = canonicalText(op.seen)
+    const times = (answerTimes.get(`${op.region} ${op.incarnation} ${op.usedId} ${shown}`) ?? []).filter(
       (at) => at <= op.invokedAt,
     )
     const where = `the near cache of ${op.app} at ${op.invokedAt.toFixed(0)} ms gives ${op.session.name} as ${shown}`
@@ -32,11 +33,11 @@ export const nearCache: Checker = function* (history) {
       const latest = Math.max(...times)
       const changed = commits
         .get(`${op.region} ${op.incarnation} ${keyOf(op.usedId!)}`)
-        ?.find((at) => at > latest + MOMENT_MS && at < op.asOf! - MOMENT_MS)
+        ?.find((at) => at > latest + MARGIN_MS && at < op.asOf! - MARGIN_MS)
       if (changed !== undefined)
         yield violation('NET-5', `${where}, which changed in ${op.region} at ${changed.toFixed(0)} ms`)
     }
-    yield* afterItsEnd(history, op, where)
+    yield* cachedAfterEnd(history, op, where)
   }
 }
 
@@ -54,12 +55,12 @@ const commitsByKey = (commits: readonly CommitsSeen[]): Map<string, number[]> =>
  * After a connection has reported the end of a session, the client must not return earlier data of it. An `end` that
  * found no session, or used a superseded id, does not count.
  */
-const afterItsEnd = function* (history: History, op: Operation, where: string) {
-  const ended = deedsOf(history, op.session).all.find(
+const cachedAfterEnd = function* (history: History, op: Operation, where: string) {
+  const ended = sessionLogOf(history, op.session).all.find(
     (other) =>
       ((other.kind === 'end' && other.wasAlive === true) ||
         (other.kind === 'rotate' && (op.session.ownId || other.usedId === op.usedId))) &&
-      isKept(other) &&
+      isApplied(other) &&
       other.connection === op.connection &&
       other.returnedAt! < op.invokedAt,
   )

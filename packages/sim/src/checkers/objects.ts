@@ -3,22 +3,22 @@
  * replaced the edited one [DOC-7]. Simulated users write the same name into every field of `user`, so a field with
  * another name reveals a violation.
  */
-import { looks, violation } from '../world/expectations.js'
+import { answersWithData, violation } from '../world/expectations.js'
 import type { Checker, SessionData, Violation } from '../world/history.js'
 
 export const objects: Checker = function* (history) {
   // Older protocol versions cannot mark an object as new.
   if (history.clients?.speaksOld) return
-  for (const { op, seen } of looks(history))
+  for (const { op, seen } of answersWithData(history))
     yield* faultsIn(seen.data, `${op.kind} in ${op.region}: ${op.session.name}`)
   for (const { region, sessions } of history.settled ?? [])
     for (const [name, { data }] of sessions) yield* faultsIn(data, `in ${region}, at the end, ${name}`)
 }
 
 const faultsIn = function* ({ user }: SessionData, where: string): Iterable<Violation> {
-  const strange = Object.entries(user ?? {}).find(([, value]) => value !== user!.name)
-  if (strange === undefined) return
-  const [field] = strange
+  const foreignField = Object.entries(user ?? {}).find(([, value]) => value !== user!.name)
+  if (foreignField === undefined) return
+  const [field] = foreignField
   const rule = field === 'seen' ? 'DOC-7' : 'DOC-6'
   yield violation(rule, `${where} has the user ${JSON.stringify(user)}, of whom nobody set ${JSON.stringify(field)} so`)
 }

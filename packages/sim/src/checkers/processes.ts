@@ -2,16 +2,23 @@
  * Checks regions that consist of several processes. Only the current owner of a shard may write to it [PROC-4], and the
  * processes must behave like one: no answer is older than an earlier answer of the same region [PROC-1].
  */
-import { deedsOf, isKept, isLostBetween, looks, mayBePurged, violation } from '../world/expectations.js'
+import {
+  answersWithData,
+  isApplied,
+  isLostBetween,
+  mayBePurged,
+  sessionLogOf,
+  violation,
+} from '../world/expectations.js'
 import type { Checker, History, Observation, Operation, SessionName, ShardOpening } from '../world/history.js'
 
 export const processes: Checker = function* (history) {
   if (history.openings === undefined) return
   yield* formerOwners(history.openings)
-  const answers = looks(history)
+  const answers = answersWithData(history)
   for (const session of history.sessions) {
-    const about = answers.filter(({ op }) => op.session === session)
-    yield* olderAnswers(history, session, about)
+    const sessionAnswers = answers.filter(({ op }) => op.session === session)
+    yield* olderAnswers(history, session, sessionAnswers)
     yield* unseenUpdates(history, session)
   }
 }
@@ -41,11 +48,11 @@ interface Answer {
 /** Of two updates in a region, the later one must have read the value of the earlier one. */
 const unseenUpdates = function* (history: History, session: SessionName) {
   const readers = new Map<string, Operation>()
-  for (const op of deedsOf(history, session).writes) {
-    if (op.kind !== 'set' || !isKept(op) || op.found === undefined) continue
-    const place = `${op.region} ${op.field} ${op.found}`
-    const other = readers.get(place)
-    readers.set(place, op)
+  for (const op of sessionLogOf(history, session).writes) {
+    if (op.kind !== 'set' || !isApplied(op) || op.found === undefined) continue
+    const readKey = `${op.region} ${op.field} ${op.found}`
+    const other = readers.get(readKey)
+    readers.set(readKey, op)
     if (other && !isLostBetween(history, other, op) && !isLostBetween(history, op, other))
       yield violation(
         'PROC-1',
@@ -56,8 +63,8 @@ const unseenUpdates = function* (history: History, session: SessionName) {
 
 /** A later call in the same region must show everything that an answered call has shown. */
 const olderAnswers = function* (history: History, session: SessionName, answers: readonly Answer[]) {
-  const deeds = deedsOf(history, session)
-  for (const op of deeds.all) {
+  const log = sessionLogOf(history, session)
+  for (const op of log.all) {
     if (op.returnedAt === undefined || (op.seen === undefined && op.outcome !== 'absent')) continue
     const before = answers.filter(
       ({ op: other }) =>
@@ -67,7 +74,7 @@ const olderAnswers = function* (history: History, session: SessionName, answers:
         !isLostBetween(history, other, op),
     )
     for (const answer of before) {
-      const what = op.seen ? lacking(deeds, answer, op, op.seen) : missing(history, deeds, answer, op)
+      const what = op.seen ? lacking(log, answer, op, op.seen) : missing(history, log, answer, op)
       if (what === undefined) continue
       yield violation(
         'PROC-1',
@@ -78,30 +85,30 @@ const olderAnswers = function* (history: History, session: SessionName, answers:
   }
 }
 
-type Deeds = ReturnType<typeof deedsOf>
+type SessionLog = ReturnType<typeof sessionLogOf>
 
 /** Describes data of an earlier answer that a later answer lacks, if any. */
-const lacking = (deeds: Deeds, { seen }: Answer, op: Operation, { data }: Observation): string | undefined => {
+const lacking = (log: SessionLog, { seen }: Answer, op: Operation, { data }: Observation): string | undefined => {
   const { n = 0, cart = {} } = seen.data
   if ((data.n ?? 0) < n) return `n is ${data.n ?? 0}, not ${n}`
-  const dropped = new Set(deeds.all.filter(({ kind }) => kind === 'drop').map(({ found }) => found))
+  const dropped = new Set(log.all.filter(({ kind }) => kind === 'drop').map(({ found }) => found))
   const item = Object.keys(cart).find((name) => !(name in (data.cart ?? {})) && !dropped.has(name))
   if (item !== undefined) return `the cart of ${op.session.name} lacks ${item}`
   for (const field of ['f0', 'f1', 'f2'] as const) {
-    const writer = deeds.writes.find(({ value, kind }) => value === seen.data[field] && kind !== 'add')
-    if (writer && deeds.replacedBy([writer], field).has(data[field])) return `${field} is ${String(data[field])} again`
+    const writer = log.writes.find(({ value, kind }) => value === seen.data[field] && kind !== 'add')
+    if (writer && log.replacedBy([writer], field).has(data[field])) return `${field} is ${String(data[field])} again`
   }
   return undefined
 }
 
 /** Describes a session that a later call did not find, unless it may have ended or expired. */
-const missing = (history: History, deeds: Deeds, { op, seen }: Answer, later: Operation): string | undefined => {
-  const isOver =
+const missing = (history: History, log: SessionLog, { op, seen }: Answer, later: Operation): string | undefined => {
+  const mayHaveEnded =
     // Of two creations under one id, the stricter limit applies.
     later.session.ownId ||
     later.kind === 'end' ||
     later.usedId !== op.usedId ||
-    deeds.endsBegun(later.returnedAt!, later.usedId).length > 0 ||
+    log.endsBegun(later.returnedAt!, later.usedId).length > 0 ||
     later.wallHigh >= seen.expiresAt - 2 * history.maxClockErrorMs
-  return isOver ? undefined : `${later.session.name} is missing`
+  return mayHaveEnded ? undefined : `${later.session.name} is missing`
 }

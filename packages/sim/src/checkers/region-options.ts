@@ -12,13 +12,13 @@ export const regionOptions: Checker = function* (history) {
   if (history.options === undefined) return
   yield* exceededLimits(history)
   yield* missingEvents(history)
-  yield* guestsWithShards(history)
+  yield* nonOwnersWithShards(history)
   yield* restoredEnds(history)
 }
 
 const exceededLimits = function* ({ options, unsettled }: History) {
-  const { maxPerSubject = Number.POSITIVE_INFINITY, crowd } = options!
-  for (const [region, { length }] of Object.entries(unsettled ? {} : crowd))
+  const { maxPerSubject = Number.POSITIVE_INFINITY, sharedSubject } = options!
+  for (const [region, { length }] of Object.entries(unsettled ? {} : sharedSubject))
     if (length > maxPerSubject)
       yield violation('SUBJ-2', `a subject has ${length} sessions in ${region}, and ${maxPerSubject} are allowed`)
 }
@@ -47,13 +47,13 @@ const missingEvents = function* ({ options, operations, openings, losses, unsett
  * A non-owner may run a shard only while no app is available. Apps are available before the first fault and at the end,
  * but a script may keep a shard that it took over.
  */
-const guestsWithShards = function* ({ openings, troubles, unsettled }: History) {
+const nonOwnersWithShards = function* ({ openings, faultWindows, unsettled }: History) {
   const last = new Map(openings!.map((opening) => [`${opening.region} ${opening.shard}`, opening]))
   for (const opening of openings!.filter(({ role }) => isNonOwner(role))) {
     const { region, shard, role, at } = opening
-    const isCalm = !troubles.some((trouble) => trouble.region === region && trouble.from <= at)
+    const isBeforeFaults = !faultWindows.some((faultWindow) => faultWindow.region === region && faultWindow.from <= at)
     const stays = role === 'command' && !unsettled && last.get(`${region} ${shard}`) === opening
-    if (isCalm || stays)
+    if (isBeforeFaults || stays)
       yield violation('GUEST-1', `a ${role} runs shard ${shard} of ${region} beside an app, from ${at.toFixed(0)} ms`)
   }
 }

@@ -3,23 +3,23 @@
  * region may hold it after all have settled, and an update must never create a session.
  */
 import {
-  deedsOf,
-  isKept,
+  isApplied,
   isSeenByQuorum,
   isSeenLocally,
   mustRemain,
   observerOf,
+  sessionLogOf,
   violation,
 } from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
 
 export const resurrection: Checker = function* (history) {
   for (const session of history.sessions) {
-    const deeds = deedsOf(history, session)
-    for (const op of deeds.all) {
+    const log = sessionLogOf(history, session)
+    for (const op of log.all) {
       if (!showsLive(op)) continue
       const observer = observerOf(op)
-      const end = deeds
+      const end = log
         .endsKept(Number.POSITIVE_INFINITY, op.usedId)
         .find(
           (candidate) =>
@@ -32,7 +32,7 @@ export const resurrection: Checker = function* (history) {
           `${op.kind} by ${op.client} in ${op.region} at ${op.invokedAt.toFixed(0)} ms shows ${session.name}, which ${end.kind} had ended in ${end.region} at ${end.returnedAt!.toFixed(0)} ms`,
         )
     }
-    const ends = deeds.endsKept(Number.POSITIVE_INFINITY)
+    const ends = log.endsKept(Number.POSITIVE_INFINITY)
     for (const { region, sessions } of history.settled ?? []) {
       const end = sessions.has(session.name) ? ends.find((op) => mustRemain(history, op)) : undefined
       if (end)
@@ -41,10 +41,10 @@ export const resurrection: Checker = function* (history) {
           `${session.name} shows in ${region} at the end; it was ended in ${end.region} by ${end.kind}`,
         )
     }
-    const isMade = session.base !== undefined || deeds.all.some(({ kind }) => kind === 'create')
-    const user = deeds.all.find((op) => op.kind !== 'create' && showsLive(op))
-    if (!isMade && user) yield violation('END-1', `${user.kind} in ${user.region} made ${session.name}`)
+    const wasCreated = session.base !== undefined || log.all.some(({ kind }) => kind === 'create')
+    const liveCall = log.all.find((op) => op.kind !== 'create' && showsLive(op))
+    if (!wasCreated && liveCall) yield violation('END-1', `${liveCall.kind} in ${liveCall.region} made ${session.name}`)
   }
 }
 
-const showsLive = (op: Operation): boolean => op.seen !== undefined && isKept(op) && op.kind !== 'create'
+const showsLive = (op: Operation): boolean => op.seen !== undefined && isApplied(op) && op.kind !== 'create'

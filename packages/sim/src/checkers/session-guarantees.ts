@@ -2,36 +2,43 @@
  * Checks read-your-writes and monotonic reads within a region [GUAR-1]. A read must see every write that its region
  * acknowledged earlier, for any user and across crashes, and a process must not return older data than it did before.
  */
-import { isLostBetween, isSeenLocally, lackedBy, looks, mayBePurged, violation } from '../world/expectations.js'
+import {
+  answersWithData,
+  isLostBetween,
+  isSeenLocally,
+  mayBePurged,
+  missingWrites,
+  violation,
+} from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
 
 export const sessionGuarantees: Checker = function* (history) {
-  for (const look of looks(history)) {
-    const { kind, client, region, invokedAt } = look.op
-    for (const what of lackedBy(history, look, isSeenLocally))
+  for (const answer of answersWithData(history)) {
+    const { kind, client, region, invokedAt } = answer.op
+    for (const what of missingWrites(history, answer, isSeenLocally))
       yield violation('GUAR-1', `${kind} by ${client} in ${region} at ${invokedAt.toFixed(0)} ms: ${what}`)
   }
-  yield* goingBack(history)
+  yield* nonMonotonicReads(history)
 }
 
 /** Reports a counter that decreases between two reads in one process. */
-const goingBack: Checker = function* (history) {
+const nonMonotonicReads: Checker = function* (history) {
   const last = new Map<string, Operation>()
-  const inOrder = looks(history).sort((a, b) => a.op.returnedAt! - b.op.returnedAt!)
+  const inOrder = answersWithData(history).sort((a, b) => a.op.returnedAt! - b.op.returnedAt!)
   for (const { op, seen } of inOrder) {
-    const place = `${op.region} ${op.incarnation} ${op.session.name}`
-    const before = last.get(place)
-    last.set(place, op)
+    const processAndSession = `${op.region} ${op.incarnation} ${op.session.name}`
+    const before = last.get(processAndSession)
+    last.set(processAndSession, op)
     // Near caches receive writes later, and overlapping calls have no order.
     if (op.isCached) continue
     if (!before?.seen || before.returnedAt! >= (op.asOf ?? op.invokedAt)) continue
     // A purge or a data loss explains older data. A database can lose writes while its processes keep running.
     if (mayBePurged(history, before, op.wallHigh) || isLostBetween(history, before, op)) continue
-    const [was, is] = [before.seen.data.n ?? 0, seen.data.n ?? 0]
-    if (is < was)
+    const [earlierCount, laterCount] = [before.seen.data.n ?? 0, seen.data.n ?? 0]
+    if (laterCount < earlierCount)
       yield violation(
         'GUAR-1',
-        `${op.session.name} in ${op.region}: n was ${was} at ${before.returnedAt!.toFixed(0)} ms, and is ${is} for ${op.client} at ${op.returnedAt!.toFixed(0)} ms`,
+        `${op.session.name} in ${op.region}: n was ${earlierCount} at ${before.returnedAt!.toFixed(0)} ms, and is ${laterCount} for ${op.client} at ${op.returnedAt!.toFixed(0)} ms`,
       )
   }
 }

@@ -2,7 +2,7 @@
  * Checks that a region that has just started does not answer from stale data [CATCH-4]. Its first calls must reflect
  * the writes and ends that other regions acknowledged before the start.
  */
-import { deedsOf, isKept, lackedBy, mustRemain, violation } from '../world/expectations.js'
+import { isApplied, missingWrites, mustRemain, sessionLogOf, violation } from '../world/expectations.js'
 import type { Checker, History, Operation } from '../world/history.js'
 import { keyOf } from '../world/users.js'
 
@@ -11,7 +11,7 @@ const RECOVERY_MS = 15_000
 /** Runs with slower networks or disks are skipped: a link or an answer may then take longer than a call waits. */
 const MAX_DELAY_MS = 100
 /** Only calls this soon after a start are checked. Other checkers cover later ones. */
-const YOUNG_MS = 10_000
+const STARTUP_WINDOW_MS = 10_000
 
 /** Only a start or takeover without other faults around it is checked. */
 export const starts: Checker = function* (history) {
@@ -19,7 +19,7 @@ export const starts: Checker = function* (history) {
   for (const op of history.operations) {
     if (op.kind === 'create' || op.isCached || (op.seen === undefined && op.outcome !== 'absent')) continue
     const start = startBefore(history, op)
-    if (op.invokedAt > start + YOUNG_MS || !isCalm(history, op, start)) continue
+    if (op.invokedAt > start + STARTUP_WINDOW_MS || !hasNoOtherFaults(history, op, start)) continue
     const what = missedBy(history, op, start)
     if (what) {
       const since = `${(op.invokedAt - start).toFixed(0)} ms after its start`
@@ -37,29 +37,29 @@ const startBefore = ({ incarnations, openings }: History, { region, invokedAt, s
 }
 
 /** True if the only recent fault was the stop before this start. */
-const isCalm = ({ troubles }: History, op: Operation, start: number): boolean =>
-  troubles.every(
+const hasNoOtherFaults = ({ faultWindows }: History, op: Operation, start: number): boolean =>
+  faultWindows.every(
     ({ region, from, until, isStop }) =>
       from > op.returnedAt! || until + RECOVERY_MS < start || (region === op.region && isStop && from <= start),
   )
 
 const missedBy = (history: History, op: Operation, start: number): string | undefined => {
   const isEarlier = (other: Operation) =>
-    other.region !== op.region && isKept(other) && other.returnedAt! < start && mustRemain(history, other)
-  const deeds = deedsOf(history, op.session)
+    other.region !== op.region && isApplied(other) && other.returnedAt! < start && mustRemain(history, other)
+  const log = sessionLogOf(history, op.session)
   if (op.seen === undefined) {
-    const made = deeds.all.find((other) => other.madeId === op.usedId && isEarlier(other))
-    const mayBeOver =
+    const creation = log.all.find((other) => other.madeId === op.usedId && isEarlier(other))
+    const mayHaveEnded =
       op.kind === 'end' ||
       op.session.ownId ||
-      deeds.endsBegun(op.returnedAt!, op.usedId).length > 0 ||
-      deeds.all.some(({ hadWrongClock }) => hadWrongClock) ||
-      op.wallHigh >= (made?.seen?.expiresAt ?? 0) - 2 * history.maxClockErrorMs
-    return mayBeOver ? undefined : `${op.session.name} is missing, which ${made!.region} had made`
+      log.endsBegun(op.returnedAt!, op.usedId).length > 0 ||
+      log.all.some(({ hadWrongClock }) => hadWrongClock) ||
+      op.wallHigh >= (creation?.seen?.expiresAt ?? 0) - 2 * history.maxClockErrorMs
+    return mayHaveEnded ? undefined : `${op.session.name} is missing, which ${creation!.region} had made`
   }
-  const end = deeds.endsKept(start, op.usedId).find(isEarlier)
-  if (end && isKept(op)) return `${op.session.name} shows, which ${end.kind} had ended in ${end.region}`
+  const end = log.endsKept(start, op.usedId).find(isEarlier)
+  if (end && isApplied(op)) return `${op.session.name} shows, which ${end.kind} had ended in ${end.region}`
   if (op.kind === 'rotate') return undefined
-  const [lack] = lackedBy(history, { op, seen: op.seen }, (_history, _observer, write) => isEarlier(write))
+  const [lack] = missingWrites(history, { op, seen: op.seen }, (_history, _observer, write) => isEarlier(write))
   return lack
 }

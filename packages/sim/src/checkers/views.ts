@@ -3,14 +3,14 @@
  * item comes with the writes that it must and may include. The checkers of arrays and of write order use it.
  */
 import {
-  deedsOf,
+  answersWithData,
   isSeenByQuorum,
   isSeenLocally,
-  looks,
   mayBePurged,
   mustRemain,
   observerOf,
-  possibleBy,
+  possibleWrites,
+  sessionLogOf,
 } from '../world/expectations.js'
 import type { History, Operation, SessionData, SessionName } from '../world/history.js'
 
@@ -26,22 +26,22 @@ export interface ObservedData {
 }
 
 export const viewsOf = function* (history: History): Iterable<ObservedData> {
-  for (const { op, seen } of looks(history)) {
+  for (const { op, seen } of answersWithData(history)) {
     const { session } = op
-    const [deeds, observer] = [deedsOf(history, session), observerOf(op)]
+    const [log, observer] = [sessionLogOf(history, session), observerOf(op)]
     const isSeen = (write: Operation) =>
       isSeenLocally(history, observer, write) || (op.kind === 'get' && isSeenByQuorum(history, observer, write))
-    const kept = deeds.writes.filter((write) => isSeen(write) && !mayBePurged(history, write, observer.wall))
+    const kept = log.writes.filter((write) => isSeen(write) && !mayBePurged(history, write, observer.wall))
     const where = `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms: ${session.name}`
-    yield { where, session, data: seen.data, kept, possible: possibleBy(deeds, op.returnedAt) }
+    yield { where, session, data: seen.data, kept, possible: possibleWrites(log, op.returnedAt) }
   }
   for (const { region, sessions, wall } of history.settled ?? [])
     for (const session of history.sessions) {
       const data = sessions.get(session.name)?.data
       if (data === undefined) continue
-      const deeds = deedsOf(history, session)
-      const kept = deeds.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
-      const possible = possibleBy(deeds)
+      const log = sessionLogOf(history, session)
+      const kept = log.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
+      const possible = possibleWrites(log)
       yield { where: `in ${region}, at the end, ${session.name}`, session, data, kept, possible }
     }
 }

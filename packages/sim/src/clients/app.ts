@@ -7,7 +7,7 @@ import { type HostMachine, RunningHost } from '../machine/host.js'
 import type { Dialed } from '../machine/network.js'
 import type { Prng } from '../machine/prng.js'
 import type { Process } from '../machine/process.js'
-import type { Answerer, CallTarget } from '../world/calls.js'
+import type { AnsweringServer, CallTarget } from '../world/calls.js'
 import { type AppPlan, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
 import { CLIENT_PORT } from './listener.js'
 
@@ -27,7 +27,7 @@ export interface AppHost {
 }
 
 /** A connection, from the time it is dialed. */
-interface Line {
+interface NumberedConnection {
   readonly number: number
   readonly dialed: Dialed
 }
@@ -35,30 +35,30 @@ interface Line {
 /** The delay before an app retries after it found no server. */
 const RETRY_MS = 1_000
 /** The time between closing the client and the end of the process. */
-const LAST_WORDS_MS = 100
+const EXIT_DELAY_MS = 100
 
 const urlOf = (region: string): string => `ws://${region}:${CLIENT_PORT}`
 
 export class App {
   readonly name: string
   readonly plan: AppPlan
-  readonly place: HostMachine
+  readonly machine: HostMachine
   readonly #host: AppHost
   #process: RunningHost | undefined
   #client: Client | undefined
   #incarnation = 0
   /** The last connection to each address. */
-  #lines = new Map<string, Line>()
+  #connections = new Map<string, NumberedConnection>()
   /** The connection of the last frame, and the event in which it arrived. */
-  #heard: { readonly line: Line; readonly happened: number } | undefined
+  #lastFrame: { readonly connection: NumberedConnection; readonly eventCount: number } | undefined
   /** The total duration of past pauses, in simulated milliseconds. `#pausedAt` is the start of the current one. */
   #pausedMs = 0
   #pausedAt: number | undefined
   #repeated = 0
 
-  constructor(place: HostMachine, plan: AppPlan, host: AppHost) {
-    this.name = place.name
-    this.place = place
+  constructor(machine: HostMachine, plan: AppPlan, host: AppHost) {
+    this.name = machine.name
+    this.machine = machine
     this.plan = plan
     this.#host = host
   }
@@ -79,7 +79,7 @@ export class App {
   /** The maximum age of near-cache data, in simulated milliseconds. */
   get maxStaleMs(): number {
     const { nearCache } = this.plan.options
-    return typeof nearCache === 'object' ? this.place.clock.toWorld(nearCache.maxStale as number) : 0
+    return typeof nearCache === 'object' ? this.machine.clock.toWorld(nearCache.maxStale as number) : 0
   }
 
   /**
@@ -91,7 +91,7 @@ export class App {
 
   start(): void {
     if (this.#process) return
-    const process = new RunningHost(this.place)
+    const process = new RunningHost(this.machine)
     this.#process = process
     this.#connect(process, this.#host.random.fork(`${this.name}.${++this.#incarnation}`))
   }
@@ -105,25 +105,25 @@ export class App {
         clock: process.clock,
         random,
         dial: (url, handler, { connectTimeoutMs }) => {
-          const noteFrame = (line: Line) => {
-            this.#heard = { line, happened: this.place.time.happened }
+          const noteFrame = (connection: NumberedConnection) => {
+            this.#lastFrame = { connection, eventCount: this.machine.time.eventCount }
           }
           const { opened, drained, closed } = handler
-          const on = {
+          const tracking = {
             opened,
             drained,
             closed,
             received: (frame: Uint8Array) => {
-              noteFrame(line)
+              noteFrame(connection)
               handler.received(frame)
             },
           }
-          const line = {
+          const connection = {
             number: this.#host.nextConnection(),
-            dialed: this.place.network.dial(process, url, on, connectTimeoutMs),
+            dialed: this.machine.network.dial(process, url, tracking, connectTimeoutMs),
           }
-          this.#lines.set(url, line)
-          return line.dialed
+          this.#connections.set(url, connection)
+          return connection.dialed
         },
       },
     }
@@ -138,19 +138,19 @@ export class App {
   }
 
   /** The server that answers in the current event, if any. */
-  #answerer(): Answerer | undefined {
-    const heard = this.#heard
-    return heard?.happened === this.place.time.happened ? this.#at(heard.line) : undefined
+  #answerer(): AnsweringServer | undefined {
+    const lastFrame = this.#lastFrame
+    return lastFrame?.eventCount === this.machine.time.eventCount ? this.#serverOf(lastFrame.connection) : undefined
   }
 
   /** The server to which the client is connected. */
-  #current(): Answerer | undefined {
+  #current(): AnsweringServer | undefined {
     const url = this.#client?.status().url
-    const line = url === undefined ? undefined : this.#lines.get(url)
-    return line && this.#at(line)
+    const connection = url === undefined ? undefined : this.#connections.get(url)
+    return connection && this.#serverOf(connection)
   }
 
-  #at({ number, dialed }: Line): Answerer | undefined {
+  #serverOf({ number, dialed }: NumberedConnection): AnsweringServer | undefined {
     const far = dialed.far as Process | undefined
     if (far === undefined) return undefined
     const { machine: region, incarnation } = far
@@ -158,7 +158,7 @@ export class App {
   }
 
   /** Returns the target for users' calls through this app; undefined while it has no client. */
-  door(members: number): CallTarget | undefined {
+  callTarget(members: number): CallTarget | undefined {
     const [client, process] = [this.#client, this.#process]
     if (client === undefined || process === undefined) return undefined
     const { walls } = this.#host
@@ -168,7 +168,7 @@ export class App {
       members,
       wall: [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY],
       api: client,
-      vouches: () => process.isAlive(),
+      isSameProcess: () => process.isAlive(),
       client: {
         app: this.name,
         answerer: () => this.#answerer(),
@@ -177,7 +177,7 @@ export class App {
         walls,
         maxStaleMs: this.maxStaleMs,
         clockSlackMs: this.#clockSlackMs,
-        patienceMs: (timeoutMs) => this.place.clock.toWorld(client.answersWithinMs + timeoutMs),
+        timeLimitMs: (timeoutMs) => this.machine.clock.toWorld(client.answersWithinMs + timeoutMs),
         pausedMs: () => this.pausedMs,
       },
     }
@@ -189,12 +189,12 @@ export class App {
   }
 
   get pausedMs(): number {
-    return this.#pausedMs + (this.#pausedAt === undefined ? 0 : this.place.time.now - this.#pausedAt)
+    return this.#pausedMs + (this.#pausedAt === undefined ? 0 : this.machine.time.now - this.#pausedAt)
   }
 
   pause(): boolean {
     if (!this.#process || this.#process.isPaused) return false
-    this.#pausedAt = this.place.time.now
+    this.#pausedAt = this.machine.time.now
     this.#process.pause()
     return true
   }
@@ -216,7 +216,7 @@ export class App {
     process.kill(true)
     this.#process = undefined
     this.#client = undefined
-    this.#lines = new Map()
+    this.#connections = new Map()
     this.#host.gone(this)
   }
 
@@ -229,7 +229,7 @@ export class App {
     }
     process.deliver(() => {
       void client.close()
-      process.clock.after(LAST_WORDS_MS, () => this.#process === process && this.kill())
+      process.clock.after(EXIT_DELAY_MS, () => this.#process === process && this.kill())
     })
   }
 }

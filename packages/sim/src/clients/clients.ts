@@ -10,7 +10,14 @@ import type { Process } from '../machine/process.js'
 import { MachineClock } from '../machine/time.js'
 import type { SimulatedRegion } from '../regions/region.js'
 import type { CallTarget } from '../world/calls.js'
-import type { AppState, ClientHistory, CommitsSeen, LineSeen, ListenerState, Service } from '../world/history.js'
+import type {
+  AppState,
+  ClientHistory,
+  CommitsSeen,
+  ConnectionSeen,
+  ListenerState,
+  ServedCall,
+} from '../world/history.js'
 import type { ClientFaultStep, ClientsPlan, OperationStep } from '../world/plan.js'
 import type { World } from '../world/world.js'
 import { App } from './app.js'
@@ -21,7 +28,7 @@ import { RegionListener } from './listener.js'
 const CLOCK_FAULTS: ReadonlySet<string> = new Set(['clock-step', 'clock-drift', 'clock-strobe'])
 
 /** The limits that make a server evict cached answers if they are small. */
-const FORGETFUL = [
+const REPLY_CACHE_LIMITS = [
   'maxRemembered',
   'maxRememberedBytes',
   'maxRememberedBytesInAll',
@@ -30,7 +37,7 @@ const FORGETFUL = [
 ] as const
 
 /** Close reasons that mean a protocol error. They are violations unless a fault drops or duplicates frames. */
-const MISUNDERSTANDING = /^(FRAME|LINK_VERSION|CHANGE|RECORD)/
+const PROTOCOL_ERROR = /^(FRAME|LINK_VERSION|CHANGE|RECORD)/
 
 /** Time for clients to return to their nearest server: the servers' wait for peers, and two checks of the client. */
 const SETTLE_MS = 20_000
@@ -41,12 +48,12 @@ export class Clients {
   readonly #world: World
   readonly #regions: ReadonlyMap<string, SimulatedRegion>
   readonly #plan: ClientsPlan
-  readonly #services: Service[] = []
+  readonly #servedCalls: ServedCall[] = []
   readonly #commits: CommitsSeen[] = []
-  readonly #misunderstandings: string[] = []
-  readonly #lines: LineSeen[] = []
-  readonly #doors: RegionListener[] = []
-  readonly #isFaithful: boolean
+  readonly #protocolErrors: string[] = []
+  readonly #connectionLog: ConnectionSeen[] = []
+  readonly #listeners: RegionListener[] = []
+  readonly #hasReliableFrames: boolean
   #connections = 0
   #settled: readonly AppState[] = []
   #left: readonly ListenerState[] = []
@@ -57,7 +64,7 @@ export class Clients {
     this.#plan = clients
     const { plan, time, network, trace, users } = world
     const random = world.random.fork('clients')
-    this.#isFaithful = plan.steps.every(
+    this.#hasReliableFrames = plan.steps.every(
       (step) =>
         (step.do !== 'client-fault' || step.fault !== 'app-duplication') &&
         (step.do !== 'fault' || (step.fault !== 'loss' && step.fault !== 'duplication')),
@@ -66,7 +73,7 @@ export class Clients {
     for (const [name, app] of Object.entries(clients.apps)) {
       const clock = new MachineClock(time, app.clock)
       clock.drift(1 + app.drift)
-      const made = new App({ name, clock, time, network }, app, {
+      const instance = new App({ name, clock, time, network }, app, {
         random: random.fork('apps'),
         nextConnection: () => ++this.#connections,
         membersOf: (region) => regions.get(region)!.members.length,
@@ -74,42 +81,43 @@ export class Clients {
         clocksStep: plan.faults.some((fault) => CLOCK_FAULTS.has(fault)),
         linked: ({ name: appName }, { state, region, url, why = '' }) => {
           trace.report(appName, `${state} ${region ?? url} ${why}`)
-          this.#noteLine(appName, state, region)
-          if (state !== 'up') this.misunderstood(`${appName} and ${region ?? url}`, why)
+          this.#recordLinkChange(appName, state, region)
+          if (state !== 'up') this.noteProtocolError(`${appName} and ${region ?? url}`, why)
         },
         gone: ({ name: appName }) => {
-          this.#endLine(appName)
+          this.#recordDisconnect(appName)
           users.appGone(appName)
         },
       })
-      this.apps.set(name, made)
+      this.apps.set(name, instance)
     }
     this.faults = new ClientFaults(world, this.apps, regions)
   }
 
-  #noteLine(app: string, state: LinkChange['state'], region = ''): void {
+  #recordLinkChange(app: string, state: LinkChange['state'], region = ''): void {
     if (state === 'refused') return
-    const open = this.#lines.findLast((line) => line.app === app)
+    const open = this.#connectionLog.findLast((connection) => connection.app === app)
     // If a new connection replaces an old one, the old one goes down last.
     if (state === 'down' && open?.region !== region) return
-    this.#endLine(app)
+    this.#recordDisconnect(app)
     const incarnation = this.#regions.get(region)!.incarnation
-    if (state === 'up') this.#lines.push({ app, region, incarnation, from: this.#world.time.now, until: undefined })
+    if (state === 'up')
+      this.#connectionLog.push({ app, region, incarnation, from: this.#world.time.now, until: undefined })
   }
 
-  #endLine(app: string): void {
-    const open = this.#lines.findLast((line) => line.app === app)
+  #recordDisconnect(app: string): void {
+    const open = this.#connectionLog.findLast((connection) => connection.app === app)
     if (open) open.until ??= this.#world.time.now
   }
 
   /** Records that one side closed a connection with a protocol error. */
-  misunderstood(between: string, why: string): void {
-    if (this.#isFaithful && MISUNDERSTANDING.test(why)) this.#misunderstandings.push(`${between}: ${why}`)
+  noteProtocolError(between: string, why: string): void {
+    if (this.#hasReliableFrames && PROTOCOL_ERROR.test(why)) this.#protocolErrors.push(`${between}: ${why}`)
   }
 
   /** Called when a region's replica is open; clients can connect once it is ready. */
   openListener(region: SimulatedRegion, replica: Replica, process: Process): RegionListener {
-    const { time, random, trace, complaints } = this.#world
+    const { time, random, trace, unexpectedErrors } = this.#world
     const { name } = region
     const { incarnation } = process
     replica.on('committed', (keys) => {
@@ -122,12 +130,12 @@ export class Clients {
       plan: this.#plan.doors[name]!,
       random: random.fork('clients').fork(`door ${name}.${incarnation}`),
       now: () => time.now,
-      fuse: { burn: (isSent) => process.isAlive() && this.faults.burn(name, isSent) },
-      served: (service) => this.#services.push(service),
+      sendHook: { onSend: (isSent) => process.isAlive() && this.faults.onSend(name, isSent) },
+      served: (servedCall) => this.#servedCalls.push(servedCall),
       opened: () => trace.report(name, 'lets clients in'),
-      complain: (what) => complaints.push(what),
+      reportError: (what) => unexpectedErrors.push(what),
     })
-    this.#doors.push(listener)
+    this.#listeners.push(listener)
     return listener
   }
 
@@ -140,11 +148,11 @@ export class Clients {
   }
 
   /** Calls through an app; does nothing while it has no client. */
-  call(name: string, perform: (door: CallTarget) => void): void {
+  call(name: string, perform: (target: CallTarget) => void): void {
     const app = this.apps.get(name)!
     app.process?.deliver(() => {
-      const door = app.door(this.#regions.size)
-      if (door) perform(door)
+      const target = app.callTarget(this.#regions.size)
+      if (target) perform(target)
     })
   }
 
@@ -153,10 +161,10 @@ export class Clients {
     const { time, users } = this.#world
     await time.advance(SETTLE_MS)
     this.#settled = this.#statesNow()
-    for (let look = 0; look < 2; look++) {
+    for (let pass = 0; pass < 2; pass++) {
       for (const app of this.apps.keys())
         for (const session of users.sessions)
-          this.call(app, (door) => void users.look(session, lookBy(app, time.now), door))
+          this.call(app, (target) => void users.read(session, finalReadStep(app, time.now), target))
       await time.advance(1_000)
     }
     for (const app of this.apps.values()) app.close()
@@ -167,18 +175,18 @@ export class Clients {
     return [...this.apps].map(([app, { client, plan }]) => {
       const status = client?.status()
       const [nearest] = plan.regions
-      const hasRoom = this.#plan.doors[nearest!]!.limits.maxConnections === undefined
+      const isUnlimited = this.#plan.doors[nearest!]!.limits.maxConnections === undefined
       return {
         app,
         region: status?.region,
-        nearest: hasRoom ? nearest : undefined,
+        nearest: isUnlimited ? nearest : undefined,
         inFlight: status?.inFlight ?? 0,
       }
     })
   }
 
   /** Records the memory that servers still use after all clients have been gone long enough. */
-  noteWhatIsLeft(): void {
+  recordLeftovers(): void {
     this.#left = [...this.#regions.values()].flatMap(({ name, listener }) => {
       const status = listener?.status
       if (status === undefined) return []
@@ -189,17 +197,18 @@ export class Clients {
 
   /** Counts of the events that these runs are meant to exercise. */
   get counts(): { readonly [what: string]: number } {
-    const ofApps = this.#world.users.operations.filter(({ app }) => app !== undefined)
-    const failed = (reason: string) => ofApps.filter(({ code }) => code === reason).length
-    const doors = this.#doors.flatMap(({ status }) => status ?? [])
-    const sum = (countOf: (status: ClientsStatus) => number) => doors.reduce((all, status) => all + countOf(status), 0)
+    const appCalls = this.#world.users.operations.filter(({ app }) => app !== undefined)
+    const failed = (reason: string) => appCalls.filter(({ code }) => code === reason).length
+    const statuses = this.#listeners.flatMap(({ status }) => status ?? [])
+    const sum = (countOf: (status: ClientsStatus) => number) =>
+      statuses.reduce((all, status) => all + countOf(status), 0)
     return {
-      'calls through clients': ofApps.length,
-      'answers of near caches': ofApps.filter(({ isCached }) => isCached).length,
+      'calls through clients': appCalls.length,
+      'answers of near caches': appCalls.filter(({ isCached }) => isCached).length,
       'calls that came to TIMEOUT': failed('TIMEOUT'),
       'calls that came to CONNECTION_LOST': failed('CONNECTION_LOST'),
       'calls that came to OVERLOADED': failed('OVERLOADED'),
-      'connections of clients': this.#lines.length,
+      'connections of clients': this.#connectionLog.length,
       'calls asked again': [...this.apps.values()].reduce((all, { repeated }) => all + repeated, 0),
       'writes answered from memory': sum(({ totals }) => totals.answeredFromMemory),
       'changes sent to near caches': sum(({ totals }) => totals.invalidations),
@@ -211,24 +220,24 @@ export class Clients {
 
   get history(): ClientHistory {
     return {
-      services: this.#services,
-      lines: this.#lines,
-      troubles: this.faults.troubles,
+      servedCalls: this.#servedCalls,
+      connections: this.#connectionLog,
+      faultWindows: this.faults.faultWindows,
       commits: this.#commits,
       maxStaleMs: Object.fromEntries([...this.apps].map(([name, { maxStaleMs }]) => [name, maxStaleMs])),
       settled: this.#settled,
       left: this.#left,
-      misunderstandings: this.#misunderstandings,
+      protocolErrors: this.#protocolErrors,
       speaksOld: this.#plan.speaksOld,
-      remembering: Object.entries(this.#plan.doors).flatMap(([region, { limits }]) =>
-        FORGETFUL.every((name) => limits[name] === undefined) ? region : [],
+      withFullReplyCache: Object.entries(this.#plan.doors).flatMap(([region, { limits }]) =>
+        REPLY_CACHE_LIMITS.every((name) => limits[name] === undefined) ? region : [],
       ),
     }
   }
 }
 
 /** Builds a step for a final read. It needs no step number, because it writes nothing. */
-const lookBy = (app: string, at: number): OperationStep => ({
+const finalReadStep = (app: string, at: number): OperationStep => ({
   do: 'get',
   at,
   n: 0,

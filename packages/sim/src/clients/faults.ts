@@ -4,9 +4,9 @@
  */
 
 import type { SimulatedRegion } from '../regions/region.js'
-import { Remedies } from '../regions/remedies.js'
+import { Repairs } from '../regions/repairs.js'
 import { WireFaults } from '../regions/wire-faults.js'
-import type { AppTrouble } from '../world/history.js'
+import type { AppFaultWindow } from '../world/history.js'
 import type { ClientFaultKind, ClientFaultStep } from '../world/plan.js'
 import type { World } from '../world/world.js'
 import type { App } from './app.js'
@@ -15,7 +15,7 @@ import type { App } from './app.js'
 const RESTART_MS = 1_000
 
 /** A pending crash of a server: the number of answers until it, and whether it comes before the last one is sent. */
-interface Fuse {
+interface PendingCrash {
   left: number
   readonly before: boolean
   readonly ms: number
@@ -25,18 +25,18 @@ export class ClientFaults {
   readonly #world: World
   readonly #apps: ReadonlyMap<string, App>
   readonly #regions: ReadonlyMap<string, SimulatedRegion>
-  readonly #remedies: Remedies
+  readonly #repairs: Repairs
   readonly #wires: WireFaults
-  readonly #fuses = new Map<string, Fuse>()
-  readonly troubles: AppTrouble[] = []
+  readonly #pendingCrashes = new Map<string, PendingCrash>()
+  readonly faultWindows: AppFaultWindow[] = []
   readonly injected = new Map<ClientFaultKind, number>()
 
   constructor(world: World, apps: ReadonlyMap<string, App>, regions: ReadonlyMap<string, SimulatedRegion>) {
     this.#world = world
     this.#apps = apps
     this.#regions = regions
-    this.#remedies = new Remedies(world.time)
-    this.#wires = new WireFaults(world.network, world.plan.clients!.wires, this.#remedies)
+    this.#repairs = new Repairs(world.time)
+    this.#wires = new WireFaults(world.network, world.plan.clients!.wires, this.#repairs)
   }
 
   inject(step: ClientFaultStep): void {
@@ -45,7 +45,7 @@ export class ClientFaults {
     this.injected.set(step.fault, (this.injected.get(step.fault) ?? 0) + 1)
     const { region, ways, ms, amount } = step
     const { now } = this.#world.time
-    this.troubles.push({ app: step.app, region, from: now, until: now + ms })
+    this.faultWindows.push({ app: step.app, region, from: now, until: now + ms })
     this.#world.trace.report(
       step.app,
       `*** ${step.fault} ${region} ${ways}${amount ? ` (${amount})` : ''} for ${(ms / 1_000).toFixed(1)} s`,
@@ -74,17 +74,17 @@ export class ClientFaults {
         return true
       case 'app-pause':
         if (!app.pause()) return false
-        this.#remedies.later(ms, () => app.resume())
+        this.#repairs.later(ms, () => app.resume())
         return true
       case 'app-kill':
       case 'app-close':
         if (!app.isRunning) return false
         if (fault === 'app-kill') app.kill()
         else app.close()
-        this.#remedies.later(ms + 200, () => app.start())
+        this.#repairs.later(ms + 200, () => app.start())
         return true
       case 'answer-crash':
-        this.#fuses.set(region, { left: amount, before: step.before ?? false, ms })
+        this.#pendingCrashes.set(region, { left: amount, before: step.before ?? false, ms })
         return true
       default:
         return fault satisfies never
@@ -92,22 +92,22 @@ export class ClientFaults {
   }
 
   /** Counts down to a pending crash. Called before and after a region sends a frame to a client. */
-  burn(region: string, isSent: boolean): void {
-    const fuse = this.#fuses.get(region)
-    if (fuse === undefined || fuse.before === isSent || --fuse.left > 0) return
-    this.#fuses.delete(region)
+  onSend(region: string, isSent: boolean): void {
+    const crash = this.#pendingCrashes.get(region)
+    if (crash === undefined || crash.before === isSent || --crash.left > 0) return
+    this.#pendingCrashes.delete(region)
     this.#world.trace.report(region, `*** dies ${isSent ? 'after' : 'before'} an answer`)
-    const of = this.#regions.get(region)!
-    of.kill(true)
+    const server = this.#regions.get(region)!
+    server.kill(true)
     const { now } = this.#world.time
-    this.#world.faults.troubles.push({ region, ways: [], from: now, until: now + fuse.ms })
-    this.#remedies.later(fuse.ms, () => of.start())
+    this.#world.faults.faultWindows.push({ region, ways: [], from: now, until: now + crash.ms })
+    this.#repairs.later(crash.ms, () => server.start())
   }
 
   /** Repairs everything and stops further faults. Call it after the network has unblocked all directions. */
   healAll(): void {
-    this.#remedies.all()
-    this.#fuses.clear()
+    this.#repairs.all()
+    this.#pendingCrashes.clear()
     for (const app of this.#apps.values()) app.resume()
     const startAll = () => {
       for (const app of this.#apps.values()) app.start()

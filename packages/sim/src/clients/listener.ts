@@ -13,10 +13,10 @@ import {
 } from '@sojourn/server'
 import type { Prng } from '../machine/prng.js'
 import type { Process } from '../machine/process.js'
-import type { Service } from '../world/history.js'
+import type { ServedCall } from '../world/history.js'
 import type { ListenerPlan } from '../world/plan.js'
-import { type AnswerFuse, simulatedSockets } from './sockets.js'
-import { Witness } from './witness.js'
+import { CallRecorder } from './call-recorder.js'
+import { type SendHook, simulatedSockets } from './sockets.js'
 
 export interface RegionListenerOptions {
   readonly region: string
@@ -26,10 +26,10 @@ export interface RegionListenerOptions {
   readonly random: Prng
   /** Milliseconds since the start of the world. */
   readonly now: () => number
-  readonly fuse: AnswerFuse
-  readonly served: (service: Service) => void
+  readonly sendHook: SendHook
+  readonly served: (servedCall: ServedCall) => void
   readonly opened: () => void
-  readonly complain: (what: string) => void
+  readonly reportError: (what: string) => void
 }
 
 export const CLIENT_PORT = 7_200
@@ -67,11 +67,11 @@ export class RegionListener {
   }
 
   async #open(): Promise<void> {
-    const { region, replica, process, plan, random, now, fuse, served, opened, complain } = this.#options
+    const { region, replica, process, plan, random, now, sendHook, served, opened, reportError } = this.#options
     const { incarnation } = process
     const listener = await listenForClients({
       replica,
-      sessions: new Witness({
+      sessions: new CallRecorder({
         sessions: replica,
         region,
         incarnation,
@@ -85,8 +85,8 @@ export class RegionListener {
       ...(plan.maxVersion !== undefined && { maxVersion: plan.maxVersion }),
       clock: process.clock,
       random,
-      listenForSockets: simulatedSockets(process, fuse),
-      failed: (error) => complain(`${region}: ${error instanceof Error ? error.stack : String(error)}`),
+      listenForSockets: simulatedSockets(process, sendHook),
+      failed: (error) => reportError(`${region}: ${error instanceof Error ? error.stack : String(error)}`),
     })
     this.#listener = listener
     if (this.#isClosing) await listener.close()

@@ -2,9 +2,12 @@
  * Seeded bugs in the client and in the servers' client listener. Each is a deliberate edit of the compiled code, which
  * simulated runs with apps must detect (see bugs/mutations.ts).
  */
-import { mutation as ofReplicas, type SeededBug } from '../bugs/mutations.js'
+import { mutation as baseMutation, type SeededBug } from '../bugs/mutations.js'
 
-const mutation = (...bug: Parameters<typeof ofReplicas>): SeededBug => ({ ...ofReplicas(...bug), worlds: 'clients' })
+const mutation = (...bug: Parameters<typeof baseMutation>): SeededBug => ({
+  ...baseMutation(...bug),
+  worlds: 'clients',
+})
 
 export const CLIENT_MUTATIONS: readonly SeededBug[] = [
   mutation(

@@ -7,9 +7,9 @@ import type { SocketConnection, SocketHandler } from '@sojourn/net'
 import type { ListenForSockets } from '@sojourn/server'
 
 /** Counts the answers of a process, and may kill it at one of them. */
-export interface AnswerFuse {
+export interface SendHook {
   /** Called before and after a frame is sent to a client. */
-  readonly burn: (isSent: boolean) => void
+  readonly onSend: (isSent: boolean) => void
 }
 
 /** A process that listens. */
@@ -19,16 +19,16 @@ export interface ListeningProcess {
 }
 
 /** Simulated listeners never count unauthenticated connections. */
-const NOBODY = { connections: 0, evicted: 0 }
+const NO_UNAUTHENTICATED = { connections: 0, evicted: 0 }
 
 export const simulatedSockets =
-  (process: ListeningProcess, { burn }: AnswerFuse): ListenForSockets =>
+  (process: ListeningProcess, { onSend }: SendHook): ListenForSockets =>
   async ({ host, port, maxFrameBytes, unauthenticated }, accept) => {
-    const handlers = new Set<SocketConnection>()
-    const taken = (connection: Connection): ConnectionHandler => {
-      const socket = new SimulatedSocket(process, connection, burn)
-      handlers.add(socket)
-      return socket.attach(accept(socket), () => handlers.delete(socket))
+    const sockets = new Set<SocketConnection>()
+    const onAccept = (connection: Connection): ConnectionHandler => {
+      const socket = new SimulatedSocket(process, connection, onSend)
+      sockets.add(socket)
+      return socket.attach(accept(socket), () => sockets.delete(socket))
     }
     const { max: maxHandshakes, maxPerAddress: maxHandshakesPerAddress } = unauthenticated
     const options = { maxFrameBytes, connectTimeoutMs: 5_000, maxHandshakes, maxHandshakesPerAddress }
@@ -36,7 +36,7 @@ export const simulatedSockets =
     const listener = await process.ports.transport.listen(
       { host, port },
       (connection) => {
-        if (!isStopped) return taken(connection)
+        if (!isStopped) return onAccept(connection)
         connection.close('LINK_CLOSED: the server is stopping')
         return { opened() {}, received() {}, drained() {}, closed() {} }
       },
@@ -44,14 +44,14 @@ export const simulatedSockets =
     )
     return {
       address: { host, port },
-      unauthenticated: NOBODY,
+      unauthenticated: NO_UNAUTHENTICATED,
       stop() {
         isStopped = true
         void listener.close()
       },
       async close() {
         isStopped = true
-        for (const socket of handlers) socket.destroy()
+        for (const socket of sockets) socket.destroy()
         await listener.close()
       },
     }
@@ -60,21 +60,21 @@ export const simulatedSockets =
 class SimulatedSocket implements SocketConnection {
   readonly #process: ListeningProcess
   readonly #connection: Connection
-  readonly #burn: AnswerFuse['burn']
+  readonly #onSend: SendHook['onSend']
   #handler: SocketHandler | undefined
   /** Frames that arrived during a pause; undefined otherwise. */
   #held: Uint8Array[] | undefined
 
-  constructor(process: ListeningProcess, connection: Connection, burn: AnswerFuse['burn']) {
+  constructor(process: ListeningProcess, connection: Connection, onSend: SendHook['onSend']) {
     this.#process = process
     this.#connection = connection
-    this.#burn = burn
+    this.#onSend = onSend
   }
 
   send(frame: Uint8Array): void {
-    this.#burn(false)
+    this.#onSend(false)
     this.#connection.send(frame)
-    this.#burn(true)
+    this.#onSend(true)
   }
 
   get url(): string | undefined {
@@ -101,8 +101,8 @@ class SimulatedSocket implements SocketConnection {
     else this.#handler?.received(frame)
   }
 
-  close(why: string): void {
-    this.#connection.close(why)
+  close(reason: string): void {
+    this.#connection.close(reason)
   }
 
   authenticated(): void {}
@@ -117,10 +117,10 @@ class SimulatedSocket implements SocketConnection {
       opened() {},
       received: (frame) => this.#received(frame),
       drained: () => handler.drained(),
-      closed: (why, code) => {
+      closed: (reason, code) => {
         this.#handler = undefined
         ended()
-        handler.closed(why, code)
+        handler.closed(reason, code)
       },
     }
   }

@@ -7,7 +7,6 @@ import type { Level } from '@sojourn/core/internal'
 import { withArrays } from '../arrays/swarm.js'
 import type { Wire } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
-import { drawLevels, drawWeights, type OperationWeights } from '../world/habits.js'
 import {
   type AppPlan,
   CLIENT_FAULTS,
@@ -22,6 +21,7 @@ import {
   type Step,
 } from '../world/plan.js'
 import { regionPlanOf } from '../world/swarm.js'
+import { drawLevels, drawWeights, type OperationWeights } from '../world/workload.js'
 
 /** The first step number of apps' calls. */
 const FIRST_STEP = 10_001
@@ -38,20 +38,20 @@ export const clientPlanOf = (seed: number): Plan => {
   const base = withOldLinks(random, regionPlanOf(seed))
   const names = ['app-1', 'app-2', 'app-3', 'app-4'].slice(0, random.int(1, 4))
   const oldClients = random.chance(0.15)
-  const oldDoors = random.chance(0.15)
+  const oldServers = random.chance(0.15)
   const apps = Object.fromEntries(names.map((name) => [name, drawApp(random, base.regions, oldClients)]))
-  const doors = Object.fromEntries(base.regions.map((name) => [name, drawDoor(random, oldDoors)]))
+  const doors = Object.fromEntries(base.regions.map((name) => [name, drawListener(random, oldServers)]))
   const clients: ClientsPlan = {
     apps,
     doors,
     wires: drawWires(random, names, base.regions),
-    speaksOld: oldClients || oldDoors,
+    speaksOld: oldClients || oldServers,
   }
   const faults = drawFaults(random, base, apps)
   const operations = drawOperations(random, base, names, faults)
   const silences = drawSilences(new Prng(`silences ${seed}`), base, apps)
-  const returns = drawReturns(new Prng(`returns ${seed}`), base, apps)
-  const steps = [...base.steps, ...operations, ...faults, ...silences, ...returns]
+  const failbacks = drawFailbacks(new Prng(`returns ${seed}`), base, apps)
+  const steps = [...base.steps, ...operations, ...faults, ...silences, ...failbacks]
   return withArrays({ ...base, clients, steps: steps.sort((a, b) => a.at - b.at) })
 }
 
@@ -105,7 +105,7 @@ const drawApp = (random: Prng, regions: readonly string[], mayBeOld: boolean): A
   }
 }
 
-const drawDoor = (random: Prng, mayBeOld: boolean): ListenerPlan => ({
+const drawListener = (random: Prng, mayBeOld: boolean): ListenerPlan => ({
   limits: {
     // In some runs, limits are reached most of the time, so that requests are refused and cached answers evicted.
     ...(random.chance(0.1) && { maxInFlight: random.int(1, 4) }),
@@ -185,7 +185,7 @@ const amountOf = (random: Prng, fault: ClientFaultKind): number => {
   }
 }
 
-const USUAL_OF_APPS: OperationWeights = {
+const APP_WEIGHTS: OperationWeights = {
   create: 14,
   get: 50,
   set: 20,
@@ -219,7 +219,7 @@ const drawOperations = (
   apps: readonly string[],
   faults: readonly ClientFaultStep[],
 ): OperationStep[] => {
-  const weights = drawWeights(random, USUAL_OF_APPS)
+  const weights = drawWeights(random, APP_WEIGHTS)
   const levels = drawLevels(random)
   const slots = random.pick([1, 2, 6])
   const count = random.int(80, 260)
@@ -249,19 +249,19 @@ const drawBurst = (
 ): Burst => {
   const spreadMs = random.pick([3, 30, 300, 3_000])
   const slot = random.chance(0.9) ? random.int(0, slots - 1) : undefined
-  const one = random.chance(0.5) ? random.pick(apps) : undefined
+  const onlyApp = random.chance(0.5) ? random.pick(apps) : undefined
   const reads = random.chance(0.4)
-  const others = steps.filter(({ do: what }) => what === 'fault')
+  const others = steps.filter(({ do: kind }) => kind === 'fault')
   // Starts the burst so that the fault falls within it.
   const before = (at: number) => Math.max(400 + LEAD_MS, at - random.between(0, spreadMs))
   if (faults.length > 0 && random.chance(0.6)) {
     const { at, app } = random.pick(faults)
-    return { at: before(at), spreadMs, slot, reads, app: random.chance(0.8) ? app : one }
+    return { at: before(at), spreadMs, slot, reads, app: random.chance(0.8) ? app : onlyApp }
   }
   if (others.length > 0 && random.chance(0.5)) {
-    return { at: before(random.pick(others).at), spreadMs, slot, reads, app: one }
+    return { at: before(random.pick(others).at), spreadMs, slot, reads, app: onlyApp }
   }
-  return { at: random.between(400 + LEAD_MS, endsAt), spreadMs, slot, reads, app: one }
+  return { at: random.between(400 + LEAD_MS, endsAt), spreadMs, slot, reads, app: onlyApp }
 }
 
 interface Drawn {
@@ -293,7 +293,7 @@ const drawOperation = (random: Prng, { kind, at, n, app, slot, levels }: Drawn):
 })
 
 /** The first step number of the calls in `drawSilences`. */
-const FIRST_OF_SILENCES = 20_001
+const FIRST_SILENCE_STEP = 20_001
 
 /**
  * In some worlds, an app reads a session and then receives nothing more over an open connection, while others write
@@ -309,7 +309,7 @@ const drawSilences = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps'])
     const other = random.pick(names.filter((name) => name !== app))
     const at = random.between(2_000, endsAt)
     const call = (by: string, kind: OperationKind, when: number): void => {
-      const n = FIRST_OF_SILENCES + out.length + 100 * episode
+      const n = FIRST_SILENCE_STEP + out.length + 100 * episode
       const drawn = { kind, at: Math.min(endsAt, when), n, app: by, slot: 0, levels: { local: 1 } }
       out.push(drawOperation(random, drawn))
     }
@@ -324,20 +324,20 @@ const drawSilences = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps'])
 }
 
 /** The first step number of the calls in `drawFailbacks`. */
-const FIRST_OF_RETURNS = 30_001
+const FIRST_FAILBACK_STEP = 30_001
 
 /**
  * In some worlds, each app keeps reading a session while it fails over and returns to its nearest server. Then it ends
  * the session, and closes before the answer arrives. Random faults rarely hit either moment.
  */
-const drawReturns = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps']): Step[] => {
+const drawFailbacks = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps']): Step[] => {
   if (!random.chance(0.4)) return []
   const out: Step[] = []
   for (const [app, { regions }] of Object.entries(apps)) {
     const start = random.between(500, Math.max(500, endsAt - 8_000))
     const at = (ms: number) => Math.min(endsAt, start + ms)
     const call = (kind: OperationKind, ms: number) => {
-      const n = FIRST_OF_RETURNS + out.length
+      const n = FIRST_FAILBACK_STEP + out.length
       out.push(drawOperation(random, { kind, at: at(ms), n, app, slot: 0, levels: { local: 1 } }))
     }
     const fault = { do: 'client-fault', app, region: regions[0]!, ms: 2_000, ways: 'both', reset: true } as const

@@ -99,17 +99,17 @@ class DirectoryWorld {
 
   /** Opens, checks and uses the directory. Returns false if the opening was refused. */
   async #open(way: Way, path: string, shards: number | undefined): Promise<boolean> {
-    const what = `${way} on ${path}${shards ? ` with ${shards} shards` : ''}`
+    const description = `${way} on ${path}${shards ? ` with ${shards} shards` : ''}`
     const opened = await WAYS[way](join(this.#root, path), shards).catch((error: unknown) => {
       if (!isSojournError(error)) throw error
-      this.transcript.push(`${what}: ${error.code}`)
+      this.transcript.push(`${description}: ${error.code}`)
     })
     if (!opened) return false
-    this.transcript.push(`${what}: open`)
+    this.transcript.push(`${description}: open`)
     try {
       if (way === 'server') await this.#catchUp(opened as Region)
       if ('replicas' in opened) await this.#awaitSplit(opened)
-      await this.#check(opened, what)
+      await this.#check(opened, description)
       await this.#use(opened)
     } finally {
       await opened.close()
@@ -130,22 +130,25 @@ class DirectoryWorld {
     if (region.move && region.move.state !== 'done')
       await new Promise<void>((resolve, reject) => {
         // Holds the timer, because a split in the background does not keep the process alive.
-        const late = systemClock.after(SPLIT_MS, () => reject(new Error(`the split is still ${region.move?.state}`)))
-        late.hold()
+        const timeout = systemClock.after(SPLIT_MS, () => reject(new Error(`the split is still ${region.move?.state}`)))
+        timeout.hold()
         region.on('move', ({ state }) => {
           if (state !== 'done') return
-          late.cancel()
+          timeout.cancel()
           resolve()
         })
       })
     this.#shards = region.status().shards.length
   }
 
-  async #check(opened: Region | Replica, what: string): Promise<void> {
+  async #check(opened: Region | Replica, description: string): Promise<void> {
     for (const [id, isLive] of this.#sessions) {
       if (((await opened.get(id)) !== undefined) === isLive) continue
       const rule = this.#isBehind && !isLive ? 'BACKUP-3' : 'PROC-3'
-      this.violations.push({ rule, what: `${what} ${isLive ? 'lacks a session' : 'shows a session that has ended'}` })
+      this.violations.push({
+        rule,
+        what: `${description} ${isLive ? 'lacks a session' : 'shows a session that has ended'}`,
+      })
       return
     }
   }

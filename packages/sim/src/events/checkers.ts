@@ -49,7 +49,7 @@ export interface EventHistory {
 /** Of two concurrent renewals, the later one wins, and its deadline may be earlier by this much. */
 const GRANULARITY_MS = 1_250
 
-const CALLED = ['created', 'updated', 'elevated', 'rotated', 'ended']
+const CAUSED_BY_CALLS = ['created', 'updated', 'elevated', 'rotated', 'ended']
 
 const groupBy = <T>(items: readonly T[], nameOf: (item: T) => string): Map<string, T[]> => {
   const groups = new Map<string, T[]>()
@@ -58,7 +58,7 @@ const groupBy = <T>(items: readonly T[], nameOf: (item: T) => string): Map<strin
 }
 
 const transition = ({ kind, handle }: TransitionAttempt | Received): string => `${kind} of ${handle}`
-const distinct = (events: readonly Received[] = []): number => new Set(events.map(({ id }) => id)).size
+const countDistinct = (events: readonly Received[] = []): number => new Set(events.map(({ id }) => id)).size
 const sharedIn = ({ received }: EventHistory): Received[] => received.filter(({ sink }) => sink === SHARED)
 const deadlineOf = ({ data }: Received): number => Date.parse(data.expiresAt ?? '')
 
@@ -73,7 +73,7 @@ const atLeastOnce = function* (history: EventHistory): Iterable<Violation> {
   const delivered = groupBy(sharedIn(history), transition)
   const safe = history.attempts.filter(({ isAcknowledged, region }) => isAcknowledged && region !== history.victim)
   for (const [name, calls] of groupBy(safe, transition)) {
-    const count = distinct(delivered.get(name))
+    const count = countDistinct(delivered.get(name))
     if (count < calls.length)
       yield { rule: 'EVENT-1', what: `${name}: ${calls.length} were acknowledged, ${count} delivered` }
     for (const { kind, step } of calls)
@@ -87,9 +87,9 @@ const nothingInvented = function* ({ attempts, received }: EventHistory): Iterab
   const unanswered = attempts.filter(({ handle }) => handle === undefined).map(({ step }) => step)
   for (const [name, events] of groupBy(received, transition)) {
     const { kind, data } = events[0]!
-    const made = calls.get(name)?.length ?? Number(unanswered.includes(data.session?.step as number))
-    if ((CALLED.includes(kind) || kind === 'gap') && distinct(events) > made)
-      yield { rule: 'EVENT-2', what: `${name}: ${made} calls, but ${distinct(events)} ids` }
+    const callCount = calls.get(name)?.length ?? Number(unanswered.includes(data.session?.step as number))
+    if ((CAUSED_BY_CALLS.includes(kind) || kind === 'gap') && countDistinct(events) > callCount)
+      yield { rule: 'EVENT-2', what: `${name}: ${callCount} calls, but ${countDistinct(events)} ids` }
   }
   for (const event of received) {
     if (event.kind === 'expired' && event.at < deadlineOf(event))
@@ -104,7 +104,7 @@ const nothingInvented = function* ({ attempts, received }: EventHistory): Iterab
 const endedIsFinal = function* (history: EventHistory): Iterable<Violation> {
   for (const [name, events] of streamsOf(history)) {
     const end = events.findLastIndex(({ kind }) => kind === 'ended')
-    if (end >= 0 && distinct(events) > distinct(events.slice(0, end + 1)))
+    if (end >= 0 && countDistinct(events) > countDistinct(events.slice(0, end + 1)))
       yield { rule: 'EVENT-3', what: `${name}: a new event follows the last end` }
   }
 }
@@ -116,7 +116,7 @@ const takenOver = function* (history: EventHistory): Iterable<Violation> {
   const summarized = new Set(shared.filter(({ kind }) => kind === 'state').map(({ handle }) => handle))
   for (const event of history.received) {
     const { id, kind, region, handle } = event
-    if (region === history.victim || !CALLED.includes(kind) || ids.has(id)) continue
+    if (region === history.victim || !CAUSED_BY_CALLS.includes(kind) || ids.has(id)) continue
     if (kind === 'created' || kind === 'ended' || !summarized.has(handle))
       yield { rule: 'EVENT-4', what: `${region} has ${transition(event)}, but no region delivered it` }
   }
@@ -139,8 +139,8 @@ const expiries = function* (history: EventHistory): Iterable<Violation> {
     )
       yield { rule: 'EVENT-5', what: `${name}: the session is over, but no event says so` }
     const early = events.findLast((each) => each.kind === 'expired' && deadlineOf(each) < (deadline ?? 0))
-    const isBack = (each: Received) => each.kind === 'revived' || each.data.state === 'live'
-    if (early && !events.some((each) => isBack(each) && deadlineOf(each) > deadlineOf(early)))
+    const isRevival = (each: Received) => each.kind === 'revived' || each.data.state === 'live'
+    if (early && !events.some((each) => isRevival(each) && deadlineOf(each) > deadlineOf(early)))
       yield { rule: 'EVENT-5', what: `${name}: it expired and lived on, but was not revived` }
   }
 }

@@ -4,12 +4,12 @@
  */
 import { mutation, type SeededBug } from '../bugs/mutations.js'
 
-const ofEvents = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'events' })
+const eventBug = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'events' })
 
 const OUTBOX = 'replica/dist/outbox'
 
 export const EVENT_MUTATIONS: readonly SeededBug[] = [
-  ofEvents(
+  eventBug(
     'advance-before-the-sink-confirms',
     'the position of a sink moves before the sink has the batch',
     `${OUTBOX}/transition-delivery.js`,
@@ -17,7 +17,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'this.courier.deliver(events).catch(() => {});',
     60,
   ),
-  ofEvents(
+  eventBug(
     'resume-at-the-present',
     'after a restart, a sink continues at the end of the journal',
     `${OUTBOX}/transition-delivery.js`,
@@ -25,7 +25,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'true',
     60,
   ),
-  ofEvents(
+  eventBug(
     'forget-the-standby',
     'a restart forgets the events that other regions have not confirmed',
     `${OUTBOX}/transition-delivery.js`,
@@ -33,7 +33,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'reached',
     400,
   ),
-  ofEvents(
+  eventBug(
     'never-take-over',
     'the events of a silent region are awaited forever',
     `${OUTBOX}/peer-reports.js`,
@@ -41,7 +41,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'false',
     60,
   ),
-  ofEvents(
+  eventBug(
     'confirm-a-lost-tail',
     'a region confirms events that a power failure took from it',
     `${OUTBOX}/peer-reports.js`,
@@ -49,7 +49,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'false',
     400,
   ),
-  ofEvents(
+  eventBug(
     'everybody-emits',
     'every region delivers the events of all',
     `${OUTBOX}/recorder.js`,
@@ -57,7 +57,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     '',
     60,
   ),
-  ofEvents(
+  eventBug(
     'id-by-the-last-renewal',
     'the id of a creation depends on when a region first saw the session',
     `${OUTBOX}/facts.js`,
@@ -65,7 +65,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'key, after.lease.deadline, after',
     60,
   ),
-  ofEvents(
+  eventBug(
     'take-over-after-the-end',
     'an event that is taken over comes after the end of its session',
     `${OUTBOX}/transition-delivery.js`,
@@ -73,7 +73,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     ';',
     200,
   ),
-  ofEvents(
+  eventBug(
     'never-revive',
     'a session that expired and lives on gets no event',
     `${OUTBOX}/recorder.js`,
@@ -81,7 +81,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     ';',
     60,
   ),
-  ofEvents(
+  eventBug(
     'drop-a-refused-expiry',
     'an expiry that the disk refuses is not recorded again',
     'replica/dist/reaper.js',
@@ -89,7 +89,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'true',
     200,
   ),
-  ofEvents(
+  eventBug(
     'keep-notes-of-refused-commits',
     'a commit that the disk refuses still has an event',
     'store/dist/journal/writer.js',

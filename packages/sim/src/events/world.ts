@@ -36,7 +36,7 @@ class EventWorld {
   readonly #attempts: TransitionAttempt[] = []
   readonly #received: Received[] = []
   /** The time until which each region cannot reach the shared sink. */
-  readonly #deadUntil = new Map<string, number>()
+  readonly #sinkDownUntil = new Map<string, number>()
   #isHealed = false
 
   constructor(seed: number) {
@@ -74,10 +74,10 @@ class EventWorld {
     let clock: Clock
     const send = async (events: readonly CloudEvent[]) => {
       await new Promise<void>((resolve) => clock.after(this.#random.pick([1, 20, 200]), resolve))
-      if (name === SHARED && time.now < (this.#deadUntil.get(region) ?? 0)) throw new Error('the sink is down')
-      const fate =
+      if (name === SHARED && time.now < (this.#sinkDownUntil.get(region) ?? 0)) throw new Error('the sink is down')
+      const behavior =
         this.#isCalm || this.#isHealed ? 'takes' : this.#random.pick([...Array(18).fill('takes'), 'half', 'hangs'])
-      for (const event of fate === 'half' ? events.slice(0, events.length / 2) : events) {
+      for (const event of behavior === 'half' ? events.slice(0, events.length / 2) : events) {
         const { id, subject: handle = '', data } = event
         const at = regions.get(region)!.machine.clock.wall
         const isPartial = id.endsWith(PARTIAL_SUFFIX)
@@ -85,8 +85,8 @@ class EventWorld {
         this.#received.push({ sink: name, region, at, id: transition, isPartial, kind: eventKind(event), handle, data })
         this.#world.trace.report(region, `${name} gets ${eventKind(event)} of ${handle}: ${id} ${data.expiresAt ?? ''}`)
       }
-      if (fate === 'half') throw new Error('the connection broke')
-      if (fate === 'hangs') await new Promise(() => {})
+      if (behavior === 'half') throw new Error('the connection broke')
+      if (behavior === 'hangs') await new Promise(() => {})
     }
     const open: EventSink['open'] = async (context) => {
       clock = context.clock
@@ -100,7 +100,7 @@ class EventWorld {
     await world.time.advance(3_000)
     for (let step = 0; step < STEPS; step++) {
       const region = this.#random.pick([...world.members])
-      if (!this.#isCalm && this.#random.chance(0.2)) this.#disturb(region)
+      if (!this.#isCalm && this.#random.chance(0.2)) this.#injectFault(region)
       else world.regions.get(region)!.call(() => void this.#call(region, step))
       await world.time.advance(this.#random.pick([2, 5, 50, 400, 3_000]))
     }
@@ -112,10 +112,10 @@ class EventWorld {
     const isCalm = this.#isCalm && world.open.every(({ replica }) => !hasRepaired(replica!))
     const history = { attempts: this.#attempts, received: this.#received, victim: this.#victim, isCalm }
     // Ignores starts that failed on a full disk: it may have space again by the time that the failure is reported.
-    const complaints = world.complaints
+    const unexpectedErrors = world.unexpectedErrors
       .filter((what) => !/cannot open: .*no space left/.test(what))
       .map((what) => ({ rule: 'crash', what }))
-    const violations = [...complaints, ...judgeEvents({ ...history, survivors })]
+    const violations = [...unexpectedErrors, ...judgeEvents({ ...history, survivors })]
     world.kill()
     return { seed: world.plan.seed, violations, transcript: world.trace.lines }
   }
@@ -137,10 +137,10 @@ class EventWorld {
   async #heal(): Promise<Map<string, number>> {
     const world = this.#world
     this.#isHealed = true
-    this.#deadUntil.clear()
+    this.#sinkDownUntil.clear()
     world.network.unblockAll()
     world.healAll()
-    if ((await world.agree(90, 4)) === undefined) world.complaints.push(`no agreement: ${world.disagreement()}`)
+    if ((await world.agree(90, 4)) === undefined) world.unexpectedErrors.push(`no agreement: ${world.disagreement()}`)
     const survivors = new Map<string, number>()
     const list = async () => {
       for await (const { key, expiresAt } of world.open[0]!.replica!.sessions()) survivors.set(key, expiresAt)
@@ -149,13 +149,13 @@ class EventWorld {
     return survivors
   }
 
-  #disturb(region: string): void {
+  #injectFault(region: string): void {
     const { network, time, trace, faults, members, regions } = this.#world
     const fault = this.#random.pick(region === this.#victim && !this.#fallsSilent ? [...FAULTS, ...LOSSES] : FAULTS)
     const ms = this.#random.pick([100, 2_000, 15_000])
     if (fault === 'cut') network.cut(waysBetween([region], this.#random.pick([REGIONS, REGIONS.slice(1)])), true)
     else if (fault === 'heal') network.unblockAll()
-    else if (fault === 'sink') this.#deadUntil.set(region, time.now + 2 * ms)
+    else if (fault === 'sink') this.#sinkDownUntil.set(region, time.now + 2 * ms)
     else if (fault === 'gone' || fault === 'removed') {
       members.delete(region)
       regions.get(region)!.kill(false)
@@ -183,7 +183,7 @@ class EventWorld {
     const attempt: TransitionAttempt = { kind, region, handle: session?.handle, step, isAcknowledged: false }
     this.#attempts.push(attempt)
     try {
-      attempt.isAcknowledged = await this.#make(replica, attempt, session)
+      attempt.isAcknowledged = await this.#makeCall(replica, attempt, session)
       trace.report(region, `step ${step}: ${kind} of ${attempt.handle}`)
     } catch (error) {
       if (!isSojournError(error)) throw error
@@ -192,7 +192,7 @@ class EventWorld {
   }
 
   /** Makes a call. Returns true if it has certainly caused a transition. */
-  async #make(replica: Replica, attempt: TransitionAttempt, session: { id: string } | undefined): Promise<boolean> {
+  async #makeCall(replica: Replica, attempt: TransitionAttempt, session: { id: string } | undefined): Promise<boolean> {
     const { kind, step } = attempt
     if (session === undefined) {
       const { id, handle } = await replica.create({ step, secret: 'for no sink' }, { subject: 'ada' })

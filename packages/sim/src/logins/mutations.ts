@@ -4,10 +4,10 @@
  */
 import { mutation, type SeededBug } from '../bugs/mutations.js'
 
-const ofLogins = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'logins' })
+const loginBug = (...args: Parameters<typeof mutation>): SeededBug => ({ ...mutation(...args), worlds: 'logins' })
 
 export const LOGIN_MUTATIONS: readonly SeededBug[] = [
-  ofLogins(
+  loginBug(
     'open-after-the-grace',
     'a replaced secret opens the session after its grace period',
     'core/dist/logins/credentials.js',
@@ -15,7 +15,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     "'open'",
     20,
   ),
-  ofLogins(
+  loginBug(
     'join-secrets-by-who-has-not-heard',
     'a secret counts as replaced only if both copies say so',
     'core/dist/logins/credentials.js',
@@ -23,7 +23,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     '(a === 0 || b === 0 ? 0 : Math.max(a, b))',
     40,
   ),
-  ofLogins(
+  loginBug(
     'keep-secrets-of-before-the-login',
     'the secrets from before a login stay valid after it',
     'core/dist/logins/identity.js',
@@ -31,7 +31,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     'return { authentication: (order > 0 ? a : b).authentication, credentials: joinCredentials(a?.credentials, b?.credentials) };',
     60,
   ),
-  ofLogins(
+  loginBug(
     'cut-off-who-logs-in-later',
     'a cutoff also ends later logins of its subject',
     'core/dist/logins/cutoff.js',
@@ -39,7 +39,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     'true',
     20,
   ),
-  ofLogins(
+  loginBug(
     'forget-the-exceptions',
     'a cutoff also ends the sessions that it should leave alone',
     'core/dist/logins/cutoff.js',
@@ -47,7 +47,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     'true',
     40,
   ),
-  ofLogins(
+  loginBug(
     'cut-off-what-is-here-only',
     'a cutoff ends only the sessions that its region has, and is forgotten',
     'replica/dist/subjects/subjects.js',
@@ -55,7 +55,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     'const cut = undefined;',
     60,
   ),
-  ofLogins(
+  loginBug(
     'list-nobody',
     'the index does not know the subjects of its sessions',
     'store/dist/index/session-index.js',
@@ -63,7 +63,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     ';',
     20,
   ),
-  ofLogins(
+  loginBug(
     'count-in-any-order',
     'the order of arrival decides which of too many sessions of a subject end',
     'replica/dist/subjects/subjects.js',

@@ -39,7 +39,7 @@ interface KnownSession {
   mayHaveEnded: boolean
 }
 
-interface CutoffMade {
+interface Cutoff {
   readonly subject: string
   readonly at: number
   readonly region: string
@@ -56,17 +56,17 @@ export interface LoginsResult {
 /** Runs the world of a seed, and returns its violations and transcript. */
 export const runLogins = async (seed: number): Promise<LoginsResult> => {
   const random = new Prng(`logins ${seed}`)
-  const world = new Logins(planOfLogins(seed, random), random)
+  const world = new LoginWorld(planOfLogins(seed, random), random)
   await world.play()
   return { seed, violations: world.violations, transcript: world.transcript }
 }
 
-class Logins {
+class LoginWorld {
   readonly #world: RegionWorld
   readonly #random: Prng
   readonly #plan: Plan
   readonly #sessions: KnownSession[] = []
-  readonly #cutoffs: CutoffMade[] = []
+  readonly #cutoffs: Cutoff[] = []
   readonly violations: Violation[] = []
   readonly transcript: string[] = []
 
@@ -80,12 +80,12 @@ class Logins {
     return this.#world.time.now
   }
 
-  #say(what: string): void {
+  #log(what: string): void {
     this.transcript.push(`${(this.#now / 1_000).toFixed(3).padStart(9)} ${what}`)
   }
 
-  #broken(rule: string, what: string): void {
-    this.#say(`!!! [${rule}] ${what}`)
+  #violate(rule: string, what: string): void {
+    this.#log(`!!! [${rule}] ${what}`)
     this.violations.push({ rule, what })
   }
 
@@ -102,14 +102,14 @@ class Logins {
       await this.#world.time.advance(this.#random.pick([2, 5, 50, 400, 3_000]))
     }
     await this.#settle()
-    await this.#judge()
+    await this.#checkSettled()
   }
 
   async #settle(): Promise<void> {
     this.#world.network.unblockAll()
     for (const region of this.#world.regions.values()) if (!region.replica) region.start()
     if ((await this.#world.agree(60, 14)) === undefined)
-      this.#broken('CONV-5', `the healed regions do not agree: ${this.#world.disagreement()}`)
+      this.#violate('CONV-5', `the healed regions do not agree: ${this.#world.disagreement()}`)
   }
 
   async #step(): Promise<void> {
@@ -127,14 +127,14 @@ class Logins {
 
   #cut(region: string): void {
     this.#world.network.cut(waysBetween([region], REGIONS), true)
-    this.#say(`${region} is cut off`)
+    this.#log(`${region} is cut off`)
   }
 
   #kill(region: string): void {
     const machine = this.#world.regions.get(region)!
     if (machine.replica) machine.kill(true)
     machine.start()
-    this.#say(`${region} is killed, and starts again`)
+    this.#log(`${region} is killed, and starts again`)
   }
 
   /** Makes a call, and reports an error that the faults do not explain. */
@@ -143,9 +143,9 @@ class Logins {
       await this.#world.during(this.#perform(what, region, replica))
     } catch (error) {
       if (!isSojournError(error)) throw error
-      this.#say(`${region} ${what}: ${error.code}`)
+      this.#log(`${region} ${what}: ${error.code}`)
       if (!['SESSION_NOT_FOUND', 'SUBJECT_LIMIT', 'REPLICA_CLOSED', 'STORE_FAILED'].includes(error.code))
-        this.#broken('SUBJ-1', `${what} in ${region} came to ${error.message}`)
+        this.#violate('SUBJ-1', `${what} in ${region} came to ${error.message}`)
     }
   }
 
@@ -154,7 +154,7 @@ class Logins {
     const known = this.#pick()
     if (what === 'create') {
       const login = this.#random.chance(0.5) ? subject : undefined
-      this.#made(
+      this.#recordSession(
         region,
         await replica.create({ n: 0 }, login === undefined ? {} : { subject: login }),
         login,
@@ -168,10 +168,10 @@ class Logins {
     else if (what === 'endOthers') await this.#endOthers(region, replica, known)
     else if (what === 'end') {
       const ended = await replica.end(known.id)
-      this.#say(`${region} end ${known.session.handle.slice(0, 6)}: ${ended}`)
+      this.#log(`${region} end ${known.session.handle.slice(0, 6)}: ${ended}`)
       if (ended) known.session.ended = true
       else known.session.mayHaveEnded = true
-    } else await this.#look(region, replica, known)
+    } else await this.#checkRead(region, replica, known)
   }
 
   #pick(): KnownId | undefined {
@@ -179,8 +179,8 @@ class Logins {
     return ids.length === 0 ? undefined : this.#random.pick(ids)
   }
 
-  #made(region: string, { id, handle }: Session, subject: string | undefined, at: number): KnownSession {
-    if (handle !== keyOf(id)) this.#broken('CRED-1', `the handle of a session is not the key of its id`)
+  #recordSession(region: string, { id, handle }: Session, subject: string | undefined, at: number): KnownSession {
+    if (handle !== keyOf(id)) this.#violate('CRED-1', `the handle of a session is not the key of its id`)
     const session: KnownSession = {
       handle,
       ids: [],
@@ -191,7 +191,7 @@ class Logins {
     }
     session.ids.push({ id, session, deadFrom: Number.POSITIVE_INFINITY, deadIn: undefined })
     this.#sessions.push(session)
-    this.#say(`${region} create ${handle.slice(0, 6)}${subject ? ` for ${subject}` : ''}`)
+    this.#log(`${region} create ${handle.slice(0, 6)}${subject ? ` for ${subject}` : ''}`)
     return session
   }
 
@@ -200,10 +200,10 @@ class Logins {
     const at = this.#now
     session.isUnsure = true
     const made = await replica.elevate(known.id, { subject, device: region })
-    this.#say(`${region} login of ${subject} in ${session.handle.slice(0, 6)} gives ${made.handle.slice(0, 6)}`)
+    this.#log(`${region} login of ${subject} in ${session.handle.slice(0, 6)} gives ${made.handle.slice(0, 6)}`)
     if (made.handle !== session.handle) {
       session.ended = true
-      this.#made(region, made, subject, at)
+      this.#recordSession(region, made, subject, at)
       return
     }
     // Of concurrent logins in two regions, one wins. The result is certain only if this region had seen all earlier
@@ -231,30 +231,30 @@ class Logins {
     // A login that has not reached this region yet would win over the rotation.
     if (known.deadFrom <= this.#now) session.isUnsure = true
     const made = await replica.rotate(known.id, { grace: graceMs })
-    this.#say(`${region} rotate ${session.handle.slice(0, 6)}, grace ${graceMs} ms`)
-    if (made.handle !== session.handle) this.#broken('CRED-1', `a rotation in ${region} changed the handle`)
+    this.#log(`${region} rotate ${session.handle.slice(0, 6)}, grace ${graceMs} ms`)
+    if (made.handle !== session.handle) this.#violate('CRED-1', `a rotation in ${region} changed the handle`)
     this.#supersede(known, region, this.#now + graceMs)
     session.ids.push({ id: made.id, session, deadFrom: Number.POSITIVE_INFINITY, deadIn: undefined })
   }
 
-  async #look(region: string, replica: Replica, known: KnownId): Promise<void> {
+  async #checkRead(region: string, replica: Replica, known: KnownId): Promise<void> {
     const { session } = known
     const began = this.#now
     const found = await replica.get(known.id)
-    this.#say(`${region} get ${session.handle.slice(0, 6)}: ${found ? 'shown' : 'absent'}`)
+    this.#log(`${region} get ${session.handle.slice(0, 6)}: ${found ? 'shown' : 'absent'}`)
     if (!found) return
     if (known.deadFrom < began && known.deadIn === region)
-      this.#broken('CRED-1', `${region} shows ${session.handle} under an id that was superseded there`)
+      this.#violate('CRED-1', `${region} shows ${session.handle} under an id that was superseded there`)
     const cutoff = this.#cutoffOf(session)
     if (cutoff?.region === region && cutoff.at < began && !session.isUnsure && found.subject === cutoff.subject)
-      this.#broken('CUT-1', `${region} shows ${session.handle}, which it had cut off`)
+      this.#violate('CUT-1', `${region} shows ${session.handle}, which it had cut off`)
     const [locator, secret] = known.id.split('.')
     for (const wrong of [`${locator}.${'A'.repeat(22)}`, locator!, `${locator}.${secret!.slice(0, 21)}`])
-      if (await replica.get(wrong)) this.#broken('CRED-1', `${region} shows ${session.handle} under a wrong id`)
+      if (await replica.get(wrong)) this.#violate('CRED-1', `${region} shows ${session.handle} under a wrong id`)
   }
 
   /** Returns a cutoff that certainly ends the session, because its login was earlier. */
-  #cutoffOf({ login, handle }: KnownSession): CutoffMade | undefined {
+  #cutoffOf({ login, handle }: KnownSession): Cutoff | undefined {
     return this.#cutoffs.find(
       ({ subject, at, except }) =>
         login !== undefined && login.subject === subject && login.at < at && !except.includes(handle),
@@ -266,12 +266,12 @@ class Logins {
     const listed = await collect(replica.sessionsOf(subject))
     const except = this.#random.chance(0.3) ? listed.slice(0, 1).map(({ handle }) => handle) : []
     const receipt = await replica.endSubject(subject, { except, reason: 'revoked' })
-    this.#say(`${region} endSubject ${subject}, ${except.length} exceptions: ${JSON.stringify(receipt)}`)
-    if (receipt.regions[region] !== 'held') this.#broken('CUT-1', `${region} does not hold its own cutoff`)
+    this.#log(`${region} endSubject ${subject}, ${except.length} exceptions: ${JSON.stringify(receipt)}`)
+    if (receipt.regions[region] !== 'held') this.#violate('CUT-1', `${region} does not hold its own cutoff`)
     this.#cutoffs.push({ subject, at, region, except })
     const left = await collect(replica.sessionsOf(subject))
     if (left.some(({ handle }) => listed.some((one) => one.handle === handle) && !except.includes(handle)))
-      this.#broken('CUT-1', `${region} lists a session of ${subject} after it ended them`)
+      this.#violate('CUT-1', `${region} lists a session of ${subject} after it ended them`)
   }
 
   async #endOthers(region: string, replica: Replica, known: KnownId): Promise<void> {
@@ -280,44 +280,45 @@ class Logins {
     const subject = (await replica.get(known.id))?.subject
     if (subject === undefined) return
     const receipt = await replica.endOthers(known.id, { reason: 'revoked' })
-    this.#say(`${region} endOthers of ${session.handle.slice(0, 6)}: ${JSON.stringify(receipt)}`)
+    this.#log(`${region} endOthers of ${session.handle.slice(0, 6)}: ${JSON.stringify(receipt)}`)
     this.#cutoffs.push({ subject, at, region, except: [session.handle] })
     const isSure = !session.isUnsure && !session.mayHaveEnded && !this.#mayBeReused(session)
     const isDisplaced = this.#mayBeDisplaced(region, session)
-    const isOver = known.deadFrom <= this.#now || session.ended || !isSure || isDisplaced || this.#cutoffOf(session)
-    if (!isOver && !(await replica.get(known.id)))
-      this.#broken('CUT-1', `${region} ended the session that ended the others`)
+    const mayHaveEnded =
+      known.deadFrom <= this.#now || session.ended || !isSure || isDisplaced || this.#cutoffOf(session)
+    if (!mayHaveEnded && !(await replica.get(known.id)))
+      this.#violate('CUT-1', `${region} ended the session that ended the others`)
   }
 
   async #list(region: string, replica: Replica, subject: string): Promise<void> {
     const listed = await collect(replica.sessionsOf(subject))
-    this.#say(`${region} lists ${listed.length} sessions of ${subject}`)
+    this.#log(`${region} lists ${listed.length} sessions of ${subject}`)
     for (const { handle } of listed)
       if (!(await replica.isLive(handle)))
-        this.#broken('SUBJ-1', `${region} lists ${handle}, which does not live there`)
+        this.#violate('SUBJ-1', `${region} lists ${handle}, which does not live there`)
   }
 
   // Checks the state after all regions have settled.
 
-  async #judge(): Promise<void> {
+  async #checkSettled(): Promise<void> {
     const now = this.#now
     const listings = new Map<string, string>()
     for (const region of REGIONS) {
       const replica = this.#replica(region)!
-      for (const subject of SUBJECTS) await this.#judgeListing(region, replica, subject, listings)
-      for (const session of this.#sessions) await this.#judgeSession(region, replica, session, now)
+      for (const subject of SUBJECTS) await this.#checkListing(region, replica, subject, listings)
+      for (const session of this.#sessions) await this.#checkSession(region, replica, session, now)
     }
   }
 
-  async #judgeListing(region: string, replica: Replica, subject: string, first: Map<string, string>): Promise<void> {
+  async #checkListing(region: string, replica: Replica, subject: string, first: Map<string, string>): Promise<void> {
     const listed = await this.#world.during(collect(replica.sessionsOf(subject)))
     const shown = listed.map(({ handle, device }) => `${handle} ${device ?? ''}`).join('\n')
     const other = first.get(subject)
     if (other === undefined) first.set(subject, shown)
-    else if (other !== shown) this.#broken('CUT-2', `${region} lists other sessions of ${subject} than ${REGIONS[0]}`)
+    else if (other !== shown) this.#violate('CUT-2', `${region} lists other sessions of ${subject} than ${REGIONS[0]}`)
     const { maxPerSubject } = this.#plan.options[region]!.session!
     if (maxPerSubject !== undefined && listed.length > maxPerSubject)
-      this.#broken('SUBJ-2', `${subject} has ${listed.length} sessions in ${region}`)
+      this.#violate('SUBJ-2', `${subject} has ${listed.length} sessions in ${region}`)
     // Finds the subject's visible sessions by reading all records.
     const scanned = new Set<string>()
     for (const { ids } of this.#sessions)
@@ -327,22 +328,22 @@ class Logins {
       }
     const handles = new Set(listed.map(({ handle }) => handle))
     for (const handle of scanned)
-      if (!handles.has(handle)) this.#broken('SUBJ-1', `${region} does not list ${handle} of ${subject}`)
+      if (!handles.has(handle)) this.#violate('SUBJ-1', `${region} does not list ${handle} of ${subject}`)
   }
 
-  async #judgeSession(region: string, replica: Replica, session: KnownSession, now: number): Promise<void> {
+  async #checkSession(region: string, replica: Replica, session: KnownSession, now: number): Promise<void> {
     const { handle, ids } = session
     const cutoff = this.#cutoffOf(session)
     for (const known of ids) {
       const found = await this.#world.during(replica.get(known.id))
       if (!found) continue
       if (known.deadFrom < now && !session.isUnsure)
-        this.#broken('CRED-2', `${region} shows ${handle} under an id that was superseded in ${known.deadIn}`)
-      if (session.ended) this.#broken('END-1', `${region} shows ${handle}, which was ended`)
+        this.#violate('CRED-2', `${region} shows ${handle} under an id that was superseded in ${known.deadIn}`)
+      if (session.ended) this.#violate('END-1', `${region} shows ${handle}, which was ended`)
       if (cutoff && !session.isUnsure)
-        this.#broken('CUT-1', `${region} shows ${handle} of ${cutoff.subject}, which ${cutoff.region} had cut off`)
+        this.#violate('CUT-1', `${region} shows ${handle} of ${cutoff.subject}, which ${cutoff.region} had cut off`)
     }
-    await this.#judgeLife(region, replica, session, cutoff)
+    await this.#checkSurvival(region, replica, session, cutoff)
   }
 
   /** Returns true if somebody may have used a superseded id, which ends the session with `reuse: 'end'`. */
@@ -362,11 +363,11 @@ class Logins {
   }
 
   /** Checks that a session still exists, unless something may have ended it or its state is uncertain. */
-  async #judgeLife(
+  async #checkSurvival(
     region: string,
     replica: Replica,
     session: KnownSession,
-    cutoff: CutoffMade | undefined,
+    cutoff: Cutoff | undefined,
   ): Promise<void> {
     const { login, ids, handle } = session
     const isDisplaced = this.#mayBeDisplaced(region, session)
@@ -385,7 +386,7 @@ class Logins {
     if (later) return
     for (const { id, deadFrom } of ids)
       if (deadFrom === Number.POSITIVE_INFINITY && !(await this.#world.during(replica.get(id))))
-        this.#broken('KEEP-1', `${region} does not show ${handle}, which nobody ended`)
+        this.#violate('KEEP-1', `${region} does not show ${handle}, which nobody ended`)
   }
 }
 

@@ -45,7 +45,7 @@ const unhex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'h
 const STATE_ROW = '73'
 
 /** An empty journal entry, as another owner of the journal would append it. */
-const NOTHING_ENTRY = Uint8Array.of(4)
+const EMPTY_ENTRY = Uint8Array.of(4)
 
 /**
  * Appends and batches of rows are atomic and ordered. `kill -9` loses none that were accepted. A power failure
@@ -57,7 +57,7 @@ export class Disk {
   /** The rows that reads return. */
   #rows: RowMap = new Map()
   /** The previous value of each row. */
-  #older = new Map<string, Uint8Array | undefined>()
+  #previousValues = new Map<string, Uint8Array | undefined>()
   /** The synced rows. A power failure keeps these, plus a random number of the later batches. */
   #durableRows: RowMap = new Map()
   #unsynced: Unsynced[] = []
@@ -67,12 +67,12 @@ export class Disk {
   /** A power failure keeps the journal up to this entry. */
   #durableThrough = 0
   /** Writes in progress, oldest first. If the process dies, each may be applied or not. */
-  #underWay: { readonly apply: () => void }[] = []
+  #inFlight: { readonly apply: () => void }[] = []
   #readyAt = 0
   #lockedBy: Endpoint | undefined
   /** The owner that was fenced by {@link intrude}. Its next append must be refused. */
-  #intruded: Endpoint | undefined
-  #copy: Readonly<{ rows: RowMap; journal: Appended[]; dropped: number; at: number }> | undefined
+  #fencedOwner: Endpoint | undefined
+  #backup: Readonly<{ rows: RowMap; journal: Appended[]; dropped: number; at: number }> | undefined
   readonly speed: DiskSpeed
   /** The parts that refuse writes. */
   readonly full = new Set<DiskPart>()
@@ -93,7 +93,7 @@ export class Disk {
       open: async (location) => {
         if (this.#lockedBy && !this.isShared) throw new SojournError('STORE_LOCKED', location)
         this.#lockedBy = host
-        this.#intruded = undefined
+        this.#fencedOwner = undefined
         return this.#storage(host)
       },
     }
@@ -126,14 +126,14 @@ export class Disk {
       append: (after, bytes) => this.#append(host, after, new Uint8Array(bytes)),
       sync: () => {
         const through = this.#head
-        return this.#later(host, 'journal', this.#random.exponential(this.speed.syncMs), () => {
+        return this.#enqueue(host, 'journal', this.#random.exponential(this.speed.syncMs), () => {
           this.#durableThrough = Math.max(this.#durableThrough, Math.min(through, this.#head))
         })
       },
       read: (after) => this.#read(host, after),
       readsAnytime: true,
       drop: (through) =>
-        this.#later(host, 'journal', 0, () => {
+        this.#enqueue(host, 'journal', 0, () => {
           // Drops whole segments, as files do, so some entries stay.
           const whole = Math.max(0, Math.min(through, this.#durableThrough) - this.#dropped - this.#random.int(0, 3))
           this.#journal.splice(0, whole)
@@ -147,34 +147,34 @@ export class Disk {
       if (after !== this.#head)
         throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.#head}, not at ${after}`)
       if (this.#lockedBy !== host) throw new SojournError('STORE_FENCED', 'another owner')
-      if (this.#intruded === host) throw new Error('it went on after what another owner has appended')
+      if (this.#fencedOwner === host) throw new Error('it went on after what another owner has appended')
       this.totals.appends++
       this.#journal.push({ bytes, at: this.#time.now })
     }
-    const isIdle = this.#underWay.length === 0 && this.stalledUntil <= this.#time.now
+    const isIdle = this.#inFlight.length === 0 && this.stalledUntil <= this.#time.now
     if (this.speed.appendMs > 0 || !isIdle || !host.isAlive())
-      return this.#later(host, 'journal', this.#random.exponential(Math.max(this.speed.appendMs, 0.01)), apply)
-    if (this.full.has('journal')) throw this.#refusal()
+      return this.#enqueue(host, 'journal', this.#random.exponential(Math.max(this.speed.appendMs, 0.01)), apply)
+    if (this.full.has('journal')) throw this.#diskFullError()
     apply()
     return undefined
   }
 
-  #refusal(): SojournError {
+  #diskFullError(): SojournError {
     this.totals.refused++
     return new SojournError('STORE_FAILED', 'no space left on device')
   }
 
   /** Queues an operation behind the earlier ones, and applies it after `takesMs`. */
-  #later(host: Endpoint, part: DiskPart, takesMs: number, apply: () => void): Promise<void> {
+  #enqueue(host: Endpoint, part: DiskPart, takesMs: number, apply: () => void): Promise<void> {
     if (!host.isAlive()) return new Promise(() => {})
-    this.#underWay.push({ apply })
+    this.#inFlight.push({ apply })
     this.#readyAt = Math.max(this.#readyAt, this.#time.now, this.stalledUntil) + takesMs
     return new Promise((resolve, reject) => {
       this.#time.schedule(this.#readyAt - this.#time.now, () => {
         if (!host.isAlive()) return
-        this.#underWay.shift()
+        this.#inFlight.shift()
         try {
-          if (this.full.has(part)) throw this.#refusal()
+          if (this.full.has(part)) throw this.#diskFullError()
           apply()
           host.deliver(resolve)
         } catch (error) {
@@ -190,11 +190,11 @@ export class Disk {
       .filter(({ number }) => number > after)
     while (entries.length > 0) {
       yield entries.splice(0, this.#random.int(1, 16))
-      await this.#moment(host)
+      await this.#shortDelay(host)
     }
   }
 
-  #moment(host: Endpoint): Promise<void> {
+  #shortDelay(host: Endpoint): Promise<void> {
     return new Promise((resolve) => this.#time.schedule(this.#random.between(0, 0.5), () => host.deliver(resolve)))
   }
 
@@ -205,10 +205,10 @@ export class Disk {
         const kept = [...writes]
         const { writeMs, syncMs } = this.speed
         const takes = this.#random.exponential(writeMs) + (sync ? this.#random.exponential(syncMs) : 0)
-        return this.#later(host, 'rows', takes, () => {
-          if (this.#lockedBy !== host || this.#intruded === host)
+        return this.#enqueue(host, 'rows', takes, () => {
+          if (this.#lockedBy !== host || this.#fencedOwner === host)
             throw new SojournError('STORE_FENCED', 'another owner')
-          this.#take(kept)
+          this.#applyBatch(kept)
           if (sync) this.#sync()
         })
       },
@@ -224,11 +224,11 @@ export class Disk {
     )
   }
 
-  #take(writes: readonly RowWrite[]): void {
+  #applyBatch(writes: readonly RowWrite[]): void {
     this.totals.batches++
     for (const write of writes) {
       const key = hex(write.key)
-      this.#older.set(key, this.#rows.get(key))
+      this.#previousValues.set(key, this.#rows.get(key))
       if (write.type === 'put') this.#rows.set(key, new Uint8Array(write.value))
       else this.#rows.delete(key)
     }
@@ -244,14 +244,14 @@ export class Disk {
     const rows: Row[] = [...this.#rows.keys()].sort().map((key) => [unhex(key), this.#rows.get(key)!])
     while (rows.length > 0) {
       yield rows.splice(0, this.#random.int(1, 64))
-      await this.#moment(host)
+      await this.#shortDelay(host)
     }
   }
 
   /** Handles the death of a process: applies a random prefix of its writes in progress, and releases its lock. */
   crashed(host: Endpoint): void {
     if (this.#lockedBy !== host) return
-    for (const { apply } of this.#underWay) {
+    for (const { apply } of this.#inFlight) {
       if (this.full.size > 0 || this.#random.chance(0.5)) break
       try {
         apply()
@@ -260,7 +260,7 @@ export class Disk {
       }
     }
     this.#lockedBy = undefined
-    this.#underWay = []
+    this.#inFlight = []
     this.#readyAt = this.#time.now
   }
 
@@ -270,7 +270,7 @@ export class Disk {
     for (const { writes } of this.#unsynced.slice(0, kept)) applyTo(this.#durableRows, writes)
     this.#unsynced = []
     this.#rows = new Map(this.#durableRows)
-    this.#older.clear()
+    this.#previousValues.clear()
     const through = this.#random.int(Math.max(this.#durableThrough, this.#dropped), this.#head)
     const [lost] = this.#journal.splice(through - this.#dropped)
     this.#durableThrough = through
@@ -288,7 +288,7 @@ export class Disk {
     this.#rows = new Map(rows)
     this.#durableRows = new Map(rows)
     this.#unsynced = []
-    this.#older.clear()
+    this.#previousValues.clear()
     this.#journal = journal.map((entry) => ({ ...entry }))
     this.#dropped = dropped
     this.#durableThrough = this.#head
@@ -297,21 +297,21 @@ export class Disk {
   /** Saves a backup of this disk, or of another, for {@link restore}. */
   copy(source: Disk = this): void {
     const [rows, journal] = [new Map(source.#rows), source.#journal.map((entry) => ({ ...entry }))]
-    this.#copy = { rows, journal, dropped: source.#dropped, at: this.#time.now }
+    this.#backup = { rows, journal, dropped: source.#dropped, at: this.#time.now }
   }
 
   /** Replaces the contents with the backup. */
   restore(): LostFrom {
-    if (this.#copy === undefined) return undefined
-    const { rows, journal, dropped, at } = this.#copy
+    if (this.#backup === undefined) return undefined
+    const { rows, journal, dropped, at } = this.#backup
     this.#set(rows, journal, dropped)
     return at
   }
 
   /** Appends an entry as another owner of the journal would, which fences the current owner. */
   intrude(): void {
-    this.#intruded = this.#lockedBy
-    this.#journal.push({ bytes: NOTHING_ENTRY, at: this.#time.now })
+    this.#fencedOwner = this.#lockedBy
+    this.#journal.push({ bytes: EMPTY_ENTRY, at: this.#time.now })
   }
 
   /** Flips a bit in the row of a record, and returns its key. */
@@ -325,10 +325,12 @@ export class Disk {
 
   /** Restores an older value or a deleted row of a record, and returns its key. */
   bringBack(): string | undefined {
-    const changed = [...this.#older].filter(([key, value]) => value !== undefined && this.#rows.get(key) !== value)
+    const changed = [...this.#previousValues].filter(
+      ([key, value]) => value !== undefined && this.#rows.get(key) !== value,
+    )
     const key = this.#pickRow(changed.map(([name]) => name))
     if (key === undefined) return undefined
-    this.#replace(key, this.#older.get(key)!)
+    this.#replace(key, this.#previousValues.get(key)!)
     return key.slice(2)
   }
 

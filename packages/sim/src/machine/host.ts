@@ -23,17 +23,17 @@ export class ListenerError extends Error {}
 export class RunningHost implements Endpoint {
   readonly machine: string
   readonly clock: Clock
-  readonly #place: HostMachine
+  readonly #hostMachine: HostMachine
   #alive = true
   #hasPower = true
   #paused = false
   /** Events that arrived during a pause. */
   #backlog: (() => void)[] = []
 
-  constructor(place: HostMachine) {
-    this.machine = place.name
-    this.#place = place
-    const { clock, time } = place
+  constructor(machine: HostMachine) {
+    this.machine = machine.name
+    this.#hostMachine = machine
+    const { clock, time } = machine
     this.clock = {
       now: () => clock.wall,
       monotonic: () => clock.monotonic,
@@ -77,13 +77,13 @@ export class RunningHost implements Endpoint {
     const backlog = this.#backlog
     this.#backlog = []
     // Each event runs in its own tick, as in a real event loop.
-    for (const run of backlog) this.#place.time.schedule(0, () => this.deliver(run))
+    for (const run of backlog) this.#hostMachine.time.schedule(0, () => this.deliver(run))
   }
 
   /** Ends the process, as SIGKILL does. If the machine has no power, its connections are not closed. */
   kill(hasPower: boolean): void {
     this.#alive = false
     this.#hasPower = hasPower
-    this.#place.network.died(this)
+    this.#hostMachine.network.died(this)
   }
 }

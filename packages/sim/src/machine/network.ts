@@ -51,7 +51,7 @@ interface Side {
    * The frames in transit, in order. A queue is needed because rounding may swap the times of two frames that are due
    * together.
    */
-  readonly underWay: Uint8Array[]
+  readonly inTransit: Uint8Array[]
   /** True once the owner has closed this side, or was notified of the close. */
   closed: boolean
   /** True once a frame was dropped after a reset. All later frames are dropped, too. */
@@ -116,7 +116,7 @@ export class Network {
     const way = `${from}>${to}`
     const left = (this.#blocked.get(way) ?? 0) - 1
     if (left > 0) this.#blocked.set(way, left)
-    else this.#free(way)
+    else this.#release(way)
   }
 
   /**
@@ -129,10 +129,10 @@ export class Network {
   }
 
   unblockAll(): void {
-    for (const way of [...this.#blocked.keys()]) this.#free(way)
+    for (const way of [...this.#blocked.keys()]) this.#release(way)
   }
 
-  #free(way: string): void {
+  #release(way: string): void {
     this.#blocked.delete(way)
     const held = this.#held.get(way) ?? []
     this.#held.delete(way)
@@ -152,20 +152,20 @@ export class Network {
     for (const pair of [...this.#pairs]) if (pair.lossy) this.#reset(pair, 'the connection was reset')
   }
 
-  #reset(pair: Pair, why: string): void {
+  #reset(pair: Pair, reason: string): void {
     if (pair.state === 'gone') return
     pair.state = 'gone'
     this.#pairs.delete(pair)
     this.totals.reset++
-    for (const side of pair.sides) this.#report(side, this.#random.between(0, 30), why)
+    for (const side of pair.sides) this.#notifyClosed(side, this.#random.between(0, 30), reason)
   }
 
-  #report(side: Side, delayMs: number, why: string, code?: ErrorCode): void {
+  #notifyClosed(side: Side, delayMs: number, reason: string, code?: ErrorCode): void {
     this.#time.schedule(delayMs, () =>
       side.host.deliver(() => {
         if (side.closed) return
         side.closed = true
-        side.handler?.closed(why, code)
+        side.handler?.closed(reason, code)
       }),
     )
   }
@@ -174,10 +174,10 @@ export class Network {
   died(host: Endpoint): void {
     for (const [name, listener] of this.#listeners) if (listener.host === host) this.#listeners.delete(name)
     for (const pair of [...this.#pairs]) {
-      const mine = pair.sides.findIndex((side) => side.host === host)
-      if (mine < 0) continue
-      pair.sides[mine]!.closed = true
-      if (host.isOn()) this.#fin(pair, mine, 'the process is gone')
+      const sideIndex = pair.sides.findIndex((side) => side.host === host)
+      if (sideIndex < 0) continue
+      pair.sides[sideIndex]!.closed = true
+      if (host.isOn()) this.#fin(pair, sideIndex, 'the process is gone')
     }
   }
 
@@ -229,16 +229,18 @@ export class Network {
   dial(near: Endpoint, url: string, handler: ConnectionHandler, connectTimeoutMs: number): Dialed {
     const { hostname: target, host: address, pathname, search } = new URL(url)
     const dialer: Side = newSide(near, handler)
-    const patience = this.#time.schedule(connectTimeoutMs, () => this.#report(dialer, 0, 'no answer', 'LINK_TIMEOUT'))
+    const connectTimer = this.#time.schedule(connectTimeoutMs, () =>
+      this.#notifyClosed(dialer, 0, 'no answer', 'LINK_TIMEOUT'),
+    )
     const answer = (run: () => void) => {
-      patience.cancel()
+      connectTimer.cancel()
       near.deliver(run)
     }
     let pair: Pair | undefined
     this.#travel(near.machine, target, this.#latency(near.machine, target), () => {
       const listener = this.#listeners.get(address)
       if (!listener?.host.isAlive()) {
-        const refuse = () => answer(() => this.#report(dialer, 0, 'connection refused'))
+        const refuse = () => answer(() => this.#notifyClosed(dialer, 0, 'connection refused'))
         this.#travel(target, near.machine, this.#latency(target, near.machine), refuse)
         return
       }
@@ -267,33 +269,33 @@ export class Network {
       get bufferedBytes() {
         return dialer.buffered
       },
-      close: (why) => {
-        patience.cancel()
-        if (pair) connection()!.close(why)
-        else this.#report(dialer, 1, why)
+      close: (reason) => {
+        connectTimer.cancel()
+        if (pair) connection()!.close(reason)
+        else this.#notifyClosed(dialer, 1, reason)
       },
     }
   }
 
-  #connection(pair: Pair, mine: 0 | 1): Connection {
-    const near = pair.sides[mine]
+  #connection(pair: Pair, sideIndex: 0 | 1): Connection {
+    const near = pair.sides[sideIndex]
     return {
       send: (frame) => {
-        if (!near.closed && near.host.isAlive()) this.#send(pair, mine, new Uint8Array(frame))
+        if (!near.closed && near.host.isAlive()) this.#send(pair, sideIndex, new Uint8Array(frame))
       },
       get bufferedBytes() {
         return near.buffered
       },
-      close: (why) => {
+      close: (reason) => {
         if (near.closed) return
-        this.#fin(pair, mine, why)
-        this.#report(near, 1, why)
+        this.#fin(pair, sideIndex, reason)
+        this.#notifyClosed(near, 1, reason)
       },
     }
   }
 
-  #send(pair: Pair, mine: number, frame: Uint8Array): void {
-    const [near, far] = [pair.sides[mine]!, pair.sides[1 - mine]!]
+  #send(pair: Pair, sideIndex: number, frame: Uint8Array): void {
+    const [near, far] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
     const [from, to] = [near.host.machine, far.host.machine]
     const { bytesPerMs, loss, duplication } = this.wire(from, to)
     const { now } = this.#time
@@ -315,13 +317,13 @@ export class Network {
     }
     if (copies === 2) this.totals.duplicated++
     for (let copy = 0; copy < copies; copy++) {
-      near.underWay.push(frame)
-      this.#travel(from, to, near.arrivesAt - now, () => this.#arrive(pair, mine, near.underWay.shift()!))
+      near.inTransit.push(frame)
+      this.#travel(from, to, near.arrivesAt - now, () => this.#arrive(pair, sideIndex, near.inTransit.shift()!))
     }
   }
 
-  #arrive(pair: Pair, mine: number, frame: Uint8Array): void {
-    const [near, far] = [pair.sides[mine]!, pair.sides[1 - mine]!]
+  #arrive(pair: Pair, sideIndex: number, frame: Uint8Array): void {
+    const [near, far] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
     // After a reset, each frame in transit is dropped with a probability of one half.
     if (pair.state === 'gone' && this.#random.chance(0.5)) {
       near.isCut = this.#isOrderly
@@ -329,7 +331,8 @@ export class Network {
     }
     if (near.isCut) return
     if (!far.host.isAlive()) {
-      if (far.host.isOn()) this.#report(near, this.#latency(far.host.machine, near.host.machine), 'reset by the peer')
+      if (far.host.isOn())
+        this.#notifyClosed(near, this.#latency(far.host.machine, near.host.machine), 'reset by the peer')
       return
     }
     far.host.deliver(() => {
@@ -338,14 +341,14 @@ export class Network {
   }
 
   /** Closes one side, like a TCP FIN. The other side is notified after all earlier frames have arrived. */
-  #fin(pair: Pair, mine: number, why: string): void {
-    const [near, far] = [pair.sides[mine]!, pair.sides[1 - mine]!]
+  #fin(pair: Pair, sideIndex: number, reason: string): void {
+    const [near, far] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
     const [from, to] = [near.host.machine, far.host.machine]
     const { now } = this.#time
     near.arrivesAt = Math.max(near.arrivesAt, near.departedAt, now) + 0.01
     this.#travel(from, to, near.arrivesAt - now + this.wire(from, to).latencyMs, () => {
       this.#pairs.delete(pair)
-      this.#report(far, 0, why)
+      this.#notifyClosed(far, 0, reason)
     })
   }
 }
@@ -363,7 +366,7 @@ const newSide = (host: Endpoint, handler: ConnectionHandler | undefined): Side =
   buffered: 0,
   departedAt: 0,
   arrivesAt: 0,
-  underWay: [],
+  inTransit: [],
   closed: false,
   isCut: false,
 })

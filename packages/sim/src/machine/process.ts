@@ -18,7 +18,7 @@ export class Process extends RunningHost {
   readonly incarnation: number
   readonly #machine: Machine
   /** The pending crash, with the number of port calls that remain until it. */
-  #fuse: { calls: number; readonly crash: () => void } | undefined
+  #crashCountdown: { calls: number; readonly crash: () => void } | undefined
   readonly ports: {
     readonly clock: Clock
     readonly random: Random
@@ -43,29 +43,29 @@ export class Process extends RunningHost {
             place,
             close: () => storage.close(),
             journal: Object.create(journal, {
-              append: { value: this.#burningCall(journal.append) },
-              sync: { value: this.#burningCall(journal.sync) },
-              drop: { value: this.#burningCall(journal.drop) },
+              append: { value: this.#counted(journal.append) },
+              sync: { value: this.#counted(journal.sync) },
+              drop: { value: this.#counted(journal.drop) },
             }) as Journal,
-            rows: { ...rows, write: this.#burningCall(rows.write) },
+            rows: { ...rows, write: this.#counted(rows.write) },
           }
         },
       },
       transport: {
         ...transport,
-        dial: (url, handler, options) => this.#burning(transport.dial(url, handler, options)),
+        dial: (url, handler, options) => this.#countingSends(transport.dial(url, handler, options)),
         listen: (at, accept, options) =>
-          transport.listen(at, (connection) => accept(this.#burning(connection)), options),
+          transport.listen(at, (connection) => accept(this.#countingSends(connection)), options),
       },
     }
   }
 
-  #burning<C extends { send(frame: Uint8Array): void; readonly bufferedBytes: number; close(why: string): void }>(
+  #countingSends<C extends { send(frame: Uint8Array): void; readonly bufferedBytes: number; close(why: string): void }>(
     connection: C,
   ): C {
     const send = (frame: Uint8Array) => {
       connection.send(frame)
-      this.#burn()
+      this.#countCall()
     }
     return Object.defineProperties({} as C, {
       send: { value: send },
@@ -74,28 +74,28 @@ export class Process extends RunningHost {
     })
   }
 
-  #burningCall<A extends unknown[], R>(call: (...args: A) => R): (...args: A) => R {
+  #counted<A extends unknown[], R>(call: (...args: A) => R): (...args: A) => R {
     return (...args) => {
       const result = call(...args)
-      this.#burn()
+      this.#countCall()
       return result
     }
   }
 
   /** Schedules `crash` for the n-th port call that writes or sends, so that it can fall between any two awaits. */
   dieAfter(calls: number, crash: () => void): void {
-    this.#fuse = { calls, crash }
+    this.#crashCountdown = { calls, crash }
   }
 
   /** Cancels {@link dieAfter}. */
-  defuse(): void {
-    this.#fuse = undefined
+  cancelCrash(): void {
+    this.#crashCountdown = undefined
   }
 
-  #burn(): void {
-    if (!this.isAlive() || this.#fuse === undefined || --this.#fuse.calls > 0) return
-    const { crash } = this.#fuse
-    this.#fuse = undefined
+  #countCall(): void {
+    if (!this.isAlive() || this.#crashCountdown === undefined || --this.#crashCountdown.calls > 0) return
+    const { crash } = this.#crashCountdown
+    this.#crashCountdown = undefined
     crash()
   }
 

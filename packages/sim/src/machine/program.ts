@@ -19,7 +19,7 @@ interface Opened extends SessionApi {
 
 export abstract class Program<P extends RunningHost, T extends Opened> {
   readonly region: string
-  readonly place: HostMachine
+  readonly hostMachine: HostMachine
   protected readonly world: World
   #running: P | undefined
   #opened: T | undefined
@@ -27,9 +27,9 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   #incarnation = 0
   #isUpgraded = false
 
-  constructor(region: string, place: HostMachine, world: World) {
+  constructor(region: string, hostMachine: HostMachine, world: World) {
     this.region = region
-    this.place = place
+    this.hostMachine = hostMachine
     this.world = world
   }
 
@@ -71,7 +71,9 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   }
 
   protected startOnceDown(pauseMs: number): void {
-    this.place.time.schedule(pauseMs, () => (this.state === 'closing' ? this.startOnceDown(pauseMs) : this.start()))
+    this.hostMachine.time.schedule(pauseMs, () =>
+      this.state === 'closing' ? this.startOnceDown(pauseMs) : this.start(),
+    )
   }
 
   protected close(opened: T): Promise<void> {
@@ -79,7 +81,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   }
 
   get name(): string {
-    return this.place.name
+    return this.hostMachine.name
   }
 
   get incarnation(): number {
@@ -117,7 +119,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
         opened.on('fault', ({ code, message }) => {
           if (!process.isAlive()) return
           this.report(`fault ${code}: ${message}`)
-          if (!this.expected.has(code)) this.#complain(`${code}: ${message}`)
+          if (!this.expected.has(code)) this.#reportError(`${code}: ${message}`)
         })
         this.hasOpened(opened, process)
       },
@@ -127,18 +129,18 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
         const what = `cannot open: ${error instanceof Error ? error.message : String(error)}`
         this.report(what)
         // Another owner may take the store while it opens. A supervisor starts the program again.
-        if (!this.mayFail && !isSojournError(error, 'STORE_FENCED')) this.#complain(what)
-        this.place.time.schedule(REOPEN_MS, () => this.start())
+        if (!this.mayFail && !isSojournError(error, 'STORE_FENCED')) this.#reportError(what)
+        this.hostMachine.time.schedule(REOPEN_MS, () => this.start())
       },
     )
   }
 
-  #complain(what: string): void {
-    this.world.complaints.push(`${this.name} at ${this.place.time.now} ms: ${what}`)
+  #reportError(what: string): void {
+    this.world.unexpectedErrors.push(`${this.name} at ${this.hostMachine.time.now} ms: ${what}`)
   }
 
   /** Makes a user's call in the process. Does nothing while the program accepts none. */
-  call(make: (door: CallTarget) => void): void {
+  call(make: (target: CallTarget) => void): void {
     const { running, region, incarnation } = this
     if (!this.opened) return
     running!.deliver(() => {
@@ -155,7 +157,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
         },
         api,
         // A dead process sends nothing to its clients.
-        vouches: () => running!.isAlive(),
+        isSameProcess: () => running!.isAlive(),
       })
     })
   }

@@ -4,16 +4,16 @@
  */
 import type { Timer } from '@sojourn/core/internal'
 
-interface Happening {
+interface ScheduledEvent {
   readonly at: number
   readonly order: number
   run: (() => void) | undefined
 }
 
-const HAPPENINGS_A_TURN = 64
+const EVENTS_PER_TICK = 64
 
 /** The interval at which {@link WorldTime.until} polls its condition, milliseconds. */
-const LOOK_MS = 50
+const POLL_MS = 50
 
 const EPOCH_MS = Date.UTC(2030, 0, 1)
 
@@ -22,17 +22,17 @@ export class WorldTime {
   /** Milliseconds since the start of the world. */
   #now = 0
   #order = 0
-  #happened = 0
+  #eventCount = 0
   /** A binary heap with the next event on top. */
-  readonly #heap: Happening[] = []
+  readonly #heap: ScheduledEvent[] = []
 
   get now(): number {
     return this.#now
   }
 
   /** The number of events that have run. Promise callbacks belong to the event that resolved them. */
-  get happened(): number {
-    return this.#happened
+  get eventCount(): number {
+    return this.#eventCount
   }
 
   /** True time, without clock errors: milliseconds since 1970. */
@@ -41,11 +41,11 @@ export class WorldTime {
   }
 
   schedule(delayMs: number, run: () => void): Timer {
-    const happening: Happening = { at: this.#now + Math.max(0, delayMs), order: this.#order++, run }
-    this.#push(happening)
+    const event: ScheduledEvent = { at: this.#now + Math.max(0, delayMs), order: this.#order++, run }
+    this.#push(event)
     return {
       cancel: () => {
-        happening.run = undefined
+        event.run = undefined
       },
       // Virtual timers never keep the real process alive, so these have nothing to do.
       hold() {},
@@ -58,8 +58,8 @@ export class WorldTime {
   }
 
   /** Polls a condition until it holds or `maxMs` have passed. */
-  async until(isSo: () => boolean, maxMs = Number.POSITIVE_INFINITY): Promise<void> {
-    for (let waitedMs = 0; waitedMs < maxMs && !isSo(); waitedMs += LOOK_MS) await this.pass(LOOK_MS)
+  async until(condition: () => boolean, maxMs = Number.POSITIVE_INFINITY): Promise<void> {
+    for (let waitedMs = 0; waitedMs < maxMs && !condition(); waitedMs += POLL_MS) await this.pass(POLL_MS)
   }
 
   /**
@@ -69,7 +69,7 @@ export class WorldTime {
    * only in events. Each event is an immediate, after which Node.js empties its promise queue. Many events share one
    * tick of the event loop, because a tick costs more than most events do.
    */
-  advance(ms: number, isEnough: () => boolean = () => false): Promise<void> {
+  advance(ms: number, shouldStop: () => boolean = () => false): Promise<void> {
     const until = this.#now + ms
     return new Promise((resolve, reject) => {
       let isOver = false
@@ -77,48 +77,48 @@ export class WorldTime {
         if (isOver) return
         const next = this.#heap[0]
         try {
-          if (isEnough()) isOver = true
+          if (shouldStop()) isOver = true
           else if (next === undefined || next.at > until) {
             this.#now = until
             isOver = true
-          } else this.#happen()
+          } else this.#runNext()
         } catch (error) {
           isOver = true
           reject(error)
         }
         if (isOver) resolve()
       }
-      const turn = () => {
+      const tick = () => {
         if (isOver) return
-        for (let i = 0; i < HAPPENINGS_A_TURN; i++) setImmediate(step)
-        setImmediate(turn)
+        for (let i = 0; i < EVENTS_PER_TICK; i++) setImmediate(step)
+        setImmediate(tick)
       }
-      turn()
+      tick()
     })
   }
 
-  #happen(): void {
+  #runNext(): void {
     const next = this.#pop()
     if (next.run === undefined) return
     this.#now = next.at
-    this.#happened++
+    this.#eventCount++
     next.run()
   }
 
-  #push(happening: Happening): void {
+  #push(event: ScheduledEvent): void {
     const heap = this.#heap
     let at = heap.length
-    heap.push(happening)
+    heap.push(event)
     while (at > 0) {
       const parent = (at - 1) >> 1
-      if (!isBefore(happening, heap[parent]!)) break
+      if (!isBefore(event, heap[parent]!)) break
       heap[at] = heap[parent]!
       at = parent
     }
-    heap[at] = happening
+    heap[at] = event
   }
 
-  #pop(): Happening {
+  #pop(): ScheduledEvent {
     const heap = this.#heap
     const top = heap[0]!
     const last = heap.pop()!
@@ -137,7 +137,7 @@ export class WorldTime {
   }
 }
 
-const isBefore = (a: Happening, b: Happening): boolean => a.at < b.at || (a.at === b.at && a.order < b.order)
+const isBefore = (a: ScheduledEvent, b: ScheduledEvent): boolean => a.at < b.at || (a.at === b.at && a.order < b.order)
 
 /** A machine's clocks: both drift, and the wall clock may step. */
 export class MachineClock {

@@ -9,7 +9,7 @@ import type { World } from '../world/world.js'
 import type { AccountCall, Device } from './history.js'
 import { ACCOUNT_MS, type AccountStep } from './plan.js'
 
-type Counted = Session<{ n: number }>
+type CounterSession = Session<{ n: number }>
 
 /** The state that a browser keeps: its session, and the position of its last write. */
 interface Cookie {
@@ -38,7 +38,7 @@ export class Accounts {
   }
 
   async perform(step: AccountStep, { api, wall }: CallTarget): Promise<void> {
-    const { time, trace, complaints } = this.#world
+    const { time, trace, unexpectedErrors } = this.#world
     const name = JSON.stringify({ subject: step.subject, device: step.device })
     const hasSession = step.call === 'count' || step.call === 'read'
     const cookie = hasSession ? this.#cookies.get(name) : undefined
@@ -48,27 +48,31 @@ export class Accounts {
       ...{ until: undefined, code: undefined, count: undefined },
     }
     this.calls.push(call)
-    const session = await make(api, step, cookie).catch((error: unknown) => {
-      if (!isSojournError(error)) complaints.push(`${step.call} failed with ${(error as Error).stack}`)
+    const session = await makeCall(api, step, cookie).catch((error: unknown) => {
+      if (!isSojournError(error)) unexpectedErrors.push(`${step.call} failed with ${(error as Error).stack}`)
       else if (error.code !== 'SESSION_NOT_FOUND' || error.mayHaveApplied) call.code = error.code
     })
     call.until = time.now
     call.count = session ? session.data.n : undefined
-    const what = `user ${step.subject} ${step.call}${step.call === 'cutoff' ? '' : ` on device ${step.device}`}`
-    trace.report(step.region, `${what} → ${call.code ?? call.count ?? (hasSession ? 'absent' : 'ok')}`)
+    const description = `user ${step.subject} ${step.call}${step.call === 'cutoff' ? '' : ` on device ${step.device}`}`
+    trace.report(step.region, `${description} → ${call.code ?? call.count ?? (hasSession ? 'absent' : 'ok')}`)
     if (!session || step.call === 'read') return
     const kept = { written: session.written, count: session.data.n }
     if (cookie) Object.assign(cookie, kept)
     else this.#cookies.set(name, { ...kept, device: this.#deviceOf(call, session) })
   }
 
-  #deviceOf({ step: { subject, device, region }, from, until }: AccountCall, { id }: Counted): Device {
+  #deviceOf({ step: { subject, device, region }, from, until }: AccountCall, { id }: CounterSession): Device {
     const name = `device ${device} of user ${subject}`
     return { name, subject, id, region, from, until: until!, wallHigh: this.#wallHigh() }
   }
 }
 
-const make = async (api: SessionApi, step: AccountStep, cookie: Cookie | undefined): Promise<Counted | undefined> => {
+const makeCall = async (
+  api: SessionApi,
+  step: AccountStep,
+  cookie: Cookie | undefined,
+): Promise<CounterSession | undefined> => {
   const { write } = step
   const subject = `user ${step.subject}`
   switch (step.call) {

@@ -5,7 +5,7 @@
 
 import type { ProcessFaultStep } from '../processes/plan.js'
 import type { Plan, Step } from '../world/plan.js'
-import type { AccountStep, LocationPlan, Moment } from './plan.js'
+import type { AccountStep, LocationPlan, MovePhase } from './plan.js'
 
 interface Aim {
   /** The start of each region's rollout. */
@@ -23,7 +23,12 @@ const account = (at: number, call: AccountStep['call'], region: string, device =
 })
 
 /** Injects a fault into region ap at a phase of its move, and makes calls after it. */
-const ambush = (moment: Moment, fault: ProcessFaultStep['fault'], ms: number, calls: readonly Step[]): Step => ({
+const faultAtPhase = (
+  moment: MovePhase,
+  fault: ProcessFaultStep['fault'],
+  ms: number,
+  calls: readonly Step[],
+): Step => ({
   ...{ do: 'ambush', at: 0, region: 'ap', moment, skips: 0 },
   steps: [{ do: 'process-fault', at: 0, fault, region: 'ap', process: undefined, ms, reset: false }, ...calls],
 })
@@ -35,7 +40,7 @@ const AIMS: { readonly [bug: string]: Aim } = {
   'cut-off-one-successor': {
     ...{ starts: { ap: 3_000, eu: 1_000 }, shards: 1, placement: { shards: 4, location: 0 } },
     steps: [
-      ambush('copy', 'regions-apart', 4_500, [
+      faultAtPhase('copy', 'regions-apart', 4_500, [
         ...DEVICES.map((device) => account(0, 'login', 'eu', device)),
         account(100, 'cutoff', 'ap'),
       ]),
@@ -46,7 +51,7 @@ const AIMS: { readonly [bug: string]: Aim } = {
     ...{ starts: { ap: 2_000 }, shards: 4, placement: { shards: 4, location: 1, movedFrom: 0 } },
     steps: [
       ...DEVICES.map((device) => account(1_500, 'login', 'ap', device)),
-      ambush(
+      faultAtPhase(
         'decide',
         'process-pause',
         4_000,

@@ -7,7 +7,7 @@ import type { WorldTime } from '../machine/time.js'
 import type { Site } from '../processes/site.js'
 import type { MovesHistory } from './history.js'
 
-const LOOK_MS = 250
+const POLL_MS = 250
 /** The number of key ranges. No simulated region has more shards than this. */
 const RANGES = 16
 
@@ -35,6 +35,6 @@ export class LinkPauses {
       }
     for (const [link, at] of this.#linkedAt)
       if (now - at > this.longest.ms) this.longest = { ms: now - at, what: `${link}, from ${at.toFixed(0)} ms` }
-    this.#time.schedule(LOOK_MS, () => isOver() || this.watch(isOver))
+    this.#time.schedule(POLL_MS, () => isOver() || this.watch(isOver))
   }
 }

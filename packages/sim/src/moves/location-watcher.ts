@@ -13,23 +13,23 @@ import type { Site } from '../processes/site.js'
 import { splitLocation } from '../processes/tables.js'
 import type { World } from '../world/world.js'
 import type { LocationUse } from './history.js'
-import type { Moment } from './plan.js'
+import type { MovePhase } from './plan.js'
 
 /** The average time to read or write a note, during which a process may die, in milliseconds. */
 const NOTE_MS = 0.3
 
-const NOTED: { readonly [note: string]: Moment } = {
+const PHASE_BY_NOTE: { readonly [note: string]: MovePhase } = {
   arrival: 'reserve',
   moved: 'depart',
   arrived: 'arrive',
   cleared: 'clear',
 }
 
-const momentOfNote = (name: string, text: string): Moment | undefined =>
-  name.startsWith('outcome-') ? (text === 'stayed' ? 'stay' : 'decide') : NOTED[name]
+const phaseOfNote = (name: string, text: string): MovePhase | undefined =>
+  name.startsWith('outcome-') ? (text === 'stayed' ? 'stay' : 'decide') : PHASE_BY_NOTE[name]
 
 /** A process's connection to a store. */
-interface Visit {
+interface StoreConnection {
   readonly process: RegionProcess
   readonly incarnation: number
   readonly running: RunningHost
@@ -46,13 +46,13 @@ export class LocationWatcher {
   readonly #site: Site
   readonly #world: World
   readonly #random: Prng
-  readonly #reached: (moment: Moment, process: RegionProcess) => void
-  readonly #visits = new WeakMap<SharedStorage, Visit>()
+  readonly #reached: (phase: MovePhase, process: RegionProcess) => void
+  readonly #connections = new WeakMap<SharedStorage, StoreConnection>()
   /** Processes that have completed a new shard. Their next synced write to the old store is its move marker. */
   readonly #marking = new WeakSet<RunningHost>()
   #undos = 0
 
-  constructor(site: Site, world: World, reached: (moment: Moment, process: RegionProcess) => void) {
+  constructor(site: Site, world: World, reached: (phase: MovePhase, process: RegionProcess) => void) {
     this.#site = site
     this.#world = world
     this.#random = world.random.fork(`places ${site.name}`)
@@ -78,10 +78,10 @@ export class LocationWatcher {
 
   /** Writes the notes that `sojourn move undo` writes. The target must have been emptied, and no process may run. */
   undoMove(target: Location): void {
-    const { homes, locations } = this.#site
-    if (target.has(homes.at(-1)!)) homes.pop()
+    const { usedPlaces, locations } = this.#site
+    if (target.has(usedPlaces.at(-1)!)) usedPlaces.pop()
     this.#undos++
-    const place = homes.at(-1)!
+    const place = usedPlaces.at(-1)!
     const location = locations.find((each) => each.has(place))!
     location.changeNotes(place, (notes) => {
       for (const name of notes.keys()) if (name.startsWith('outcome-')) notes.set(name, 'stayed')
@@ -91,20 +91,20 @@ export class LocationWatcher {
 
   /** Records each replica that opens. It is passed to `hostRegion`. */
   readonly shardHost = (shard: number, storage: SharedStorage): ShardHost => {
-    const visit = this.#visits.get(storage)!
-    const from = visit.askedAt.get(shard)!
+    const connection = this.#connections.get(storage)!
+    const from = connection.askedAt.get(shard)!
     const opened = () => {
-      const { homes } = this.#site
-      this.runs.push(this.#useOf(visit, shard, from))
-      if (homes.includes(visit.place)) return
-      homes.push(visit.place)
-      visit.process.report(`the region runs in ${visit.place}`)
-      this.#reached('run', visit.process)
+      const { usedPlaces } = this.#site
+      this.runs.push(this.#useOf(connection, shard, from))
+      if (usedPlaces.includes(connection.place)) return
+      usedPlaces.push(connection.place)
+      connection.process.report(`the region runs in ${connection.place}`)
+      this.#reached('run', connection.process)
     }
     return { opened, missed() {} }
   }
 
-  #useOf({ place, incarnation }: Visit, shard: number, from: number): LocationUse {
+  #useOf({ place, incarnation }: StoreConnection, shard: number, from: number): LocationUse {
     return { region: this.#site.name, undos: this.#undos, place, shard, incarnation, from, until: this.#world.time.now }
   }
 
@@ -113,25 +113,25 @@ export class LocationWatcher {
     return new Promise((resolve) => clock.after(this.#random.exponential(NOTE_MS), resolve))
   }
 
-  #watched(storage: SharedStorage, visit: Visit): SharedStorage {
+  #watched(storage: SharedStorage, connection: StoreConnection): SharedStorage {
     const { shards, leaseMs, marks } = storage
     const watched: SharedStorage = {
-      ...{ shards, leaseMs, marks, notes: this.#notesOf(storage.notes!, visit) },
+      ...{ shards, leaseMs, marks, notes: this.#notesOf(storage.notes!, connection) },
       renew: () => storage.renew(),
       close: () => storage.close(),
       open: async (shard) => {
-        await this.#delay(visit.running)
-        visit.askedAt.set(shard, this.#world.time.now)
+        await this.#delay(connection.running)
+        connection.askedAt.set(shard, this.#world.time.now)
         const opening = await storage.open(shard)
-        return opening && this.#watchedShard(opening, shard, visit)
+        return opening && this.#watchedShard(opening, shard, connection)
       },
     }
-    this.#visits.set(watched, visit)
+    this.#connections.set(watched, connection)
     return watched
   }
 
-  #notesOf(notes: NonNullable<SharedStorage['notes']>, visit: Visit): SharedStorage['notes'] {
-    const { running, location, place } = visit
+  #notesOf(notes: NonNullable<SharedStorage['notes']>, connection: StoreConnection): SharedStorage['notes'] {
+    const { running, location, place } = connection
     return {
       read: (name) => this.#delay(running).then(() => notes.read(name)),
       write: async (name, text) => {
@@ -140,7 +140,7 @@ export class LocationWatcher {
         await notes.write(name, text)
       },
       claim: (name, text) =>
-        this.#during(momentOfNote(name, text), visit, async () => {
+        this.#during(phaseOfNote(name, text), connection, async () => {
           await this.#delay(running)
           if (!location.directories.get(place)?.notes.has(name)) location.checkSpace()
           return notes.claim!(name, text)
@@ -148,15 +148,15 @@ export class LocationWatcher {
     }
   }
 
-  #watchedShard(opening: OpenedStorage, shard: number, visit: Visit): OpenedStorage {
+  #watchedShard(opening: OpenedStorage, shard: number, connection: StoreConnection): OpenedStorage {
     const { journal, rows, place, isReleased, formerOwner } = opening
     const append = (after: number, bytes: Uint8Array) => {
       const from = this.#world.time.now
-      const accepted = () => void this.entries.set(opening, this.#useOf(visit, shard, from))
+      const accepted = () => void this.entries.set(opening, this.#useOf(connection, shard, from))
       return journal.append(after, bytes)?.then(accepted) ?? accepted()
     }
     const write: typeof rows.write = (writes, sync) =>
-      this.#during(this.#momentOfRows(visit, writes, sync), visit, () => rows.write(writes, sync))
+      this.#during(this.#phaseOfRows(connection, writes, sync), connection, () => rows.write(writes, sync))
     return {
       ...{ place, formerOwner, ...(isReleased && { isReleased }) },
       journal: Object.create(journal, { append: { value: append } }),
@@ -165,21 +165,25 @@ export class LocationWatcher {
     }
   }
 
-  #momentOfRows({ place, running }: Visit, writes: readonly RowWrite[], sync: boolean): Moment | undefined {
-    const { homes } = this.#site
-    if (place === homes.at(-1)) return sync && this.#marking.delete(running) ? 'mark' : undefined
-    if (homes.includes(place)) return 'erase'
+  #phaseOfRows({ place, running }: StoreConnection, writes: readonly RowWrite[], sync: boolean): MovePhase | undefined {
+    const { usedPlaces } = this.#site
+    if (place === usedPlaces.at(-1)) return sync && this.#marking.delete(running) ? 'mark' : undefined
+    if (usedPlaces.includes(place)) return 'erase'
     if (!sync || writes.length <= 1) return 'copy'
     this.#marking.add(running)
     return 'finish'
   }
 
   /** Reports a phase both before and after an operation. */
-  #during<T>(moment: Moment | undefined, { process, running }: Visit, operate: () => Promise<T>): Promise<T> {
-    if (moment === undefined) return operate()
-    this.#reached(moment, process)
+  #during<T>(
+    phase: MovePhase | undefined,
+    { process, running }: StoreConnection,
+    operate: () => Promise<T>,
+  ): Promise<T> {
+    if (phase === undefined) return operate()
+    this.#reached(phase, process)
     return operate().then(async (result) => {
-      this.#reached(moment, process)
+      this.#reached(phase, process)
       await this.#delay(running)
       return result
     })

@@ -6,9 +6,9 @@
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
 import type { World } from '../world/world.js'
+import { CopyProcess } from './copy-process.js'
 import type { LocationWatcher } from './location-watcher.js'
-import type { Moment, Rollout } from './plan.js'
-import { Stranger } from './stranger.js'
+import type { MovePhase, Rollout } from './plan.js'
 
 /** How long a process runs with an outdated copy before the operator reacts, milliseconds. */
 const TRIAL_MS = 1_500
@@ -21,28 +21,28 @@ type Restart = (process: RegionProcess, rollout: Rollout) => Promise<void>
 export class Mishaps {
   readonly #site: Site
   readonly #world: World
-  readonly #places: LocationWatcher
+  readonly #watcher: LocationWatcher
   readonly #restart: Restart
   /** Resolves the current wait for a phase of the move. */
-  #reached: ((moment: Moment) => void) | undefined
+  #reached: ((phase: MovePhase) => void) | undefined
   /** True once a process has refused the target since its standby began to lag. */
   #isRefused = false
   /** True from when the standby begins to lag until the region has recovered from the failover. */
   isLagging = false
 
-  constructor(site: Site, world: World, places: LocationWatcher, restart: Restart) {
+  constructor(site: Site, world: World, watcher: LocationWatcher, restart: Restart) {
     this.#site = site
     this.#world = world
-    this.#places = places
+    this.#watcher = watcher
     this.#restart = restart
   }
 
-  reached(moment: Moment): void {
-    this.#reached?.(moment)
+  reached(phase: MovePhase): void {
+    this.#reached?.(phase)
   }
 
   /** Called with each fault that a process reports, and each error of a start. */
-  heard({ code }: { readonly code: string }): void {
+  noteError({ code }: { readonly code: string }): void {
     if (code === 'STORE_CORRUPT' || code === 'INVALID_OPTION') this.#isRefused = true
   }
 
@@ -63,16 +63,16 @@ export class Mishaps {
    */
   async #tryOutdatedTarget(rollout: Rollout): Promise<void> {
     const { time } = this.#world
-    const { locations, homes } = this.#site
+    const { locations, usedPlaces } = this.#site
     const { placement, mishap } = rollout
     const target = locations[placement.location]!
     if (mishap!.kind === 'seeded') target.copyFrom(locations[placement.movedFrom!]!)
-    else await this.#withStranger(rollout, (stranger) => time.until(() => stranger.hasMoved))
+    else await this.#withCopyProcess(rollout, (copy) => time.until(() => copy.hasMoved))
     await time.pass(mishap!.afterMs)
     const first = this.#site.processes[rollout.processes[0]!]!
     await this.#restart(first, { ...rollout, kind: 'spoilt' })
     await time.pass(TRIAL_MS)
-    if (target.has(homes.at(-1)!)) return
+    if (target.has(usedPlaces.at(-1)!)) return
     this.#report('the target is emptied')
     first.kill()
     target.empty()
@@ -87,19 +87,23 @@ export class Mishaps {
     await this.#restart(first, rollout)
     // The real region must have reserved the target, or the copy would be the first to request it.
     if (!target.notesIn(target.name)?.has('arrival')) return
-    await this.#withStranger(rollout, () => time.pass(TRIAL_MS), mishap!.afterMs)
+    await this.#withCopyProcess(rollout, () => time.pass(TRIAL_MS), mishap!.afterMs)
   }
 
   /** Copies the old store to the spare (last) location, and runs a process that moves it from there to the target. */
-  async #withStranger({ placement }: Rollout, use: (stranger: Stranger) => Promise<void>, afterMs = 0): Promise<void> {
+  async #withCopyProcess(
+    { placement }: Rollout,
+    use: (copy: CopyProcess) => Promise<void>,
+    afterMs = 0,
+  ): Promise<void> {
     const { locations } = this.#site
     locations.at(-1)!.copyFrom(locations[placement.movedFrom!]!)
     await this.#world.time.pass(afterMs)
-    const stranger = new Stranger(this.#site, this.#world, { ...placement, movedFrom: locations.length - 1 })
-    this.#site.strangers.push(stranger)
-    stranger.start()
-    await use(stranger)
-    stranger.dismiss()
+    const copy = new CopyProcess(this.#site, this.#world, { ...placement, movedFrom: locations.length - 1 })
+    this.#site.copyProcesses.push(copy)
+    copy.start()
+    await use(copy)
+    copy.dismiss()
   }
 
   /**
@@ -112,40 +116,40 @@ export class Mishaps {
     const target = locations[placement.location]!
     const database = target.database!
     const rolling = roll({ ...rollout, kind: 'spoilt' })
-    await this.#next('copy', 'finish')
+    await this.#nextPhase('copy', 'finish')
     database.lagMs = Number.POSITIVE_INFINITY
     this.#isRefused = false
     this.isLagging = true
-    await this.#next('depart', 'arrive')
+    await this.#nextPhase('depart', 'arrive')
     const switchedAt = time.now
     await time.pass(mishap!.afterMs)
     this.#report('the standby of the target takes over')
     const [failedAt, lostFrom] = [time.now, database.failOver(FAILOVER_MS, mishap!.maxKept)]
     database.lagMs = 0
     this.#world.lost(name, lostFrom && Math.max(lostFrom, switchedAt), 'failover')
-    this.#world.faults.troubles.push({ region: name, ways: [], from: failedAt, until: failedAt + FAILOVER_MS })
+    this.#world.faults.faultWindows.push({ region: name, ways: [], from: failedAt, until: failedAt + FAILOVER_MS })
     const isReopened = (shard: number) =>
       openings.some((each) => each.place === target.name && each.shard === shard && each.at > failedAt)
-    const isBack = () => {
+    const isServingAgain = () => {
       const running = new Set(this.#site.shards.map(({ shard }) => shard).filter(isReopened))
       return running.size === placement.shards
     }
     await rolling
-    await time.until(() => this.#isRefused || isBack())
+    await time.until(() => this.#isRefused || isServingAgain())
     if (this.#isRefused) {
       this.#report('the move is undone, and the target is emptied')
       for (const process of processes) process.kill()
       target.empty()
-      this.#places.undoMove(target)
+      this.#watcher.undoMove(target)
       this.#world.lost(name, switchedAt, 'failover')
     }
     this.isLagging = false
     await roll(rollout)
   }
 
-  #next(...moments: Moment[]): Promise<void> {
+  #nextPhase(...phases: MovePhase[]): Promise<void> {
     return new Promise((resolve) => {
-      this.#reached = (moment) => moments.includes(moment) && resolve()
+      this.#reached = (phase) => phases.includes(phase) && resolve()
     })
   }
 

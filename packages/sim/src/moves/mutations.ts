@@ -14,7 +14,7 @@ const bug = (name: string, what: string, within: number, ...edits: SourceEdit[])
 const ATTEMPT = 'region/dist/moving/attempt.js'
 const STORE_COPY = 'store/dist/moving/store-copy.js'
 
-const IGNORE_THE_MARK = edit('store/dist/moving/move-marker.js', 'await move.checkStayed(marker.attempt);', ';')
+const IGNORE_MOVE_MARKER = edit('store/dist/moving/move-marker.js', 'await move.checkStayed(marker.attempt);', ';')
 
 export const MOVE_MUTATIONS: readonly SeededBug[] = [
   bug(
@@ -35,13 +35,13 @@ export const MOVE_MUTATIONS: readonly SeededBug[] = [
     'a process that starts in the old place heeds neither its note nor its marks',
     10,
     edit('region/dist/placement.js', 'if (departure || (arrival && !where.arrival))', 'if (arrival && !where.arrival)'),
-    IGNORE_THE_MARK,
+    IGNORE_MOVE_MARKER,
   ),
   bug(
     'open-a-sealed-shard',
     'the next owner of a sealed shard does not ask how the attempt has ended',
     30,
-    IGNORE_THE_MARK,
+    IGNORE_MOVE_MARKER,
   ),
   bug(
     'stay-without-the-note',

@@ -16,46 +16,47 @@ import type { LocationPlan, Rollout } from './plan.js'
 
 const RELEASE_MS = 250
 /** A rollout continues after this time if a process does not stop or start, in milliseconds. */
-const PATIENCE_MS = 5_000
+const RESTART_TIMEOUT_MS = 5_000
 
 export class Operator {
   readonly starts: Start[] = []
   readonly mishaps: Mishaps
   readonly #site: Site
   readonly #world: World
-  readonly #places: LocationWatcher
+  readonly #watcher: LocationWatcher
   /** The rollout that supplied each process's options. */
-  readonly #given = new Map<RegionProcess, Pick<Rollout, 'placement' | 'kind'>>()
+  readonly #rolloutOf = new Map<RegionProcess, Pick<Rollout, 'placement' | 'kind'>>()
   #current: Pick<Rollout, 'placement' | 'kind'>
   #isOver = false
 
-  constructor(site: Site, world: World, places: LocationWatcher) {
+  constructor(site: Site, world: World, watcher: LocationWatcher) {
     this.#site = site
     this.#world = world
-    this.#places = places
-    this.mishaps = new Mishaps(site, world, places, (process, rollout) => this.#restart(process, rollout))
+    this.#watcher = watcher
+    this.mishaps = new Mishaps(site, world, watcher, (process, rollout) => this.#restart(process, rollout))
     this.#current = { kind: 'forward', placement: { shards: world.plan.processes!.shards, location: 0 } }
     for (const process of site.processes) {
-      this.#given.set(process, this.#current)
+      this.#rolloutOf.set(process, this.#current)
       process.opener = (options, host) => this.#open(process, options, host)
     }
   }
 
   async #open(process: RegionProcess, ...[options, host]: Parameters<typeof hostRegion>) {
-    const given = this.#given.get(process)!
-    const { shards, keepsShards, location, movedFrom } = given.placement
+    const assigned = this.#rolloutOf.get(process)!
+    const { shards, keepsShards, location, movedFrom } = assigned.placement
     const { locations } = this.#site
     const running = process.running!
-    const engineOf = (number: number) => this.#places.engineFor(process, number)
-    const note = (error: Start['error']) => {
+    const engineOf = (number: number) => this.#watcher.engineFor(process, number)
+    const recordStart = (error: Start['error']) => {
       // A command adopts the number of shards that it finds, so it may open despite stale options.
-      const mayOpen = host.isCommand && given.kind === 'stale' && locations[location]!.has(this.#site.homes.at(-1)!)
-      const kind = mayOpen || (given.kind === 'forward' && given !== this.#current) ? 'outdated' : given.kind
+      const mayOpen =
+        host.isCommand && assigned.kind === 'stale' && locations[location]!.has(this.#site.usedPlaces.at(-1)!)
+      const kind = mayOpen || (assigned.kind === 'forward' && assigned !== this.#current) ? 'outdated' : assigned.kind
       if (!running.isAlive()) return
       this.starts.push({ process: process.name, at: this.#world.time.now, kind, error })
-      if (error) this.mishaps.heard(error)
+      if (error) this.mishaps.noteError(error)
     }
-    const placed = {
+    const withLocation = {
       ...options,
       shards: keepsShards ? undefined : shards,
       location: locations[location]!.name,
@@ -67,13 +68,13 @@ export class Operator {
       },
     }
     try {
-      const region = await hostRegion(placed, { ...host, reportsMoves: true, shardHost: this.#places.shardHost })
-      note(undefined)
+      const region = await hostRegion(withLocation, { ...host, reportsMoves: true, shardHost: this.#watcher.shardHost })
+      recordStart(undefined)
       void this.#release(region, running)
-      region.on('fault', (fault) => running.isAlive() && this.mishaps.heard(fault))
+      region.on('fault', (fault) => running.isAlive() && this.mishaps.noteError(fault))
       return region.on('move', ({ state, reasons }) => process.report(`move: ${state} ${reasons.join('; ')}`))
     } catch (error) {
-      note(isSojournError(error) ? error : { code: 'crash', message: String((error as Error).stack) })
+      recordStart(isSojournError(error) ? error : { code: 'crash', message: String((error as Error).stack) })
       throw error
     }
   }
@@ -92,7 +93,7 @@ export class Operator {
       trace.report(this.#site.name, `=== rollout ${kind}: ${JSON.stringify(placement)}`)
       this.#current = rollout
       await (mishap ? this.mishaps.around(rollout, (each) => this.#roll(each)) : this.#roll(rollout))
-      if (kind === 'forward') await time.until(() => this.#lacking() === undefined)
+      if (kind === 'forward') await time.until(() => this.#unfinished() === undefined)
     }
     this.#isOver = true
   }
@@ -107,30 +108,30 @@ export class Operator {
   async #restart(process: RegionProcess, rollout: Rollout): Promise<void> {
     const { time, faults } = this.#world
     const from = time.now
-    this.#given.set(process, rollout)
+    this.#rolloutOf.set(process, rollout)
     process.report('*** restart with other options')
     const { running } = process
     if (process.state !== 'closing') process.stop()
-    await time.until(() => !running?.isAlive(), PATIENCE_MS)
+    await time.until(() => !running?.isAlive(), RESTART_TIMEOUT_MS)
     if (running?.isAlive()) process.kill()
     await time.pass(rollout.pauseMs)
     const before = this.starts.length
     process.start()
-    await time.until(() => this.starts.slice(before).some((each) => each.process === process.name), PATIENCE_MS)
-    faults.troubles.push({ region: this.#site.name, ways: [], from, until: time.now })
+    await time.until(() => this.starts.slice(before).some((each) => each.process === process.name), RESTART_TIMEOUT_MS)
+    faults.faultWindows.push({ region: this.#site.name, ways: [], from, until: time.now })
   }
 
   /** Describes what the operator is still waiting for; undefined once all rollouts are complete. */
   get waiting(): string | undefined {
-    return this.#lacking() ?? (this.#isOver ? undefined : `the rollouts of ${this.#site.name} are not over`)
+    return this.#unfinished() ?? (this.#isOver ? undefined : `the rollouts of ${this.#site.name} are not over`)
   }
 
-  #lacking(): string | undefined {
+  #unfinished(): string | undefined {
     const { placement } = this.#current
-    return this.#site.processes.map((process) => this.#lackingAt(process, placement)).find(Boolean)
+    return this.#site.processes.map((process) => this.#unfinishedAt(process, placement)).find(Boolean)
   }
 
-  #lackingAt({ name, opened }: RegionProcess, { shards, location }: LocationPlan): string | undefined {
+  #unfinishedAt({ name, opened }: RegionProcess, { shards, location }: LocationPlan): string | undefined {
     if (opened === undefined) return `${name} is not open`
     const { move, roster } = opened
     const { place } = opened.membership.where

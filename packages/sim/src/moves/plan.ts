@@ -49,7 +49,7 @@ export interface Mishap {
  * move (`decide`) or to abort (`stay`). The old and the new store are updated (`depart`, `arrive`), and a new shard
  * opens (`run`). Finally, the old store is erased (`erase`), and that is recorded (`clear`).
  */
-export const MOMENTS = [
+export const MOVE_PHASES = [
   'reserve',
   'copy',
   'finish',
@@ -62,7 +62,7 @@ export const MOMENTS = [
   'erase',
   'clear',
 ] as const
-export type Moment = (typeof MOMENTS)[number]
+export type MovePhase = (typeof MOVE_PHASES)[number]
 
 /** How long the sessions of accounts live. Milliseconds. */
 export const ACCOUNT_MS = 120_000

@@ -29,17 +29,17 @@ const SHARDS = [
 export const drawShards = (random: Prng): readonly number[] => random.pick(SHARDS)
 
 /** Draws the successive placements of one region. Linked regions have equal shard counts, but move independently. */
-export const drawWay = (random: Prng, shards: readonly number[]): LocationPlan[] => {
-  const way: LocationPlan[] = [{ shards: shards[0]!, location: 0 }]
+export const drawPlacements = (random: Prng, shards: readonly number[]): LocationPlan[] => {
+  const placements: LocationPlan[] = [{ shards: shards[0]!, location: 0 }]
   for (const count of shards.slice(1)) {
-    const last = way.at(-1)!
+    const last = placements.at(-1)!
     const isSplit = count > last.shards
     const moved = { shards: count, location: last.location + 1, movedFrom: last.location }
-    if (!isSplit) way.push({ ...moved, keepsShards: random.chance(0.5) })
-    else if (random.chance(0.4)) way.push(moved)
-    else way.push({ ...(random.chance(0.5) ? last : withoutOrigin(last)), shards: count, keepsShards: false })
+    if (!isSplit) placements.push({ ...moved, keepsShards: random.chance(0.5) })
+    else if (random.chance(0.4)) placements.push(moved)
+    else placements.push({ ...(random.chance(0.5) ? last : withoutOrigin(last)), shards: count, keepsShards: false })
   }
-  return way
+  return placements
 }
 
 /** Returns the options without `movedFrom`, as they are after a move is done. */
@@ -49,26 +49,30 @@ const withoutOrigin = ({ shards, location }: LocationPlan): LocationPlan => ({ s
  * Draws the rollouts for a sequence of placements.
  * @param count the number of processes
  */
-export const drawRollouts = (random: Prng, way: readonly LocationPlan[], count: number): Rollout[] => {
+export const drawRollouts = (random: Prng, placements: readonly LocationPlan[], count: number): Rollout[] => {
   const all = Array.from({ length: count }, (_, process) => process)
   const pauseMs = random.pick([0, 20, 300])
   const rollout = (at: number, kind: Rollout['kind'], placement: LocationPlan, processes = random.shuffled(all)) => ({
     ...{ at, kind, placement, processes, pauseMs },
   })
-  const rollouts = way.slice(1).flatMap((next, stage) => {
-    const [last, at] = [way[stage]!, FIRST_STAGE_MS + stage * STAGE_MS + random.between(0, 2_000)]
+  const rollouts = placements.slice(1).flatMap((next, stage) => {
+    const [last, at] = [placements[stage]!, FIRST_STAGE_MS + stage * STAGE_MS + random.between(0, 2_000)]
     if (random.chance(0.75)) return rollout(at, 'forward', next)
-    const some = random.shuffled(all).slice(0, random.int(1, count))
+    const trialProcesses = random.shuffled(all).slice(0, random.int(1, count))
     // The trial may be a different split than the final one.
-    const isOther = next.location === last.location && next.shards > 2 * last.shards && random.chance(0.5)
+    const isOtherSplit = next.location === last.location && next.shards > 2 * last.shards && random.chance(0.5)
     return [
-      rollout(at, 'trial', isOther ? { ...next, shards: 2 * last.shards } : next, some),
-      rollout(at + random.pick([0, 1_500]), 'back', last, some),
+      rollout(at, 'trial', isOtherSplit ? { ...next, shards: 2 * last.shards } : next, trialProcesses),
+      rollout(at + random.pick([0, 1_500]), 'back', last, trialProcesses),
       rollout(at + random.pick([0, 3_000]), 'forward', next),
     ]
   })
-  const [end, one] = [way.at(-1)!, [random.pick(all)]]
-  const former = withoutOrigin(random.pick(way.slice(0, -1)))
+  const [end, staleProcesses] = [placements.at(-1)!, [random.pick(all)]]
+  const former = withoutOrigin(random.pick(placements.slice(0, -1)))
   const last = random.chance(0.7) ? withoutOrigin(end) : end
-  return [...rollouts, rollout(0, 'stale', former, one), rollout(0, 'forward', last, [...new Set([...one, ...all])])]
+  return [
+    ...rollouts,
+    rollout(0, 'stale', former, staleProcesses),
+    rollout(0, 'forward', last, [...new Set([...staleProcesses, ...all])]),
+  ]
 }

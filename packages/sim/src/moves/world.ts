@@ -8,7 +8,7 @@ import type { ProcessesPlan } from '../processes/plan.js'
 import type { RegionProcess } from '../processes/region-process.js'
 import { ProcessWorld } from '../processes/world.js'
 import type { History } from '../world/history.js'
-import type { AmbushStep, Plan, Step } from '../world/plan.js'
+import type { Plan, Step, TriggeredStep } from '../world/plan.js'
 import type { RunResult } from '../world/result.js'
 import type { World } from '../world/world.js'
 import { Accounts } from './accounts.js'
@@ -16,7 +16,7 @@ import type { MovesHistory } from './history.js'
 import { LinkPauses } from './link-pauses.js'
 import { LocationWatcher } from './location-watcher.js'
 import { Operator } from './operator.js'
-import type { Moment, Rollout } from './plan.js'
+import type { MovePhase, Rollout } from './plan.js'
 
 /** Shards count as balanced once none has changed its owner for this long, in milliseconds. */
 const HANDOVER_MS = 1_500
@@ -24,29 +24,29 @@ const HANDOVER_MS = 1_500
 const READS_MS = 3_000
 
 /** After a fault, a process may be unable to follow, a peer may be late with its split, and a sink may be down. */
-const AFTER_FAULTS = ['STORE_MOVED', 'OPTIONS_DIFFER', 'SINK_FAILED']
+const EXPECTED_AFTER_FAULTS = ['STORE_MOVED', 'OPTIONS_DIFFER', 'SINK_FAILED']
 
 export class MoveWorld extends ProcessWorld {
-  readonly #places: LocationWatcher[] = []
+  readonly #watchers: LocationWatcher[] = []
   readonly #operators = new Map<string, Operator>()
   readonly #accounts = new Accounts(this, () => Math.max(...[...this.sites.values()].map(({ wall }) => wall[1])))
   readonly #pauses = new LinkPauses([...this.sites.values()], this.time)
   /** The armed triggers, each with the number of times that its phase is still to be ignored. */
-  readonly #ambushes = new Map<AmbushStep, number>()
-  readonly #counts: { [what: string]: number } = {}
+  readonly #triggers = new Map<TriggeredStep, number>()
+  readonly #counts: { [label: string]: number } = {}
   #isHealed = false
   #settledAt = Number.POSITIVE_INFINITY
 
   constructor(plan: Plan, processes: ProcessesPlan) {
     super(plan, processes)
     for (const site of this.sites.values()) {
-      const places = new LocationWatcher(site, this, (moment, process) => this.#reached(moment, process))
-      this.#places.push(places)
-      this.#operators.set(site.name, new Operator(site, this, places))
+      const watcher = new LocationWatcher(site, this, (moment, process) => this.#reached(moment, process))
+      this.#watchers.push(watcher)
+      this.#operators.set(site.name, new Operator(site, this, watcher))
     }
     for (const { expected, region } of this.#isCalm ? [] : this.programs) {
       const failsOver = processes.rollouts![region]!.some(({ mishap }) => mishap?.kind === 'failover')
-      for (const code of [...AFTER_FAULTS, ...(failsOver ? ['STORE_CORRUPT'] : [])]) expected.add(code)
+      for (const code of [...EXPECTED_AFTER_FAULTS, ...(failsOver ? ['STORE_CORRUPT'] : [])]) expected.add(code)
     }
   }
 
@@ -77,30 +77,30 @@ export class MoveWorld extends ProcessWorld {
   }
 
   protected override take(step: Step): void {
-    if (step.do === 'ambush') this.#ambushes.set(step, step.skips)
-    else if (step.do === 'account') this.call(step, (door) => void this.#accounts.perform(step, door))
+    if (step.do === 'ambush') this.#triggers.set(step, step.skips)
+    else if (step.do === 'account') this.call(step, (target) => void this.#accounts.perform(step, target))
     else super.take(step)
   }
 
-  #reached(moment: Moment, { region, number }: RegionProcess): void {
+  #reached(moment: MovePhase, { region, number }: RegionProcess): void {
     this.#operators.get(region)!.mishaps.reached(moment)
-    for (const [ambush, skips] of this.#isHealed ? [] : this.#ambushes) {
-      if (ambush.moment !== moment || ambush.region !== region) continue
-      this.#ambushes.set(ambush, skips - 1)
+    for (const [trigger, skips] of this.#isHealed ? [] : this.#triggers) {
+      if (trigger.moment !== moment || trigger.region !== region) continue
+      this.#triggers.set(trigger, skips - 1)
       if (skips > 0) continue
-      this.#ambushes.delete(ambush)
-      for (const step of ambush.steps) this.time.schedule(step.at, () => this.#strike(step, moment, number))
+      this.#triggers.delete(trigger)
+      for (const step of trigger.steps) this.time.schedule(step.at, () => this.#fire(step, moment, number))
     }
   }
 
-  #strike(step: Step, moment: Moment, process: number): void {
+  #fire(step: Step, moment: MovePhase, process: number): void {
     if (this.#isHealed) return
-    const before = this.faults.troubles.length
+    const before = this.faults.faultWindows.length
     if (step.do === 'process-fault') this.trace.report(step.region, `*** at the moment ${moment}:`)
     this.take(step.do === 'process-fault' ? { ...step, process: step.process ?? process } : step)
-    if (this.faults.troubles.length === before || ('fault' in step && step.fault === 'sink-down')) return
-    const what = `faults at the moment "${moment}"`
-    this.#counts[what] = (this.#counts[what] ?? 0) + 1
+    if (this.faults.faultWindows.length === before || ('fault' in step && step.fault === 'sink-down')) return
+    const label = `faults at the moment "${moment}"`
+    this.#counts[label] = (this.#counts[label] ?? 0) + 1
   }
 
   override healAll(): void {
@@ -128,7 +128,7 @@ export class MoveWorld extends ProcessWorld {
 
   override get totals(): Pick<RunResult['totals'], 'faults' | 'clients'> {
     const { faults, clients } = super.totals
-    const arrivals = [...this.sites.values()].flatMap(({ homes }) => homes.slice(1))
+    const arrivals = [...this.sites.values()].flatMap(({ usedPlaces }) => usedPlaces.slice(1))
     const splits = arrivals.filter((place) => place.includes('#')).length
     const { starts, accountCalls, isCalm } = this.#history
     const counts = {
@@ -143,10 +143,10 @@ export class MoveWorld extends ProcessWorld {
 
   get #history(): MovesHistory {
     const starts = [...this.#operators.values()].flatMap((operator) => operator.starts)
-    const left = [...this.sites.values()].map((site) => [site.name, site.count(site.homes.slice(0, -1)).r ?? 0])
+    const left = [...this.sites.values()].map((site) => [site.name, site.count(site.usedPlaces.slice(0, -1)).r ?? 0])
     return {
-      runs: this.#places.flatMap(({ runs }) => runs),
-      entries: this.#places.flatMap(({ entries }) => [...entries.values()]),
+      runs: this.#watchers.flatMap(({ runs }) => runs),
+      entries: this.#watchers.flatMap(({ entries }) => [...entries.values()]),
       starts,
       accountCalls: this.#accounts.calls,
       settledAt: this.#settledAt,

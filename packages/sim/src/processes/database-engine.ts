@@ -6,7 +6,7 @@ import type { Member, Roster, SharedEngine, SharedStorage, SharedStorageOptions,
 import { SojournError } from '@sojourn/core/internal'
 import type { Endpoint } from '../machine/network.js'
 import type { SimulatedDatabase, SimulatedStatement } from './database.js'
-import { DatabaseLine, LineLost } from './database-line.js'
+import { ConnectionLost, DatabaseClient } from './database-client.js'
 import { hex, SimulatedShardStorage } from './shard-storage.js'
 import { bytesOf, headOf, newShard, notesBy, type SimulatedTables, splitOf } from './tables.js'
 
@@ -26,14 +26,14 @@ export interface DatabaseEngineOptions {
 export const databaseEngine = (options: DatabaseEngineOptions): SharedEngine => ({
   async connect(location, shared) {
     const { database, host, timeoutMs } = options
-    const line = new DatabaseLine(database, host, shared.clock, timeoutMs, splitOf(location))
-    const storage = new DatabaseStorage(line, options, shared)
+    const connection = new DatabaseClient(database, host, shared.clock, timeoutMs, splitOf(location))
+    const storage = new DatabaseStorage(connection, options, shared)
     await storage.enter(location)
     return storage
   },
   regionAt(location, { clock }) {
     const { database, host, timeoutMs } = options
-    return askOn(new DatabaseLine(database, host, clock, timeoutMs, splitOf(location)), ({ region }) => region)
+    return queryOn(new DatabaseClient(database, host, clock, timeoutMs, splitOf(location)), ({ region }) => region)
   },
 })
 
@@ -41,22 +41,22 @@ export const databaseEngine = (options: DatabaseEngineOptions): SharedEngine => 
  * Runs a statement.
  * @throws STORE_FAILED if the connection is lost
  */
-const askOn = async <T>(
-  line: DatabaseLine,
+const queryOn = async <T>(
+  connection: DatabaseClient,
   statement: SimulatedStatement<T>,
   executed?: (value: T) => void,
 ): Promise<T> => {
   try {
-    return await line.ask(statement, executed)
+    return await connection.query(statement, executed)
   } catch (cause) {
-    if (!(cause instanceof LineLost)) throw cause
+    if (!(cause instanceof ConnectionLost)) throw cause
     throw new SojournError('STORE_FAILED', `the database does not answer: ${cause.message}`, { cause })
   }
 }
 
 class DatabaseStorage implements SharedStorage {
   readonly leaseMs: number
-  readonly #line: DatabaseLine
+  readonly #connection: DatabaseClient
   readonly #options: DatabaseEngineOptions
   readonly #shared: SharedStorageOptions
   #shards = 0
@@ -66,15 +66,15 @@ class DatabaseStorage implements SharedStorage {
    */
   readonly #opened = new Map<number, SimulatedShardStorage>()
 
-  constructor(line: DatabaseLine, options: DatabaseEngineOptions, shared: SharedStorageOptions) {
-    this.#line = line
+  constructor(connection: DatabaseClient, options: DatabaseEngineOptions, shared: SharedStorageOptions) {
+    this.#connection = connection
     this.#options = options
     this.#shared = shared
     this.leaseMs = shared.leaseMs
   }
 
   get notes(): SharedStorage['notes'] {
-    return this.#options.hasNotes ? notesBy((statement) => this.#ask(({ notes }) => statement(notes))) : undefined
+    return this.#options.hasNotes ? notesBy((statement) => this.#query(({ notes }) => statement(notes))) : undefined
   }
 
   get shards(): number {
@@ -83,7 +83,7 @@ class DatabaseStorage implements SharedStorage {
 
   async enter(location: string): Promise<void> {
     const { region, shards } = this.#shared
-    const found = await this.#ask((tables) => {
+    const found = await this.#query((tables) => {
       if (tables.region === undefined) {
         tables.region = region
         tables.shards = Array.from({ length: shards ?? DEFAULT_SHARDS }, newShard)
@@ -94,18 +94,18 @@ class DatabaseStorage implements SharedStorage {
     this.#shards = found.count
   }
 
-  #ask<T>(statement: SimulatedStatement<T>, executed?: (value: T) => void): Promise<T> {
-    return askOn(this.#line, statement, executed)
+  #query<T>(statement: SimulatedStatement<T>, executed?: (value: T) => void): Promise<T> {
+    return queryOn(this.#connection, statement, executed)
   }
 
   renew(): Promise<Roster> {
     const { member, leaseMs } = this.#shared
-    const claims = new Set([...this.#opened.values()].flatMap((storage) => storage.claims))
-    return this.#ask((tables, now) => {
+    const tokens = new Set([...this.#opened.values()].flatMap((storage) => storage.tokens))
+    return this.#query((tables, now) => {
       tables.members.set(member.id, { member, until: now + leaseMs })
       for (const [id, { until }] of tables.members) if (until <= now) tables.members.delete(id)
       for (const table of tables.shards)
-        if (table.lease && claims.has(table.lease.claim) && isValid(tables, table.lease, now))
+        if (table.lease && tokens.has(table.lease.token) && isValid(tables, table.lease, now))
           table.lease = { ...table.lease, until: now + leaseMs }
       return rosterOf(tables, now)
     })
@@ -113,29 +113,29 @@ class DatabaseStorage implements SharedStorage {
 
   async open(shard: number): Promise<Storage | undefined> {
     const { clock, random, member, leaseMs } = this.#shared
-    const claim = hex(random.bytes(8))
+    const token = hex(random.bytes(8))
     let accepted = () => {}
-    const take: SimulatedStatement<{ head: number; bytes: number; place: string } | undefined> = (tables, now) => {
+    const acquire: SimulatedStatement<{ head: number; bytes: number; place: string } | undefined> = (tables, now) => {
       const table = tables.shards[shard]!
       const { lease } = table
       const isFree = lease === undefined || !isValid(tables, lease, now)
       // After a failover, wait for one lease period: the standby may lack leases that their owners still rely on.
       if (!isFree || now < tables.promotedAt + leaseMs) return undefined
-      table.lease = { owner: member, claim, timeline: tables.timeline, until: now + leaseMs }
+      table.lease = { owner: member, token, timeline: tables.timeline, until: now + leaseMs }
       return { head: headOf(table), bytes: bytesOf(table), place: `timeline ${tables.timeline}` }
     }
-    const taken = await this.#ask(take, (value) => {
+    const acquired = await this.#query(acquire, (value) => {
       if (value) accepted = this.#options.opened(shard)
     })
-    if (taken === undefined) return undefined
+    if (acquired === undefined) return undefined
     const storage = new SimulatedShardStorage({
-      ...taken,
-      line: this.#line,
+      ...acquired,
+      connection: this.#connection,
       shard,
-      claim,
+      token,
       clock,
       random,
-      patienceMs: leaseMs,
+      retryForMs: leaseMs,
       accepted: () => accepted(),
     })
     this.#opened.set(shard, storage)
@@ -144,7 +144,7 @@ class DatabaseStorage implements SharedStorage {
 
   async close(): Promise<void> {
     const { id } = this.#shared.member
-    await this.#line.ask(({ members }) => members.delete(id)).catch(() => {})
+    await this.#connection.query(({ members }) => members.delete(id)).catch(() => {})
   }
 }
 

@@ -10,7 +10,7 @@ import { copyOf, newTables, type SimulatedTables, tablesOf } from './tables.js'
 /** Reads or changes the tables atomically. The standby replays it, so it must depend only on its arguments. */
 export type SimulatedStatement<T> = (tables: SimulatedTables, now: number) => T
 
-interface Replayed {
+interface LoggedStatement {
   readonly statement: SimulatedStatement<unknown>
   /** The time of the database's clock at the first execution. */
   readonly now: number
@@ -43,7 +43,7 @@ export class SimulatedDatabase {
   #tables = newTables()
   #standby = newTables()
   /** Statements that the standby has not replayed yet. */
-  #behind: Replayed[] = []
+  #unreplicated: LoggedStatement[] = []
   /** Statements that wait to run. A failover replaces the array, which cancels the one in progress. */
   #queue: (() => void)[] = []
   #isBusy = false
@@ -150,15 +150,15 @@ export class SimulatedDatabase {
   #execute<T>(statement: SimulatedStatement<T>): T {
     const { time, clock } = this.#options
     const now = clock.wall
-    this.#behind.push({ statement, now, at: time.now })
+    this.#unreplicated.push({ statement, now, at: time.now })
     const result = statement(this.#tables, now)
-    while (this.#behind[0] && this.#behind[0].at <= time.now - this.lagMs) this.#replay()
+    while (this.#unreplicated[0] && this.#unreplicated[0].at <= time.now - this.lagMs) this.#replay()
     return result
   }
 
   /** Replays the next statement on the standby. */
   #replay(): void {
-    const { statement, now } = this.#behind.shift()!
+    const { statement, now } = this.#unreplicated.shift()!
     statement(this.#standby, now)
   }
 
@@ -169,9 +169,9 @@ export class SimulatedDatabase {
    */
   failOver(downMs: number, maxKept = Number.POSITIVE_INFINITY): number | undefined {
     const { time, clock, random } = this.#options
-    for (let left = random.int(0, Math.min(maxKept, this.#behind.length)); left > 0; left--) this.#replay()
-    const [lost] = this.#behind
-    this.#behind = []
+    for (let left = random.int(0, Math.min(maxKept, this.#unreplicated.length)); left > 0; left--) this.#replay()
+    const [lost] = this.#unreplicated
+    this.#unreplicated = []
     this.downUntil = time.now + downMs
     this.#queue = []
     this.#isBusy = false
@@ -207,7 +207,7 @@ export class SimulatedDatabase {
     const { timeline, promotedAt } = this.#tables
     this.#tables = copyOf({ ...tables, timeline, promotedAt })
     this.#standby = copyOf(this.#tables)
-    this.#behind = []
+    this.#unreplicated = []
     this.#queue = []
     this.#isBusy = false
     this.reset()

@@ -32,7 +32,7 @@ export class Directory {
 
   /** Releases the locks of a process that has ended. */
   ended(host: Endpoint): void {
-    for (const [member, its] of this.members) if (its === host) this.members.delete(member)
+    for (const [member, memberHost] of this.members) if (memberHost === host) this.members.delete(member)
     for (const disk of this.disks) disk.crashed(host)
   }
 }

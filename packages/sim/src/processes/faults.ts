@@ -5,11 +5,11 @@
  */
 
 import { waysBetween } from '../machine/network.js'
-import { Remedies } from '../regions/remedies.js'
+import { Repairs } from '../regions/repairs.js'
 import { WireFaults } from '../regions/wire-faults.js'
-import type { Trouble } from '../world/history.js'
+import type { FaultWindow } from '../world/history.js'
 import type { World } from '../world/world.js'
-import { EVENTS } from './chores.js'
+import { EVENTS } from './admin-calls.js'
 import type { Location } from './location.js'
 import type { ProcessFaultKind, ProcessFaultStep, StampFaultKind } from './plan.js'
 import type { RegionProcess } from './region-process.js'
@@ -21,16 +21,16 @@ const SLOWNESS = 50
 export class ProcessFaults {
   readonly #world: World
   readonly #sites: ReadonlyMap<string, Site>
-  readonly #remedies: Remedies
+  readonly #repairs: Repairs
   readonly #wires: WireFaults
   readonly injected = new Map<ProcessFaultKind, number>()
-  readonly troubles: Trouble[] = []
+  readonly faultWindows: FaultWindow[] = []
 
   constructor(world: World, sites: ReadonlyMap<string, Site>) {
     this.#world = world
     this.#sites = sites
-    this.#remedies = new Remedies(world.time)
-    this.#wires = new WireFaults(world.network, {}, this.#remedies)
+    this.#repairs = new Repairs(world.time)
+    this.#wires = new WireFaults(world.network, {}, this.#repairs)
   }
 
   inject(step: ProcessFaultStep): void {
@@ -41,14 +41,14 @@ export class ProcessFaults {
     if (!this.#apply(step, site, process)) return
     this.injected.set(step.fault, (this.injected.get(step.fault) ?? 0) + 1)
     const isStop = ['process-kill', 'process-close', 'region-kill'].includes(step.fault)
-    this.troubles.push({ region: step.region, ways: [], from: time.now, until: time.now + step.ms, isStop })
+    this.faultWindows.push({ region: step.region, ways: [], from: time.now, until: time.now + step.ms, isStop })
   }
 
   /** Returns false if the fault has nothing to affect. */
   #apply(step: ProcessFaultStep, site: Site, process: RegionProcess): boolean {
     const { fault, ms, reset } = step
     const location = site.locations[step.location ?? 0]!
-    if (isOfMarks(fault)) return this.#spoilMarks(fault, ms, location, process)
+    if (isStampFault(fault)) return this.#applyStampFault(fault, ms, location, process)
     const others = site.processes.filter((other) => other !== process)
     switch (fault) {
       case 'process-kill':
@@ -56,11 +56,11 @@ export class ProcessFaults {
         if (!process.running) return false
         if (fault === 'process-kill') process.kill()
         else process.stop()
-        this.#remedies.restart(process, ms)
+        this.#repairs.restart(process, ms)
         return true
       case 'process-pause':
         if (!process.pause()) return false
-        this.#remedies.later(ms, () => process.resume())
+        this.#repairs.later(ms, () => process.resume())
         return true
       case 'region-backup':
         site.backUp()
@@ -70,7 +70,7 @@ export class ProcessFaults {
       case 'region-kill':
         if (fault === 'region-kill') for (const each of site.processes) each.kill()
         else if (!(fault === 'region-power' ? site.losePower() : site.restore())) return false
-        for (const each of site.processes) this.#remedies.restart(each, ms)
+        for (const each of site.processes) this.#repairs.restart(each, ms)
         return true
       case 'process-apart':
         this.#wires.cut(waysBetween([process.name], names(others)), reset, ms)
@@ -84,31 +84,31 @@ export class ProcessFaults {
           if (other !== site) this.#wires.cut(waysBetween(names(others), names(other.processes)), reset, ms)
         return true
       case 'rekey':
-        void site.chores.rekey()
+        void site.adminCalls.rekey()
         return true
       case 'peer-change':
-        return this.#spoil(ms, (isAdded) => site.chores.changePeer(isAdded))
+        return this.#toggleFor(ms, (isAdded) => site.adminCalls.changePeer(isAdded))
       case 'listeners-throw':
       case 'event-misspelt':
-        site.chores.listen(process, fault === 'event-misspelt' ? ['expire'] : EVENTS)
+        site.adminCalls.listen(process, fault === 'event-misspelt' ? ['expire'] : EVENTS)
         return true
       case 'sink-down':
-        return this.#spoil(ms, (isDown) => (site.isSinkDown = isDown))
+        return this.#toggleFor(ms, (isDown) => (site.isSinkDown = isDown))
       case 'storage-full':
-        return !location.database && this.#spoil(ms, (isFull) => location.fill(isFull))
+        return !location.database && this.#toggleFor(ms, (isFull) => location.fill(isFull))
       default:
-        return this.#spoilDatabase(step, location, process)
+        return this.#applyDatabaseFault(step, location, process)
     }
   }
 
   /** Turns a fault on, and turns it off again after `ms`. */
-  #spoil(ms: number, set: (isOn: boolean) => void): true {
+  #toggleFor(ms: number, set: (isOn: boolean) => void): true {
     set(true)
-    this.#remedies.later(ms, () => set(false))
+    this.#repairs.later(ms, () => set(false))
     return true
   }
 
-  #spoilDatabase(
+  #applyDatabaseFault(
     { fault, ms, reset, region }: ProcessFaultStep,
     { database }: Location,
     process: RegionProcess,
@@ -120,7 +120,7 @@ export class ProcessFaults {
         this.#wires.cut(waysBetween([process.name], [database.name]), false, ms)
         return true
       case 'storage-slow':
-        return this.#spoil(ms, (isSlow) => (database.slowness = isSlow ? SLOWNESS : 1))
+        return this.#toggleFor(ms, (isSlow) => (database.slowness = isSlow ? SLOWNESS : 1))
       case 'storage-hang':
         database.hang(ms)
         return true
@@ -135,28 +135,28 @@ export class ProcessFaults {
     }
   }
 
-  #spoilMarks(fault: StampFaultKind, ms: number, { directories }: Location, process: RegionProcess): boolean {
-    const marks = [...directories.values()].at(-1)?.marks
-    if (marks === undefined) return false
-    if (fault === 'marks-delete') marks.deleteAll()
-    else if (fault !== 'marks-crash') marks.state = fault === 'marks-full' ? 'full' : 'broken'
+  #applyStampFault(fault: StampFaultKind, ms: number, { directories }: Location, process: RegionProcess): boolean {
+    const stamps = [...directories.values()].at(-1)?.marks
+    if (stamps === undefined) return false
+    if (fault === 'marks-delete') stamps.deleteAll()
+    else if (fault !== 'marks-crash') stamps.state = fault === 'marks-full' ? 'full' : 'broken'
     else
-      marks.writing = (writer) => {
+      stamps.writing = (writer) => {
         if (writer !== process.running) return
-        marks.writing = undefined
+        stamps.writing = undefined
         process.kill()
-        this.#remedies.restart(process, ms)
+        this.#repairs.restart(process, ms)
       }
-    this.#remedies.later(ms, () => {
-      marks.state = 'sound'
-      marks.writing = undefined
+    this.#repairs.later(ms, () => {
+      stamps.state = 'sound'
+      stamps.writing = undefined
     })
     return true
   }
 
   /** Repairs everything and stops further faults. */
   healAll(): void {
-    this.#remedies.all()
+    this.#repairs.all()
     const startAll = () => {
       for (const { processes } of this.#sites.values()) for (const process of processes) process.start()
     }
@@ -167,6 +167,6 @@ export class ProcessFaults {
   }
 }
 
-const isOfMarks = (fault: ProcessFaultKind): fault is StampFaultKind => fault.startsWith('marks-')
+const isStampFault = (fault: ProcessFaultKind): fault is StampFaultKind => fault.startsWith('marks-')
 
 const names = (processes: readonly RegionProcess[]): string[] => processes.map(({ name }) => name)

@@ -2,17 +2,20 @@
  * Seeded bugs in shard ownership, fencing and cached copies. Each is a deliberate edit of the compiled code, which
  * simulated regions of several processes must detect (see bugs/mutations.ts).
  */
-import { mutation as ofReplicas, type SeededBug } from '../bugs/mutations.js'
+import { mutation as baseMutation, type SeededBug } from '../bugs/mutations.js'
 
-const mutation = (...bug: Parameters<typeof ofReplicas>): SeededBug => ({ ...ofReplicas(...bug), worlds: 'processes' })
+const mutation = (...bug: Parameters<typeof baseMutation>): SeededBug => ({
+  ...baseMutation(...bug),
+  worlds: 'processes',
+})
 
 /** Adds a write method that does not check the lease. */
 const UNFENCED = {
   file: 'sim/dist/processes/shard-storage.js',
   find: 'async #append(after, bytes) {',
   replace: `unfenced(change) {
-      const { line, shard, accepted } = this.#options;
-      return this.#patiently(() => line.ask(({ shards }) => change(shards[shard]), accepted));
+      const { connection, shard, accepted } = this.#options;
+      return this.#withRetries(() => connection.query(({ shards }) => change(shards[shard]), accepted));
     }
     async #append(after, bytes) {`,
 }

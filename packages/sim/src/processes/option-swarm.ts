@@ -6,7 +6,7 @@ import { CALL_OPTIONS } from '@sojourn/core/internal'
 import { Prng } from '../machine/prng.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import { drawOptions } from './options.js'
-import type { ErrandCall, ErrandStep, ProcessesPlan, ProcessFaultStep, Role, SitePlan } from './plan.js'
+import type { BatchCall, BatchStep, ProcessesPlan, ProcessFaultStep, Role, SitePlan } from './plan.js'
 
 /** Names of call options. Used as fields of session data, they reveal a layer that confuses data with options. */
 const FIELDS = [...new Set(Object.values(CALL_OPTIONS).flatMap((options) => Object.keys(options)))]
@@ -25,7 +25,7 @@ export const withOptions = (plan: Plan, processes: ProcessesPlan, restores = 0.2
   )
   const steps = [
     ...plan.steps,
-    ...drawErrands(random, plan, sites, options),
+    ...drawBatches(random, plan, sites, options),
     ...(restored ? drawRestore(random, plan, restored, sites[restored]!) : []),
   ]
   return {
@@ -45,27 +45,27 @@ const withRoles = (random: Prng, site: SitePlan, isRestored: boolean): SitePlan 
   return { ...site, processes: site.processes.map((process, number) => ({ ...process, role: roleOf(number) })) }
 }
 
-const drawErrands = (
+const drawBatches = (
   random: Prng,
   { regions, endsAt, steps }: Plan,
   sites: ProcessesPlan['sites'],
   options: NonNullable<ProcessesPlan['options']>,
-): ErrandStep[] => {
+): BatchStep[] => {
   const faults = steps.filter((step): step is ProcessFaultStep => step.do === 'process-fault')
   // Stays within the limit, because further logins would end other sessions at an unpredictable time.
   const maxLogins = options['session.atLimit'] === 'refuse' ? undefined : (options['session.maxPerSubject'] as number)
-  return Array.from({ length: random.int(4, 16) }, (_, n): ErrandStep => {
+  return Array.from({ length: random.int(4, 16) }, (_, n): BatchStep => {
     const fault = faults.length > 0 && random.chance(0.5) ? random.pick(faults) : undefined
     const region = fault?.region ?? random.pick(regions)
     const at = fault ? Math.max(0, fault.at + random.between(-5, 50)) : random.between(300, endsAt)
-    const place = { do: 'errand', at, n, region, process: random.int(0, sites[region]!.processes.length - 1) } as const
-    if (random.chance(0.7)) return { ...place, calls: drawCalls(random, maxLogins) }
-    return { ...place, isCrowd: true, calls: [0, 1, 2].map((session) => ({ do: 'login', session })) }
+    const common = { do: 'errand', at, n, region, process: random.int(0, sites[region]!.processes.length - 1) } as const
+    if (random.chance(0.7)) return { ...common, calls: drawCalls(random, maxLogins) }
+    return { ...common, isCrowd: true, calls: [0, 1, 2].map((session) => ({ do: 'login', session })) }
   })
 }
 
-const drawCalls = (random: Prng, maxLogins = Number.POSITIVE_INFINITY): ErrandCall[] => {
-  const calls: ErrandCall[] = []
+const drawCalls = (random: Prng, maxLogins = Number.POSITIVE_INFINITY): BatchCall[] => {
+  const calls: BatchCall[] = []
   let [sessions, logins] = [0, 0]
   for (let left = random.int(3, 12); left > 0; left--) {
     const drawn = random.weighted({

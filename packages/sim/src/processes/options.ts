@@ -50,8 +50,8 @@ export const drawOptions = (random: Prng): Drawn =>
 const KEYS = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
 
 /** Adds the drawn options to those of a process. Only apps and servers have the sink. */
-export const withDrawn = (given: RegionOptions, drawn: Drawn, role: Role, sink: EventSink): RegionOptions => {
-  const options: { [name: string]: unknown } = { ...given }
+export const withDrawn = (base: RegionOptions, drawn: Drawn, role: Role, sink: EventSink): RegionOptions => {
+  const options: { [name: string]: unknown } = { ...base }
   const values = {
     ...drawn,
     ...(drawn.encryption && { encryption: KEYS }),

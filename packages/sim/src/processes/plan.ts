@@ -23,13 +23,13 @@ export type StampFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'm
 /** Faults that occur only in runs with moves. `region-power` and `storage-full` need a directory. */
 type MoveFaultKind = 'region-kill' | 'region-power' | 'storage-full' | 'sink-down'
 /** Administrative calls on a region. `peer-change` adds a peer, and removes it after the step's duration. */
-export type ChoreKind = 'rekey' | 'peer-change' | 'listeners-throw' | 'event-misspelt'
+export type AdminCallKind = 'rekey' | 'peer-change' | 'listeners-throw' | 'event-misspelt'
 /** `region-backup` and a later `region-restore` are always drawn together. */
 export type ProcessFaultKind =
   | (typeof PROCESS_FAULTS)[number]
   | MoveFaultKind
   | StampFaultKind
-  | ChoreKind
+  | AdminCallKind
   | 'region-backup'
   | 'region-restore'
 
@@ -49,19 +49,20 @@ export interface ProcessFaultStep {
 }
 
 /** One call of a batch. `session` numbers the sessions within the batch, which all log in as the same subject. */
-export type ErrandCall =
+export type BatchCall =
   | { readonly do: 'create' | 'login' | 'get' | 'increment' | 'elevate' | 'end'; readonly session: number }
   | { readonly do: 'update'; readonly session: number; readonly field: string }
   | { readonly do: 'endSubject' }
 
 /** A batch: calls that one caller makes at once, without awaiting any, on sessions that nobody else uses. */
-export interface ErrandStep {
+export interface BatchStep {
+  /** Stored plans and transcripts call a batch an errand. */
   readonly do: 'errand'
   readonly at: number
   readonly n: number
   readonly region: string
   readonly process: number
-  readonly calls: readonly ErrandCall[]
+  readonly calls: readonly BatchCall[]
   /** True if other batches use the same subject. Then only the limit of sessions per subject is checked. */
   readonly isCrowd?: boolean
 }

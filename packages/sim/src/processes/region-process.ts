@@ -29,7 +29,7 @@ export interface ProcessHost {
   nextIncarnation(): number
   engineFor(host: RunningHost, process: RegionProcess): SharedEngine
   newSink(): EventSink
-  readonly chores: { readonly ring: NonNullable<RegionOptions['encryption']> }
+  readonly adminCalls: { readonly ring: NonNullable<RegionOptions['encryption']> }
   /** The status of all shards. Undefined while a shard has no owner. */
   readonly served: readonly ReplicaStatus[] | undefined
   /** Returns the machine to which another region's address currently leads. */
@@ -48,8 +48,8 @@ export class RegionProcess extends Program<RunningHost, Region> {
   opener: typeof hostRegion = hostRegion
   readonly #host: ProcessHost
 
-  constructor(number: number, role: Role, place: HostMachine, world: World, host: ProcessHost) {
-    super(host.name, place, world)
+  constructor(number: number, role: Role, machine: HostMachine, world: World, host: ProcessHost) {
+    super(host.name, machine, world)
     this.number = number
     this.role = role
     this.#host = host
@@ -67,14 +67,14 @@ export class RegionProcess extends Program<RunningHost, Region> {
   }
 
   protected override launch(): RunningHost {
-    return new RunningHost(this.place)
+    return new RunningHost(this.hostMachine)
   }
 
   protected override open(running: RunningHost): Promise<Region> {
     const { role } = this
     const { options = {} } = this.world.plan.processes!
     const drawn = withDrawn(this.#optionsFor(running), options, role, this.#host.newSink())
-    const given = options.encryption === 'ring' ? { ...drawn, encryption: this.#host.chores.ring } : drawn
+    const given = options.encryption === 'ring' ? { ...drawn, encryption: this.#host.adminCalls.ring } : drawn
     const opening = this.opener(given, { awaitsRestored: role === 'server', isCommand: role === 'command' })
     return opening.then((region) => {
       if (!running.isAlive()) return region
@@ -121,9 +121,9 @@ export class RegionProcess extends Program<RunningHost, Region> {
         transport,
         shared: this.#host.engineFor(running, this),
         processes: {
-          listen: simulatedSockets({ clock, ports: { transport } }, { burn() {} }),
+          listen: simulatedSockets({ clock, ports: { transport } }, { onSend() {} }),
           dial: (url, handler, { connectTimeoutMs }) =>
-            this.place.network.dial(running, url.replace(LOOPBACK, `//${name}:`), handler, connectTimeoutMs),
+            this.hostMachine.network.dial(running, url.replace(LOOPBACK, `//${name}:`), handler, connectTimeoutMs),
         },
       },
     }
@@ -131,7 +131,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
 
   /** Returns a transport that resolves another region's address to one of its processes. */
   #transport(running: RunningHost): Transport {
-    const transport = this.place.network.transport(running)
+    const transport = this.hostMachine.network.transport(running)
     return {
       ...transport,
       dial: (url, handler, options) => {

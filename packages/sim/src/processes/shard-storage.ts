@@ -6,14 +6,14 @@
 import type { Clock, Journal, JournalEntry, Random, Row, Rows, RowWrite, Storage } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { SimulatedStatement } from './database.js'
-import { type DatabaseLine, LineLost } from './database-line.js'
+import { ConnectionLost, type DatabaseClient } from './database-client.js'
 import { bytesOf, headOf, type ShardTable } from './tables.js'
 
 export interface ShardStorageOptions {
-  readonly line: DatabaseLine
+  readonly connection: DatabaseClient
   readonly shard: number
   /** The lease token under which the shard was opened. */
-  readonly claim: string
+  readonly token: string
   readonly head: number
   readonly bytes: number
   /** Identifies the data: a standby that took over may lack the last writes. */
@@ -21,7 +21,7 @@ export interface ShardStorageOptions {
   readonly clock: Clock
   readonly random: Random
   /** How long to retry a statement while the database is unreachable, milliseconds. */
-  readonly patienceMs: number
+  readonly retryForMs: number
   /** Called at the time at which the database accepts a write. */
   readonly accepted: () => void
 }
@@ -31,7 +31,7 @@ export const hex = (bytes: Uint8Array): string =>
 const unhex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
 
 /** The most journal entries or rows in one answer. */
-const PAGE = 64
+const PAGE_SIZE = 64
 const RETRY_MS = 50
 
 const FENCED = Symbol('another owner')
@@ -46,10 +46,10 @@ export class SimulatedShardStorage implements Storage {
   readonly journal: Journal
   readonly rows: Rows
   readonly place: string
-  #claim: string
+  #token: string
   /** The token that is replacing the current one, and may already have. No write may follow until that is known. */
-  #next: string | undefined
-  #reclaiming: Promise<void> | undefined
+  #nextToken: string | undefined
+  #renewingToken: Promise<void> | undefined
   #isClosed = false
   #head: number
   #bytes: number
@@ -58,7 +58,7 @@ export class SimulatedShardStorage implements Storage {
 
   constructor(options: ShardStorageOptions) {
     this.#options = options
-    this.#claim = options.claim
+    this.#token = options.token
     this.#head = options.head
     this.#bytes = options.bytes
     this.place = options.place
@@ -67,9 +67,9 @@ export class SimulatedShardStorage implements Storage {
   }
 
   /** The lease tokens that this process may hold, and therefore renews. */
-  get claims(): string[] {
+  get tokens(): string[] {
     if (this.#isClosed) return []
-    return this.#next === undefined ? [this.#claim] : [this.#claim, this.#next]
+    return this.#nextToken === undefined ? [this.#token] : [this.#token, this.#nextToken]
   }
 
   #journalOf(): Journal {
@@ -113,10 +113,10 @@ export class SimulatedShardStorage implements Storage {
 
   async *#read(after: number): AsyncIterable<readonly JournalEntry[]> {
     for (let from = after; ; ) {
-      const page = await this.#see(({ entries, dropped }) => {
+      const page = await this.#query(({ entries, dropped }) => {
         const start = Math.max(0, from - dropped)
         return entries
-          .slice(start, start + PAGE)
+          .slice(start, start + PAGE_SIZE)
           .map(({ bytes }, index): JournalEntry => ({ number: dropped + start + index + 1, bytes }))
       })
       if (page.length === 0) return
@@ -127,8 +127,8 @@ export class SimulatedShardStorage implements Storage {
 
   #rowsOf(): Rows {
     return {
-      get: (key) => this.#see(({ rows }) => rows.get(hex(key))),
-      getMany: (keys) => this.#see(({ rows }) => keys.map((key) => rows.get(hex(key)))),
+      get: (key) => this.#query(({ rows }) => rows.get(hex(key))),
+      getMany: (keys) => this.#query(({ rows }) => keys.map((key) => rows.get(hex(key)))),
       write: (writes) => {
         const kept = writes.map((write) => ({ ...write, name: hex(write.key) }))
         const work = () => this.#write((table) => applyTo(table, kept))
@@ -142,11 +142,11 @@ export class SimulatedShardStorage implements Storage {
 
   async *#scan(): AsyncIterable<readonly Row[]> {
     for (let after = ''; ; ) {
-      const page = await this.#see(({ rows }) =>
+      const page = await this.#query(({ rows }) =>
         [...rows.keys()]
           .filter((key) => key > after)
           .sort()
-          .slice(0, PAGE)
+          .slice(0, PAGE_SIZE)
           .map((key) => [key, rows.get(key)!] as const),
       )
       if (page.length === 0) return
@@ -159,20 +159,20 @@ export class SimulatedShardStorage implements Storage {
    * Reads under the lease, so that a former owner never mixes the next owner's rows with its own.
    * @throws STORE_FENCED
    */
-  async #see<T>(look: (table: ShardTable) => T): Promise<T> {
-    const { line, shard } = this.#options
+  async #query<T>(read: (table: ShardTable) => T): Promise<T> {
+    const { connection, shard } = this.#options
     for (;;) {
-      const claim = this.#claim
-      const seen = await this.#patiently(() =>
-        line.ask(({ shards, timeline }) => {
+      const token = this.#token
+      const seen = await this.#withRetries(() =>
+        connection.query(({ shards, timeline }) => {
           const table = shards[shard]!
-          return isHeldBy(table, claim, timeline) ? look(table) : FENCED
+          return isHeldBy(table, token, timeline) ? read(table) : FENCED
         }),
       )
       if (seen !== FENCED) return seen
       // The process may have replaced the token itself, without having received the answer yet.
-      if (this.#next !== undefined) await this.#reclaim()
-      else if (claim === this.#claim) throw taken()
+      if (this.#nextToken !== undefined) await this.#renewToken()
+      else if (token === this.#token) throw fencedError()
     }
   }
 
@@ -181,64 +181,64 @@ export class SimulatedShardStorage implements Storage {
    * @throws STORE_FENCED, STORE_FAILED
    */
   async #write<T>(change: (table: ShardTable) => T): Promise<T> {
-    const { line, shard, accepted } = this.#options
+    const { connection, shard, accepted } = this.#options
     let mayHaveApplied = false
-    if (this.#next !== undefined) await this.#reclaim()
+    if (this.#nextToken !== undefined) await this.#renewToken()
     for (;;) {
-      const claim = this.#claim
+      const token = this.#token
       const statement: SimulatedStatement<T | typeof FENCED> = ({ shards, timeline }) => {
         const table = shards[shard]!
-        return isHeldBy(table, claim, timeline) ? change(table) : FENCED
+        return isHeldBy(table, token, timeline) ? change(table) : FENCED
       }
       try {
-        const answer = await line.ask(statement, (value) => value !== FENCED && accepted())
+        const answer = await connection.query(statement, (value) => value !== FENCED && accepted())
         if (answer !== FENCED) return answer
-        if (claim === this.#claim) throw taken({ mayHaveApplied })
+        if (token === this.#token) throw fencedError({ mayHaveApplied })
       } catch (error) {
-        if (!(error instanceof LineLost)) throw error
+        if (!(error instanceof ConnectionLost)) throw error
         mayHaveApplied = true
-        if (claim === this.#claim) await this.#reclaim()
+        if (token === this.#token) await this.#renewToken()
       }
     }
   }
 
   /** Replaces the lease token, so that earlier statements are refused if they still arrive. */
-  #reclaim(): Promise<void> {
-    this.#reclaiming ??= this.#replaceClaim().finally(() => {
-      this.#reclaiming = undefined
+  #renewToken(): Promise<void> {
+    this.#renewingToken ??= this.#replaceToken().finally(() => {
+      this.#renewingToken = undefined
     })
-    return this.#reclaiming
+    return this.#renewingToken
   }
 
-  async #replaceClaim(): Promise<void> {
-    const { line, shard, random } = this.#options
-    const former = this.#claim
-    const next = this.#next ?? hex(random.bytes(8))
-    this.#next = next
+  async #replaceToken(): Promise<void> {
+    const { connection, shard, random } = this.#options
+    const former = this.#token
+    const next = this.#nextToken ?? hex(random.bytes(8))
+    this.#nextToken = next
     const replace: SimulatedStatement<boolean> = ({ shards, timeline }) => {
       const table = shards[shard]!
       const { lease } = table
       if (lease === undefined || lease.timeline !== timeline) return false
-      if (lease.claim === former) table.lease = { ...lease, claim: next }
-      return lease.claim === former || lease.claim === next
+      if (lease.token === former) table.lease = { ...lease, token: next }
+      return lease.token === former || lease.token === next
     }
-    if (!(await this.#patiently(() => line.ask(replace), { mayHaveApplied: true })))
-      throw taken({ mayHaveApplied: true })
-    this.#claim = next
-    this.#next = undefined
+    if (!(await this.#withRetries(() => connection.query(replace), { mayHaveApplied: true })))
+      throw fencedError({ mayHaveApplied: true })
+    this.#token = next
+    this.#nextToken = undefined
   }
 
   /** Retries an idempotent statement for up to `retryForMs`. */
-  async #patiently<T>(ask: () => Promise<T>, more: { readonly mayHaveApplied?: boolean } = {}): Promise<T> {
-    const { clock, patienceMs } = this.#options
-    const until = clock.monotonic() + patienceMs
+  async #withRetries<T>(query: () => Promise<T>, more: { readonly mayHaveApplied?: boolean } = {}): Promise<T> {
+    const { clock, retryForMs } = this.#options
+    const until = clock.monotonic() + retryForMs
     for (;;) {
       try {
-        return await ask()
+        return await query()
       } catch (cause) {
-        if (!(cause instanceof LineLost)) throw cause
+        if (!(cause instanceof ConnectionLost)) throw cause
         if (clock.monotonic() >= until) {
-          const message = `the database has not answered for ${patienceMs} ms: ${cause.message}`
+          const message = `the database has not answered for ${retryForMs} ms: ${cause.message}`
           throw new SojournError('STORE_FAILED', message, { cause, ...more })
         }
         await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
@@ -248,21 +248,21 @@ export class SimulatedShardStorage implements Storage {
 
   /** Releases the lease, or leaves it to expire if the database does not answer. */
   async close(): Promise<void> {
-    const { line, shard } = this.#options
-    const { claims } = this
+    const { connection, shard } = this.#options
+    const { tokens } = this
     this.#isClosed = true
     const release: SimulatedStatement<void> = ({ shards }) => {
       const table = shards[shard]!
-      if (table.lease && claims.includes(table.lease.claim)) table.lease = undefined
+      if (table.lease && tokens.includes(table.lease.token)) table.lease = undefined
     }
-    await line.ask(release).catch(() => {})
+    await connection.query(release).catch(() => {})
   }
 }
 
-const isHeldBy = ({ lease }: ShardTable, claim: string, timeline: number): boolean =>
-  lease?.claim === claim && lease.timeline === timeline
+const isHeldBy = ({ lease }: ShardTable, token: string, timeline: number): boolean =>
+  lease?.token === token && lease.timeline === timeline
 
-const taken = (more: { readonly mayHaveApplied?: boolean } = {}): SojournError =>
+const fencedError = (more: { readonly mayHaveApplied?: boolean } = {}): SojournError =>
   new SojournError('STORE_FENCED', 'another process has taken the shard', more)
 
 const applyTo = ({ rows }: ShardTable, writes: readonly (RowWrite & { readonly name: string })[]): void => {

@@ -11,7 +11,7 @@ import { MachineClock } from '../machine/time.js'
 import { LINK_PORT } from '../regions/region.js'
 import type { ShardOpening } from '../world/history.js'
 import type { World } from '../world/world.js'
-import { Chores } from './chores.js'
+import { AdminCalls } from './admin-calls.js'
 import { Location, locationsOf } from './location.js'
 import type { ProcessesPlan } from './plan.js'
 import { RegionProcess } from './region-process.js'
@@ -29,12 +29,12 @@ export class Site {
   readonly name: string
   readonly processes: readonly RegionProcess[]
   /** Processes that run a copy of the region's data, to test that a move is not confused by it. */
-  readonly strangers: RegionProcess[] = []
+  readonly copyProcesses: RegionProcess[] = []
   /** The first location, and those to which the region moves. */
   readonly locations: readonly Location[]
   /** The stores in which the region has run, in order. Only moves and splits add to it. */
-  readonly homes: string[]
-  readonly chores: Chores
+  readonly usedPlaces: string[]
+  readonly adminCalls: AdminCalls
   readonly #world: World
   readonly #sites: ReadonlyMap<string, Site>
   readonly #balancer: Prng
@@ -53,8 +53,8 @@ export class Site {
     this.#balancer = random.fork(`balancer ${name}`)
     const { processes } = sites[name]!
     this.locations = locationsOf(name, sites[name]!).map((each) => new Location(name, each, world))
-    this.homes = [name]
-    this.chores = new Chores(this, world)
+    this.usedPlaces = [name]
+    this.adminCalls = new AdminCalls(this, world)
     this.processes = processes.map(({ clock: errorMs, drift, role = 'app' }, number) => {
       const clock = new MachineClock(time, errorMs)
       clock.drift(1 + drift)
@@ -113,11 +113,11 @@ export class Site {
   losePower(): boolean {
     const directories = this.locations.flatMap((each) => [...each.directories])
     if (directories.length === 0) return false
-    for (const process of [...this.processes, ...this.strangers]) process.kill(false)
-    for (const stranger of this.strangers) this.#world.time.schedule(REOPEN_MS, () => stranger.start())
+    for (const process of [...this.processes, ...this.copyProcesses]) process.kill(false)
+    for (const copy of this.copyProcesses) this.#world.time.schedule(REOPEN_MS, () => copy.start())
     for (const [place, { disks }] of directories)
       for (const from of disks.map((disk) => disk.lostPower()))
-        if (place === this.homes.at(-1)) this.#world.lost(this.name, from, 'power')
+        if (place === this.usedPlaces.at(-1)) this.#world.lost(this.name, from, 'power')
     return true
   }
 
@@ -155,12 +155,12 @@ export class Site {
 
   /** The lowest and the highest wall clock among the processes. */
   get wall(): readonly [low: number, high: number] {
-    const walls = this.processes.map(({ place }) => place.clock.wall)
+    const walls = this.processes.map(({ hostMachine }) => hostMachine.clock.wall)
     return [Math.min(...walls), Math.max(...walls)]
   }
 
   /** Counts the rows by the first byte of their key. */
-  count(places: readonly string[] = this.homes): { readonly [kind: string]: number } {
+  count(places: readonly string[] = this.usedPlaces): { readonly [kind: string]: number } {
     const out: Record<string, number> = {}
     for (const place of places)
       for (const [kind, count] of this.locations.find((each) => each.has(place))!.rowsIn(place))

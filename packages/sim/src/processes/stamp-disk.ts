@@ -23,7 +23,7 @@ export class StampDisk {
 
   /** Returns the file API for one process. */
   of(host: { isAlive(): boolean }): MarkFiles {
-    const mayShorten = () => host.isAlive() && this.state !== 'broken'
+    const canTruncate = () => host.isAlive() && this.state !== 'broken'
     const opened = (inode: Inode): MarkFile => ({
       read: (index) => inode.marks[index],
       write: (marks, index, count) => {
@@ -33,8 +33,8 @@ export class StampDisk {
         return true
       },
       truncate(count) {
-        if (mayShorten()) inode.marks = inode.marks.slice(0, count)
-        return mayShorten()
+        if (canTruncate()) inode.marks = inode.marks.slice(0, count)
+        return canTruncate()
       },
       close() {},
     })
@@ -46,7 +46,7 @@ export class StampDisk {
       },
       open: (member) => (this.#files.has(member) ? opened(this.#files.get(member)!) : undefined),
       remove: (member) => {
-        if (mayShorten()) this.#files.delete(member)
+        if (canTruncate()) this.#files.delete(member)
         return !this.#files.has(member)
       },
     }

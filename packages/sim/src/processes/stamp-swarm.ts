@@ -8,10 +8,10 @@ import { Prng } from '../machine/prng.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import type { ProcessFaultKind, ProcessFaultStep, SitePlan } from './plan.js'
 
-type Mishap = readonly ProcessFaultKind[]
+type OwnerFaults = readonly ProcessFaultKind[]
 
 /** The faults that hit the owner of a shard while the reader is cut off. */
-const MISHAPS: readonly Mishap[] = [
+const OWNER_FAULTS: readonly OwnerFaults[] = [
   [],
   ['process-kill'],
   ['process-close'],
@@ -21,7 +21,7 @@ const MISHAPS: readonly Mishap[] = [
   ['marks-broken', 'process-close'],
 ]
 /** Only version stamps invalidate a copy if the owner dies between a commit and its answer (ADR 26). */
-const CRASH: Mishap = ['marks-crash']
+const CRASH: OwnerFaults = ['marks-crash']
 
 /** The duration of one episode, and that of its faults, in milliseconds. */
 const EPISODE_MS = 3_000
@@ -40,14 +40,15 @@ export const withStamps = (plan: Plan): Plan => {
     const share = random.pick([1, 1, 0.7, 0.5, 0])
     const processes = site.processes.map((process) => ({ ...process, hasMarks: random.chance(share) }))
     sites[region] = { ...site, processes }
-    const mishaps = share === 1 && random.chance(0.4) ? [CRASH, CRASH] : [random.pick(MISHAPS), random.pick(MISHAPS)]
+    const episodeFaults =
+      share === 1 && random.chance(0.4) ? [CRASH, CRASH] : [random.pick(OWNER_FAULTS), random.pick(OWNER_FAULTS)]
     const at = random.between(1_500, Math.max(1_500, plan.endsAt - 2 * EPISODE_MS))
-    steps.push(...drawEpisodes(random, { region, site, at, first: 2 * index }, mishaps))
+    steps.push(...drawEpisodes(random, { region, site, at, first: 2 * index }, episodeFaults))
   }
   return { ...plan, processes: { ...plan.processes!, sites }, steps: steps.sort((a, b) => a.at - b.at) }
 }
 
-interface Stage {
+interface EpisodeSetting {
   readonly region: string
   readonly site: SitePlan
   readonly at: number
@@ -56,8 +57,12 @@ interface Stage {
 }
 
 /** All processes read a session. Then one is cut off and keeps reading, while the others change the session. */
-const drawEpisodes = (random: Prng, { region, site, at: start, first }: Stage, mishaps: readonly Mishap[]): Step[] =>
-  mishaps.flatMap((mishap, index) => {
+const drawEpisodes = (
+  random: Prng,
+  { region, site, at: start, first }: EpisodeSetting,
+  episodeFaults: readonly OwnerFaults[],
+): Step[] =>
+  episodeFaults.flatMap((ownerFaults, index) => {
     const [at, number] = [start + index * EPISODE_MS, first + index]
     const all = site.processes.map((_, process) => process)
     const reader = random.pick(all)
@@ -80,7 +85,7 @@ const drawEpisodes = (random: Prng, { region, site, at: start, first }: Stage, m
       call('increment', -200, random.pick(writers)),
       call('get', -150, reader),
       fault('process-apart', reader),
-      ...mishap.map((kind) => fault(kind)),
+      ...ownerFaults.map((kind) => fault(kind)),
       ...writes.map((ms) => call('increment', ms, random.pick(writers))),
       ...writes.flatMap((ms) => [call('get', ms + random.exponential(5), reader), call('get', ms + 60, reader)]),
       ...writes.map((ms) => call('get', ms + 30, random.pick(writers))),
@@ -88,7 +93,7 @@ const drawEpisodes = (random: Prng, { region, site, at: start, first }: Stage, m
   })
 
 /** For each seeded bug: the faults that expose it, and the number of processes without stamps. */
-const AIMS: { readonly [bug: string]: readonly [mishap: Mishap, earlier: number] } = {
+const AIMS: { readonly [bug: string]: readonly [ownerFaults: OwnerFaults, oldProcesses: number] } = {
   'mark-after-the-answer': [[], 0],
   'keep-the-marks-of-a-dead-owner': [CRASH, 0],
   'hand-over-without-new-marks': [['process-close'], 0],
@@ -105,15 +110,20 @@ export const AIMED_AT_STAMPS: readonly string[] = Object.keys(AIMS)
  */
 export const aimedAtStamps = (bug: string, plan: Plan): Plan => {
   const random = new Prng(`aim at marks ${plan.seed}`)
-  const [mishap, earlier] = AIMS[bug]!
+  const [ownerFaults, oldProcesses] = AIMS[bug]!
   const { sites: drawn, leaseMs } = plan.processes!
   const sites = Object.entries(drawn).map(([region, site]): [string, SitePlan] => {
     const { clock, drift } = site.processes[0]!
-    const processes = [3, 2, 1, 0].map((rank) => ({ clock, drift, hasMarks: rank >= earlier }))
+    const processes = [3, 2, 1, 0].map((rank) => ({ clock, drift, hasMarks: rank >= oldProcesses }))
     return [region, { ...site, storage: 'directory', processes }]
   })
   const steps = sites.flatMap(([region, site], index) =>
-    drawEpisodes(random, { region, site, at: 2_000, first: 4 * index }, [mishap, mishap, mishap, mishap]),
+    drawEpisodes(random, { region, site, at: 2_000, first: 4 * index }, [
+      ownerFaults,
+      ownerFaults,
+      ownerFaults,
+      ownerFaults,
+    ]),
   )
   return {
     ...plan,

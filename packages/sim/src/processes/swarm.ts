@@ -41,14 +41,16 @@ export const processPlanOf = (seed: number): Plan => {
     const region = regions.includes(step.region) ? step.region : random.pick(regions)
     return [{ ...step, region, process: random.int(0, sites[region]!.processes.length - 1) }]
   })
-  const echoes = operations.flatMap((step) => (random.chance(0.3) ? drawEchoes(random, step, sites) : []))
-  const rivals = operations.flatMap((step) =>
-    step.do === 'set' && random.chance(0.3) ? drawRival(random, step, sites) : [],
+  const surroundingReads = operations.flatMap((step) =>
+    random.chance(0.3) ? drawSurroundingReads(random, step, sites) : [],
+  )
+  const concurrentUpdates = operations.flatMap((step) =>
+    step.do === 'set' && random.chance(0.3) ? drawConcurrentUpdate(random, step, sites) : [],
   )
   const faults = drawFaults(random, base, sites)
   const takeovers = regions.flatMap((region) => drawTakeover(random, region, base, processes))
   const interrupted = faults.flatMap((fault, index) => drawInterrupted(random, fault, index, sites))
-  const steps = [...operations, ...echoes, ...rivals, ...interrupted, ...takeovers, ...faults]
+  const steps = [...operations, ...surroundingReads, ...concurrentUpdates, ...interrupted, ...takeovers, ...faults]
   const plan = { ...base, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }
   return withStamps(withArrays(withOptions(plan, processes)))
 }
@@ -92,7 +94,7 @@ const drawSite = (random: Prng, clockMs: number): SitePlan => {
 }
 
 /** Draws reads at random processes just before and after a call, when they may still have an older cached copy. */
-const drawEchoes = (random: Prng, step: OperationStep, sites: ProcessesPlan['sites']): OperationStep[] => {
+const drawSurroundingReads = (random: Prng, step: OperationStep, sites: ProcessesPlan['sites']): OperationStep[] => {
   const { region, slot, at, client } = step
   const processes = sites[region]!.processes.length
   const read = (delayMs: number): OperationStep => ({
@@ -110,7 +112,7 @@ const drawEchoes = (random: Prng, step: OperationStep, sites: ProcessesPlan['sit
 
 /** The first step number of interrupted writes. */
 const FIRST_INTERRUPTED = 10_001
-const INTERRUPTED = 4
+const INTERRUPTED_PER_FAULT = 4
 
 /**
  * Draws increments just before a fault, so that some answers are lost. Each amount is unique, which reveals a repeat.
@@ -121,8 +123,8 @@ const drawInterrupted = (
   index: number,
   sites: ProcessesPlan['sites'],
 ): OperationStep[] =>
-  Array.from({ length: INTERRUPTED }, (_, count): OperationStep => {
-    const n = FIRST_INTERRUPTED + INTERRUPTED * index + count
+  Array.from({ length: INTERRUPTED_PER_FAULT }, (_, count): OperationStep => {
+    const n = FIRST_INTERRUPTED + INTERRUPTED_PER_FAULT * index + count
     return {
       ...{ do: 'increment', n, by: n, client: `c${count}`, region, slot: 0, write: 'local' },
       at: Math.max(0, at - random.exponential(2)),
@@ -131,12 +133,12 @@ const drawInterrupted = (
   })
 
 /** Added to the step number of an update, to give that of its concurrent twin. */
-const RIVAL = 30_000
+const CONCURRENT_OFFSET = 30_000
 
 /** Draws an update of the same field at a random process, at about the same time. */
-const drawRival = (random: Prng, step: OperationStep, sites: ProcessesPlan['sites']): OperationStep => ({
+const drawConcurrentUpdate = (random: Prng, step: OperationStep, sites: ProcessesPlan['sites']): OperationStep => ({
   ...step,
-  n: RIVAL + step.n,
+  n: CONCURRENT_OFFSET + step.n,
   at: step.at + random.exponential(1),
   process: random.int(0, sites[step.region]!.processes.length - 1),
 })
@@ -148,7 +150,7 @@ const GRANT_MS = 500
 const FIRST_TAKEOVER = 20_001
 
 /** The combinations of faults by which an owner loses its shards. */
-const LOSSES = {
+const OWNER_FAULTS = {
   directory: [['process-apart', 'process-kill']],
   database: [
     ['process-pause'],
@@ -175,7 +177,7 @@ const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, l
     ...{ do: 'process-fault', at, fault: kind, region, process, reset: false },
     ms: kind === 'storage-failover' ? FAILOVER_MS : ms,
   })
-  const losses = random.pick<readonly ProcessFaultKind[]>(LOSSES[storage])
+  const ownerFaults = random.pick<readonly ProcessFaultKind[]>(OWNER_FAULTS[storage])
   const index = Object.keys(sites).indexOf(region)
   let n = FIRST_TAKEOVER + 100 * index
   const call = (step: Partial<OperationStep> & Pick<OperationStep, 'do' | 'at'>): OperationStep => ({
@@ -185,7 +187,7 @@ const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, l
   const [from, until] =
     storage === 'directory'
       ? [at, at + 1.5 * GRANT_MS]
-      : losses.includes('storage-failover')
+      : ownerFaults.includes('storage-failover')
         ? [at + FAILOVER_MS, at + leaseMs]
         : [at + leaseMs, at + ms]
   const calls = (count: number, step: Omit<Partial<OperationStep>, 'do'> & Pick<OperationStep, 'do'>) =>
@@ -195,7 +197,7 @@ const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, l
   return [
     call({ do: 'create', at: at - 500 }),
     ...processes.map((_, process) => call({ do: 'get', at: at - 100, process })),
-    ...losses.map((kind) => fault(kind)),
+    ...ownerFaults.map((kind) => fault(kind)),
     // Cuts the reader off from the database, so that it does not learn of the next owner.
     ...(storage === 'database' && random.chance(0.5) ? [fault('process-cut', reader)] : []),
     ...processes.flatMap((_, process) => (process === reader ? [] : calls(10, { do: 'increment', by: 1, process }))),

@@ -8,7 +8,7 @@ import type { Member, SharedStorage } from '@sojourn/core/internal'
 export interface Lease {
   readonly owner: Member
   /** A random token, new each time that the lease is taken. A counter could repeat a value after a failover. */
-  readonly claim: string
+  readonly token: string
   readonly timeline: number
   /** The expiry by the database's clock, milliseconds. */
   readonly until: number

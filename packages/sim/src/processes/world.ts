@@ -9,8 +9,8 @@ import type { FinalState, History, Observation, OptionsHistory, ShardOpening } f
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import type { RunResult } from '../world/result.js'
 import { differenceOf, World } from '../world/world.js'
-import type { Chores } from './chores.js'
-import { CROWD, Errands } from './errands.js'
+import type { AdminCalls } from './admin-calls.js'
+import { Batches, SHARED_SUBJECT } from './batches.js'
 import { ProcessFaults } from './faults.js'
 import { databaseOf, locationsOf } from './location.js'
 import { isNonOwner, type ProcessesPlan } from './plan.js'
@@ -18,9 +18,9 @@ import type { RegionProcess } from './region-process.js'
 import { machineOf, type ShardSeen, Site } from './site.js'
 
 /** Scripts and commands start this much later, when the apps are running. */
-const GUESTS_AFTER_MS = 250
+const NON_OWNER_DELAY_MS = 250
 /** Time after the regions agree, for sinks to receive their events and for sessions beyond a limit to be ended. */
-const AFTERMATH_MS = 12_000
+const BACKGROUND_WORK_MS = 12_000
 
 export class ProcessWorld extends World {
   readonly sites = new Map<string, Site>()
@@ -28,8 +28,8 @@ export class ProcessWorld extends World {
   readonly processes: ProcessesPlan
   /** The starts of replicas that are already recorded in `incarnations`. */
   readonly #seen = new Set<string>()
-  readonly #errands = new Errands(this)
-  readonly #crowd: { [region: string]: string[] } = {}
+  readonly #batches = new Batches(this)
+  readonly #sharedSubject: { [region: string]: string[] } = {}
 
   constructor(plan: Plan, processes: ProcessesPlan) {
     super(plan, 'processes', wiresOf(plan, processes), true)
@@ -50,8 +50,8 @@ export class ProcessWorld extends World {
     return [...this.sites.values()].flatMap(({ openings }) => openings)
   }
 
-  get #chores(): Chores[] {
-    return [...this.sites.values()].map(({ chores }) => chores)
+  get #adminCalls(): AdminCalls[] {
+    return [...this.sites.values()].map(({ adminCalls }) => adminCalls)
   }
 
   get programs(): RegionProcess[] {
@@ -63,27 +63,29 @@ export class ProcessWorld extends World {
     if (step.do !== 'errand') return
     const process = this.sites.get(step.region)!.process(step.process)
     const { running } = process
-    process.call((door) => void this.#errands.run(step, door, () => running!.isAlive()))
+    process.call((target) => void this.#batches.run(step, target, () => running!.isAlive()))
   }
 
   override start(): void {
     for (const program of this.programs)
-      if (isNonOwner(program.role)) this.time.schedule(GUESTS_AFTER_MS, () => program.start())
+      if (isNonOwner(program.role)) this.time.schedule(NON_OWNER_DELAY_MS, () => program.start())
       else program.start()
   }
 
   override async settle(): Promise<void> {
     const { options } = this.processes
-    for (const chores of this.#chores) chores.lookAtKeys()
+    for (const adminCalls of this.#adminCalls) adminCalls.inspectKeys()
     if (!options?.['session.maxPerSubject'] && !options?.['events.sinks']) return
-    await this.time.advance(AFTERMATH_MS)
+    await this.time.advance(BACKGROUND_WORK_MS)
     for (const { name, processes } of this.sites.values()) {
       const list = async (api: CallTarget['api']) => {
         const handles: string[] = []
-        for await (const { handle } of api.sessionsOf(CROWD)) handles.push(handle)
-        this.#crowd[name] = handles
+        for await (const { handle } of api.sessionsOf(SHARED_SUBJECT)) handles.push(handle)
+        this.#sharedSubject[name] = handles
       }
-      processes[0]!.call(({ api }) => void list(api).catch((error) => this.complaints.push(`sessionsOf: ${error}`)))
+      processes[0]!.call(
+        ({ api }) => void list(api).catch((error) => this.unexpectedErrors.push(`sessionsOf: ${error}`)),
+      )
     }
     await this.time.advance(1_000)
   }
@@ -93,10 +95,10 @@ export class ProcessWorld extends World {
     if (options === undefined) return undefined
     const events = Object.fromEntries([...this.sites.values()].map((site) => [site.name, site.events]))
     return {
-      errands: this.#errands.done,
+      batches: this.#batches.done,
       maxPerSubject: options['session.maxPerSubject'] as number | undefined,
       refusesLogins: options['session.atLimit'] === 'refuse',
-      crowd: this.#crowd,
+      sharedSubject: this.#sharedSubject,
       events: options['events.sinks'] ? events : undefined,
     }
   }
@@ -104,12 +106,12 @@ export class ProcessWorld extends World {
   /** If the chosen process is down, the next one takes the call, as behind a load balancer. */
   protected call(
     { region, process }: Pick<OperationStep, 'region' | 'process'>,
-    make: (door: CallTarget) => void,
+    make: (target: CallTarget) => void,
   ): void {
     const site = this.sites.get(region)!
     const first = site.processes.indexOf(site.process(process))
-    const inTurn = [...site.processes.slice(first), ...site.processes.slice(0, first)]
-    inTurn.find(({ opened }) => opened)?.call(make)
+    const candidates = [...site.processes.slice(first), ...site.processes.slice(0, first)]
+    candidates.find(({ opened }) => opened)?.call(make)
   }
 
   protected observe(): void {
@@ -127,7 +129,7 @@ export class ProcessWorld extends World {
   disagreement(): string | undefined {
     const down = this.programs.find(({ opened }) => opened === undefined)
     if (down) return `${down.name} is not open`
-    const rekey = this.#chores.map(({ waiting }) => waiting).find(Boolean)
+    const rekey = this.#adminCalls.map(({ waiting }) => waiting).find(Boolean)
     if (rekey) return rekey
     if (this.users.operations.some(({ outcome }) => outcome === 'pending')) return 'some calls are not answered'
     const seen = [...this.sites.values()].flatMap((site) => site.shards.map((each) => ({ ...each, region: site.name })))
@@ -149,25 +151,26 @@ export class ProcessWorld extends World {
     for (const process of this.programs) {
       const { region } = process
       const step = { do: 'get', at: this.time.now, n: 0, client: clientOf(process), region, slot: 0 } as const
-      process.call((door) => {
-        for (const session of sessions) void this.users.look(session, step, door)
+      process.call((target) => {
+        for (const session of sessions) void this.users.read(session, step, target)
       })
     }
-    const looks = operations.slice(first)
-    await this.time.advance(60_000, () => looks.every(({ outcome }) => outcome !== 'pending'))
+    const reads = operations.slice(first)
+    await this.time.advance(60_000, () => reads.every(({ outcome }) => outcome !== 'pending'))
     return this.programs.map((process) => {
-      const mine = looks.filter(({ client }) => client === clientOf(process))
-      const failed = mine.find(({ outcome }) => outcome !== 'ok' && outcome !== 'absent')
-      if (failed) this.complaints.push(`a read at ${process.name} came to ${failed.code ?? failed.outcome} at the end`)
-      const seen = mine.flatMap((op): [string, Observation][] => (op.seen ? [[op.session.name, op.seen]] : []))
+      const ownReads = reads.filter(({ client }) => client === clientOf(process))
+      const failed = ownReads.find(({ outcome }) => outcome !== 'ok' && outcome !== 'absent')
+      if (failed)
+        this.unexpectedErrors.push(`a read at ${process.name} came to ${failed.code ?? failed.outcome} at the end`)
+      const seen = ownReads.flatMap((op): [string, Observation][] => (op.seen ? [[op.session.name, op.seen]] : []))
       return this.#stateOf(process, new Map(seen))
     })
   }
 
-  #stateOf({ region, place }: RegionProcess, sessions: ReadonlyMap<string, Observation>): FinalState {
+  #stateOf({ region, hostMachine }: RegionProcess, sessions: ReadonlyMap<string, Observation>): FinalState {
     const { shards, wall } = this.sites.get(region)!
     const expired = [...sessions.values()].filter(({ expiresAt }) => expiresAt <= wall[1]).length
-    const sum = (of: (seen: ShardSeen) => number) => shards.reduce((total, seen) => total + of(seen), 0)
+    const sum = (countOf: (seen: ShardSeen) => number) => shards.reduce((total, seen) => total + countOf(seen), 0)
     // A shard that is changing its owner reports no count.
     const counted = shards.length < this.shardCount ? sessions.size : sum(({ replica }) => replica.sessions)
     return {
@@ -185,7 +188,7 @@ export class ProcessWorld extends World {
         cacheEntries: sum(({ replica }) => replica.cache.entries),
       },
       diskRows: this.rowsOf(region),
-      wall: place.clock.wall,
+      wall: hostMachine.clock.wall,
     }
   }
 
@@ -202,7 +205,7 @@ export class ProcessWorld extends World {
       faults: Object.fromEntries(this.faults.injected),
       clients: {
         'shards that were opened': this.#openings.length,
-        'errands that were answered': this.#errands.done.length,
+        'errands that were answered': this.#batches.done.length,
       },
     }
   }
@@ -212,11 +215,11 @@ export class ProcessWorld extends World {
     const { nearMs, sites } = this.processes
     const statementMs = Math.max(...Object.values(sites).map((site) => site.statementMs))
     const usualDelayMs = Math.max(history.usualDelayMs + 5 * nearMs, 10 * statementMs)
-    const chores = {
-      oldKeys: this.#chores.flatMap(({ oldKeys }) => oldKeys),
-      missedPeers: this.#chores.flatMap(({ missedPeers }) => missedPeers),
+    const adminCalls = {
+      oldKeys: this.#adminCalls.flatMap(({ oldKeys }) => oldKeys),
+      missedPeers: this.#adminCalls.flatMap(({ missedPeers }) => missedPeers),
     }
-    return { ...history, chores, openings: this.#openings, options: this.#optionsHistory, usualDelayMs }
+    return { ...history, adminCalls, openings: this.#openings, options: this.#optionsHistory, usualDelayMs }
   }
 }
 

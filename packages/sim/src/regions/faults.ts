@@ -3,43 +3,50 @@
  * restarts, restores and membership changes, and delegates network, clock and disk faults. It records the duration of
  * every fault, so that checkers can tell when a failed call is excusable.
  */
-import type { Trouble } from '../world/history.js'
+import type { FaultWindow } from '../world/history.js'
 import { FAULTS_BETWEEN, type FaultKind, type FaultStep } from '../world/plan.js'
 import type { World } from '../world/world.js'
 import { isMachineFault, MachineFaults } from './machine-faults.js'
 import { isNetworkFault, NetworkFaults } from './network-faults.js'
 import type { SimulatedRegion } from './region.js'
-import { Remedies } from './remedies.js'
+import { Repairs } from './repairs.js'
 import { WireFaults } from './wire-faults.js'
 
 /** Faults between regions. */
-const BETWEEN: ReadonlySet<FaultKind> = new Set(FAULTS_BETWEEN)
+const NETWORK_FAULTS: ReadonlySet<FaultKind> = new Set(FAULTS_BETWEEN)
 
 /** Faults of a region whose end is not known in advance. */
-const LASTING: ReadonlySet<FaultKind> = new Set(['crash-in-call', 'restore', 'rollback', 'rot', 'old-row', 'fence'])
-const STOPS: ReadonlySet<FaultKind> = new Set(['kill', 'restart', 'reconfigure', 'wipe'])
+const OPEN_ENDED_FAULTS: ReadonlySet<FaultKind> = new Set([
+  'crash-in-call',
+  'restore',
+  'rollback',
+  'rot',
+  'old-row',
+  'fence',
+])
+const STOP_FAULTS: ReadonlySet<FaultKind> = new Set(['kill', 'restart', 'reconfigure', 'wipe'])
 
 export class Faults {
   readonly #world: World
   readonly #regions: ReadonlyMap<string, SimulatedRegion>
   /** The regions that currently belong to the cluster. */
   readonly #members: Set<string>
-  readonly #remedies: Remedies
+  readonly #repairs: Repairs
   readonly #wires: WireFaults
   readonly #network: NetworkFaults
   readonly #machines: MachineFaults
   readonly injected = new Map<FaultKind, number>()
-  readonly troubles: Trouble[] = []
+  readonly faultWindows: FaultWindow[] = []
 
   constructor(world: World, regions: ReadonlyMap<string, SimulatedRegion>, members: Set<string>) {
     this.#world = world
     this.#regions = regions
     this.#members = members
     const { time, network, random, plan } = world
-    this.#remedies = new Remedies(time)
-    this.#wires = new WireFaults(network, plan.wires, this.#remedies)
-    this.#network = new NetworkFaults(this.#wires, random.fork('faults'), this.#remedies)
-    this.#machines = new MachineFaults(world, this.#remedies)
+    this.#repairs = new Repairs(time)
+    this.#wires = new WireFaults(network, plan.wires, this.#repairs)
+    this.#network = new NetworkFaults(this.#wires, random.fork('faults'), this.#repairs)
+    this.#machines = new MachineFaults(world, this.#repairs)
   }
 
   get clocksStepped(): boolean {
@@ -50,7 +57,7 @@ export class Faults {
     const region = this.#regions.get(step.region)
     if (!region || !this.#apply(step, region)) return
     this.injected.set(step.fault, (this.injected.get(step.fault) ?? 0) + 1)
-    this.troubles.push(this.#troubleOf(step))
+    this.faultWindows.push(this.#windowOf(step))
     const { ways, ms, amount, reset } = step
     const details = [
       ways && `${ways.join(' ')}${reset ? ', reset' : ''}`,
@@ -60,10 +67,10 @@ export class Faults {
     this.#world.trace.report(step.region, `*** ${[step.fault, ...details].filter(Boolean).join(' ')}`)
   }
 
-  #troubleOf({ fault, region, ms, ways = [] }: FaultStep): Trouble {
+  #windowOf({ fault, region, ms, ways = [] }: FaultStep): FaultWindow {
     const { time, plan } = this.#world
     const from = time.now
-    if (BETWEEN.has(fault)) return { ways, from, until: from + ms }
+    if (NETWORK_FAULTS.has(fault)) return { ways, from, until: from + ms }
     // Lost frames are not sent again, and membership changes reach regions one by one.
     if (fault === 'loss' || fault === 'duplication' || fault === 'membership')
       return { ways: Object.keys(plan.wires), from, until: Number.POSITIVE_INFINITY }
@@ -71,18 +78,18 @@ export class Faults {
       region,
       ways: [],
       from,
-      until: LASTING.has(fault) ? Number.POSITIVE_INFINITY : from + ms,
-      isStop: STOPS.has(fault),
+      until: OPEN_ENDED_FAULTS.has(fault) ? Number.POSITIVE_INFINITY : from + ms,
+      isStop: STOP_FAULTS.has(fault),
     }
   }
 
   /** Repairs everything and stops further faults. */
   healAll(): void {
-    this.#remedies.all()
+    this.#repairs.all()
     this.#wires.heal()
     for (const region of this.#regions.values()) {
       this.#machines.heal(region)
-      region.running?.defuse()
+      region.running?.cancelCrash()
       region.resume()
     }
     // Starts regions that are down, and closing ones after they have ended.
@@ -110,17 +117,17 @@ export class Faults {
     switch (fault) {
       case 'kill':
         if (!region.running) return false
-        this.#down(region, true, ms)
+        this.#killAndRestart(region, true, ms)
         return true
       case 'crash-in-call':
         if (!region.running) return false
         region.running.dieAfter(amount, () => {
           this.#world.trace.report(region.name, '*** dies in a call')
-          this.#down(region, true, ms)
+          this.#killAndRestart(region, true, ms)
         })
         return true
       case 'power':
-        this.#down(region, false, ms)
+        this.#killAndRestart(region, false, ms)
         this.#world.lost(region.name, disk.lostPower(), 'power')
         return true
       case 'restart':
@@ -128,14 +135,14 @@ export class Faults {
         if (region.replica === undefined) return false
         if (fault === 'reconfigure') this.#reconfigure(region, amount)
         region.stop()
-        this.#remedies.restart(region, ms)
+        this.#repairs.restart(region, ms)
         return true
       case 'pause':
         if (!region.pause()) return false
-        this.#remedies.later(ms, () => region.resume())
+        this.#repairs.later(ms, () => region.resume())
         return true
       case 'wipe':
-        this.#down(region, true, ms)
+        this.#killAndRestart(region, true, ms)
         this.#world.lost(region.name, disk.wipe(), 'wipe')
         return true
       case 'restore':
@@ -156,8 +163,8 @@ export class Faults {
   #restoreLater(region: SimulatedRegion, ms: number, downMs: number): void {
     const { disk } = region.machine
     disk.copy()
-    this.#remedies.at(ms, () => {
-      this.#down(region, true, downMs)
+    this.#repairs.at(ms, () => {
+      this.#killAndRestart(region, true, downMs)
       this.#world.lost(region.name, disk.restore(), 'restore')
       this.#world.trace.report(region.name, '*** the old copy is in place')
     })
@@ -165,16 +172,16 @@ export class Faults {
 
   /** Copies the disk of a region after a clean stop, restarts the region, and restores the copy later. */
   #snapshot(region: SimulatedRegion, ms: number, downMs: number): void {
-    this.#remedies.at(50, () => {
+    this.#repairs.at(50, () => {
       if (region.state === 'closing') return this.#snapshot(region, ms, downMs)
       this.#restoreLater(region, ms, downMs)
       region.start()
     })
   }
 
-  #down(region: SimulatedRegion, hasPower: boolean, ms: number): void {
+  #killAndRestart(region: SimulatedRegion, hasPower: boolean, ms: number): void {
     region.kill(hasPower)
-    this.#remedies.restart(region, ms)
+    this.#repairs.restart(region, ms)
   }
 
   #reconfigure(region: SimulatedRegion, amount: number): void {
@@ -194,7 +201,7 @@ export class Faults {
     region.stop()
     this.#world.lost(region.name, Number.NEGATIVE_INFINITY, 'membership')
     this.#notifyOthers(region, whileRunning)
-    this.#remedies.later(ms, () => {
+    this.#repairs.later(ms, () => {
       region.kill(true)
       region.machine.disk.wipe()
       members.add(region.name)
@@ -205,22 +212,22 @@ export class Faults {
     return true
   }
 
-  #notifyOthers(about: SimulatedRegion, whileRunning: boolean): void {
+  #notifyOthers(changed: SimulatedRegion, whileRunning: boolean): void {
     let at = 0
     for (const region of this.#regions.values()) {
-      if (region === about) continue
+      if (region === changed) continue
       at += 500
       const notify = () => {
         // An opening region starts with the former members, and is notified once it runs.
-        if (region.state === 'opening') return this.#remedies.later(200, notify)
+        if (region.state === 'opening') return this.#repairs.later(200, notify)
         if (whileRunning && region.replica && !region.running?.isPaused) {
           region.changeMembers()
           return
         }
         if (region.state === 'open') region.stop()
-        this.#remedies.restart(region, 300)
+        this.#repairs.restart(region, 300)
       }
-      this.#remedies.later(at, notify)
+      this.#repairs.later(at, notify)
     }
   }
 }

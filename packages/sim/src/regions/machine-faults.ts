@@ -6,7 +6,7 @@ import type { DiskPart } from '../machine/disk.js'
 import { FAULTS_OF_MACHINES, type FaultKind, type FaultStep, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
 import type { World } from '../world/world.js'
 import type { SimulatedRegion } from './region.js'
-import type { Remedies } from './remedies.js'
+import type { Repairs } from './repairs.js'
 
 export type MachineFaultKind = (typeof FAULTS_OF_MACHINES)[number]
 
@@ -14,16 +14,16 @@ export const isMachineFault = (fault: FaultKind): fault is MachineFaultKind =>
   (FAULTS_OF_MACHINES as readonly FaultKind[]).includes(fault)
 
 /** The combinations of disk parts that a `disk-full` fault can fill. */
-const FULL: readonly (readonly DiskPart[])[] = [['journal', 'rows'], ['journal'], ['rows']]
+const FULL_PARTS: readonly (readonly DiskPart[])[] = [['journal', 'rows'], ['journal'], ['rows']]
 
 export class MachineFaults {
   readonly #world: World
-  readonly #remedies: Remedies
+  readonly #repairs: Repairs
   clocksStepped = false
 
-  constructor(world: World, remedies: Remedies) {
+  constructor(world: World, repairs: Repairs) {
     this.#world = world
-    this.#remedies = remedies
+    this.#repairs = repairs
   }
 
   /** Returns false if the fault has nothing to affect. */
@@ -36,15 +36,15 @@ export class MachineFaults {
         return true
       case 'clock-drift':
         clock.drift(1 + amount)
-        this.#remedies.later(ms, () => clock.drift(1))
+        this.#repairs.later(ms, () => clock.drift(1))
         return true
       case 'clock-strobe':
-        for (let at = 0, turn = 1; at < ms; at += 200, turn = -turn)
-          this.#remedies.at(at, () => this.#step(region, turn * amount - clock.error))
+        for (let at = 0, sign = 1; at < ms; at += 200, sign = -sign)
+          this.#repairs.at(at, () => this.#step(region, sign * amount - clock.error))
         return true
       case 'disk-full':
-        for (const part of FULL[amount % FULL.length]!) disk.full.add(part)
-        this.#remedies.later(ms, () => disk.full.clear())
+        for (const part of FULL_PARTS[amount % FULL_PARTS.length]!) disk.full.add(part)
+        this.#repairs.later(ms, () => disk.full.clear())
         return true
       case 'disk-stall':
         disk.stalledUntil = world.time.now + ms

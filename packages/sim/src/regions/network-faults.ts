@@ -5,7 +5,7 @@
 
 import type { Prng } from '../machine/prng.js'
 import { FAULTS_BETWEEN, type FaultKind, type FaultStep } from '../world/plan.js'
-import type { Remedies } from './remedies.js'
+import type { Repairs } from './repairs.js'
 import type { WireFaults } from './wire-faults.js'
 
 const KINDS = [...FAULTS_BETWEEN, 'loss', 'duplication'] as const satisfies readonly FaultKind[]
@@ -18,12 +18,12 @@ export const isNetworkFault = (fault: FaultKind): fault is NetworkFaultKind =>
 export class NetworkFaults {
   readonly #wires: WireFaults
   readonly #random: Prng
-  readonly #remedies: Remedies
+  readonly #repairs: Repairs
 
-  constructor(wires: WireFaults, random: Prng, remedies: Remedies) {
+  constructor(wires: WireFaults, random: Prng, repairs: Repairs) {
     this.#wires = wires
     this.#random = random
-    this.#remedies = remedies
+    this.#repairs = repairs
   }
 
   apply(fault: NetworkFaultKind, { ms, amount = 0, ways = [], reset = false }: FaultStep): void {
@@ -37,7 +37,7 @@ export class NetworkFaults {
         for (let at = 0; at < ms; at += 2 * amount) {
           const cut = () => wires.cut(ways, reset, amount)
           if (at === 0) cut()
-          else this.#remedies.at(at, cut)
+          else this.#repairs.at(at, cut)
         }
         break
       case 'swizzle':
@@ -68,7 +68,7 @@ export class NetworkFaults {
     const heals = new Map(shuffled.map((way, index) => [way, half + (half * (index + 1)) / ways.length]))
     for (const [index, way] of this.#random.shuffled(ways).entries()) {
       const at = (half * index) / ways.length
-      this.#remedies.at(at, () => this.#wires.cut([way], false, heals.get(way)! - at))
+      this.#repairs.at(at, () => this.#wires.cut([way], false, heals.get(way)! - at))
     }
   }
 }

@@ -18,7 +18,7 @@ export interface SimulatedRegionHost {
   /** Called when the region is open. Returns its client listener, if the world has apps. */
   readonly openListener: (region: SimulatedRegion, replica: Replica, process: Process) => RegionListener | undefined
   /** Called when a link ended with an error. */
-  readonly misunderstood: (between: string, why: string) => void
+  readonly noteProtocolError: (between: string, why: string) => void
 }
 
 export const LINK_PORT = 7_100
@@ -91,24 +91,24 @@ export class SimulatedRegion extends Program<Process, Replica> {
 
   protected override hasOpened(replica: Replica, process: Process): void {
     const { name, incarnation } = this
-    const { misunderstood, openListener: openDoor } = this.#host
+    const { noteProtocolError, openListener } = this.#host
     replica.on('link', ({ region, state, code }) => {
       if (!process.isAlive()) return
       this.report(`link with ${region}: ${state}${code ? ` (${code})` : ''}`)
-      if (code) misunderstood(`${name} and ${region}`, code)
+      if (code) noteProtocolError(`${name} and ${region}`, code)
     })
     replica.on('fault', ({ code }) => {
       if (process.isAlive() && code === 'STORE_FENCED') this.#restart(incarnation)
     })
     const { replica: feed, head, sessions } = replica.status()
-    this.world.incarnations.push({ region: name, at: this.place.time.now, incarnation, feed, head })
+    this.world.incarnations.push({ region: name, at: this.hostMachine.time.now, incarnation, feed, head })
     this.report(`open, incarnation ${incarnation}, ${sessions} sessions`)
-    this.listener = openDoor(this, replica, process)
+    this.listener = openListener(this, replica, process)
   }
 
   /** Stops and starts the region, as a supervisor would. */
   #restart(incarnation: number): void {
-    this.place.time.schedule(REOPEN_MS, () => {
+    this.hostMachine.time.schedule(REOPEN_MS, () => {
       if (this.incarnation !== incarnation || this.state !== 'open') return
       this.stop()
       this.startOnceDown(REOPEN_MS)
@@ -128,12 +128,12 @@ export class SimulatedRegion extends Program<Process, Replica> {
   changeMembers(): void {
     const replica = this.replica
     if (!replica) return
-    const now = [...this.#host.members].sort()
+    const current = [...this.#host.members].sort()
     try {
-      for (const name of this.members) if (!now.includes(name)) replica.removePeer(name)
-      for (const name of now)
+      for (const name of this.members) if (!current.includes(name)) replica.removePeer(name)
+      for (const name of current)
         if (name !== this.name && !this.members.includes(name)) replica.addPeer(name, addressOf(name))
-      this.members = now
+      this.members = current
     } catch (error) {
       // Another owner has just taken the store. The region will restart with the current members.
       if (!isSojournError(error, 'STORE_FENCED')) throw error

@@ -3,23 +3,23 @@
  * between two machines, written `from>to`. The faults of regions, apps and processes all build on this.
  */
 import { endsOf, type Network, type Wire } from '../machine/network.js'
-import type { Remedies } from './remedies.js'
+import type { Repairs } from './repairs.js'
 
 export class WireFaults {
   readonly #network: Network
   /** The healthy wires, as the plan defines them. */
   readonly #wires: { readonly [way: string]: Wire }
-  readonly #remedies: Remedies
+  readonly #repairs: Repairs
 
-  constructor(network: Network, wires: { readonly [way: string]: Wire }, remedies: Remedies) {
+  constructor(network: Network, wires: { readonly [way: string]: Wire }, repairs: Repairs) {
     this.#network = network
     this.#wires = wires
-    this.#remedies = remedies
+    this.#repairs = repairs
   }
 
   cut(ways: readonly string[], reset: boolean, ms: number): void {
     this.#network.cut(ways, reset)
-    this.#remedies.later(ms, () => {
+    this.#repairs.later(ms, () => {
       for (const way of ways) this.#network.unblock(...endsOf(way))
     })
   }
@@ -30,7 +30,7 @@ export class WireFaults {
 
   worsen(ways: readonly string[], ms: number, change: (wire: Wire) => Wire): void {
     for (const way of ways) this.#network.setWire(...endsOf(way), change(this.#network.wire(...endsOf(way))))
-    this.#remedies.later(ms, () => this.#restore(ways))
+    this.#repairs.later(ms, () => this.#restore(ways))
   }
 
   #restore(ways: readonly string[]): void {

@@ -30,7 +30,7 @@ export class RegionWorld extends World {
     const host: SimulatedRegionHost = {
       members: this.members,
       openListener: (...opened) => this.clients?.openListener(...opened),
-      misunderstood: (...sides) => this.clients?.misunderstood(...sides),
+      noteProtocolError: (...sides) => this.clients?.noteProtocolError(...sides),
     }
     this.regions = new Map(
       plan.regions.map((name) => {
@@ -66,17 +66,17 @@ export class RegionWorld extends World {
     else throw new Error('a region of this world has one process')
   }
 
-  protected call({ app, region }: OperationStep, make: (door: CallTarget) => void): void {
+  protected call({ app, region }: OperationStep, make: (target: CallTarget) => void): void {
     if (app !== undefined) this.clients?.call(app, make)
     else if (this.members.has(region)) this.regions.get(region)!.call(make)
   }
 
   protected observe(): void {
     if (!this.plan.wildClocks) this.faults.disciplineClocks()
-    for (const { name: region, replica, incarnation, listener: door, machine } of this.open)
+    for (const { name: region, replica, incarnation, listener: target, machine } of this.open)
       this.note(
         { region, status: replica!.status() },
-        { incarnation, ...(door?.kept && { kept: door.kept }), diskRows: machine.disk.count() },
+        { incarnation, ...(target?.kept && { kept: target.kept }), diskRows: machine.disk.count() },
       )
   }
 
@@ -152,7 +152,7 @@ export class RegionWorld extends World {
 
   override async close(): Promise<void> {
     const { faults } = this.plan
-    this.clients?.noteWhatIsLeft()
+    this.clients?.recordLeftovers()
     if (faults.includes('old-row')) {
       // A start after a kill scans the rows, and so finds deleted rows that the fault brought back.
       for (const region of this.programs) {

@@ -29,10 +29,14 @@ export class BlobStore {
   /** Reads the session, changes it and writes it back. Refuses a write that the state of the session does not allow. */
   write(writer: ShopWrite): void {
     const { region, session, action, number } = writer
-    const held = this.#versions[region].get(session)
-    if (action === 'login' ? held : !held?.copy) return
+    const current = this.#versions[region].get(session)
+    if (action === 'login' ? current : !current?.copy) return
     const copy =
-      action === 'logout' ? undefined : action === 'login' ? [] : [...held!.copy!, { order: number, product: action }]
+      action === 'logout'
+        ? undefined
+        : action === 'login'
+          ? []
+          : [...current!.copy!, { order: number, product: action }]
     this.ledger.acknowledged(writer)
     this.#receive(region, { copy, writer })
   }
@@ -49,9 +53,9 @@ export class BlobStore {
 
   #receive(region: RegionName, version: BlobVersion): void {
     const { copy, writer } = version
-    const held = this.#versions[region].get(writer.session)
+    const current = this.#versions[region].get(writer.session)
     if (this.#waiting.has(region)) this.#waiting.get(region)!.push(version)
-    else if (held === undefined || held.writer.at < writer.at) {
+    else if (current === undefined || current.writer.at < writer.at) {
       this.#versions[region].set(writer.session, version)
       this.ledger.read(region, writer.session, copy, this.#time.now, writer)
       for (const to of REGIONS) if (to !== region) this.#network.carry(region, to, () => this.#receive(to, version))

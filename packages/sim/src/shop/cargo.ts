@@ -9,11 +9,11 @@ import { PRODUCTS, type Product } from './clicks.js'
 /** The content of a frame. `session` is a whole session, sent after a login or in a catch-up. */
 export type Cargo = Product | 'logout' | 'session'
 
-const ONE_CLICK = { maxChangeBytes: 65_536, maxOps: 16, maxPreds: 16, maxDeps: 1_024, maxKeyBytes: 16 }
+const DECODE_LIMITS = { maxChangeBytes: 65_536, maxOps: 16, maxPreds: 16, maxDeps: 1_024, maxKeyBytes: 16 }
 
 const cargoOf = (item: Item): Cargo => {
   if (item.type !== 'changes') return item.type === 'end' ? 'logout' : 'session'
-  const ops = item.changes.flatMap(({ bytes }) => decodeChange(bytes, ONE_CLICK).change.ops)
+  const ops = item.changes.flatMap(({ bytes }) => decodeChange(bytes, DECODE_LIMITS).change.ops)
   return PRODUCTS.find((product) => ops.some((op) => op.action === 'set' && op.value === product)) ?? 'session'
 }
 

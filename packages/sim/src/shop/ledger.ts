@@ -79,10 +79,10 @@ export class Ledger {
    * Returns the writes to the same session that were concurrent with this one: neither had reached the other's region.
    */
   concurrentWith(write: ShopWrite): ShopWrite[] {
-    const knew = (later: ShopWrite, earlier: ShopWrite) =>
+    const hadSeen = (later: ShopWrite, earlier: ShopWrite) =>
       (this.fates.get(earlier)?.arrivals[later.region] ?? Number.POSITIVE_INFINITY) <= later.at
     return (this.#bySession.get(write.session) ?? []).filter(
-      (other) => other.region !== write.region && !knew(write, other) && !knew(other, write),
+      (other) => other.region !== write.region && !hadSeen(write, other) && !hadSeen(other, write),
     )
   }
 

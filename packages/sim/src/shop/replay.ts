@@ -28,16 +28,16 @@ const CLICK = new RegExp(
   `^(?:(?:${REGIONS.join('|')})\\.(?:login|tea|honey|logout|stop|start)|(?:${LINKS.join('|')})\\.(?:cut|heal|(\\d+)))$`,
 )
 
-const integer = (word: string, name: string, min: number, max: number): number => {
+const parseInteger = (word: string, name: string, min: number, max: number): number => {
   if (/^\d+$/.test(word) && Number(word) >= min && Number(word) <= max) return Number(word)
   throw new Error(`${name} is ${JSON.stringify(word)}; give an integer from ${min} to ${max}`)
 }
 
-const stepOf = (word: string): Click | number => {
-  if (/^\d/.test(word)) return integer(word, 'a pause', 0, QUIET_MS)
+const parseStep = (word: string): Click | number => {
+  if (/^\d/.test(word)) return parseInteger(word, 'a pause', 0, QUIET_MS)
   const match = CLICK.exec(word)
   if (match === null) throw new Error(`${JSON.stringify(word)} is not a step. Steps are:\n${STEPS}`)
-  if (match[1]) integer(match[1], `the latency in ${word}`, LATENCY_MS.min, LATENCY_MS.max)
+  if (match[1]) parseInteger(match[1], `the latency in ${word}`, LATENCY_MS.min, LATENCY_MS.max)
   return word as Click
 }
 
@@ -47,13 +47,13 @@ const readArguments = async () => {
     options: { seed: { type: 'string', default: '4711' }, random: { type: 'string' }, help: { type: 'boolean' } },
   })
   const given = positionals.join(' ')
-  const script = ((given === '-' ? await text(process.stdin) : given).match(/[^\s,]+/g) ?? []).map(stepOf)
+  const script = ((given === '-' ? await text(process.stdin) : given).match(/[^\s,]+/g) ?? []).map(parseStep)
   const clicks = script.filter((step) => typeof step === 'string').length
   if (clicks > MAX_CLICKS) throw new Error(`${clicks} clicks are given; a world takes at most ${MAX_CLICKS}`)
   return {
     script,
-    seed: integer(values.seed, '--seed', 1, Number.MAX_SAFE_INTEGER),
-    random: integer(values.random ?? '0', '--random', 0, Math.max(0, MAX_CLICKS - clicks - REPAIRS.length)),
+    seed: parseInteger(values.seed, '--seed', 1, Number.MAX_SAFE_INTEGER),
+    random: parseInteger(values.random ?? '0', '--random', 0, Math.max(0, MAX_CLICKS - clicks - REPAIRS.length)),
     help: values.help || process.argv.length === 2,
   }
 }

@@ -23,7 +23,7 @@ export class Cookies {
 }
 
 export class ShopRegion {
-  readonly #place: HostMachine & { readonly name: RegionName }
+  readonly #machine: HostMachine & { readonly name: RegionName }
   readonly #random: Prng
   readonly #disk: Disk
   readonly #ledger: Ledger
@@ -37,10 +37,10 @@ export class ShopRegion {
   #writing: number | undefined
   #running: { readonly host: RunningHost; readonly replica: Replica } | undefined
 
-  constructor(place: HostMachine & { readonly name: RegionName }, random: Prng, ledger: Ledger, cookies: Cookies) {
-    this.#place = place
+  constructor(machine: HostMachine & { readonly name: RegionName }, random: Prng, ledger: Ledger, cookies: Cookies) {
+    this.#machine = machine
     this.#random = random
-    this.#disk = new Disk(place.time, random.fork('disk'), { writeMs: 0, syncMs: 0, appendMs: 0 })
+    this.#disk = new Disk(machine.time, random.fork('disk'), { writeMs: 0, syncMs: 0, appendMs: 0 })
     this.#ledger = ledger
     this.#cookies = cookies
   }
@@ -50,8 +50,8 @@ export class ShopRegion {
   }
 
   async start(): Promise<void> {
-    const { name, network } = this.#place
-    const host = new RunningHost(this.#place)
+    const { name, network } = this.#machine
+    const host = new RunningHost(this.#machine)
     const replica = await openReplica({
       region: name,
       location: name,
@@ -98,6 +98,6 @@ export class ShopRegion {
   async #read(replica: Replica, session: number): Promise<void> {
     const found = await shop(replica, this.#cookies.idOf(session)).show()
     this.#sessions.add(session)
-    this.#ledger.read(this.#place.name, session, found && (found.data.cart ?? []), this.#place.time.now)
+    this.#ledger.read(this.#machine.name, session, found && (found.data.cart ?? []), this.#machine.time.now)
   }
 }

@@ -57,7 +57,7 @@ export class ShopWorld {
   readonly #network: Network
   readonly #regions: Record<RegionName, ShopRegion>
   readonly #blob: BlobStore
-  readonly #clicker: Prng
+  readonly #clickRandom: Prng
   #flights: Flight[] = []
   #clicks = 0
   #pausedMs = 0
@@ -68,11 +68,11 @@ export class ShopWorld {
     const network = new Network(time, random.fork('network'), (from, to, frame) => this.#sent(from, to, frame), true)
     this.seed = seed
     this.#network = network
-    this.#clicker = random.fork('clicks')
+    this.#clickRandom = random.fork('clicks')
     this.#blob = new BlobStore(time, network)
     this.#regions = byName(REGIONS, (name) => {
-      const place = { name, time, network, clock: new MachineClock(time, 0) }
-      return new ShopRegion(place, random.fork(name), this.sojourn, cookies)
+      const machine = { name, time, network, clock: new MachineClock(time, 0) }
+      return new ShopRegion(machine, random.fork(name), this.sojourn, cookies)
     })
     for (const link of LINKS) this.#setLatency(link, LATENCY_MS.usual)
   }
@@ -139,9 +139,9 @@ export class ShopWorld {
 
   /** Clicks a random enabled button, and pauses. */
   async clickAtRandom(): Promise<void> {
-    let click = randomClick(this.#clicker)
-    while (!this.allows(click) && !this.isFull) click = randomClick(this.#clicker)
-    await this.play([click, this.#clicker.int(0, 2 * MEAN_RANDOM_PAUSE_MS)])
+    let click = randomClick(this.#clickRandom)
+    while (!this.allows(click) && !this.isFull) click = randomClick(this.#clickRandom)
+    await this.play([click, this.#clickRandom.int(0, 2 * MEAN_RANDOM_PAUSE_MS)])
   }
 
   async #pause(wantedMs: number): Promise<void> {

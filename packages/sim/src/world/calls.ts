@@ -9,7 +9,7 @@ import type { Operation, Outcome, SessionData } from './history.js'
 import type { OperationStep } from './plan.js'
 
 /** The server that gave an answer to a client. */
-export interface Answerer {
+export interface AnsweringServer {
   readonly region: string
   readonly incarnation: number
   readonly connection: number
@@ -22,9 +22,9 @@ export interface Answerer {
 export interface ClientState {
   readonly app: string
   /** Returns the server whose frame is being handled in the current event, if any. */
-  readonly answerer: () => Answerer | undefined
+  readonly answerer: () => AnsweringServer | undefined
   /** The server to which the client is connected, and which keeps its near cache up to date. */
-  readonly current: () => Answerer | undefined
+  readonly current: () => AnsweringServer | undefined
   /** Returns the number of near-cache hits so far. */
   readonly hits: () => number
   readonly walls: () => ReadonlyMap<string, number>
@@ -32,7 +32,7 @@ export interface ClientState {
   /** The largest error of the client's estimate of the server's clock. */
   readonly clockSlackMs: number
   /** Returns the longest time that a call with this timeout may take, in simulated milliseconds. */
-  readonly patienceMs: (timeoutMs: number) => number
+  readonly timeLimitMs: (timeoutMs: number) => number
   /** Returns the total time for which the app's processes have been paused. */
   readonly pausedMs: () => number
 }
@@ -52,7 +52,7 @@ export interface CallTarget {
   readonly hasWrongClock?: boolean
   readonly api: SessionApi
   /** Returns true if an answer that arrives now certainly comes from the process at which `op` started. */
-  vouches(op: Operation): boolean
+  isSameProcess(op: Operation): boolean
   /** Set if the call uses a client. Then the region is that of the answering server. */
   readonly client?: ClientState
 }

@@ -8,15 +8,14 @@
 import type { History, Loss, Observation, Operation, SessionData, SessionName, Violation } from './history.js'
 import { keyOf, showData } from './users.js'
 
-
 /** Returns true if the call was applied in its own region, whether or not it reached its quorum. */
-export const isKept = ({ outcome }: Operation): boolean => outcome === 'ok' || outcome === 'unmet'
+export const isApplied = ({ outcome }: Operation): boolean => outcome === 'ok' || outcome === 'unmet'
 
 const WRITES: ReadonlySet<string> = new Set(['create', 'set', 'save', 'add', 'drop', 'increment', 'array'])
 const isWrite = ({ kind }: Operation): boolean => WRITES.has(kind)
 
 /** Returns the regions that may have lost a call's write by the time `by`. */
-const losers = (losses: readonly Loss[], op: Operation, by: number): Set<string> => {
+const regionsThatLost = (losses: readonly Loss[], op: Operation, by: number): Set<string> => {
   const key = op.session.id && keyOf(op.session.id)
   const covering = losses.filter(
     (loss) =>
@@ -50,13 +49,13 @@ const isBackAgain = ({ sparedBefore, wholeAt }: Loss, { returnedAt }: Operation,
   (wholeAt ?? Number.POSITIVE_INFINITY) <= by
 
 /** Returns the number of regions that are known to hold an acknowledged write. */
-const keptIn = (op: Operation): number => (op.outcome === 'ok' ? op.need : 1)
+const copiesOf = (op: Operation): number => (op.outcome === 'ok' ? op.need : 1)
 
 /** True if an acknowledged write must be present once all regions have settled. */
 export const mustRemain = (history: History, op: Operation): boolean => {
-  if (!isKept(op)) return false
-  const lost = losers(history.losses, op, Number.POSITIVE_INFINITY)
-  return keptIn(op) === 1 ? !lost.has(op.region) : lost.size < keptIn(op)
+  if (!isApplied(op)) return false
+  const lost = regionsThatLost(history.losses, op, Number.POSITIVE_INFINITY)
+  return copiesOf(op) === 1 ? !lost.has(op.region) : lost.size < copiesOf(op)
 }
 
 /** Describes where and when a call read a session, which determines the writes that it must see. */
@@ -95,19 +94,19 @@ export const observerOf = (op: Operation): Observer => ({
  * since. The comparison is strict: appends may take no time, and simultaneous events have no order.
  */
 export const isSeenLocally = (history: History, observer: Observer, op: Operation): boolean =>
-  isKept(op) &&
+  isApplied(op) &&
   op.returnedAt! <
     (op.connection !== undefined && op.connection === observer.connection ? observer.askedAt : observer.at) &&
   op.region === observer.region &&
-  !losers(history.losses, op, observer.lossesUntil).has(op.region)
+  !regionsThatLost(history.losses, op, observer.lossesUntil).has(op.region)
 
 /** Returns true if the quorums of the read and the write overlap, so that the observer must see the write. */
 export const isSeenByQuorum = (history: History, observer: Observer, op: Operation): boolean =>
   op.outcome === 'ok' &&
   op.returnedAt! < observer.at &&
   op.need + observer.need > Math.max(op.members, observer.members) &&
-  losers(history.losses.filter(isUnnoticed), op, observer.lossesUntil).size === 0 &&
-  losers(history.losses, op, observer.lossesUntil).size < op.need
+  regionsThatLost(history.losses.filter(isUnnoticed), op, observer.lossesUntil).size === 0 &&
+  regionsThatLost(history.losses, op, observer.lossesUntil).size < op.need
 
 /** A region detects a corrupt row, and then stays out of quorums for that session. It cannot detect other losses. */
 const isUnnoticed = ({ what, key }: Loss): boolean => what !== 'rot' || key === undefined
@@ -122,7 +121,7 @@ export const mayBePurged = (history: History, op: Operation, wall: number): bool
 }
 
 /** All calls on one session, with the queries that checkers make about them. */
-class Deeds {
+class SessionLog {
   readonly session: SessionName
   readonly all: readonly Operation[]
   readonly writes: readonly Operation[]
@@ -149,7 +148,7 @@ class Deeds {
     // An end that found no live session also counts, unless its id may have been superseded or reused.
     const hasOneId = !this.session.ownId && !this.all.some(({ kind }) => kind === 'rotate')
     const ends = (op: Operation) => op.kind === 'end' && (op.wasAlive === true || hasOneId)
-    return this.all.filter((op) => (ends(op) || this.#isRotated(op, id)) && isKept(op) && op.returnedAt! < by)
+    return this.all.filter((op) => (ends(op) || this.#isRotated(op, id)) && isApplied(op) && op.returnedAt! < by)
   }
 
   /** A rotation ends the whole session if the client chose its id. Otherwise, it ends only the id that was used. */
@@ -158,7 +157,7 @@ class Deeds {
   }
 
   /** Returns the rotation that created an id, or undefined if the session was created with that id. */
-  makerOf(id: string | undefined): Operation | undefined {
+  rotationThatCreated(id: string | undefined): Operation | undefined {
     return this.all.find(({ kind, madeId }) => kind === 'rotate' && madeId !== undefined && madeId === id)
   }
 
@@ -177,19 +176,19 @@ class Deeds {
   }
 }
 
-const indexes = new WeakMap<History, ReadonlyMap<SessionName, Deeds>>()
+const indexes = new WeakMap<History, ReadonlyMap<SessionName, SessionLog>>()
 
-const indexOf = (history: History): ReadonlyMap<SessionName, Deeds> => {
+const indexOf = (history: History): ReadonlyMap<SessionName, SessionLog> => {
   const known = indexes.get(history)
   if (known) return known
   const bySession = new Map<SessionName, Operation[]>(history.sessions.map((session) => [session, []]))
   for (const op of history.operations) bySession.get(op.session)!.push(op)
-  const index = new Map([...bySession].map(([session, all]) => [session, new Deeds(session, all)]))
+  const index = new Map([...bySession].map(([session, all]) => [session, new SessionLog(session, all)]))
   indexes.set(history, index)
   return index
 }
 
-export const deedsOf = (history: History, session: SessionName): Deeds => indexOf(history).get(session)!
+export const sessionLogOf = (history: History, session: SessionName): SessionLog => indexOf(history).get(session)!
 
 const FIELDS = ['f0', 'f1', 'f2'] as const
 
@@ -200,44 +199,45 @@ const FIELDS = ['f0', 'f1', 'f2'] as const
  * @param possible writes that may be visible
  */
 export const faultsOf = function* (
-  deeds: Deeds,
+  log: SessionLog,
   data: SessionData,
   kept: readonly Operation[],
   possible: readonly Operation[],
 ): Iterable<{ readonly kind: 'lost' | 'invented' | 'sum'; readonly what: string }> {
-  const { name, base } = deeds.session
+  const { name, base } = log.session
   const shown = `${name} shows ${showData(data)}`
   for (const field of FIELDS) {
     const sets = possible.filter((op) => (op.kind === 'create' ? field === 'f0' : op.field === field))
     const value = data[field]
-    const must = kept.filter((op) => (op.kind === 'create' ? field === 'f0' : op.field === field))
+    const required = kept.filter((op) => (op.kind === 'create' ? field === 'f0' : op.field === field))
     if (value === undefined) {
-      if (must.length > 0) yield { kind: 'lost', what: `${shown}: ${field} is missing, ${answered(must[0]!)}` }
+      if (required.length > 0)
+        yield { kind: 'lost', what: `${shown}: ${field} is missing, ${describeAck(required[0]!)}` }
       continue
     }
     if (base?.[field] !== value && !sets.some((op) => op.value === value))
       yield { kind: 'invented', what: `${shown}: nobody wrote ${field} ${String(value)}` }
-    if (deeds.replacedBy(must, field).has(value)) {
-      const by = must.find((op) => deeds.replacedBy([op], field).has(value))!
-      yield { kind: 'lost', what: `${shown}: ${field} ${String(value)} was replaced, ${answered(by)}` }
+    if (log.replacedBy(required, field).has(value)) {
+      const by = required.find((op) => log.replacedBy([op], field).has(value))!
+      yield { kind: 'lost', what: `${shown}: ${field} ${String(value)} was replaced, ${describeAck(by)}` }
     }
   }
-  yield* cartFaults(deeds, data, kept, possible, shown)
-  yield* sumFaults(deeds, data, kept, possible, shown)
+  yield* cartFaults(log, data, kept, possible, shown)
+  yield* sumFaults(log, data, kept, possible, shown)
 }
 
 const itemOf = (op: Operation): string | undefined =>
   op.kind === 'create' ? `i${op.n}` : op.kind === 'add' ? op.value : undefined
 
 const cartFaults = function* (
-  deeds: Deeds,
+  log: SessionLog,
   data: SessionData,
   kept: readonly Operation[],
   possible: readonly Operation[],
   shown: string,
 ): Iterable<{ readonly kind: 'lost' | 'invented'; readonly what: string }> {
   const cart = new Set(Object.keys(data.cart ?? {}))
-  const base = Object.keys(deeds.session.base?.cart ?? {})
+  const base = Object.keys(log.session.base?.cart ?? {})
   const added = new Set([...base, ...possible.flatMap((op) => itemOf(op) ?? [])])
   for (const item of cart) if (!added.has(item)) yield { kind: 'invented', what: `${shown}: nobody added ${item}` }
   const dropped = new Set(possible.filter(({ kind }) => kind === 'drop').map(({ found }) => found))
@@ -247,20 +247,20 @@ const cartFaults = function* (
   for (const op of kept) {
     const item = itemOf(op)
     if (item !== undefined && !cart.has(item) && !dropped.has(item))
-      yield { kind: 'lost', what: `${shown}: ${item} is missing, ${answered(op)}` }
+      yield { kind: 'lost', what: `${shown}: ${item} is missing, ${describeAck(op)}` }
     if (op.kind === 'drop' && !op.foundElsewhere && op.found !== undefined && cart.has(op.found as string))
-      yield { kind: 'lost', what: `${shown}: ${String(op.found)} is back, ${answered(op)}` }
+      yield { kind: 'lost', what: `${shown}: ${String(op.found)} is back, ${describeAck(op)}` }
   }
 }
 
 const sumFaults = function* (
-  deeds: Deeds,
+  log: SessionLog,
   data: SessionData,
   kept: readonly Operation[],
   possible: readonly Operation[],
   shown: string,
 ): Iterable<{ readonly kind: 'sum' | 'lost'; readonly what: string }> {
-  const base = deeds.session.base?.n ?? 0
+  const base = log.session.base?.n ?? 0
   const sum = (ops: readonly Operation[]) =>
     ops.reduce((total, op) => total + (op.kind === 'increment' ? op.by! : 0), base)
   const [least, most] = [sum(kept), sum(possible)]
@@ -269,31 +269,31 @@ const sumFaults = function* (
   if (n > most) yield { kind: 'sum', what: `${shown}: n is ${n}, all increments together make ${most}` }
 }
 
-const answered = (op: Operation): string =>
+const describeAck = (op: Operation): string =>
   `and ${op.client} was answered "${op.outcome}" for ${op.kind}${op.value ? ` ${op.value}` : ''} in ${op.region} at ${op.returnedAt!.toFixed(0)} ms (level ${op.level})`
 
 /** Returns the writes that may be visible up to `until`. A refused write is never visible (ADR 6). */
-export const possibleBy = (deeds: Deeds, until = Number.POSITIVE_INFINITY): Operation[] =>
-  deeds.writes.filter(({ invokedAt, outcome }) => invokedAt <= until && outcome !== 'absent' && outcome !== 'refused')
+export const possibleWrites = (log: SessionLog, until = Number.POSITIVE_INFINITY): Operation[] =>
+  log.writes.filter(({ invokedAt, outcome }) => invokedAt <= until && outcome !== 'absent' && outcome !== 'refused')
 
 /** Returns the calls that returned session data, each with that data. */
-export const looks = (history: History): { readonly op: Operation; readonly seen: Observation }[] =>
+export const answersWithData = (history: History): { readonly op: Operation; readonly seen: Observation }[] =>
   history.operations.flatMap((op) =>
     op.seen && op.kind !== 'rotate' && op.returnedAt !== undefined ? [{ op, seen: op.seen }] : [],
   )
 
 /** Describes each write that an answer should have included, but did not. */
-export const lackedBy = function* (
+export const missingWrites = function* (
   history: History,
   { op, seen }: { readonly op: Operation; readonly seen: Observation },
   isSeen: (history: History, observer: Observer, write: Operation) => boolean,
 ): Iterable<string> {
-  const deeds = deedsOf(history, op.session)
+  const log = sessionLogOf(history, op.session)
   const observer = observerOf(op)
-  const kept = deeds.writes.filter(
+  const kept = log.writes.filter(
     (write) => isSeen(history, observer, write) && !mayBePurged(history, write, observer.wall),
   )
-  for (const { kind, what } of faultsOf(deeds, seen.data, kept, possibleBy(deeds, op.returnedAt)))
+  for (const { kind, what } of faultsOf(log, seen.data, kept, possibleWrites(log, op.returnedAt)))
     if (kind === 'lost') yield what
 }
 

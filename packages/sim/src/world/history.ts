@@ -5,7 +5,7 @@
  */
 import type { Level } from '@sojourn/core/internal'
 import type { MovesHistory } from '../moves/history.js'
-import type { ErrandStep, Role } from '../processes/plan.js'
+import type { BatchStep, Role } from '../processes/plan.js'
 import type { ArrayEdit, OperationKind } from './plan.js'
 
 /**
@@ -30,7 +30,7 @@ export interface ListElement {
 }
 
 /** The effect of one edit on the array, in terms of element ids. */
-export interface ArrayDeed {
+export interface ArrayEffect {
   readonly read: readonly string[]
   readonly inserted: readonly string[]
   readonly removed: readonly string[]
@@ -101,7 +101,7 @@ export interface Operation {
   /** The written value or item. */
   readonly value?: string | undefined
   /** Set for an array edit and for the creation of an array. `base` is the call whose answer a slow request edited. */
-  readonly array?: { readonly edit: ArrayEdit; readonly base?: Operation; readonly attempts: ArrayDeed[] } | undefined
+  readonly array?: { readonly edit: ArrayEdit; readonly base?: Operation; readonly attempts: ArrayEffect[] } | undefined
   readonly idleMs?: number | undefined
   readonly timeoutMs: number
   readonly invokedAt: number
@@ -126,7 +126,7 @@ export interface Operation {
 }
 
 /** A client's call that reached a server's replica. */
-export interface Service {
+export interface ServedCall {
   readonly region: string
   readonly incarnation: number
   readonly kind: string
@@ -150,7 +150,7 @@ export interface CommitsSeen {
 }
 
 /** The time during which a client was connected to a server. */
-export interface LineSeen {
+export interface ConnectionSeen {
   readonly app: string
   readonly region: string
   readonly incarnation: number
@@ -159,7 +159,7 @@ export interface LineSeen {
 }
 
 /** A fault of an app, or between it and a region. */
-export interface AppTrouble {
+export interface AppFaultWindow {
   readonly app: string
   readonly region: string
   readonly from: number
@@ -183,19 +183,19 @@ export interface ListenerState {
 
 /** The history of clients, if the world has any. */
 export interface ClientHistory {
-  readonly services: readonly Service[]
+  readonly servedCalls: readonly ServedCall[]
   readonly commits: readonly CommitsSeen[]
-  readonly lines: readonly LineSeen[]
-  readonly troubles: readonly AppTrouble[]
+  readonly connections: readonly ConnectionSeen[]
+  readonly faultWindows: readonly AppFaultWindow[]
   /** The maximum age of each app's near-cache data, in simulated milliseconds. */
   readonly maxStaleMs: { readonly [app: string]: number }
   readonly settled: readonly AppState[]
   readonly left: readonly ListenerState[]
   /** Connections that one side closed because it could not accept the other's messages. */
-  readonly misunderstandings: readonly string[]
+  readonly protocolErrors: readonly string[]
   readonly speaksOld: boolean
   /** Regions whose reply cache is large enough to keep every answer for as long as a call lasts. */
-  readonly remembering: readonly string[]
+  readonly withFullReplyCache: readonly string[]
 }
 
 /** Records that a process opened a shard of its region. */
@@ -212,25 +212,25 @@ export interface ShardOpening {
 }
 
 /** The answer to one call of a batch: session data, a flag that says if the session existed, or an error code. */
-export type ErrandReply = { readonly data: SessionData } | { readonly was: boolean } | { readonly code: string }
+export type BatchReply = { readonly data: SessionData } | { readonly was: boolean } | { readonly code: string }
 
 /** A batch (calls made at once, without awaiting each other) whose calls were all answered. */
-export interface Errand {
-  readonly step: ErrandStep
+export interface Batch {
+  readonly step: BatchStep
   readonly from: number
   readonly until: number
-  readonly replies: readonly ErrandReply[]
+  readonly replies: readonly BatchReply[]
   /** The reads of the batch's sessions after all answers, indexed by session number. */
-  readonly afterwards: readonly ErrandReply[]
+  readonly afterwards: readonly BatchReply[]
 }
 
 /** The history that is specific to regions of several processes with randomly drawn options. */
 export interface OptionsHistory {
-  readonly errands: readonly Errand[]
+  readonly batches: readonly Batch[]
   readonly maxPerSubject: number | undefined
   readonly refusesLogins: boolean
   /** The sessions of the subject that batches share, in each region, after the regions have settled. */
-  readonly crowd: { readonly [region: string]: readonly string[] }
+  readonly sharedSubject: { readonly [region: string]: readonly string[] }
   /** The events that each region's sink received, as `kind key`. Undefined without a sink. */
   readonly events: { readonly [region: string]: ReadonlySet<string> } | undefined
 }
@@ -251,7 +251,7 @@ export interface Loss {
 }
 
 /** The planned duration of a fault, in simulated milliseconds. */
-export interface Trouble {
+export interface FaultWindow {
   /** The affected region; undefined for faults between regions. */
   readonly region?: string | undefined
   /** The affected network directions, as `from>to`. */
@@ -312,7 +312,7 @@ export interface FinalState {
 }
 
 /** Shards whose state contradicted a `rekey`, `addPeer` or `removePeer` call that had already resolved. */
-export interface ChoresHistory {
+export interface AdminHistory {
   /** Shards that still name the key that a rekey replaced. */
   readonly oldKeys: readonly { readonly place: string; readonly shard: number; readonly at: number }[]
   /** Shards that served without an added peer, or with a removed one. */
@@ -329,7 +329,7 @@ export interface History {
   readonly operations: readonly Operation[]
   readonly sessions: readonly SessionName[]
   readonly losses: readonly Loss[]
-  readonly troubles: readonly Trouble[]
+  readonly faultWindows: readonly FaultWindow[]
   readonly incarnations: readonly IncarnationSeen[]
   readonly samples: readonly StateSample[]
   /** Automerge changes on the wire, without duplicates. */
@@ -339,7 +339,7 @@ export interface History {
   /** Set if regions have several processes. Each region's openings are in chronological order. */
   readonly openings?: readonly ShardOpening[] | undefined
   readonly options?: OptionsHistory | undefined
-  readonly chores?: ChoresHistory | undefined
+  readonly adminCalls?: AdminHistory | undefined
   /** Set if regions move or split. */
   readonly moves?: MovesHistory | undefined
   readonly formats?: {
@@ -349,7 +349,7 @@ export interface History {
     readonly allNewAt: readonly number[]
   }
   /** Unexpected faults that replicas reported. */
-  readonly complaints: readonly string[]
+  readonly unexpectedErrors: readonly string[]
   /** The state after all repairs and time to settle; undefined if the run ended earlier. */
   readonly settled: readonly FinalState[] | undefined
   /** Describes a difference between regions that remained after the time to settle. */

@@ -9,8 +9,8 @@ import type { ReplicaOptions } from '@sojourn/replica'
 import type { ClientLimits } from '@sojourn/server'
 import type { DiskSpeed } from '../machine/disk.js'
 import type { Wire } from '../machine/network.js'
-import type { AccountStep, Moment } from '../moves/plan.js'
-import type { ErrandStep, ProcessesPlan, ProcessFaultStep } from '../processes/plan.js'
+import type { AccountStep, MovePhase } from '../moves/plan.js'
+import type { BatchStep, ProcessesPlan, ProcessFaultStep } from '../processes/plan.js'
 
 /** The calls of users. `save` writes back data that was read earlier, as a slow request does. */
 export const OPERATIONS = [
@@ -215,12 +215,12 @@ export interface ClientsPlan {
 }
 
 /** Steps that are triggered when a move reaches a given phase. Their times are relative to that trigger. */
-export interface AmbushStep {
+export interface TriggeredStep {
   readonly do: 'ambush'
   /** The time at which the trigger is armed. */
   readonly at: number
   readonly region: string
-  readonly moment: Moment
+  readonly moment: MovePhase
   /**
    * How often the phase is ignored first. Each storage operation reports its phase twice: at its start and at its end.
    */
@@ -234,10 +234,10 @@ export type Step =
   | FaultStep
   | ClientFaultStep
   | ProcessFaultStep
-  | ErrandStep
+  | BatchStep
   | UpgradeStep
   | AccountStep
-  | AmbushStep
+  | TriggeredStep
 
 /** Options that may differ between regions, and between starts of a region. */
 export type RegionOptions = Partial<

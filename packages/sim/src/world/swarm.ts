@@ -8,7 +8,6 @@ import type { DiskSpeed } from '../machine/disk.js'
 import type { Wire } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { withRestarts } from '../regions/restarts.js'
-import { drawLevels, drawWeights, USUAL } from './habits.js'
 import {
   FAULTS,
   type FaultKind,
@@ -19,13 +18,14 @@ import {
   type RegionOptions,
   type Step,
 } from './plan.js'
+import { drawLevels, drawWeights, USUAL } from './workload.js'
 import { LIMITS } from './world.js'
 
 /** The names of regions. Most worlds use the first three. */
-const NAMES = ['ap', 'eu', 'us', 'sa', 'af'] as const
+const REGION_NAMES = ['ap', 'eu', 'us', 'sa', 'af'] as const
 
 /** Faults that lose data. They are rare enough for most worlds to have none. */
-const LOSING: ReadonlySet<FaultKind> = new Set(['power', 'wipe', 'restore', 'rot', 'old-row', 'membership'])
+const LOSSY_FAULTS: ReadonlySet<FaultKind> = new Set(['power', 'wipe', 'restore', 'rot', 'old-row', 'membership'])
 
 /** Returns the plan of a world whose regions have one process each. Equal seeds give equal plans. */
 export const planOf = (seed: number): Plan => withArrays(regionPlanOf(seed))
@@ -34,7 +34,7 @@ export const planOf = (seed: number): Plan => withArrays(regionPlanOf(seed))
 export const regionPlanOf = (seed: number): Plan => {
   const random = new Prng(`plan ${seed}`)
   const count = random.weighted({ 2: 1, 3: 8, 5: 1 })
-  const regions = NAMES.slice(0, Number(count))
+  const regions = REGION_NAMES.slice(0, Number(count))
   const faults = drawFaults(random)
   const endsAt = random.pick([20_000, 60_000, 60_000, 180_000, 600_000])
   const shared = drawShared(random)
@@ -59,7 +59,7 @@ const drawFaults = (random: Prng): FaultKind[] => {
   if (random.chance(0.08)) return []
   const density = random.pick([0.1, 0.25, 0.4])
   const loses = random.chance(0.35)
-  return FAULTS.filter((kind) => kind !== 'rollback' && random.chance(density) && (loses || !LOSING.has(kind)))
+  return FAULTS.filter((kind) => kind !== 'rollback' && random.chance(density) && (loses || !LOSSY_FAULTS.has(kind)))
 }
 
 /** The settings that all regions of a world have in common. */
@@ -135,21 +135,21 @@ const drawOperations = (random: Prng, regions: readonly string[], shared: Shared
   const count = random.int(40, 250)
   // Many simultaneous calls reveal races.
   const burst = random.pick([1, 1, 4, 12])
-  const homes = Array.from({ length: clients }, () => random.pick(regions))
+  const usedPlaces = Array.from({ length: clients }, () => random.pick(regions))
   const out: OperationStep[] = []
   let at = 300
   for (let n = 1; n <= count; n++) {
     if (n % burst === 0) at += random.exponential((endsAt * burst) / (count + 1))
     if (at >= endsAt) break
     const client = random.int(0, clients - 1)
-    if (random.chance(roaming)) homes[client] = random.pick(regions)
+    if (random.chance(roaming)) usedPlaces[client] = random.pick(regions)
     const kind = n <= slots ? 'create' : random.weighted(weights)
     out.push({
       do: kind,
       at: at + random.between(0, 5),
       n,
       client: `c${client}`,
-      region: homes[client]!,
+      region: usedPlaces[client]!,
       slot: n <= slots ? n - 1 : random.int(0, slots - 1),
       read: random.weighted(levels),
       write: random.weighted(levels),
@@ -171,7 +171,7 @@ const drawOperations = (random: Prng, regions: readonly string[], shared: Shared
 const drawFaultSteps = (random: Prng, { regions, faults, endsAt }: Plan): FaultStep[] => {
   const out: FaultStep[] = []
   for (const fault of faults) {
-    const count = LOSING.has(fault) ? random.int(1, 2) : random.int(1, 4)
+    const count = LOSSY_FAULTS.has(fault) ? random.int(1, 2) : random.int(1, 4)
     for (let i = 0; i < count; i++) {
       const at = random.between(500, endsAt)
       const region = random.pick(regions)

@@ -17,15 +17,15 @@ export class Trace {
   }
 
   /** Adds a line to the transcript. */
-  report(who: string, what: string): void {
-    const line = `${seconds(this.#now())} ${who.padEnd(6)} ${what}`
+  report(source: string, text: string): void {
+    const line = `${seconds(this.#now())} ${source.padEnd(6)} ${text}`
     this.#hash.update(line)
     if (this.lines.length < MAX_LINES) this.lines.push(line)
   }
 
   /** Adds an event to the hash, but not to the transcript. */
-  note(what: string, bytes?: Uint8Array): void {
-    this.#hash.update(`${this.#now()} ${what}`)
+  note(text: string, bytes?: Uint8Array): void {
+    this.#hash.update(`${this.#now()} ${text}`)
     if (bytes) this.#hash.update(bytes)
   }
 

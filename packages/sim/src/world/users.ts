@@ -7,7 +7,7 @@ import type { Level, Session } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
 import { elementsOf } from '../arrays/edits.js'
 import {
-  type Answerer,
+  type AnsweringServer,
   type CallTarget,
   type ClientState,
   create,
@@ -25,12 +25,12 @@ export interface UsersOptions {
   /** Milliseconds since the start of the world. */
   readonly now: () => number
   readonly report: (region: string, what: string) => void
-  readonly complain: (what: string) => void
+  readonly reportError: (what: string) => void
 }
 
 /** A call in progress. */
 interface Pending {
-  readonly door: CallTarget
+  readonly target: CallTarget
   /**
    * For calls through a client: the range of each region's wall clock. `hits` and `pausedMs` are the client's counters
    * at the start.
@@ -57,7 +57,7 @@ export class Users {
   readonly #slots = new Map<number, { session: SessionName; madeAt: number }>()
   readonly #pending = new Map<Operation, Pending>()
   /** The last call that returned a session's data to a user, keyed by `user session`. */
-  readonly #read = new Map<string, Operation>()
+  readonly #lastRead = new Map<string, Operation>()
   readonly #withArrays = new Set<SessionName>()
   readonly operations: Operation[] = []
   readonly sessions: SessionName[] = []
@@ -67,51 +67,56 @@ export class Users {
   }
 
   /** Makes the call of a step, and resolves when it has ended. Returns undefined if the step's slot has no session. */
-  perform(step: OperationStep, door: CallTarget): Promise<void> | undefined {
+  perform(step: OperationStep, target: CallTarget): Promise<void> | undefined {
     const now = this.#options.now()
     const slot = this.#slots.get(step.slot)
     if (step.do === 'create') {
-      const meets = step.ownId && slot?.session.ownId && now - slot.madeAt < SAME_ID_MS
-      const session = meets ? slot.session : this.#name(step.ownId ? `own-${step.n}` : undefined)
+      const reusesId = step.ownId && slot?.session.ownId && now - slot.madeAt < SAME_ID_MS
+      const session = reusesId ? slot.session : this.#newSession(step.ownId ? `own-${step.n}` : undefined)
       if (step.elements !== undefined) this.#withArrays.add(session)
-      const op = this.#begin(step, door, session)
-      const made = this.#follow(op, door, create(door.api, op, step), ({ id }) => {
+      const op = this.#begin(step, target, session)
+      const made = this.#recordResult(op, target, create(target.api, op, step), ({ id }) => {
         op.madeId = id
         session.id ??= id
         const current = this.#slots.get(step.slot)
         if (current?.session !== session) this.#slots.set(step.slot, { session, madeAt: this.#options.now() })
       })
-      if (step.ownId && !meets) this.#slots.set(step.slot, { session, madeAt: now })
+      if (step.ownId && !reusesId) this.#slots.set(step.slot, { session, madeAt: now })
       return made
     }
     const session = slot?.session
     const id = session?.id
     if (session === undefined || id === undefined) return undefined
     if (step.do === 'array' && !this.#withArrays.has(session)) return undefined
-    const op = this.#begin(step, door, session)
+    const op = this.#begin(step, target, session)
     if (step.do === 'end')
-      return this.#follow(op, door, end(door.api, id, step), (wasAlive) => {
+      return this.#recordResult(op, target, end(target.api, id, step), (wasAlive) => {
         op.wasAlive = wasAlive
       })
     if (step.do === 'rotate')
-      return this.#follow(op, door, rotate(door.api, id, step), (made) => {
+      return this.#recordResult(op, target, rotate(target.api, id, step), (made) => {
         op.madeId = made.id
         if (!session.ownId) {
           session.id = made.id
           return
         }
-        const successor = this.#name(made.id)
+        const successor = this.#newSession(made.id)
         successor.base = made.data as SessionData
         op.successor = successor
         if (this.#slots.get(step.slot)?.session === session)
           this.#slots.set(step.slot, { session: successor, madeAt: this.#options.now() })
       })
-    const base = this.#read.get(`${op.client} ${session.name}`)?.seen?.data
-    return this.#follow(op, door, use(door.api, op, step, id, base, this.#finding(op, door)), () => {})
+    const base = this.#lastRead.get(`${op.client} ${session.name}`)?.seen?.data
+    return this.#recordResult(
+      op,
+      target,
+      use(target.api, op, step, id, base, this.#draftReadRecorder(op, target)),
+      () => {},
+    )
   }
 
   /** Returns a callback that records the region in which a draft function reads. */
-  #finding(op: Operation, { client }: CallTarget): () => void {
+  #draftReadRecorder(op: Operation, { client }: CallTarget): () => void {
     const pending = this.#pending.get(op)!
     return () => {
       pending.foundIn = (client?.answerer() ?? client?.current())?.region
@@ -119,13 +124,13 @@ export class Users {
   }
 
   /** Reads a session under its current id. */
-  look(session: SessionName, step: OperationStep, door: CallTarget): Promise<void> | undefined {
+  read(session: SessionName, step: OperationStep, target: CallTarget): Promise<void> | undefined {
     if (session.id === undefined) return undefined
-    const op = this.#begin(step, door, session)
-    return this.#follow(op, door, use(door.api, op, step, session.id, undefined), () => {})
+    const op = this.#begin(step, target, session)
+    return this.#recordResult(op, target, use(target.api, op, step, session.id, undefined), () => {})
   }
 
-  #name(id: string | undefined): SessionName {
+  #newSession(id: string | undefined): SessionName {
     const session: SessionName = {
       name: `s${this.sessions.length + 1}`,
       id,
@@ -136,26 +141,26 @@ export class Users {
     return session
   }
 
-  #begin(step: OperationStep, door: CallTarget, session: SessionName): Operation {
-    const base = this.#read.get(`${step.client} ${session.name}`)
+  #begin(step: OperationStep, target: CallTarget, session: SessionName): Operation {
+    const base = this.#lastRead.get(`${step.client} ${session.name}`)
     const kind = step.do === 'save' && !base ? 'get' : step.do
     const level: Level = (kind === 'get' ? step.read : step.write) ?? 'local'
-    const [wallLow, wallHigh] = door.wall
+    const [wallLow, wallHigh] = target.wall
     const op: Operation = {
       n: step.n,
       kind,
       client: step.client,
-      region: door.region,
-      incarnation: door.incarnation,
-      process: door.process,
+      region: target.region,
+      incarnation: target.incarnation,
+      process: target.process,
       session,
       usedId: session.id,
       level,
-      need: needOf(level, door.members),
+      need: needOf(level, target.members),
       timeoutMs: timeoutOf(step),
-      members: door.members,
-      app: door.client?.app,
-      dueAt: door.client && this.#options.now() + door.client.patienceMs(timeoutOf(step)),
+      members: target.members,
+      app: target.client?.app,
+      dueAt: target.client && this.#options.now() + target.client.timeLimitMs(timeoutOf(step)),
       field: kind === 'set' || kind === 'save' ? step.field : undefined,
       by: kind === 'increment' ? step.by : undefined,
       value: writtenValue(kind, step.n),
@@ -165,7 +170,7 @@ export class Users {
       returnedAt: undefined,
       wallLow,
       wallHigh,
-      hadWrongClock: door.hasWrongClock ?? false,
+      hadWrongClock: target.hasWrongClock ?? false,
       outcome: 'pending',
       code: undefined,
       found: undefined,
@@ -175,66 +180,73 @@ export class Users {
       madeId: undefined,
     }
     this.operations.push(op)
-    this.#pending.set(op, pendingAt(door))
+    this.#pending.set(op, newPending(target))
     return op
   }
 
-  #follow<T>(op: Operation, door: CallTarget, call: Promise<T>, done: (value: NonNullable<T>) => void): Promise<void> {
-    const { client } = door
+  #recordResult<T>(
+    op: Operation,
+    target: CallTarget,
+    call: Promise<T>,
+    done: (value: NonNullable<T>) => void,
+  ): Promise<void> {
+    const { client } = target
     if (client && op.kind === 'get') op.isCached = client.hits() > this.#pending.get(op)!.hits
     const take = (value: unknown) => {
       if (!isSession(value)) return
       op.seen = { data: value.data as SessionData, createdAt: value.createdAt, expiresAt: value.expiresAt }
-      if (op.kind !== 'rotate') this.#read.set(`${op.client} ${op.session.name}`, op)
+      if (op.kind !== 'rotate') this.#lastRead.set(`${op.client} ${op.session.name}`, op)
     }
     const answered = (value: T | undefined, outcome: Operation['outcome']) => {
       take(value)
       if (value !== undefined) done(value as NonNullable<T>)
-      this.#settle(op, door, outcome)
+      this.#settle(op, target, outcome)
     }
     return call.then(
       (value) => {
         if (op.outcome !== 'pending') return
-        if (door.vouches(op)) answered(value, value === undefined ? 'absent' : 'ok')
-        else this.#settle(op, door, 'crashed')
+        if (target.isSameProcess(op)) answered(value, value === undefined ? 'absent' : 'ok')
+        else this.#settle(op, target, 'crashed')
       },
       (error: unknown) => {
         if (op.outcome !== 'pending') return
         const outcome = outcomeOf(error)
         if (outcome === undefined)
-          this.#options.complain(`${describe(op)} failed with ${error instanceof Error ? error.stack : String(error)}`)
-        const vouched = door.vouches(op)
-        op.code = vouched && isSojournError(error) ? error.code : undefined
-        if (!vouched) this.#settle(op, door, outcome === 'refused' ? 'refused' : 'crashed')
+          this.#options.reportError(
+            `${describe(op)} failed with ${error instanceof Error ? error.stack : String(error)}`,
+          )
+        const isFromSameProcess = target.isSameProcess(op)
+        op.code = isFromSameProcess && isSojournError(error) ? error.code : undefined
+        if (!isFromSameProcess) this.#settle(op, target, outcome === 'refused' ? 'refused' : 'crashed')
         else if (outcome === 'unmet' && isSojournError(error)) answered(error.session as T | undefined, 'unmet')
-        else this.#settle(op, door, outcome ?? 'crashed')
+        else this.#settle(op, target, outcome ?? 'crashed')
       },
     )
   }
 
-  #settle(op: Operation, door: CallTarget, outcome: Operation['outcome']): void {
+  #settle(op: Operation, target: CallTarget, outcome: Operation['outcome']): void {
     const pending = this.#pending.get(op)!
     this.#pending.delete(op)
     op.outcome = outcome
     op.returnedAt = this.#options.now()
-    if (door.client) this.#place(op, pending, door.client)
-    else this.#sawClock(op, door)
+    if (target.client) this.#recordServer(op, pending, target.client)
+    else this.#widenClockRange(op, target)
     this.#options.report(op.app ?? op.region, `${describe(op)} → ${resultOf(op)}`)
   }
 
   /** Records which server answered a client's call, and that server's wall clock. */
-  #place(op: Operation, pending: Pending, client: ClientState): void {
+  #recordServer(op: Operation, pending: Pending, client: ClientState): void {
     const by = op.isCached ? client.current() : client.answerer()
     op.dueAt! += client.pausedMs() - pending.pausedMs
     if (by === undefined) {
       if (op.outcome === 'ok' || op.outcome === 'unmet')
-        this.#options.complain(`${describe(op)} was answered by nobody`)
+        this.#options.reportError(`${describe(op)} was answered by nobody`)
       return
     }
     answeredBy(op, by)
     op.foundElsewhere = pending.foundIn !== undefined && pending.foundIn !== by.region
     if (op.isCached) op.asOf = op.invokedAt - client.maxStaleMs
-    sawWall(pending.walls, by.region, client.walls().get(by.region)!)
+    widenWallRange(pending.walls, by.region, client.walls().get(by.region)!)
     const [low, high] = pending.walls.get(by.region)!
     op.wallLow = op.isCached ? low - client.clockSlackMs : low
     op.wallHigh = high
@@ -242,35 +254,36 @@ export class Users {
 
   /** Widens the clock range of calls in progress. Call it before and after a wall clock steps. */
   clockMoved(region: string): void {
-    for (const [op, { door, walls }] of this.#pending) {
-      if (door.client) sawWall(walls, region, door.client.walls().get(region)!)
-      else if (op.region === region) this.#sawClock(op, door)
+    for (const [op, { target, walls }] of this.#pending) {
+      if (target.client) widenWallRange(walls, region, target.client.walls().get(region)!)
+      else if (op.region === region) this.#widenClockRange(op, target)
     }
   }
 
-  #sawClock(op: Operation, door: CallTarget): void {
-    const [low, high] = door.wall
+  #widenClockRange(op: Operation, target: CallTarget): void {
+    const [low, high] = target.wall
     op.wallLow = Math.min(op.wallLow, low)
     op.wallHigh = Math.max(op.wallHigh, high)
-    op.hadWrongClock ||= door.hasWrongClock ?? false
+    op.hadWrongClock ||= target.hasWrongClock ?? false
   }
 
   /** Marks the pending calls of a dead process as having an unknown result. */
   gone(region: string, incarnation: number): void {
-    for (const [op, { door }] of [...this.#pending])
-      if (!door.client && op.region === region && op.incarnation === incarnation) this.#settle(op, door, 'crashed')
+    for (const [op, { target }] of [...this.#pending])
+      if (!target.client && op.region === region && op.incarnation === incarnation) this.#settle(op, target, 'crashed')
   }
 
   /** Marks the pending calls of a dead app as having an unknown result. */
   appGone(app: string): void {
-    for (const [op, { door }] of [...this.#pending]) if (door.client?.app === app) this.#settle(op, door, 'crashed')
+    for (const [op, { target }] of [...this.#pending])
+      if (target.client?.app === app) this.#settle(op, target, 'crashed')
   }
 }
 
-const pendingAt = (door: CallTarget): Pending => {
-  const { client } = door
+const newPending = (target: CallTarget): Pending => {
+  const { client } = target
   return {
-    door,
+    target,
     walls: new Map([...(client?.walls() ?? [])].map(([region, wall]) => [region, [wall, wall]])),
     hits: client?.hits() ?? 0,
     pausedMs: client?.pausedMs() ?? 0,
@@ -278,12 +291,12 @@ const pendingAt = (door: CallTarget): Pending => {
   }
 }
 
-const sawWall = (walls: Pending['walls'], region: string, wall: number): void => {
+const widenWallRange = (walls: Pending['walls'], region: string, wall: number): void => {
   const [low, high] = walls.get(region)!
   walls.set(region, [Math.min(low, wall), Math.max(high, wall)])
 }
 
-const answeredBy = (op: Operation, { region, incarnation, connection, members }: Answerer): void => {
+const answeredBy = (op: Operation, { region, incarnation, connection, members }: AnsweringServer): void => {
   op.region = region
   op.incarnation = incarnation
   op.connection = connection

@@ -8,7 +8,7 @@ import { endsOf, Network, type Wire } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { WorldTime } from '../machine/time.js'
 import type { CallTarget } from './calls.js'
-import type { FinalState, History, IncarnationSeen, Loss, StateSample, Trouble } from './history.js'
+import type { FaultWindow, FinalState, History, IncarnationSeen, Loss, StateSample } from './history.js'
 import {
   MAX_CLOCK_ERROR_MS,
   type OperationStep,
@@ -38,7 +38,7 @@ export abstract class World {
   readonly random: Prng
   readonly incarnations: IncarnationSeen[] = []
   /** Errors that no injected fault explains. Each one counts as a violation. */
-  readonly complaints: string[] = []
+  readonly unexpectedErrors: string[] = []
   readonly #losses: Loss[] = []
   readonly #samples: StateSample[] = []
   readonly #allNewAt: number[] = []
@@ -61,7 +61,7 @@ export abstract class World {
     this.users = new Users({
       now: () => time.now,
       report: (region, what) => this.trace.report(region, what),
-      complain: (what) => this.complaints.push(what),
+      reportError: (what) => this.unexpectedErrors.push(what),
     })
     this.#sampleLater()
   }
@@ -76,11 +76,11 @@ export abstract class World {
     kill(): void
     upgrade(): void
   }[]
-  abstract readonly faults: { readonly troubles: Trouble[] }
+  abstract readonly faults: { readonly faultWindows: FaultWindow[] }
   abstract readonly totals: Pick<RunResult['totals'], 'faults' | 'clients'>
   protected abstract inject(fault: Exclude<Step, OperationStep | UpgradeStep>): void
   /** Selects the process for a user's call, and runs `make` in it. */
-  protected abstract call(step: OperationStep, make: (door: CallTarget) => void): void
+  protected abstract call(step: OperationStep, make: (target: CallTarget) => void): void
   /** Called at regular intervals to sample the status of all replicas. */
   protected abstract observe(): void
   /** Repairs everything and stops further faults. */
@@ -107,12 +107,12 @@ export abstract class World {
 
   protected take(step: Step): void {
     if (step.do === 'upgrade') this.#upgrade(step)
-    else if ('slot' in step) this.call(step, (door) => void this.users.perform(step, door))
+    else if ('slot' in step) this.call(step, (target) => void this.users.perform(step, target))
     else this.inject(step)
   }
 
   #upgrade({ region, process, at }: UpgradeStep): void {
-    this.faults.troubles.push({ region, ways: [], from: at, until: at })
+    this.faults.faultWindows.push({ region, ways: [], from: at, until: at })
     this.programs.filter((each) => each.region === region)[process]!.upgrade()
   }
 
@@ -230,12 +230,12 @@ export abstract class World {
       operations: this.users.operations,
       sessions: this.users.sessions,
       losses: this.#losses,
-      troubles: this.faults.troubles,
+      faultWindows: this.faults.faultWindows,
       incarnations: this.incarnations,
       samples: this.#samples,
       changes: [...this.#changes.values()],
       formats: { heldUntil: Math.max(0, ...held.map(upgradedAt)), allNewAt: this.#allNewAt },
-      complaints: this.complaints,
+      unexpectedErrors: this.unexpectedErrors,
       bounds: boundsOf(regions.length - 1),
       usualDelayMs: Math.max(
         ...Object.values(wires).map(({ latencyMs, jitterMs }) => latencyMs + 5 * jitterMs),

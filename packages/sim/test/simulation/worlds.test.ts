@@ -5,14 +5,14 @@ import { cpuMs } from '../../../../test/support/cpu-time.js'
 import { runs } from '../../../../test/support/runs.js'
 import { expectClean, worldSeeds } from '../../../../test/support/simulation/clean-world.js'
 
-const each = <T>(record: Readonly<Record<string, T>>, change: (value: T) => T): Record<string, T> =>
+const mapValues = <T>(record: Readonly<Record<string, T>>, change: (value: T) => T): Record<string, T> =>
   Object.fromEntries(Object.entries(record).map(([name, value]) => [name, change(value)]))
 
 /** Makes every read of a row asynchronous, and shrinks the cache so that most reads reach the disk. */
-const late = (plan: Plan): Plan => ({
+const withAsyncReads = (plan: Plan): Plan => ({
   ...plan,
-  disks: each(plan.disks, (disk) => ({ ...disk, readMs: 1 })),
-  options: each(plan.options, (options) => ({ ...options, limits: { ...options.limits, maxCacheEntries: 1 } })),
+  disks: mapValues(plan.disks, (disk) => ({ ...disk, readMs: 1 })),
+  options: mapValues(plan.options, (options) => ({ ...options, limits: { ...options.limits, maxCacheEntries: 1 } })),
 })
 
 describe('a simulated run', () => {
@@ -24,7 +24,7 @@ describe('a simulated run', () => {
   )
 
   it('[SIM-1] [STORE-1] breaks no rule when rows are read asynchronously and the cache holds only one session', async () => {
-    for (let seed = 1; seed <= runs(10); seed++) expectClean(await runPlan(late(planOf(seed))))
+    for (let seed = 1; seed <= runs(10); seed++) expectClean(await runPlan(withAsyncReads(planOf(seed))))
   })
 
   it('[SIM-2] produces the same trace for the same seed, and a different one for another seed', async () => {

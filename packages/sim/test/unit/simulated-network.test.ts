@@ -24,7 +24,7 @@ const sent = Array.from({ length: 50 }, (_, n) => n)
 /**
  * Sends fifty one-byte frames on a new network, where rounding of times matters most, and returns their arrival order.
  */
-const arriving = async (label: string): Promise<number[]> => {
+const arrivalOrder = async (label: string): Promise<number[]> => {
   const time = new WorldTime()
   const network = new Network(time, new Prng(label), () => {})
   const wire = { latencyMs: 0.1, jitterMs: 100, bytesPerMs: 10_000, loss: 0, duplication: 0 }
@@ -55,5 +55,5 @@ const arriving = async (label: string): Promise<number[]> => {
 }
 
 it('[SIM-1] a simulated connection keeps the order of frames that queue up behind a delayed one', async () => {
-  for (let world = 0; world < 50; world++) expect(await arriving(`world ${world}`)).toEqual(sent)
+  for (let world = 0; world < 50; world++) expect(await arrivalOrder(`world ${world}`)).toEqual(sent)
 })

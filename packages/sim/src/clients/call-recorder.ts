@@ -4,23 +4,23 @@
  */
 import type { Call, CallName, CreateOptions, Lifetimes, Session, SessionApi } from '@sojourn/core/internal'
 import { CALLS, isSojournError, SessionCalls } from '@sojourn/core/internal'
-import type { Service } from '../world/history.js'
-import { shownOf } from '../world/shown.js'
+import { canonicalText } from '../world/canonical-text.js'
+import type { ServedCall } from '../world/history.js'
 
-export interface WitnessOptions {
+export interface CallRecorderOptions {
   readonly sessions: SessionApi
   readonly region: string
   readonly incarnation: number
   readonly now: () => number
   readonly isAlive: () => boolean
-  readonly seen: (service: Service) => void
+  readonly seen: (servedCall: ServedCall) => void
 }
 
-export class Witness extends SessionCalls {
-  readonly #options: WitnessOptions
+export class CallRecorder extends SessionCalls {
+  readonly #options: CallRecorderOptions
 
-  constructor(options: WitnessOptions) {
-    super((call) => (call.declaration.gives === 'list' ? call.on(options.sessions) : this.#note(call)))
+  constructor(options: CallRecorderOptions) {
+    super((call) => (call.declaration.gives === 'list' ? call.on(options.sessions) : this.#record(call)))
     this.#options = options
   }
 
@@ -28,41 +28,41 @@ export class Witness extends SessionCalls {
     return this.#options.sessions.lifetimes()
   }
 
-  async #note(call: Call): Promise<unknown> {
+  async #record(call: Call): Promise<unknown> {
     const { name: kind, args } = call
     const { sessions, region, incarnation, now, isAlive, seen } = this.#options
-    const service: Service = {
+    const servedCall: ServedCall = {
       region,
       incarnation,
       kind,
       id: idIn(kind, args),
-      n: numberIn(kind, args),
+      n: stepNumberIn(kind, args),
       from: now(),
       until: undefined,
       outcome: 'pending',
       shown: undefined,
     }
-    seen(service)
+    seen(servedCall)
     try {
       const result = await call.on(sessions)
       if (!isAlive()) return result
-      service.until = now()
-      service.outcome = result === undefined || result === false ? 'absent' : 'ok'
+      servedCall.until = now()
+      servedCall.outcome = result === undefined || result === false ? 'absent' : 'ok'
       if (isSession(result)) {
-        service.shown = shownOf(result)
-        service.id ??= result.id
+        servedCall.shown = canonicalText(result)
+        servedCall.id ??= result.id
       }
       return result
     } catch (error) {
-      service.until = now()
-      service.outcome = 'failed'
+      servedCall.until = now()
+      servedCall.outcome = 'failed'
       // The write is stored in this region, although too few others have confirmed it.
       if (isSojournError(error, 'QUORUM_UNMET')) {
-        if (error.mayHaveApplied) service.outcome = 'ok'
+        if (error.mayHaveApplied) servedCall.outcome = 'ok'
         const session = error.session as Session<object> | undefined
         if (session) {
-          service.shown = shownOf(session)
-          service.id ??= session.id
+          servedCall.shown = canonicalText(session)
+          servedCall.id ??= session.id
         }
       }
       throw error
@@ -78,7 +78,7 @@ const idIn = (name: CallName, args: readonly unknown[]): string | undefined => {
   return CALLS[name].about === 'one' && CALLS[name].takes[0] === 'id' ? (args[0] as string) : undefined
 }
 
-const numberIn = (name: CallName, args: readonly unknown[]): number | undefined => {
+const stepNumberIn = (name: CallName, args: readonly unknown[]): number | undefined => {
   if (name === 'increment') return args[2] as number | undefined
   return name === 'create' || name === 'replace' ? stepIn(args[name === 'create' ? 0 : 1] as object) : undefined
 }

@@ -1,11 +1,11 @@
 /**
  * Checks that a `rekey` [CRYPT-4] or a change of peers [MEM-1] [MEM-2] holds for every shard once the call has
- * resolved. processes/chores.ts inspects the shards during the simulated run; this checker reports its findings.
+ * resolved. processes/admin-calls.ts inspects the shards during the simulated run; this checker reports its findings.
  */
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-export const chores: Checker = function* ({ chores: history }) {
+export const adminCalls: Checker = function* ({ adminCalls: history }) {
   for (const { place, shard, at } of history?.oldKeys ?? [])
     yield violation('CRYPT-4', `shard ${shard} in ${place} needs the old key at ${at.toFixed(0)} ms, after the rekey`)
   for (const { process, shard, isAdded, at } of history?.missedPeers ?? [])

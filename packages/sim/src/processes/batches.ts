@@ -4,26 +4,26 @@
  */
 import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
 import type { CallTarget } from '../world/calls.js'
-import type { Errand, ErrandReply, SessionData } from '../world/history.js'
+import type { Batch, BatchReply, SessionData } from '../world/history.js'
 import type { World } from '../world/world.js'
-import type { ErrandCall, ErrandStep } from './plan.js'
+import type { BatchCall, BatchStep } from './plan.js'
 
 /** The subject that several batches share, to test the limit of sessions per subject. */
-export const CROWD = 'crowd'
+export const SHARED_SUBJECT = 'crowd'
 
 /** Long enough that no session expires during a run. */
 const IDLE_MS = 60_000
 
-const idOf = ({ n }: ErrandStep, session: number): string => `errand-${n}-${session}`
+const idOf = ({ n }: BatchStep, session: number): string => `errand-${n}-${session}`
 
 /** Makes one call of a batch. An update writes the index of its call, as text. */
-const make = (
+const makeCall = (
   api: SessionApi,
-  step: ErrandStep,
-  call: ErrandCall,
-  at: number,
+  step: BatchStep,
+  call: BatchCall,
+  index: number,
 ): Promise<Session | boolean | undefined> => {
-  const subject = step.isCrowd ? CROWD : `errand ${step.n}`
+  const subject = step.isCrowd ? SHARED_SUBJECT : `errand ${step.n}`
   if (call.do === 'endSubject') return api.endSubject(subject).then(() => true)
   const id = idOf(step, call.session)
   switch (call.do) {
@@ -32,7 +32,7 @@ const make = (
     case 'login':
       return api.create({}, { id, idleTimeout: IDLE_MS, subject })
     case 'update':
-      return api.update(id, { [call.field]: `${at}` })
+      return api.update(id, { [call.field]: `${index}` })
     case 'increment':
       return api.increment(id, '/n')
     case 'elevate':
@@ -44,26 +44,26 @@ const make = (
   }
 }
 
-export class Errands {
+export class Batches {
   readonly #world: World
   /** The batches whose process lived until their last answer. */
-  readonly done: Errand[] = []
+  readonly done: Batch[] = []
 
   constructor(world: World) {
     this.#world = world
   }
 
-  async run(step: ErrandStep, { api, region }: CallTarget, isAlive: () => boolean): Promise<void> {
+  async run(step: BatchStep, { api, region }: CallTarget, isAlive: () => boolean): Promise<void> {
     const { time, trace } = this.#world
     const from = time.now
     const ids = step.calls.flatMap((call) =>
       call.do === 'create' || call.do === 'login' ? idOf(step, call.session) : [],
     )
-    const calls = step.calls.map((call, at) =>
+    const calls = step.calls.map((call, index) =>
       this.#reply(
-        make(api, step, call, at).then((made) => {
-          if (call.do === 'elevate') ids[call.session] = (made as Session).id
-          return made
+        makeCall(api, step, call, index).then((result) => {
+          if (call.do === 'elevate') ids[call.session] = (result as Session).id
+          return result
         }),
       ),
     )
@@ -74,13 +74,15 @@ export class Errands {
     trace.report(region, `errand ${step.n} → ${JSON.stringify(replies)}, then ${JSON.stringify(afterwards)}`)
   }
 
-  #reply(call: Promise<Session | boolean | undefined>): Promise<ErrandReply> {
+  #reply(call: Promise<Session | boolean | undefined>): Promise<BatchReply> {
     return call.then(
-      (made) => (typeof made === 'object' ? { data: made.data as SessionData } : { was: made === true }),
+      (result) => (typeof result === 'object' ? { data: result.data as SessionData } : { was: result === true }),
       (error: unknown) => {
         if (isSojournError(error, 'SESSION_NOT_FOUND') && !error.mayHaveApplied) return { was: false }
         if (isSojournError(error)) return { code: error.code }
-        this.#world.complaints.push(`a call of an errand failed with ${error instanceof Error ? error.stack : error}`)
+        this.#world.unexpectedErrors.push(
+          `a call of an errand failed with ${error instanceof Error ? error.stack : error}`,
+        )
         return { code: 'crash' }
       },
     )

@@ -1,7 +1,7 @@
 /** Converts a session to canonical text, so that checkers can compare a client's answer with the server's. */
 
 /** Sorts keys, so that equal sessions give equal text. */
-export const shownOf = ({ data, expiresAt }: { readonly data: object; readonly expiresAt: number }): string =>
+export const canonicalText = ({ data, expiresAt }: { readonly data: object; readonly expiresAt: number }): string =>
   `${expiresAt} ${JSON.stringify(sorted(data))}`
 
 const sorted = (value: unknown): unknown =>

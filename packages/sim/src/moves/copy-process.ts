@@ -12,11 +12,11 @@ import type { LocationPlan } from './plan.js'
 /** It needs its own port, because it shares the machine of the region's first process. */
 const PORT = 7_301
 
-export class Stranger extends RegionProcess {
+export class CopyProcess extends RegionProcess {
   #isDismissed = false
 
   constructor(site: Site, world: World, { shards, location, movedFrom }: LocationPlan) {
-    super(0, 'app', site.processes[0]!.place, world, site)
+    super(0, 'app', site.processes[0]!.hostMachine, world, site)
     // It has no sinks, unlike the processes that a copied database still lists.
     for (const code of ['STORE_MOVED', 'INVALID_OPTION', 'OPTIONS_DIFFER']) this.expected.add(code)
     const engineOf = (number: number) => ({

@@ -4,25 +4,27 @@
  */
 
 import { Prng } from '../machine/prng.js'
-import { MOMENTS } from '../moves/plan.js'
+import { MOVE_PHASES } from '../moves/plan.js'
 import type { Plan, Step } from '../world/plan.js'
-import type { ChoreKind, ProcessFaultStep } from './plan.js'
+import type { AdminCallKind, ProcessFaultStep } from './plan.js'
 
 /** The phases of a move in which shards are paused or change their owner. */
-const SWITCH = ['finish', 'mark', 'decide', 'depart', 'arrive', 'run'] as const
+const SWITCH_PHASES = ['finish', 'mark', 'decide', 'depart', 'arrive', 'run'] as const
 
 /** Leaves half of the plans unchanged, and also those without faults, whose calls must all succeed. */
-export const withChores = (plan: Plan): Plan => {
+export const withAdminCalls = (plan: Plan): Plan => {
   const random = new Prng(`chores ${plan.seed}`)
   const processes = plan.processes!
   if (random.chance(0.5) || !JSON.stringify(plan.steps).includes('"process-fault"')) return plan
   const rekeyed = random.chance(0.6) ? plan.regions.filter((region) => mayRekey(plan, region)) : []
   const steps = [
-    ...rekeyed.map((region) => drawChore(random, plan, region, 'rekey')),
+    ...rekeyed.map((region) => drawAdminCall(random, plan, region, 'rekey')),
     ...(['peer-change', 'listeners-throw'] as const).flatMap((kind) =>
-      Array.from({ length: random.pick([0, 2, 4]) }, () => drawChore(random, plan, random.pick(plan.regions), kind)),
+      Array.from({ length: random.pick([0, 2, 4]) }, () =>
+        drawAdminCall(random, plan, random.pick(plan.regions), kind),
+      ),
     ),
-    ...(random.chance(0.3) ? [drawChore(random, plan, random.pick(plan.regions), 'event-misspelt')] : []),
+    ...(random.chance(0.3) ? [drawAdminCall(random, plan, random.pick(plan.regions), 'event-misspelt')] : []),
     ...(processes.rollouts && random.chance(0.3) ? [drawStalledSwitch(random, plan.regions[0]!)] : []),
   ]
   return {
@@ -52,20 +54,25 @@ const drawStalledSwitch = (random: Prng, region: string): Step => {
 }
 
 /** Draws one call at a phase of a move, or near another fault. Listeners are registered before that moment. */
-const drawChore = (random: Prng, { processes, steps, endsAt }: Plan, region: string, fault: ChoreKind): Step => {
+const drawAdminCall = (
+  random: Prng,
+  { processes, steps, endsAt }: Plan,
+  region: string,
+  fault: AdminCallKind,
+): Step => {
   const { sites, leaseMs, rollouts } = processes!
-  const chore = (at: number): ProcessFaultStep => ({
+  const stepAt = (at: number): ProcessFaultStep => ({
     ...{ do: 'process-fault', at, fault, region, reset: false, ms: random.pick([20, 500, 3_000]) },
     process: random.int(0, sites[region]!.processes.length - 1),
   })
   const isListener = fault === 'listeners-throw' || fault === 'event-misspelt'
   if (rollouts) {
-    const moment = random.pick(isListener || random.chance(0.3) ? MOMENTS : SWITCH)
+    const moment = random.pick(isListener || random.chance(0.3) ? MOVE_PHASES : SWITCH_PHASES)
     const { at } = random.pick(rollouts[region]!.filter((rollout) => rollout.at > 0))
-    return { do: 'ambush', at, region, moment, skips: random.int(0, 1), steps: [chore(random.exponential(2))] }
+    return { do: 'ambush', at, region, moment, skips: random.int(0, 1), steps: [stepAt(random.exponential(2))] }
   }
   const faults = steps.filter((step) => step.do === 'process-fault' && step.region === region)
   const at = faults.length > 0 ? random.pick(faults).at : random.between(500, endsAt)
   const afterMs = isListener ? -100 : random.between(0, random.pick([20, 1.2 * leaseMs]))
-  return chore(Math.min(endsAt, Math.max(0, at + afterMs)))
+  return stepAt(Math.min(endsAt, Math.max(0, at + afterMs)))
 }

@@ -8,20 +8,20 @@ import type { SimulatedDatabase, SimulatedStatement } from './database.js'
 import { tablesOf } from './tables.js'
 
 /** The connection ended before the answer. The statement may have been executed, or may still be executed later. */
-export class LineLost extends Error {}
+export class ConnectionLost extends Error {}
 
 /** A statement that has been sent and not yet answered. */
-interface Asked {
+interface PendingStatement {
   readonly execute: () => void
-  readonly lost: (why: string) => void
+  readonly lost: (reason: string) => void
 }
 
 /** One connection. Statements and answers keep their order. */
 interface Session {
   readonly server: number
-  readonly underWay: Asked[]
+  readonly inTransit: PendingStatement[]
   readonly answers: (() => void)[]
-  readonly unanswered: Set<Asked>
+  readonly unanswered: Set<PendingStatement>
   isBroken: boolean
   /** True once a statement was dropped. All later ones are dropped, too. */
   isCut: boolean
@@ -30,7 +30,7 @@ interface Session {
 /** The longest time until a process notices that its connection was reset, milliseconds. */
 const RESET_MS = 30
 
-export class DatabaseLine {
+export class DatabaseClient {
   readonly #database: SimulatedDatabase
   readonly #host: Endpoint
   readonly #clock: Clock
@@ -55,17 +55,17 @@ export class DatabaseLine {
    * @param executed called by the server at the time of the execution
    * @throws ConnectionLost
    */
-  ask<T>(statement: SimulatedStatement<T>, executed?: (value: T) => void): Promise<T> {
+  query<T>(statement: SimulatedStatement<T>, executed?: (value: T) => void): Promise<T> {
     const session = this.#open()
     const inTables: SimulatedStatement<T> = (root, now) => statement(tablesOf(root, this.#split), now)
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(this.#timeoutMs, () => this.#break(session, 'no answer'))
       const done = (run: () => void) => {
-        if (!session.unanswered.delete(asked)) return
+        if (!session.unanswered.delete(pending)) return
         timer.cancel()
         run()
       }
-      const asked: Asked = {
+      const pending: PendingStatement = {
         execute: () =>
           this.#database.run(inTables, (value) => {
             executed?.(value)
@@ -75,18 +75,25 @@ export class DatabaseLine {
               if (!session.isBroken) this.#host.deliver(answer)
             })
           }),
-        lost: (why) => this.#host.deliver(() => done(() => reject(new LineLost(why)))),
+        lost: (reason) => this.#host.deliver(() => done(() => reject(new ConnectionLost(reason)))),
       }
-      session.underWay.push(asked)
-      session.unanswered.add(asked)
-      this.#travel('there', () => this.#arrive(session, session.underWay.shift()!))
+      session.inTransit.push(pending)
+      session.unanswered.add(pending)
+      this.#travel('there', () => this.#arrive(session, session.inTransit.shift()!))
     })
   }
 
   #open(): Session {
     if (this.#session && !this.#session.isBroken) return this.#session
     const { server } = this.#database
-    const session = { server, underWay: [], answers: [], unanswered: new Set<Asked>(), isBroken: false, isCut: false }
+    const session = {
+      server,
+      inTransit: [],
+      answers: [],
+      unanswered: new Set<PendingStatement>(),
+      isBroken: false,
+      isCut: false,
+    }
     this.#database.connected({
       machine: this.#host.machine,
       reset: () => this.#break(session, 'the connection was reset'),
@@ -101,22 +108,22 @@ export class DatabaseLine {
     else network.carry(name, this.#host.machine, arrive)
   }
 
-  #arrive(session: Session, asked: Asked): void {
+  #arrive(session: Session, pending: PendingStatement): void {
     // Frames that were sent before the connection broke may arrive long afterwards.
     session.isCut ||= session.isBroken && this.#database.random.chance(0.5)
     if (session.isCut) return
     if (this.#database.isDown || session.server !== this.#database.server) {
       session.isCut = true
       this.#travel('back', () => this.#break(session, 'the server is gone'))
-    } else asked.execute()
+    } else pending.execute()
   }
 
-  #break(session: Session, why: string): void {
+  #break(session: Session, reason: string): void {
     if (session.isBroken) return
     session.isBroken = true
     const { time, random } = this.#database
     time.schedule(random.between(0, RESET_MS), () => {
-      for (const asked of [...session.unanswered]) asked.lost(why)
+      for (const pending of [...session.unanswered]) pending.lost(reason)
     })
   }
 }

@@ -1,12 +1,12 @@
 /**
  * Makes administrative calls on a running simulated region: rekeys, changes of peers, and registering listeners that
- * throw. It then inspects the shards, and records those that contradict a resolved call for checkers/chores.ts.
+ * throw. It then inspects the shards, and records those that contradict a resolved call for checkers/admin-calls.ts.
  */
 import { isSojournError } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 import { firstKeyOf } from '@sojourn/wire'
 import { ListenerError } from '../machine/host.js'
-import type { ChoresHistory } from '../world/history.js'
+import type { AdminHistory } from '../world/history.js'
 import type { World } from '../world/world.js'
 import type { Location } from './location.js'
 import type { RegionProcess } from './region-process.js'
@@ -36,15 +36,15 @@ export const EVENTS = [
   'ended',
   'expired',
 ] as const
-const LOOK_MS = 50
-const REPEAT_MS = 500
+const POLL_MS = 50
+const RETRY_MS = 500
 
 /** The parts of `Site` that are needed here. */
-interface ChoreSite {
+interface AdminSite {
   readonly name: string
   readonly processes: readonly RegionProcess[]
   readonly locations: readonly Location[]
-  readonly homes: readonly string[]
+  readonly usedPlaces: readonly string[]
 }
 
 interface PeerChange {
@@ -54,18 +54,18 @@ interface PeerChange {
   readonly seen: WeakSet<object>
 }
 
-export class Chores {
-  readonly #site: ChoreSite
+export class AdminCalls {
+  readonly #site: AdminSite
   readonly #world: World
   #rekey: keyof typeof RINGS = 'before'
   #rekeyFailure = 'it has no answer'
   /** The last change of peers in each process. It is forgotten when the process ends. */
   readonly #peerChanges = new WeakMap<Region, PeerChange>()
   #isWatchingPeers = false
-  readonly oldKeys: ChoresHistory['oldKeys'][number][] = []
-  readonly missedPeers: ChoresHistory['missedPeers'][number][] = []
+  readonly oldKeys: AdminHistory['oldKeys'][number][] = []
+  readonly missedPeers: AdminHistory['missedPeers'][number][] = []
 
-  constructor(site: ChoreSite, world: World) {
+  constructor(site: AdminSite, world: World) {
     this.#site = site
     this.#world = world
   }
@@ -85,16 +85,16 @@ export class Chores {
     if (this.#rekey !== 'before') return
     this.#rekey = 'during'
     const round = () => Promise.all(this.#site.processes.map((process) => this.#rekeyAt(process)))
-    while ((await round()).includes(false)) await this.#world.time.pass(REPEAT_MS)
+    while ((await round()).includes(false)) await this.#world.time.pass(RETRY_MS)
     this.#rekey = 'after'
     this.#world.trace.report(this.#site.name, '=== the rekey has resolved, and the old key is destroyed')
-    this.lookAtKeys()
+    this.inspectKeys()
   }
 
   /** Returns false if the call fails, or the process ends before its answer. */
   async #rekeyAt(process: RegionProcess): Promise<boolean> {
     const { time } = this.#world
-    while (!process.opened) await time.pass(LOOK_MS)
+    while (!process.opened) await time.pass(POLL_MS)
     const { running, opened } = process
     let isDone: boolean | undefined
     running!.deliver(async () => {
@@ -105,9 +105,9 @@ export class Chores {
   }
 
   /** Records the shards that still need the destroyed key. */
-  lookAtKeys(): void {
+  inspectKeys(): void {
     if (this.#rekey !== 'after') return
-    const place = this.#site.homes.at(-1)!
+    const place = this.#site.usedPlaces.at(-1)!
     const rowsOfShards = this.#site.locations.find((each) => each.has(place))!.valuesIn(place)
     for (const [shard, rows] of rowsOfShards.entries())
       if (rows.some((row) => Buffer.from(row).includes(OLD_KEY)))
@@ -133,12 +133,12 @@ export class Chores {
     const { time } = this.#world
     this.#isWatchingPeers = true
     while (this.missedPeers.length === 0) {
-      await time.pass(LOOK_MS)
-      for (const process of this.#site.processes) this.#lookAtPeers(process)
+      await time.pass(POLL_MS)
+      for (const process of this.#site.processes) this.#inspectPeers(process)
     }
   }
 
-  #lookAtPeers({ name: process, opened }: RegionProcess): void {
+  #inspectPeers({ name: process, opened }: RegionProcess): void {
     const change = opened && this.#peerChanges.get(opened)
     if (!change?.isDone) return
     const { isAdded, seen } = change
@@ -168,7 +168,7 @@ export class Chores {
       process.report(`${name} → ok`)
       return true
     } catch (error) {
-      if (!isSojournError(error)) this.#world.complaints.push(`${name} failed with ${(error as Error).stack}`)
+      if (!isSojournError(error)) this.#world.unexpectedErrors.push(`${name} failed with ${(error as Error).stack}`)
       if (name === 'rekey') this.#rekeyFailure = String(error)
       process.report(`${name} → ${error}`)
       return false

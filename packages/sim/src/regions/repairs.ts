@@ -13,7 +13,7 @@ interface Restartable {
   start(): void
 }
 
-export class Remedies {
+export class Repairs {
   readonly #time: WorldTime
   /** Pending repairs. */
   readonly #active = new Map<Timer, () => void>()
