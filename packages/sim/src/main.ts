@@ -128,7 +128,8 @@ const main = async (): Promise<number> => {
   return 1
 }
 
-interface Batch {
+/** A range of seeds, and how to run it. */
+interface SeedRange {
   readonly from: number
   readonly seeds: number
   readonly jobs: number
@@ -138,7 +139,7 @@ interface Batch {
 
 /** Runs worlds on several threads, and returns the seeds that failed. */
 const runAll = async (
-  { from, seeds, jobs, kind, keepGoing }: Batch,
+  { from, seeds, jobs, kind, keepGoing }: SeedRange,
   totals: Totals,
   progress: () => void,
 ): Promise<number[]> => {

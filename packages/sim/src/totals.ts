@@ -8,7 +8,7 @@ export interface Totals {
   frames: number
   faults: { [fault: string]: number }
   /** Counts of notable events, by description. */
-  clients: { [what: string]: number }
+  clients: { [label: string]: number }
   maxRounds: number
 }
 
@@ -29,7 +29,7 @@ export const addTotals = (sum: Totals, { totals }: Pick<RunResult, 'totals'>): v
   sum.frames += totals.frames
   sum.maxRounds = Math.max(sum.maxRounds, totals.rounds)
   for (const [fault, count] of Object.entries(totals.faults)) sum.faults[fault] = (sum.faults[fault] ?? 0) + count
-  for (const [what, count] of Object.entries(totals.clients)) sum.clients[what] = (sum.clients[what] ?? 0) + count
+  for (const [label, count] of Object.entries(totals.clients)) sum.clients[label] = (sum.clients[label] ?? 0) + count
 }
 
 const thousands = (value: number): string => Math.round(value).toLocaleString('en-US')
@@ -48,7 +48,7 @@ export const showTotals = (sum: Totals, wallMs: number): string =>
     `| seeds | ${thousands(sum.seeds)} |`,
     `| simulated hours | ${thousands(sum.simulatedMs / 3_600_000)} |`,
     `| operations of clients | ${thousands(sum.operations)} |`,
-    ...Object.entries(sum.clients).map(([what, count]) => `| – ${what} | ${thousands(count)} |`),
+    ...Object.entries(sum.clients).map(([label, count]) => `| – ${label} | ${thousands(count)} |`),
     `| frames | ${thousands(sum.frames)} |`,
     `| faults | ${thousands(Object.values(sum.faults).reduce((all, count) => all + count, 0))} |`,
     ...Object.entries(sum.faults)

@@ -30,6 +30,7 @@ const fault = (at: number, region: string, kind: FaultStep['fault'], ms: number,
   ...more,
 })
 
+/** Cuts a region off from all others for 15 seconds. */
 const isolate = ({ regions }: Plan, region: string): Step =>
   fault(2_000, region, 'partition', 15_000, { ways: waysBetween([region], regions), reset: true })
 

@@ -22,6 +22,9 @@ export const accounts: Checker = function* (history) {
   }
 }
 
+/**
+ * Checks one answered call: a missing session needs an explanation, and a returned one must be current and not cut off.
+ */
 const wrongAnswers = function* (
   history: History,
   call: AccountCall,

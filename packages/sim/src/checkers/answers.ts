@@ -54,6 +54,7 @@ export const answers: Checker = function* ({ operations, clients }) {
 const lookupKey = (region: string, incarnation: number, id: string | undefined): string =>
   `${region} ${incarnation} ${id}`
 
+/** Returns true if a replica call matches a client call in kind, time and step number. */
 const isAnswerTo = ({ kind, n, until }: ServedCall, op: Operation): boolean =>
   REPLICA_CALLS[op.kind]!.includes(kind) &&
   until !== undefined &&

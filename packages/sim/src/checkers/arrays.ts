@@ -11,6 +11,7 @@ import { type ObservedData, viewsOf } from './views.js'
 /** The maximum age of near-cache data, milliseconds. */
 const STALE_MS = 4_000
 
+/** An observed array, with the edits that it must (`kept`) and may (`possible`) include. */
 interface ArrayView extends Pick<ObservedData, 'kept' | 'possible'> {
   readonly list: readonly ListElement[]
 }
@@ -43,7 +44,7 @@ const alwaysMerges = (history: History, session: SessionName): boolean => {
     whole.need === whole.members &&
     whole.returnedAt! + STALE_MS < (edit.array!.base ?? edit).invokedAt &&
     history.losses.length === 0
-  const [merged, whole] = [true, false].map((is) => edits.filter((op) => isInNewFormat(history, op) === is))
+  const [merged, whole] = [true, false].map((isNew) => edits.filter((op) => isInNewFormat(history, op) === isNew))
   return whole!.length === 0 || (merged!.length > 0 && whole!.every((w) => merged!.every((op) => isEverywhere(w, op))))
 }
 
@@ -53,7 +54,8 @@ const attemptsOf = (op: Operation): readonly ArrayEffect[] => {
   return isApplied(op) ? attempts.slice(-1) : attempts
 }
 
-const madeBy = (op: Operation, edit: string, id: string): boolean =>
+/** Returns true if a call changed the element `id` with the given kind of edit. */
+const hasEdited = (op: Operation, edit: string, id: string): boolean =>
   op.array?.edit === edit && attemptsOf(op).some(({ changed }) => changed?.id === id)
 
 /** True if another write may have replaced the element as one value. */
@@ -68,10 +70,10 @@ const inventedElements = function* ({ list, possible }: ArrayView): Iterable<Vio
   for (const [at, { id, note, count }] of list.entries()) {
     if (list.findIndex((each) => each.id === id) < at) yield violation('LIST-3', `${id} appears twice`)
     if (!inserted.has(id)) yield violation('LIST-1', `nobody inserted ${id}`)
-    if (note !== undefined && !possible.some((op) => note === `m${op.n}` && madeBy(op, 'note', id)))
+    if (note !== undefined && !possible.some((op) => note === `m${op.n}` && hasEdited(op, 'note', id)))
       yield violation('LIST-3', `nobody gave ${id} the note ${note}`)
-    const most = possible.filter((op) => madeBy(op, 'count', id)).length
-    if (!(count <= most)) yield violation('LIST-3', `${id} has the count ${count} after ${most} increments`)
+    const maxCount = possible.filter((op) => hasEdited(op, 'count', id)).length
+    if (!(count <= maxCount)) yield violation('LIST-3', `${id} has the count ${count} after ${maxCount} increments`)
   }
 }
 
@@ -83,6 +85,7 @@ const hadItsBase = (history: History, op: Operation): boolean => {
   return !isLostBetween(history, base, op)
 }
 
+/** Reports lost insertions, removed elements that are back, and lost changes of fields. */
 const mergeFaults = function* (history: History, view: ArrayView): Iterable<Violation> {
   const { list, kept, possible } = view
   const shown = new Map(list.map((element) => [element.id, element]))
@@ -94,17 +97,18 @@ const mergeFaults = function* (history: History, view: ArrayView): Iterable<Viol
     for (const id of attemptsOf(op)[0]!.inserted)
       if (!shown.has(id) && !removed.has(id)) yield violation('LIST-1', `${id} is missing, which nobody removed`)
   for (const op of withBase) {
-    const { removed: gone, changed } = attemptsOf(op)[0]!
-    for (const id of gone) if (shown.has(id)) yield violation('LIST-2', `${id} is back, which step ${op.n} removed`)
-    const now = changed && shown.get(changed.id)
-    if (now && op.array!.edit === 'note' && now.note === changed.note && !isRewritten(view, now.id, op))
-      yield violation('LIST-3', `${now.id} lacks the note of step ${op.n}`)
+    const { removed: removedIds, changed } = attemptsOf(op)[0]!
+    for (const id of removedIds)
+      if (shown.has(id)) yield violation('LIST-2', `${id} is back, which step ${op.n} removed`)
+    const current = changed && shown.get(changed.id)
+    if (current && op.array!.edit === 'note' && current.note === changed.note && !isRewritten(view, current.id, op))
+      yield violation('LIST-3', `${current.id} lacks the note of step ${op.n}`)
   }
   for (const { id, count } of list) {
     // A draft assigns the number, which may replace concurrent increments.
-    if (possible.some((op) => madeBy(op, 'count', id) && !op.array!.base) || isRewritten(view, id)) continue
-    const least = withBase.filter((op) => madeBy(op, 'count', id)).length
-    if (count < least) yield violation('LIST-3', `${id} has the count ${count} after ${least} increments`)
+    if (possible.some((op) => hasEdited(op, 'count', id) && !op.array!.base) || isRewritten(view, id)) continue
+    const minCount = withBase.filter((op) => hasEdited(op, 'count', id)).length
+    if (count < minCount) yield violation('LIST-3', `${id} has the count ${count} after ${minCount} increments`)
   }
   if (!possible.some(({ array }) => array?.edit === 'sort' || array?.edit === 'reverse')) yield* orderFaults(view)
 }

@@ -48,6 +48,7 @@ const applyCall = (model: Model, call: BatchCall, at: number): [Model, BatchRepl
   }
 }
 
+/** Returns the answer that a read of the session would get from the model. */
 const shownIn = (model: Model, session: number): BatchReply => (model[session] ? { data: model[session].data } : ABSENT)
 
 /** Describes the first answer that no sequential caller would get. */
@@ -61,10 +62,10 @@ const firstMismatch = (batch: Batch, options: OptionsHistory, mayRepeat: boolean
     const model = steps.at(-1)?.[0] ?? []
     steps.push(hasTooMany && 'code' in replies[at]! ? [model, replies[at]] : applyCall(model, call, at))
   }
-  const differs = (what: string, reply: BatchReply, allowed: readonly BatchReply[]) =>
+  const differs = (description: string, reply: BatchReply, allowed: readonly BatchReply[]) =>
     allowed.some((each) => isDeepStrictEqual(each, reply))
       ? []
-      : `${what} came to ${JSON.stringify(reply)}, not ${JSON.stringify(allowed[0])}`
+      : `${description} came to ${JSON.stringify(reply)}, not ${JSON.stringify(allowed[0])}`
   const callMismatches = step.calls.flatMap((call, at) => {
     const [, expected] = steps[at]!
     if (call.do === 'endSubject') return []
@@ -102,11 +103,11 @@ export const callOrder: Checker = function* (history) {
     const { step, from, until } = batch
     if (step.isCrowd || !isCheckable(history, batch)) continue
     const hasNewOwner = history.openings!.some(({ region, at }) => region === step.region && at > from && at <= until)
-    const what = firstMismatch(batch, history.options!, hasNewOwner)
-    if (what)
+    const description = firstMismatch(batch, history.options!, hasNewOwner)
+    if (description)
       yield violation(
         'NET-16',
-        `errand ${step.n} at process ${step.process} of ${step.region} at ${from.toFixed(0)} ms: ${what}`,
+        `errand ${step.n} at process ${step.process} of ${step.region} at ${from.toFixed(0)} ms: ${description}`,
       )
   }
 }

@@ -10,15 +10,15 @@ const LATE_MS = 20
 
 export const clientsServed: Checker = function* ({ operations, clients }) {
   if (clients === undefined) return
-  for (const what of clients.protocolErrors) yield violation('WIRE-4', `a connection was ended: ${what}`)
+  for (const description of clients.protocolErrors) yield violation('WIRE-4', `a connection was ended: ${description}`)
   for (const op of operations) {
     if (op.app === undefined || op.dueAt === undefined) continue
-    const what = `${op.kind} of ${op.app} at ${op.invokedAt.toFixed(0)} ms`
-    if (op.outcome === 'pending') yield violation('NET-2', `${what} came to nothing`)
+    const description = `${op.kind} of ${op.app} at ${op.invokedAt.toFixed(0)} ms`
+    if (op.outcome === 'pending') yield violation('NET-2', `${description} came to nothing`)
     else if (op.returnedAt! > op.dueAt + LATE_MS)
       yield violation(
         'NET-2',
-        `${what} took until ${op.returnedAt!.toFixed(0)} ms, and was due at ${op.dueAt.toFixed(0)} ms`,
+        `${description} took until ${op.returnedAt!.toFixed(0)} ms, and was due at ${op.dueAt.toFixed(0)} ms`,
       )
   }
   for (const { app, region, nearest, inFlight } of clients.settled) {
@@ -27,6 +27,6 @@ export const clientsServed: Checker = function* ({ operations, clients }) {
     if (inFlight > 0) yield violation('NET-2', `${inFlight} calls of ${app} wait though all is well`)
   }
   for (const { region, left } of clients.left)
-    for (const [what, value] of Object.entries(left))
-      if (value > 0) yield violation('BUDGET-1', `${region} keeps ${value} ${what} for clients that are gone`)
+    for (const [description, value] of Object.entries(left))
+      if (value > 0) yield violation('BUDGET-1', `${region} keeps ${value} ${description} for clients that are gone`)
 }

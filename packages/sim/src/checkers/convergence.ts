@@ -8,7 +8,7 @@ import type { Checker } from '../world/history.js'
 import { showData } from '../world/users.js'
 
 export const convergence: Checker = function* ({ settled, unsettled, operations, unexpectedErrors }) {
-  for (const what of unexpectedErrors) yield violation('CONV-5', `unexpected: ${what}`)
+  for (const description of unexpectedErrors) yield violation('CONV-5', `unexpected: ${description}`)
   if (unsettled !== undefined) yield violation('CONV-5', `the healed regions do not agree: ${unsettled}`)
   const [first, ...others] = settled ?? []
   if (first === undefined) return

@@ -54,14 +54,14 @@ const expiredEarly: Checker = function* (history) {
           (isSeenLocally(history, observer, other) || (op.kind === 'get' && isSeenByQuorum(history, observer, other))),
       )
       // Of two renewals, the later timestamp sets the deadline, and a clock that is behind gives an earlier timestamp.
-      const least = Math.min(...known.map(({ seen }) => seen!.expiresAt))
-      const last = known.reduce((max, { seen }) => Math.max(max, seen!.expiresAt), 0)
+      const earliestKnown = Math.min(...known.map(({ seen }) => seen!.expiresAt))
+      const latestKnown = known.reduce((max, { seen }) => Math.max(max, seen!.expiresAt), 0)
       const others = log.all.filter(
         (other) => other.seen && other.invokedAt <= op.returnedAt! && !known.includes(other),
       )
-      const floor = Math.min(last, ...others.map(({ seen }) => seen!.expiresAt))
+      const lowerBound = Math.min(latestKnown, ...others.map(({ seen }) => seen!.expiresAt))
       // Of two creations under one id, the stricter limit applies, which a region may not have received yet.
-      const deadline = session.ownId ? floor : Math.max(least, floor)
+      const deadline = session.ownId ? lowerBound : Math.max(earliestKnown, lowerBound)
       if (known.length > 0 && op.wallHigh < deadline - 2 * maxClockErrorMs)
         yield violation(
           'EXP-1',

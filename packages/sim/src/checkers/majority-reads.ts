@@ -10,7 +10,7 @@ export const majorityReads: Checker = function* (history) {
     const { op } = answer
     // Local reads are checked, too: they overlap with a write that all regions hold.
     if (op.kind !== 'get') continue
-    for (const what of missingWrites(history, answer, isSeenByQuorum))
-      yield violation('QUO-3', `read at ${op.level} in ${op.region} at ${op.invokedAt.toFixed(0)} ms: ${what}`)
+    for (const description of missingWrites(history, answer, isSeenByQuorum))
+      yield violation('QUO-3', `read at ${op.level} in ${op.region} at ${op.invokedAt.toFixed(0)} ms: ${description}`)
   }
 }

@@ -84,5 +84,6 @@ const disturbances = function* ({ operations, options }: History, { accountCalls
     yield violation('MOVE-7', `${linkPause.what}, had no link for ${linkPause.ms} ms`)
 }
 
+/** Returns the error code or outcome of a failed call; undefined if it succeeded. */
 const failureOf = ({ outcome, code }: Operation): string | undefined =>
   outcome === 'ok' || outcome === 'absent' ? undefined : (code ?? outcome)

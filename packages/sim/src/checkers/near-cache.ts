@@ -41,6 +41,7 @@ export const nearCache: Checker = function* (history) {
   }
 }
 
+/** Indexes the times of commits by region, process and session key. */
 const commitsByKey = (commits: readonly CommitsSeen[]): Map<string, number[]> => {
   const byKey = new Map<string, number[]>()
   for (const { at, region, incarnation, keys } of commits)

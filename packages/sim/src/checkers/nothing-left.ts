@@ -12,7 +12,7 @@ export const nothingLeft: Checker = function* ({ afterwards }) {
       ...status,
       'rows of records': diskRows?.r ?? 0,
     }
-    for (const [what, count] of Object.entries(left))
-      if (count > 0) yield violation('EXP-4', `${region} is left with ${count} ${what}`)
+    for (const [label, count] of Object.entries(left))
+      if (count > 0) yield violation('EXP-4', `${region} is left with ${count} ${label}`)
   }
 }

@@ -15,6 +15,7 @@ export const objects: Checker = function* (history) {
     for (const [name, { data }] of sessions) yield* faultsIn(data, `in ${region}, at the end, ${name}`)
 }
 
+/** Reports a field of `user` that belongs to another user. `seen` is set by an edit, all others by an assignment. */
 const faultsIn = function* ({ user }: SessionData, where: string): Iterable<Violation> {
   const foreignField = Object.entries(user ?? {}).find(([, value]) => value !== user!.name)
   if (foreignField === undefined) return

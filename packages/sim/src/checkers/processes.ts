@@ -74,11 +74,11 @@ const olderAnswers = function* (history: History, session: SessionName, answers:
         !isLostBetween(history, other, op),
     )
     for (const answer of before) {
-      const what = op.seen ? lacking(log, answer, op, op.seen) : missing(history, log, answer, op)
-      if (what === undefined) continue
+      const description = op.seen ? lacking(log, answer, op, op.seen) : missing(history, log, answer, op)
+      if (description === undefined) continue
       yield violation(
         'PROC-1',
-        `${op.kind} by ${op.client} at process ${op.process} of ${op.region} at ${op.invokedAt.toFixed(0)} ms: ${what}, which process ${answer.op.process} had shown at ${answer.op.returnedAt!.toFixed(0)} ms`,
+        `${op.kind} by ${op.client} at process ${op.process} of ${op.region} at ${op.invokedAt.toFixed(0)} ms: ${description}, which process ${answer.op.process} had shown at ${answer.op.returnedAt!.toFixed(0)} ms`,
       )
       break
     }

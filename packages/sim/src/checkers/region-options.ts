@@ -16,6 +16,7 @@ export const regionOptions: Checker = function* (history) {
   yield* restoredEnds(history)
 }
 
+/** After the regions have settled, the shared subject must not have more sessions than `maxPerSubject`. */
 const exceededLimits = function* ({ options, unsettled }: History) {
   const { maxPerSubject = Number.POSITIVE_INFINITY, sharedSubject } = options!
   for (const [region, { length }] of Object.entries(unsettled ? {} : sharedSubject))

@@ -47,4 +47,5 @@ export const resurrection: Checker = function* (history) {
   }
 }
 
+/** Returns true if the call found an existing, live session. */
 const showsLive = (op: Operation): boolean => op.seen !== undefined && isApplied(op) && op.kind !== 'create'

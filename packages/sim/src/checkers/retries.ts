@@ -40,19 +40,20 @@ const describeCall = (op: Operation): string =>
 const describeServed = (servedCalls: readonly ServedCall[]): string =>
   servedCalls.map(({ region, incarnation, from }) => `${region} (${incarnation}) at ${from.toFixed(0)} ms`).join(', ')
 
+/** A write must reach a replica at most once, and the client's outcome must match the replica's. */
 const faultsOf = function* (op: Operation, servedCalls: readonly ServedCall[]) {
-  const done = servedCalls.filter(({ outcome }) => outcome === 'ok')
+  const applied = servedCalls.filter(({ outcome }) => outcome === 'ok')
   if (servedCalls.length > 1)
     yield violation('NET-3', `${describeCall(op)} was carried out again: ${describeServed(servedCalls)}`)
   if (op.outcome === 'refused' || op.outcome === 'absent') {
-    if (done.length > 0)
+    if (applied.length > 0)
       yield violation(
         'NET-2',
-        `${describeCall(op)} came to ${op.code ?? op.outcome}, and was done: ${describeServed(done)}`,
+        `${describeCall(op)} came to ${op.code ?? op.outcome}, and was done: ${describeServed(applied)}`,
       )
   } else if (
     isApplied(op) &&
-    !done.some(({ region, incarnation }) => region === op.region && incarnation === op.incarnation)
+    !applied.some(({ region, incarnation }) => region === op.region && incarnation === op.incarnation)
   )
     yield violation('NET-2', `${describeCall(op)} came to ${op.outcome} in ${op.region}, which did not do it`)
 }
@@ -61,27 +62,28 @@ const faultsOf = function* (op: Operation, servedCalls: readonly ServedCall[]) {
 const faultsOfEnd = function* (op: Operation, operations: readonly Operation[], servedCalls: readonly ServedCall[]) {
   if (op.outcome !== 'refused') return
   const isOnly = operations.every((other) => other === op || other.kind !== 'end' || other.session !== op.session)
-  const done = servedCalls.filter(({ kind, id, outcome }) => kind === 'end' && id === op.usedId && outcome === 'ok')
-  if (isOnly && done.length > 0)
-    yield violation('NET-2', `${describeCall(op)} came to ${op.code}, and was done: ${describeServed(done)}`)
+  const applied = servedCalls.filter(({ kind, id, outcome }) => kind === 'end' && id === op.usedId && outcome === 'ok')
+  if (isOnly && applied.length > 0)
+    yield violation('NET-2', `${describeCall(op)} came to ${op.code}, and was done: ${describeServed(applied)}`)
 }
 
 /** A server with a large enough reply cache keeps its answers, so a client that reconnects must get them. */
-const forgottenAnswer = function* ({ clients }: History, op: Operation, done: ServedCall | undefined) {
-  if (op.code !== 'CONNECTION_LOST' || done === undefined || !clients!.withFullReplyCache.includes(done.region)) return
+const forgottenAnswer = function* ({ clients }: History, op: Operation, applied: ServedCall | undefined) {
+  if (op.code !== 'CONNECTION_LOST' || applied === undefined || !clients!.withFullReplyCache.includes(applied.region))
+    return
   const hasReconnected = clients!.connections.some(
     ({ app, region, incarnation, from, until }) =>
       app === op.app &&
-      region === done.region &&
-      incarnation === done.incarnation &&
-      from > done.from &&
+      region === applied.region &&
+      incarnation === applied.incarnation &&
+      from > applied.from &&
       from <= op.returnedAt! &&
       (until ?? Number.POSITIVE_INFINITY) > op.returnedAt!,
   )
   if (hasReconnected)
     yield violation(
       'NET-3',
-      `${describeCall(op)} was done: ${describeServed([done])}, which had forgotten it when it was asked again`,
+      `${describeCall(op)} was done: ${describeServed([applied])}, which had forgotten it when it was asked again`,
     )
 }
 
@@ -95,29 +97,29 @@ const neverSent = function* ({ clients }: History, op: Operation) {
 }
 
 /** A call that was applied must not time out if its client has been connected to that server since. */
-const neverAnswered = function* ({ clients, faultWindows }: History, op: Operation, done: ServedCall | undefined) {
-  if (op.code !== 'TIMEOUT' || done?.until === undefined) return
+const neverAnswered = function* ({ clients, faultWindows }: History, op: Operation, applied: ServedCall | undefined) {
+  if (op.code !== 'TIMEOUT' || applied?.until === undefined) return
   const until = op.returnedAt!
   const connection = clients!.connections.find(
     (each) =>
       each.app === op.app &&
-      each.region === done.region &&
-      each.incarnation === done.incarnation &&
+      each.region === applied.region &&
+      each.incarnation === applied.incarnation &&
       (each.until ?? until) >= until &&
-      Math.max(each.from, done.until!) + MAX_ANSWER_MS < until,
+      Math.max(each.from, applied.until!) + MAX_ANSWER_MS < until,
   )
   if (connection === undefined) return
   const overlaps = (fault: { readonly from: number; readonly until: number }) =>
-    fault.from <= until && fault.until + RECOVERY_MS >= Math.max(connection.from, done.until!)
+    fault.from <= until && fault.until + RECOVERY_MS >= Math.max(connection.from, applied.until!)
   if (
     clients!.faultWindows.some(
-      (faultWindow) => (faultWindow.app === op.app || faultWindow.region === done.region) && overlaps(faultWindow),
+      (faultWindow) => (faultWindow.app === op.app || faultWindow.region === applied.region) && overlaps(faultWindow),
     )
   )
     return
-  if (faultWindows.some((faultWindow) => faultWindow.region === done.region && overlaps(faultWindow))) return
+  if (faultWindows.some((faultWindow) => faultWindow.region === applied.region && overlaps(faultWindow))) return
   yield violation(
     'NET-3',
-    `${describeCall(op)} was done: ${describeServed([done])}; its client was connected there, and never answered`,
+    `${describeCall(op)} was done: ${describeServed([applied])}; its client was connected there, and never answered`,
   )
 }

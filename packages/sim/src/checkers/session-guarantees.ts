@@ -15,8 +15,8 @@ import type { Checker, Operation } from '../world/history.js'
 export const sessionGuarantees: Checker = function* (history) {
   for (const answer of answersWithData(history)) {
     const { kind, client, region, invokedAt } = answer.op
-    for (const what of missingWrites(history, answer, isSeenLocally))
-      yield violation('GUAR-1', `${kind} by ${client} in ${region} at ${invokedAt.toFixed(0)} ms: ${what}`)
+    for (const description of missingWrites(history, answer, isSeenLocally))
+      yield violation('GUAR-1', `${kind} by ${client} in ${region} at ${invokedAt.toFixed(0)} ms: ${description}`)
   }
   yield* nonMonotonicReads(history)
 }

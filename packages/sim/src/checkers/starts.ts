@@ -20,10 +20,13 @@ export const starts: Checker = function* (history) {
     if (op.kind === 'create' || op.isCached || (op.seen === undefined && op.outcome !== 'absent')) continue
     const start = startBefore(history, op)
     if (op.invokedAt > start + STARTUP_WINDOW_MS || !hasNoOtherFaults(history, op, start)) continue
-    const what = missedBy(history, op, start)
-    if (what) {
+    const description = missedBy(history, op, start)
+    if (description) {
       const since = `${(op.invokedAt - start).toFixed(0)} ms after its start`
-      yield violation('CATCH-4', `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms, ${since}: ${what}`)
+      yield violation(
+        'CATCH-4',
+        `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms, ${since}: ${description}`,
+      )
     }
   }
 }
@@ -43,6 +46,7 @@ const hasNoOtherFaults = ({ faultWindows }: History, op: Operation, start: numbe
       from > op.returnedAt! || until + RECOVERY_MS < start || (region === op.region && isStop && from <= start),
   )
 
+/** Describes an earlier write or end of another region that the call's answer does not reflect, if any. */
 const missedBy = (history: History, op: Operation, start: number): string | undefined => {
   const isEarlier = (other: Operation) =>
     other.region !== op.region && isApplied(other) && other.returnedAt! < start && mustRemain(history, other)
@@ -60,6 +64,6 @@ const missedBy = (history: History, op: Operation, start: number): string | unde
   const end = log.endsKept(start, op.usedId).find(isEarlier)
   if (end && isApplied(op)) return `${op.session.name} shows, which ${end.kind} had ended in ${end.region}`
   if (op.kind === 'rotate') return undefined
-  const [lack] = missingWrites(history, { op, seen: op.seen }, (_history, _observer, write) => isEarlier(write))
-  return lack
+  const [firstMissing] = missingWrites(history, { op, seen: op.seen }, (_history, _observer, write) => isEarlier(write))
+  return firstMissing
 }

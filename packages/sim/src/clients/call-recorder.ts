@@ -73,11 +73,13 @@ export class CallRecorder extends SessionCalls {
 const isSession = (value: unknown): value is Session<object> =>
   typeof value === 'object' && value !== null && 'expiresAt' in value
 
+/** Returns the session id among a call's arguments, if it has one. */
 const idIn = (name: CallName, args: readonly unknown[]): string | undefined => {
   if (name === 'create') return (args[1] as CreateOptions | undefined)?.id
   return CALLS[name].about === 'one' && CALLS[name].takes[0] === 'id' ? (args[0] as string) : undefined
 }
 
+/** Returns the number of the plan's step that made a write. An increment carries it as its amount. */
 const stepNumberIn = (name: CallName, args: readonly unknown[]): number | undefined => {
   if (name === 'increment') return args[2] as number | undefined
   return name === 'create' || name === 'replace' ? stepIn(args[name === 'create' ? 0 : 1] as object) : undefined

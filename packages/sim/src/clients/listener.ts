@@ -29,7 +29,7 @@ export interface RegionListenerOptions {
   readonly sendHook: SendHook
   readonly served: (servedCall: ServedCall) => void
   readonly opened: () => void
-  readonly reportError: (what: string) => void
+  readonly reportError: (message: string) => void
 }
 
 export const CLIENT_PORT = 7_200
@@ -104,7 +104,7 @@ export class RegionListener {
   }
 
   /** The memory that the server uses for clients, with its limits. */
-  get kept(): { readonly [what: string]: readonly [value: number, bound: number] } | undefined {
+  get kept(): { readonly [message: string]: readonly [value: number, bound: number] } | undefined {
     const status = this.status
     if (status === undefined) return undefined
     const { kept, connections, unauthenticated, remembered, watched } = status

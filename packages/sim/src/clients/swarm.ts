@@ -170,6 +170,7 @@ const drawFaults = (random: Prng, { regions, endsAt }: Plan, apps: ClientsPlan['
   return out
 }
 
+/** Draws the `amount` of a fault: bytes per millisecond, a delay, a probability, or a number of answers. */
 const amountOf = (random: Prng, fault: ClientFaultKind): number => {
   switch (fault) {
     case 'app-slow':

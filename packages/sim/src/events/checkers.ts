@@ -69,6 +69,7 @@ const streamsOf = ({ received, victim }: EventHistory) =>
     ({ sink, region, handle }) => `${handle} from ${region} to ${sink}`,
   )
 
+/** [EVENT-1] Every acknowledged transition reaches the shared sink, and an update does so with its data. */
 const atLeastOnce = function* (history: EventHistory): Iterable<Violation> {
   const delivered = groupBy(sharedIn(history), transition)
   const safe = history.attempts.filter(({ isAcknowledged, region }) => isAcknowledged && region !== history.victim)
@@ -82,6 +83,7 @@ const atLeastOnce = function* (history: EventHistory): Iterable<Violation> {
   }
 }
 
+/** [EVENT-2] [EVENT-7] Every event has a cause, comes no earlier than it, and carries only the allowed data. */
 const nothingInvented = function* ({ attempts, received }: EventHistory): Iterable<Violation> {
   const calls = groupBy(attempts, transition)
   const unanswered = attempts.filter(({ handle }) => handle === undefined).map(({ step }) => step)
@@ -101,6 +103,7 @@ const nothingInvented = function* ({ attempts, received }: EventHistory): Iterab
   }
 }
 
+/** [EVENT-3] No new event of a session follows its last `ended` event. */
 const endedIsFinal = function* (history: EventHistory): Iterable<Violation> {
   for (const [name, events] of streamsOf(history)) {
     const end = events.findLastIndex(({ kind }) => kind === 'ended')
@@ -109,6 +112,7 @@ const endedIsFinal = function* (history: EventHistory): Iterable<Violation> {
   }
 }
 
+/** [EVENT-4] Every transition that any region saw reaches the shared sink, and without faults only once. */
 const takenOver = function* (history: EventHistory): Iterable<Violation> {
   const shared = sharedIn(history)
   const ids = new Set(shared.map(({ id }) => id))
@@ -127,6 +131,9 @@ const takenOver = function* (history: EventHistory): Iterable<Violation> {
     yield { rule: 'EVENT-4', what: `${transition(repeats[0]![0]!)} came twice without a fault` }
 }
 
+/**
+ * [EVENT-5] Every session ends with an `ended` or `expired` event, and one that lives on after an expiry is revived.
+ */
 const expiries = function* (history: EventHistory): Iterable<Violation> {
   const delivered = groupBy(sharedIn(history), transition)
   for (const [name, events] of streamsOf(history)) {
@@ -145,5 +152,6 @@ const expiries = function* (history: EventHistory): Iterable<Violation> {
   }
 }
 
+/** Runs all checks of events, and returns their violations. */
 export const judgeEvents = (history: EventHistory): Violation[] =>
   [atLeastOnce, nothingInvented, endedIsFinal, takenOver, expiries].flatMap((check) => [...check(history)])

@@ -17,7 +17,9 @@ const STEPS = 120
 const IDLE_MS = 25_000
 const TAKEOVER_MS = 6_000
 const CALLS = ['created', 'created', 'updated', 'updated', 'updated', 'elevated', 'rotated', 'ended', 'touch', 'touch']
+/** Repeated entries, here and in `CALLS`, are drawn more often. */
 const FAULTS = ['kill', 'crash-in-call', 'restart', 'pause', 'disk-full', 'cut', 'cut', 'heal', 'sink', 'sink'] as const
+/** Faults that lose data. Only the victim suffers them. */
 const LOSSES = ['power', 'wipe', 'restore', 'gone', 'removed'] as const
 
 const hasRepaired = (replica: Replica): boolean => Object.values(replica.status().totals.repaired).some(Boolean)

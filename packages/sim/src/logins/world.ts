@@ -199,11 +199,11 @@ class LoginWorld {
     const { session } = known
     const at = this.#now
     session.isUnsure = true
-    const made = await replica.elevate(known.id, { subject, device: region })
-    this.#log(`${region} login of ${subject} in ${session.handle.slice(0, 6)} gives ${made.handle.slice(0, 6)}`)
-    if (made.handle !== session.handle) {
+    const result = await replica.elevate(known.id, { subject, device: region })
+    this.#log(`${region} login of ${subject} in ${session.handle.slice(0, 6)} gives ${result.handle.slice(0, 6)}`)
+    if (result.handle !== session.handle) {
       session.ended = true
-      this.#recordSession(region, made, subject, at)
+      this.#recordSession(region, result, subject, at)
       return
     }
     // Of concurrent logins in two regions, one wins. The result is certain only if this region had seen all earlier
@@ -211,7 +211,7 @@ class LoginWorld {
     session.isUnsure = session.login !== undefined || this.#hasOtherLogins(session)
     session.login = { subject, region, at }
     for (const old of session.ids) this.#supersede(old, region, at)
-    session.ids.push({ id: made.id, session, deadFrom: Number.POSITIVE_INFINITY, deadIn: undefined })
+    session.ids.push({ id: result.id, session, deadFrom: Number.POSITIVE_INFINITY, deadIn: undefined })
   }
 
   /** Returns true if some id of the session was superseded, which this region may not have seen. */
@@ -230,11 +230,11 @@ class LoginWorld {
     const graceMs = this.#random.pick([0, 0, 1_000, 20_000])
     // A login that has not reached this region yet would win over the rotation.
     if (known.deadFrom <= this.#now) session.isUnsure = true
-    const made = await replica.rotate(known.id, { grace: graceMs })
+    const result = await replica.rotate(known.id, { grace: graceMs })
     this.#log(`${region} rotate ${session.handle.slice(0, 6)}, grace ${graceMs} ms`)
-    if (made.handle !== session.handle) this.#violate('CRED-1', `a rotation in ${region} changed the handle`)
+    if (result.handle !== session.handle) this.#violate('CRED-1', `a rotation in ${region} changed the handle`)
     this.#supersede(known, region, this.#now + graceMs)
-    session.ids.push({ id: made.id, session, deadFrom: Number.POSITIVE_INFINITY, deadIn: undefined })
+    session.ids.push({ id: result.id, session, deadFrom: Number.POSITIVE_INFINITY, deadIn: undefined })
   }
 
   async #checkRead(region: string, replica: Replica, known: KnownId): Promise<void> {

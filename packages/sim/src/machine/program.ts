@@ -103,8 +103,8 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
     return this.#isClosing ? undefined : this.#opened
   }
 
-  report(what: string): void {
-    this.world.trace.report(this.name, what)
+  report(message: string): void {
+    this.world.trace.report(this.name, message)
   }
 
   start(): void {
@@ -126,28 +126,28 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
       (error: unknown) => {
         if (this.#running !== process) return
         this.kill()
-        const what = `cannot open: ${error instanceof Error ? error.message : String(error)}`
-        this.report(what)
+        const message = `cannot open: ${error instanceof Error ? error.message : String(error)}`
+        this.report(message)
         // Another owner may take the store while it opens. A supervisor starts the program again.
-        if (!this.mayFail && !isSojournError(error, 'STORE_FENCED')) this.#reportError(what)
+        if (!this.mayFail && !isSojournError(error, 'STORE_FENCED')) this.#reportError(message)
         this.hostMachine.time.schedule(REOPEN_MS, () => this.start())
       },
     )
   }
 
-  #reportError(what: string): void {
-    this.world.unexpectedErrors.push(`${this.name} at ${this.hostMachine.time.now} ms: ${what}`)
+  #reportError(message: string): void {
+    this.world.unexpectedErrors.push(`${this.name} at ${this.hostMachine.time.now} ms: ${message}`)
   }
 
   /** Makes a user's call in the process. Does nothing while the program accepts none. */
-  call(make: (target: CallTarget) => void): void {
+  call(perform: (target: CallTarget) => void): void {
     const { running, region, incarnation } = this
     if (!this.opened) return
     running!.deliver(() => {
       const api = this.opened
       if (!api) return
       const wall = () => this.wall
-      make({
+      perform({
         region,
         incarnation,
         process: this.number,

@@ -15,6 +15,7 @@ const EVENTS_PER_TICK = 64
 /** The interval at which {@link WorldTime.until} polls its condition, milliseconds. */
 const POLL_MS = 50
 
+/** The wall time at which every run starts. */
 const EPOCH_MS = Date.UTC(2030, 0, 1)
 
 /** The event queue. Events that are due at the same time run in the order in which they were scheduled. */

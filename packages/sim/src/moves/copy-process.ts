@@ -40,8 +40,8 @@ export class CopyProcess extends RegionProcess {
     return state === 'erasing' || state === 'done'
   }
 
-  override report(what: string): void {
-    super.report(`with the copy: ${what}`)
+  override report(message: string): void {
+    super.report(`with the copy: ${message}`)
   }
 
   override start(): void {

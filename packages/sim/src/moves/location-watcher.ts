@@ -18,6 +18,7 @@ import type { MovePhase } from './plan.js'
 /** The average time to read or write a note, during which a process may die, in milliseconds. */
 const NOTE_MS = 0.3
 
+/** The phase that writing each note marks. A note is a small named text that a store keeps beside its shards. */
 const PHASE_BY_NOTE: { readonly [note: string]: MovePhase } = {
   arrival: 'reserve',
   moved: 'depart',

@@ -153,7 +153,7 @@ export class Mishaps {
     })
   }
 
-  #report(what: string): void {
-    this.#world.trace.report(this.#site.name, `=== ${what}`)
+  #report(message: string): void {
+    this.#world.trace.report(this.#site.name, `=== ${message}`)
   }
 }

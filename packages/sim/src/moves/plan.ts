@@ -20,7 +20,7 @@ export interface Rollout {
   readonly placement: LocationPlan
   /** The numbers of the processes, in the order of their restarts. */
   readonly processes: readonly number[]
-  /** The pause before each restart, and the time for which the process is down. Milliseconds. */
+  /** The pause before each restart, and the time for which the process is down, in milliseconds. */
   readonly pauseMs: number
   /**
    * `forward` is over when the region has moved. A `trial` may be reverted by `back`, which a region that has already
@@ -37,7 +37,7 @@ export interface Rollout {
  */
 export interface Mishap {
   readonly kind: 'seeded' | 'rehearsed' | 'rival' | 'failover'
-  /** The age of the copy when it is used, or the time from the switch to the failover. Milliseconds. */
+  /** The age of the copy when it is used, or the time from the switch to the failover, in milliseconds. */
   readonly afterMs: number
   /** The most statements since the copying began that survive the failover. */
   readonly maxKept: number
@@ -64,7 +64,7 @@ export const MOVE_PHASES = [
 ] as const
 export type MovePhase = (typeof MOVE_PHASES)[number]
 
-/** How long the sessions of accounts live. Milliseconds. */
+/** How long the sessions of accounts live, in milliseconds. */
 export const ACCOUNT_MS = 120_000
 
 /**

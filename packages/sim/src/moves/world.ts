@@ -20,7 +20,7 @@ import type { MovePhase, Rollout } from './plan.js'
 
 /** Shards count as balanced once none has changed its owner for this long, in milliseconds. */
 const HANDOVER_MS = 1_500
-/** Time for the last reads of accounts. Milliseconds. */
+/** Time for the last reads of accounts, in milliseconds. */
 const READS_MS = 3_000
 
 /** After a fault, a process may be unable to follow, a peer may be late with its split, and a sink may be down. */

@@ -148,12 +148,14 @@ class DatabaseStorage implements SharedStorage {
   }
 }
 
+/** A lease is valid until it expires, or until a failover starts a new timeline. */
 const isValid = (
   { timeline }: SimulatedTables,
   lease: { readonly until: number; readonly timeline: number },
   now: number,
 ) => lease.until > now && lease.timeline === timeline
 
+/** Returns the current members, and the owner of each shard. */
 const rosterOf = (tables: SimulatedTables, now: number): Roster => ({
   members: [...tables.members.values()].map(({ member }) => member).sort((a, b) => (a.id < b.id ? -1 : 1)),
   owners: tables.shards.map(({ lease }): Member | undefined =>

@@ -45,6 +45,7 @@ const withRoles = (random: Prng, site: SitePlan, isRestored: boolean): SitePlan 
   return { ...site, processes: site.processes.map((process, number) => ({ ...process, role: roleOf(number) })) }
 }
 
+/** Draws batches of calls, about half of them at the time of a fault. */
 const drawBatches = (
   random: Prng,
   { regions, endsAt, steps }: Plan,
@@ -64,6 +65,7 @@ const drawBatches = (
   })
 }
 
+/** Draws the calls of one batch. Its first call always creates a session. */
 const drawCalls = (random: Prng, maxLogins = Number.POSITIVE_INFINITY): BatchCall[] => {
   const calls: BatchCall[] = []
   let [sessions, logins] = [0, 0]

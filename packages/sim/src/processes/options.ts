@@ -30,6 +30,7 @@ const VALUES: { readonly [path: string]: readonly Drawn[string][] } = {
   reuse: [],
 }
 
+/** Flattens an option table into dotted paths, each with the values that may be drawn. */
 const pathsIn = (table: Options, prefix = ''): [path: string, values: readonly Drawn[string][]][] =>
   Object.entries(table).flatMap(([name, option]) => {
     const [path, inside] = [`${prefix}${name}`, insideOf(option)]

@@ -208,6 +208,7 @@ const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, l
   ]
 }
 
+/** Picks a random subset of the kinds of faults, and draws a few of each. */
 const drawFaults = (random: Prng, { endsAt }: Plan, sites: ProcessesPlan['sites']): ProcessFaultStep[] => {
   if (random.chance(0.08)) return []
   const density = random.pick([0.2, 0.5])

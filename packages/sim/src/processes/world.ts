@@ -106,12 +106,12 @@ export class ProcessWorld extends World {
   /** If the chosen process is down, the next one takes the call, as behind a load balancer. */
   protected call(
     { region, process }: Pick<OperationStep, 'region' | 'process'>,
-    make: (target: CallTarget) => void,
+    perform: (target: CallTarget) => void,
   ): void {
     const site = this.sites.get(region)!
     const first = site.processes.indexOf(site.process(process))
     const candidates = [...site.processes.slice(first), ...site.processes.slice(0, first)]
-    candidates.find(({ opened }) => opened)?.call(make)
+    candidates.find(({ opened }) => opened)?.call(perform)
   }
 
   protected observe(): void {

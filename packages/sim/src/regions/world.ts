@@ -66,9 +66,9 @@ export class RegionWorld extends World {
     else throw new Error('a region of this world has one process')
   }
 
-  protected call({ app, region }: OperationStep, make: (target: CallTarget) => void): void {
-    if (app !== undefined) this.clients?.call(app, make)
-    else if (this.members.has(region)) this.regions.get(region)!.call(make)
+  protected call({ app, region }: OperationStep, perform: (target: CallTarget) => void): void {
+    if (app !== undefined) this.clients?.call(app, perform)
+    else if (this.members.has(region)) this.regions.get(region)!.call(perform)
   }
 
   protected observe(): void {

@@ -9,6 +9,7 @@ import { PRODUCTS, type Product } from './clicks.js'
 /** The content of a frame. `session` is a whole session, sent after a login or in a catch-up. */
 export type Cargo = Product | 'logout' | 'session'
 
+/** Limits for decoding a change. They are enough for the change of one click. */
 const DECODE_LIMITS = { maxChangeBytes: 65_536, maxOps: 16, maxPreds: 16, maxDeps: 1_024, maxKeyBytes: 16 }
 
 const cargoOf = (item: Item): Cargo => {

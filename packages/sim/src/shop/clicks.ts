@@ -27,6 +27,7 @@ export type ClickScript = readonly (Click | number)[]
 
 export const regionsOf = (link: LinkName) => link.split('-') as [RegionName, RegionName]
 
+/** Builds a record with one value for each name. */
 export const byName = <K extends string, V>(names: readonly K[], make: (name: K) => V) =>
   Object.fromEntries(names.map((name) => [name, make(name)])) as Record<K, V>
 

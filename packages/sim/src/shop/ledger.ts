@@ -22,6 +22,7 @@ export interface CartLine {
 /** The result of reading a session. Undefined if it is not live. */
 export type ReadResult = readonly CartLine[] | undefined
 
+/** The state of one acknowledged write, as reads have revealed it. */
 export interface WriteFate {
   /** The time at which each region first showed the write, or a logout that supersedes it. */
   readonly arrivals: { [region in RegionName]?: number }

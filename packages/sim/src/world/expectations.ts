@@ -176,6 +176,7 @@ class SessionLog {
   }
 }
 
+/** Caches the calls of each session, because every checker asks for them. */
 const indexes = new WeakMap<History, ReadonlyMap<SessionName, SessionLog>>()
 
 const indexOf = (history: History): ReadonlyMap<SessionName, SessionLog> => {
@@ -229,6 +230,7 @@ export const faultsOf = function* (
 const itemOf = (op: Operation): string | undefined =>
   op.kind === 'create' ? `i${op.n}` : op.kind === 'add' ? op.value : undefined
 
+/** The cart must hold every item that was added and not removed, and no other. */
 const cartFaults = function* (
   log: SessionLog,
   data: SessionData,
@@ -253,6 +255,7 @@ const cartFaults = function* (
   }
 }
 
+/** The counter must lie between the sum of the required increments and that of all possible ones. */
 const sumFaults = function* (
   log: SessionLog,
   data: SessionData,

@@ -75,7 +75,7 @@ export interface OperationStep {
   readonly padBytes?: number
   /** For `create`: the length of the array `list`. Default: the session has none. */
   readonly elements?: number
-  /** For `array`. */
+  /** For `array`: the kind of edit. */
   readonly edit?: ArrayEdit
   /** For `array`: the user edits the data that it has last read, if any. */
   readonly isSlow?: boolean
@@ -88,7 +88,7 @@ export interface UpgradeStep {
   readonly do: 'upgrade'
   readonly at: number
   readonly region: string
-  /** Its number in the region. */
+  /** The number of the process in its region. */
   readonly process: number
 }
 

@@ -55,6 +55,7 @@ export const regionPlanOf = (seed: number): Plan => {
   return withRestarts({ ...plan, steps: steps.sort((a, b) => a.at - b.at) })
 }
 
+/** Picks the kinds of faults that this plan uses. */
 const drawFaults = (random: Prng): FaultKind[] => {
   if (random.chance(0.08)) return []
   const density = random.pick([0.1, 0.25, 0.4])
@@ -126,6 +127,7 @@ const drawDisk = (random: Prng): DiskSpeed =>
 const waysOf = (regions: readonly string[]): string[] =>
   regions.flatMap((from) => regions.filter((to) => to !== from).map((to) => `${from}>${to}`))
 
+/** Draws the calls of users. The first calls create one session in each slot. */
 const drawOperations = (random: Prng, regions: readonly string[], shared: Shared, endsAt: number): OperationStep[] => {
   const weights = drawWeights(random, USUAL)
   const levels = drawLevels(random)
@@ -182,6 +184,7 @@ const drawFaultSteps = (random: Prng, { regions, faults, endsAt }: Plan): FaultS
   return out
 }
 
+/** Draws the parameters that are specific to a kind of fault. */
 const drawDetails = (
   random: Prng,
   fault: FaultKind,

@@ -192,13 +192,13 @@ export class Users {
   ): Promise<void> {
     const { client } = target
     if (client && op.kind === 'get') op.isCached = client.hits() > this.#pending.get(op)!.hits
-    const take = (value: unknown) => {
+    const recordSession = (value: unknown) => {
       if (!isSession(value)) return
       op.seen = { data: value.data as SessionData, createdAt: value.createdAt, expiresAt: value.expiresAt }
       if (op.kind !== 'rotate') this.#lastRead.set(`${op.client} ${op.session.name}`, op)
     }
     const answered = (value: T | undefined, outcome: Operation['outcome']) => {
-      take(value)
+      recordSession(value)
       if (value !== undefined) done(value as NonNullable<T>)
       this.#settle(op, target, outcome)
     }
@@ -236,18 +236,18 @@ export class Users {
 
   /** Records which server answered a client's call, and that server's wall clock. */
   #recordServer(op: Operation, pending: Pending, client: ClientState): void {
-    const by = op.isCached ? client.current() : client.answerer()
+    const server = op.isCached ? client.current() : client.answerer()
     op.dueAt! += client.pausedMs() - pending.pausedMs
-    if (by === undefined) {
+    if (server === undefined) {
       if (op.outcome === 'ok' || op.outcome === 'unmet')
         this.#options.reportError(`${describe(op)} was answered by nobody`)
       return
     }
-    answeredBy(op, by)
-    op.foundElsewhere = pending.foundIn !== undefined && pending.foundIn !== by.region
+    answeredBy(op, server)
+    op.foundElsewhere = pending.foundIn !== undefined && pending.foundIn !== server.region
     if (op.isCached) op.asOf = op.invokedAt - client.maxStaleMs
-    widenWallRange(pending.walls, by.region, client.walls().get(by.region)!)
-    const [low, high] = pending.walls.get(by.region)!
+    widenWallRange(pending.walls, server.region, client.walls().get(server.region)!)
+    const [low, high] = pending.walls.get(server.region)!
     op.wallLow = op.isCached ? low - client.clockSlackMs : low
     op.wallHigh = high
   }
@@ -304,12 +304,14 @@ const answeredBy = (op: Operation, { region, incarnation, connection, members }:
   op.need = Math.min(op.need, needOf(op.level, members))
 }
 
+/** Returns the array part of a call's record. A creation counts as the insertion of its initial elements. */
 const arrayOf = ({ do: kind, n, elements, edit, isSlow }: OperationStep, base?: Operation): Operation['array'] => {
   if (kind === 'array') return { edit: edit!, attempts: [], ...(isSlow && base && { base }) }
   if (kind !== 'create' || elements === undefined) return undefined
   return { edit: 'push', attempts: [{ read: [], removed: [], inserted: elementsOf(n, elements).map(({ id }) => id) }] }
 }
 
+/** Returns the value that a step writes. It contains the step's number, so that checkers can trace it to its writer. */
 const writtenValue = (kind: Operation['kind'], n: number): string | undefined => {
   if (kind === 'set' || kind === 'save' || kind === 'create') return `v${n}`
   return kind === 'add' ? `i${n}` : undefined

@@ -79,8 +79,8 @@ export abstract class World {
   abstract readonly faults: { readonly faultWindows: FaultWindow[] }
   abstract readonly totals: Pick<RunResult['totals'], 'faults' | 'clients'>
   protected abstract inject(fault: Exclude<Step, OperationStep | UpgradeStep>): void
-  /** Selects the process for a user's call, and runs `make` in it. */
-  protected abstract call(step: OperationStep, make: (target: CallTarget) => void): void
+  /** Selects the process for a user's call, and runs `perform` in it. */
+  protected abstract call(step: OperationStep, perform: (target: CallTarget) => void): void
   /** Called at regular intervals to sample the status of all replicas. */
   protected abstract observe(): void
   /** Repairs everything and stops further faults. */
