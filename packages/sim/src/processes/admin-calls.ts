@@ -54,7 +54,7 @@ interface PeerChange {
   readonly seen: WeakSet<object>
 }
 
-export class AdminCalls {
+export class SimulatedAdmin {
   readonly #site: AdminSite
   readonly #world: World
   #rekey: keyof typeof RINGS = 'before'

@@ -11,7 +11,7 @@ import { MachineClock } from '../machine/time.js'
 import { LINK_PORT } from '../regions/region.js'
 import type { ShardOpening } from '../world/history.js'
 import type { World } from '../world/world.js'
-import { AdminCalls } from './admin-calls.js'
+import { SimulatedAdmin } from './admin-calls.js'
 import { Location, locationsOf } from './location.js'
 import type { ProcessesPlan } from './plan.js'
 import { RegionProcess } from './region-process.js'
@@ -34,7 +34,7 @@ export class Site {
   readonly locations: readonly Location[]
   /** The stores in which the region has run, in order. Only moves and splits add to it. */
   readonly usedPlaces: string[]
-  readonly adminCalls: AdminCalls
+  readonly adminCalls: SimulatedAdmin
   readonly #world: World
   readonly #sites: ReadonlyMap<string, Site>
   readonly #balancer: Prng
@@ -54,7 +54,7 @@ export class Site {
     const { processes } = sites[name]!
     this.locations = locationsOf(name, sites[name]!).map((each) => new Location(name, each, world))
     this.usedPlaces = [name]
-    this.adminCalls = new AdminCalls(this, world)
+    this.adminCalls = new SimulatedAdmin(this, world)
     this.processes = processes.map(({ clock: errorMs, drift, role = 'app' }, number) => {
       const clock = new MachineClock(time, errorMs)
       clock.drift(1 + drift)

@@ -9,7 +9,7 @@ import type { FinalState, History, Observation, OptionsHistory, ShardOpening } f
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import type { RunResult } from '../world/result.js'
 import { differenceOf, World } from '../world/world.js'
-import type { AdminCalls } from './admin-calls.js'
+import type { SimulatedAdmin } from './admin-calls.js'
 import { Batches, SHARED_SUBJECT } from './batches.js'
 import { ProcessFaults } from './faults.js'
 import { databaseOf, locationsOf } from './location.js'
@@ -50,7 +50,7 @@ export class ProcessWorld extends World {
     return [...this.sites.values()].flatMap(({ openings }) => openings)
   }
 
-  get #adminCalls(): AdminCalls[] {
+  get #adminCalls(): SimulatedAdmin[] {
     return [...this.sites.values()].map(({ adminCalls }) => adminCalls)
   }
 
