@@ -7,7 +7,7 @@ import { isSojournError, type Replica } from '@sojourn/replica'
 import { waysBetween } from './machine/network.js'
 import type { SimulatedRegion } from './regions/region.js'
 import { RegionWorld } from './regions/world.js'
-import type { FaultKind, Plan, RegionOptions } from './world/plan.js'
+import type { FaultKind, Plan, PlannedOptions } from './world/plan.js'
 
 type Data = { [name: string]: unknown }
 
@@ -73,7 +73,7 @@ class Scenario {
   static async open(words: readonly string[]): Promise<Scenario> {
     const names = words.filter((word) => !word.includes('='))
     const settings = Object.fromEntries(words.filter((word) => word.includes('=')).map((word) => word.split('=')))
-    const options: RegionOptions = {
+    const options: PlannedOptions = {
       purgeGrace: settings.grace ?? '1m',
       session: { idleTimeout: settings.idle ?? '30m', maxLifetime: settings.life ?? '12h' },
       consistency: { timeout: '1s' },

@@ -10,7 +10,7 @@ import type { LoginsResult } from '../logins/world.js'
 import { waysBetween } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { RegionWorld } from '../regions/world.js'
-import type { FaultKind, RegionOptions } from '../world/plan.js'
+import type { FaultKind, PlannedOptions } from '../world/plan.js'
 import { judgeEvents, type Received, SHARED, type TransitionAttempt } from './checkers.js'
 
 const STEPS = 120
@@ -55,7 +55,7 @@ class EventWorld {
     })
   }
 
-  #optionsOf(region: string): RegionOptions {
+  #optionsOf(region: string): PlannedOptions {
     const random = this.#random
     const sinks = () => [SHARED, region].map((name) => this.#sink(name, region))
     const maxBatchEvents = random.pick([1, 3, 100])

@@ -8,7 +8,7 @@ import type { RegionListener } from '../clients/listener.js'
 import { type Machine, Process } from '../machine/process.js'
 import { Program, REOPEN_MS } from '../machine/program.js'
 import type { CallTarget } from '../world/calls.js'
-import { MAX_CLOCK_SKEW_MS, type RegionOptions } from '../world/plan.js'
+import { MAX_CLOCK_SKEW_MS, type PlannedOptions } from '../world/plan.js'
 import type { World } from '../world/world.js'
 
 /** What a region needs from the simulated world around it. */
@@ -36,13 +36,13 @@ export class SimulatedRegion extends Program<Process, Replica> {
   protected override readonly expected = new Set(['STORE_FAILED', 'STORE_CORRUPT', 'STORE_FENCED', 'SINK_FAILED'])
   readonly machine: Machine
   readonly #host: SimulatedRegionHost
-  options: RegionOptions
+  options: PlannedOptions
   /** The client listener, once the replica is open. */
   listener: RegionListener | undefined
   /** The members that the running process was given. */
   members: readonly string[] = []
 
-  constructor(machine: Machine, options: RegionOptions, world: World, host: SimulatedRegionHost) {
+  constructor(machine: Machine, options: PlannedOptions, world: World, host: SimulatedRegionHost) {
     super(machine.name, machine, world)
     this.machine = machine
     this.options = options

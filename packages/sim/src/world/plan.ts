@@ -240,7 +240,7 @@ export type Step =
   | TriggeredStep
 
 /** Options that may differ between regions, and between starts of a region. */
-export type RegionOptions = Partial<
+export type PlannedOptions = Partial<
   Pick<
     ReplicaOptions,
     'events' | 'fsync' | 'limits' | 'purgeGrace' | 'session' | 'consistency' | 'links' | 'maxClockSkew' | 'reuse'
@@ -251,7 +251,7 @@ export type RegionOptions = Partial<
 export interface Plan {
   readonly seed: number
   readonly regions: readonly string[]
-  readonly options: { readonly [region: string]: RegionOptions }
+  readonly options: { readonly [region: string]: PlannedOptions }
   /** The network between regions, keyed by `from>to`. */
   readonly wires: { readonly [way: string]: Wire }
   readonly disks: { readonly [region: string]: DiskSpeed }

@@ -15,7 +15,7 @@ import {
   MAX_CLOCK_ERROR_MS,
   type OperationStep,
   type Plan,
-  type RegionOptions,
+  type PlannedOptions,
   type Step,
 } from './plan.js'
 import { drawLevels, drawWeights, USUAL } from './workload.js'
@@ -77,7 +77,7 @@ const drawShared = (random: Prng): Shared => ({
   purgeGraceMs: random.pick([5_000, 15_000, 60_000]),
 })
 
-const drawOptions = (random: Prng, { idleMs, lifeMs, purgeGraceMs }: Shared, regions: number): RegionOptions => ({
+const drawOptions = (random: Prng, { idleMs, lifeMs, purgeGraceMs }: Shared, regions: number): PlannedOptions => ({
   fsync: random.weighted({ always: 1, everysec: 2, never: 1 }),
   purgeGrace: purgeGraceMs,
   session: { idleTimeout: Math.min(idleMs, lifeMs), maxLifetime: lifeMs },

@@ -13,7 +13,7 @@ import {
   MAX_CLOCK_ERROR_MS,
   type OperationStep,
   type Plan,
-  type RegionOptions,
+  type PlannedOptions,
   type Step,
   type UpgradeStep,
 } from './plan.js'
@@ -276,7 +276,7 @@ export const LIMITS = {
   maxUnackedBytes: 64 * 1024,
   maxFrameBytes: 256 * 1024,
   maxRecordBytes: 128 * 1024,
-} as const satisfies RegionOptions['limits']
+} as const satisfies PlannedOptions['limits']
 
 /** Returns the upper bounds that follow from `LIMITS` for a region with this many peers. */
 export const boundsOf = (peers: number): History['bounds'] => ({
