@@ -74,7 +74,8 @@ describe('[DATA-3] a record', () => {
     await regions.cutAll()
     for (const name of names) await regions[name].update(id, { [name]: name.repeat(1_700) })
     regions.healAll()
-    await until(async () => regions.all.every((each) => each.status().links && true), 'the links')
+    const links = () => regions.all.flatMap((each) => Object.values(each.status().links))
+    await until(() => links().every(({ state }) => state === 'live'), 'the links')
     for (const name of names) {
       for (let n = 0; n < 20; n++) await regions[name].update(other.id, { [name]: n })
       expect((await regions[name].get(id))!.data[name]).toBeDefined()
