@@ -91,7 +91,7 @@ export const main = async ([node = '', script = '', ...words]: readonly string[]
     about,
     version: VERSION,
     more: MORE,
-    surroundings: { env, input, out },
+    context: { env, input, out },
     done,
   })
   try {

@@ -22,7 +22,7 @@ export interface ProgramOptions {
   readonly version: string
   /** The last lines of the general help. */
   readonly more: string
-  readonly surroundings: CommandContext
+  readonly context: CommandContext
   /** Called with the exit code when the command is done. */
   readonly done: (code: number) => void
 }
@@ -43,7 +43,7 @@ const callOf = (
   { flags, arguments: declared }: CliCommand,
   args: Invocation['args'],
   given: Readonly<Record<string, never>>,
-  surroundings: CommandContext,
+  context: CommandContext,
 ): Invocation => {
   for (const [index, { name, choices }] of declared.entries()) {
     const given = args[index]
@@ -51,7 +51,7 @@ const callOf = (
       throw refused(name, given, `one of ${choices.join(', ')}`)
   }
   return {
-    ...surroundings,
+    ...context,
     args,
     flags: Object.fromEntries(
       Object.entries(flags).map(([name, flag]) => [name, flag.read(given[name], flagName(name))]),
@@ -76,7 +76,7 @@ const addCommand = (parent: Parser, path: string, command: CliCommand, options: 
   reportUsageErrors(parser, path)
   parser.action(async (...given: unknown[]) => {
     const args = given.slice(0, command.arguments.length) as (string | undefined)[]
-    const code = await command.run(callOf(command, args, parser.opts(), options.surroundings))
+    const code = await command.run(callOf(command, args, parser.opts(), options.context))
     if (code !== undefined) options.done(code)
   })
 }
@@ -118,10 +118,10 @@ export const programOf = (options: ProgramOptions): Parser => {
     .helpOption(...HELP)
     .addHelpText('after', options.more)
     .configureHelp({
-      styleTitle: (text) => options.surroundings.out.paint('bold', text),
-      styleCommandText: (text) => options.surroundings.out.paint('cyan', text),
-      styleSubcommandText: (text) => options.surroundings.out.paint('cyan', text),
-      styleOptionText: (text) => options.surroundings.out.paint('cyan', text),
+      styleTitle: (text) => options.context.out.paint('bold', text),
+      styleCommandText: (text) => options.context.out.paint('cyan', text),
+      styleSubcommandText: (text) => options.context.out.paint('cyan', text),
+      styleOptionText: (text) => options.context.out.paint('cyan', text),
     })
   reportUsageErrors(root, 'sojourn')
   addEntries(root, options.entries, 'sojourn', options)

@@ -20,7 +20,7 @@ export const isRead = (request: ClientRequest): boolean => !callOf(request).chan
 
 export const indeterminate = (call: FailedCall) => (isRead(call.request) ? {} : { mayHaveApplied: true })
 
-export const lostOf = (call: FailedCall, why: string): SojournError =>
+export const connectionLostError = (call: FailedCall, why: string): SojournError =>
   new SojournError(
     'CONNECTION_LOST',
     `${nameOf(call.request)}: the connection ended before the answer came, ${why}`,
@@ -47,7 +47,7 @@ export const featureOf = ({ type }: ClientRequest) =>
   FEATURES[type === 'turn' || type === 'recentEnds' ? type : 'other']
 
 /** The error for a call that needs a newer server. It is not sent, because an older server would misinterpret it. */
-export const unknownTo = (call: FailedCall, welcome: Welcome): SojournError => {
+export const unsupportedCallError = (call: FailedCall, welcome: Welcome): SojournError => {
   const { type } = call.request
   const why = `the server in ${quoted(welcome.region)} speaks version ${welcome.version} of the client protocol`
   return new SojournError(

@@ -9,7 +9,16 @@ import type { Clock, SojournError as Failure, Timer } from '@sojourn/core/intern
 import { SojournError } from '@sojourn/core/internal'
 import { type Answer, type ClientRequest, callOf, dataBytes, type FailedAnswer, needs, ROUTING } from '@sojourn/wire'
 import { ByNumber } from './by-number.js'
-import { errorOf, featureOf, indeterminate, isRead, lostOf, nameOf, tooLarge, unknownTo } from './call-errors.js'
+import {
+  connectionLostError,
+  errorOf,
+  featureOf,
+  indeterminate,
+  isRead,
+  nameOf,
+  tooLarge,
+  unsupportedCallError,
+} from './call-errors.js'
 import type { Channel } from './channel.js'
 import type { Route } from './route.js'
 import { type LinedCall, SessionLines } from './session-lines.js'
@@ -160,11 +169,14 @@ export class Calls {
     }
     const { capability } = featureOf(call.request)
     if (!channel.can(capability) && needs(call.request, capability)) {
-      this.#fail(call, unknownTo(call, channel.welcome))
+      this.#fail(call, unsupportedCallError(call, channel.welcome))
       return
     }
     if (isRepeatedWrite(call.request) && !channel.can(ROUTING)) {
-      this.#fail(call, lostOf(call, 'and the next owner of the shard runs a version without ids of writes'))
+      this.#fail(
+        call,
+        connectionLostError(call, 'and the next owner of the shard runs a version without ids of writes'),
+      )
       return
     }
     call.channel = channel
@@ -239,7 +251,7 @@ export class Calls {
     else if (isRepeatedAnywhere(call)) {
       call.wasElsewhere = true
       this.#repeat(call, channel, false)
-    } else this.#fail(call, lostOf(call, 'and its server is unreachable or no longer has the answer'))
+    } else this.#fail(call, connectionLostError(call, 'and its server is unreachable or no longer has the answer'))
   }
 
   #repeat(call: PendingCall, channel: Channel, isKnown: boolean): void {
@@ -263,7 +275,8 @@ export class Calls {
       call.channel = undefined
       if (callOf(call.request).lasts) call.deadline = this.#clock.monotonic() + this.#options.timeoutMs
       if (isFault) call.faults++
-      if (callOf(call.request).repeat === 'never' || call.faults === MAX_FAULTS) this.#fail(call, lostOf(call, why))
+      if (callOf(call.request).repeat === 'never' || call.faults === MAX_FAULTS)
+        this.#fail(call, connectionLostError(call, why))
     }
   }
 
@@ -287,7 +300,7 @@ export class Calls {
   #failAll(error: Failure, why: string): void {
     this.#lines.clear()
     for (const call of this.#calls.all())
-      this.#fail(call, call.sentOn === undefined || isRead(call.request) ? error : lostOf(call, why))
+      this.#fail(call, call.sentOn === undefined || isRead(call.request) ? error : connectionLostError(call, why))
   }
 
   #fail(call: PendingCall, error: Failure): void {
@@ -331,7 +344,7 @@ export class Calls {
       return new SojournError('TIMEOUT', `${type}: an earlier call about the session was not over in time`)
     if (call.sentOn === undefined || (call.channel === undefined && isRead(call.request)))
       return this.#options.unavailable(` in time for ${type}`)
-    if (call.channel === undefined) return lostOf(call, 'and the client reached no server in time')
+    if (call.channel === undefined) return connectionLostError(call, 'and the client reached no server in time')
     return new SojournError('TIMEOUT', `${type}: the server did not answer in time`, indeterminate(call))
   }
 }

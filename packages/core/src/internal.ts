@@ -136,15 +136,15 @@ export {
 export {
   type Cutoff,
   type CutoffEntry,
-  cutBy,
   cutByEntry,
   cutoffKey,
+  cutoffThatEnds,
   type Exception,
   joinCutoffs,
   MAX_EXCEPT,
   withCutoff,
 } from './logins/cutoff.js'
-export { cutOff, cutSession, elevateSession, rotateSecret, succeedSession } from './logins/decide.js'
+export { createSuccessorSession, cutOff, cutSession, elevateSession, rotateSecret } from './logins/decide.js'
 export { deviceName } from './logins/device-name.js'
 export {
   type Authentication,

@@ -55,7 +55,7 @@ export const isCookieOver = ({ cookie }: Data, now: number): boolean => {
  * Returns the lifetime that the cookie requests, in milliseconds; 0 or less ends the session. Returns undefined for a
  * browser-session cookie or an invalid value.
  */
-export const askedMs = (cookie: unknown, now: number): number | undefined => {
+export const requestedLifetimeMs = (cookie: unknown, now: number): number | undefined => {
   if (typeof cookie !== 'object' || cookie === null) return undefined
   const { originalMaxAge, maxAge, expires } = cookie as Fields
   if (isNumber(originalMaxAge)) return originalMaxAge

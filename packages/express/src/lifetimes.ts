@@ -1,7 +1,7 @@
 /** Derives a session's idle timeout from its cookie's `maxAge`, and keeps both within the region's maximum lifetime. */
 import type { Clock, Data, Lifetimes } from '@sojourn/core/internal'
 import type { SessionData } from 'express-session'
-import { askedMs, capCookie, withoutJitter } from './cookie.js'
+import { capCookie, requestedLifetimeMs, withoutJitter } from './cookie.js'
 import type { Warnings } from './warnings.js'
 
 export class CookieLifetimes {
@@ -21,7 +21,7 @@ export class CookieLifetimes {
    */
   idleMs(data: SessionData, koaMaxAge: unknown, base?: Data): number | undefined {
     const lifetimes = this.#lifetimes()
-    const given = withoutJitter(askedMs(data.cookie, this.#clock.now()), base?.cookie)
+    const given = withoutJitter(requestedLifetimeMs(data.cookie, this.#clock.now()), base?.cookie)
     const requestedMs = given ?? (typeof koaMaxAge === 'number' ? koaMaxAge : undefined)
     if (requestedMs === undefined) return lifetimes?.idleTimeoutMs
     if (lifetimes === undefined || requestedMs <= lifetimes.maxLifetimeMs)

@@ -130,7 +130,7 @@ export class Locks {
     const [lock, { end }] = [this.#requestLocks.get(request), response]
     if (lock === undefined) return
     response.end = (...args: unknown[]) => {
-      if (response.headersSent) lock.outlast()
+      if (response.headersSent) lock.allowLateMerge()
       return Reflect.apply(end, response, args)
     }
   }

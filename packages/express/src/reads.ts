@@ -113,7 +113,7 @@ const linkingToJson = (given: object, read: RequestRead) =>
   }
 
 /** Returns an empty object for the store to fill and return. */
-export const newGiven = (): Record<string, unknown> => Object.create(RESULT_PROTOTYPE)
+export const newResultObject = (): Record<string, unknown> => Object.create(RESULT_PROTOTYPE)
 
 /**
  * Finds the read that a save builds on: by the saved object, by its cookie (which a shallow copy shares), or by the
@@ -130,7 +130,7 @@ export class RequestReads {
     this.source = source
   }
 
-  /** Links a result of `get` to its read. @param data created by {@link newGiven}, and not yet returned to anyone */
+  /** Links a result of `get` to its read. @param data created by {@link newResultObject}, and not yet returned to anyone */
   given(data: object, read: RequestRead, context: object | undefined): void {
     this.#linkWithContext(data, read, context)
     const { cookie } = data as { cookie?: unknown }

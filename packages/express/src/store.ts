@@ -36,7 +36,7 @@ import { Locks } from './locks.js'
 import { beforeCookie, type Moved, newCookie, type SessionRequest, withNewId } from './new-id.js'
 import { corkForTick } from './one-piece.js'
 import { checkOptions, type LockOptions, type SojournStoreOptions } from './options.js'
-import { isRenewed, newGiven, RequestRead, RequestReads } from './reads.js'
+import { isRenewed, newResultObject, RequestRead, RequestReads } from './reads.js'
 import { reporterOf, type SaveFailure } from './save-failure.js'
 import { isEmpty, revive, snapshotOf } from './snapshot.js'
 import { checkSubject, deviceOf, needsNewId } from './subject.js'
@@ -168,7 +168,7 @@ export class SojournStore extends session.Store {
     if (!found || !data || isCookieOver(data, this.#clock.now())) return null
     if (context) this.#renewAhead(found)
     const sources = new Map<object, object>()
-    const revived = revive(data, found.expiresAt, newGiven(), (copy, original) => sources.set(original, copy))
+    const revived = revive(data, found.expiresAt, newResultObject(), (copy, original) => sources.set(original, copy))
     this.#reads.given(revived, new RequestRead(this.#reads, sid, { data, sources }, found), context)
     return revived
   }

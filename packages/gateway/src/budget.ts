@@ -35,7 +35,7 @@ export class Budget {
     return undefined
   }
 
-  give(amount: number): void {
+  release(amount: number): void {
     this.#add(-amount)
   }
 

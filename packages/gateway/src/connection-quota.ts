@@ -119,7 +119,7 @@ export class ConnectionQuota {
     try {
       this.#take('requests', this.#requests!, admitted.bytes, 'bytes of requests are unanswered')
     } catch (error) {
-      if (admitted.isQuorum) this.#quorums!.give(1)
+      if (admitted.isQuorum) this.#quorums!.release(1)
       throw error
     }
     this.#inFlight++
@@ -137,8 +137,8 @@ export class ConnectionQuota {
   }
 
   answered({ bytes, isQuorum }: Admitted): void {
-    this.#requests!.give(bytes)
-    if (isQuorum) this.#quorums!.give(1)
+    this.#requests!.release(bytes)
+    if (isQuorum) this.#quorums!.release(1)
     this.#inFlight--
     if (this.#isClosed) this.#closeRequests()
   }
@@ -151,7 +151,7 @@ export class ConnectionQuota {
   }
 
   unwatch(): void {
-    this.#watches!.give(WEIGHTS.watch)
+    this.#watches!.release(WEIGHTS.watch)
   }
 
   /** Reserves the memory for a scan, until `scanned` is called. @throws OVERLOADED */
@@ -166,7 +166,7 @@ export class ConnectionQuota {
   }
 
   scanned(): void {
-    this.#scans!.give(WEIGHTS.scan)
+    this.#scans!.release(WEIGHTS.scan)
   }
 
   /** Releases the budgets when the connection ends. Requests in flight stay charged until they finish. */

@@ -106,7 +106,7 @@ export class ClientMemory {
     }
     // Freeing memory may have evicted this very entry.
     if (this.#writes.get(number) !== entry) {
-      this.#budget.give(weightOf(answer))
+      this.#budget.release(weightOf(answer))
       return
     }
     entry.answer = answer
@@ -151,7 +151,7 @@ export class ClientMemory {
     const entry = this.#writes.get(number)
     if (entry === undefined) return
     if (entry.answer) {
-      this.#budget.give(weightOf(entry.answer))
+      this.#budget.release(weightOf(entry.answer))
       this.#answered.remove(entry)
     }
     // An old hash table of the Map may keep the entry alive for a while, so release its bytes now.

@@ -12,7 +12,7 @@ interface Together {
   readonly url: string | undefined
 }
 
-/** @throws INVALID_OPTION */
+/** Rejects combinations of attributes that are unsafe, or that browsers refuse. @throws INVALID_OPTION */
 export const checkTogether = ({ name, domain, path, sameSite, partitioned, url }: Together, isLocal: boolean): void => {
   const isHostOnly = name.startsWith('__Host-')
   if (domain !== undefined && isLocal) refuseOption('domain', 'localhost has no domain; leave it out in development')
@@ -41,7 +41,7 @@ export const checkTogether = ({ name, domain, path, sameSite, partitioned, url }
 /** Removes the prefix of a cookie's name. */
 export const bare = (name: string): string => name.replace(PREFIX, '')
 
-/** Decided by the app's configured URL, because a proxy may send localhost as Host for anybody. */
+/** Checks the app's configured URL and not the Host header, which a proxy may set to localhost for any request. */
 export const isHttpLocalhost = (url: string): boolean => {
   const { protocol, hostname } = new URL(url)
   return protocol === 'http:' && /^(?:(?:.+\.)?localhost|127(?:\.\d+){3}|\[::1\])$/.test(hostname)
@@ -53,7 +53,7 @@ export const warnInsecure = (name: string): void =>
     `the session cookie ${name} goes over plain HTTP, which is for http://localhost only. Give the https:// address of the app as url, and leave insecureLocalhost out`,
   )
 
-/** Adds the findings about a cookie to the warning in production. */
+/** Adds the cookie's unsafe settings to the warning that is printed in production. */
 export const reportUnsafeCookie = (cookie: Record<'isLocal' | 'isSigned' | 'acceptUnsigned', boolean>): void => {
   if (cookie.isLocal)
     reportUnsafe(

@@ -17,7 +17,7 @@ export const valuesIn = (header: string, name: string, maxSameName: number): str
 }
 
 /** Returns the part of a header from the first to the last cookie that contains `text`, or '' if none does. */
-export const partWith = (header: string, text: string): string => {
+export const cookiesContaining = (header: string, text: string): string => {
   const first = header.indexOf(text)
   if (first < 0) return ''
   let end = header.indexOf(';', first)

@@ -26,7 +26,7 @@ import { MAX_KEYS, MIN_KEY_LENGTH, type SecretKey } from './hmac.js'
 const NAME = /^__(?:Host|Secure)-[\w!#$%&'*+.^`|~-]{1,64}$/
 const DOMAIN = /^(?=.{1,253}$)(?:[a-z\d](?:[a-z\d-]*[a-z\d])?\.)+[a-z](?:[a-z\d-]*[a-z\d])?$/i
 const PATH = /^\/[\x21-\x3a\x3c-\x7e]{0,255}$/
-/** The form of the `after` option of `get`. */
+/** Matches a valid `after` option of `get`. */
 const AFTER = /^[\w.-]{1,128}$/
 
 export const isAfter = (text: string): boolean => AFTER.test(text)
@@ -150,10 +150,10 @@ export const CSRF_TOKEN_OPTIONS = { ...CSRF_KEYS, random: RANDOM }
 
 export const CHECK_CSRF_OPTIONS = CSRF_KEYS
 
-/** A scheme and a host, whose beginning may be `*.`. Apps and browser extensions have their own schemes. */
+/** A scheme and a host, which may begin with `*.`. Apps and browser extensions have their own schemes. */
 const ORIGIN = /^(?!ftp:|file:|wss?:)[a-z][a-z\d+.-]*:\/\/(?:\*\.)?[^\s*/?#@]+$/i
 
-/** True for the form that an Origin header has: no path, and no default port. */
+/** Returns true if the value is written like an Origin header: without a path or a default port. */
 const isOrigin = (origin: unknown): boolean => {
   if (typeof origin !== 'string' || !ORIGIN.test(origin) || !URL.canParse(origin)) return false
   const { protocol, host } = new URL(origin)

@@ -1,4 +1,8 @@
-/** The cookie that holds a session's id in the browser. */
+/**
+ * Writes, reads and clears the cookie that holds a session's id in the browser. The middleware uses it, and so can apps
+ * that call the session API directly. The "spare" cookie is a second one, in which the middleware keeps an anonymous
+ * visitor's session.
+ */
 import {
   checkId,
   checkOptions,
@@ -15,7 +19,7 @@ import {
   systemClock,
 } from '@sojourn/core/internal'
 import { bare, checkTogether, isHttpLocalhost, reportUnsafeCookie, warnInsecure } from './cookie-checks.js'
-import { type CookieAttributes, partWith, setCookie, valuesIn } from './cookie-header.js'
+import { type CookieAttributes, cookiesContaining, setCookie, valuesIn } from './cookie-header.js'
 import { type CookieValue, type IssuedValue, readValue, writeValue } from './cookie-value.js'
 import type { SecretKeys } from './hmac.js'
 import type { SerializeOptions, SessionCookieOptions } from './options.generated.js'
@@ -29,10 +33,10 @@ const MAX_TIME_MS = 8_640_000_000_000_000
 /** 400 days, the longest life of a cookie in browsers (RFC 6265bis). Some frameworks refuse more. */
 const MAX_AGE_SECONDS = 34_560_000
 
-/** Completes the name of the spare cookie. */
+/** The suffix of the spare cookie's name. */
 const SPARE = '-guest'
 
-/** Longer cookies are read anew each time. */
+/** Cookies longer than this are not cached, but parsed for every request. */
 const MAX_REMEMBERED_CHARS = 1_024
 
 /** The fields of a session that its cookie needs. */
@@ -113,7 +117,7 @@ export interface SessionCookie {
   read(source: CookieSource): CookieValue | undefined
   /**
    * Returns all sessions that a request names. A browser sends several cookies of one name after a change of `domain`
-   * or `path`. The last signed comes first. Cookies without a time follow in reverse order of the header, because
+   * or `path`. The newest signed one is first. Cookies without a time follow in reverse order of the header, because
    * browsers send newer ones last. The spare cookie follows all others.
    * @example cookie.readAll(request).map(({ id }) => id)
    */
@@ -216,7 +220,7 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
   return cookie
 }
 
-/** Returns a function that reads the values of this cookie in a request, and remembers those of the last requests. */
+/** Returns a function that reads the values of this cookie in a request, and caches the most recent results. */
 const valueReader = (name: string, keys: SecretKeys | undefined, limits: CookieLimits) => {
   const remembered = new Remembered<readonly CookieValue[]>(limits.maxRemembered)
   return (source: CookieSource): readonly CookieValue[] => {
@@ -224,7 +228,7 @@ const valueReader = (name: string, keys: SecretKeys | undefined, limits: CookieL
     if (whole === undefined || whole.length > limits.maxHeaderBytes) return []
     const isHeader = whole !== source
     // Other cookies, such as those of analytics, are long and change often.
-    const part = isHeader ? partWith(whole, name) : whole
+    const part = isHeader ? cookiesContaining(whole, name) : whole
     const known = part === '' ? [] : isHeader ? remembered.get(part) : undefined
     if (known !== undefined) return known
     // A slice would keep the whole header in memory.
@@ -245,11 +249,11 @@ const valueReader = (name: string, keys: SecretKeys | undefined, limits: CookieL
   }
 }
 
-/** The time by the clock that ends the session, if its store reports it. */
+/** Returns the current time by the store's clock, which decides the expiry, if the store has reported it. */
 const storeTime = ({ expiresAt, livesForMs }: CookieSession): number =>
   livesForMs === undefined ? systemClock.now() : expiresAt - livesForMs
 
-/** Undefined for the text of a header. */
+/** Returns the request's headers, or undefined if the source is not a request or its headers. */
 const headersOf = (source: CookieSource): RequestHeaders | undefined => {
   if (typeof source !== 'object' || source === null) return undefined
   const { headers } = source as { readonly headers?: unknown }

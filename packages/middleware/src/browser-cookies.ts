@@ -8,7 +8,7 @@
 import type { Session } from '@sojourn/core/internal'
 import type { CookieValue } from '@sojourn/identity'
 import type { MiddlewareSettings } from './options.js'
-import { type IncomingRequest, mayWithhold } from './other-sites.js'
+import { type IncomingRequest, isCookieWithheld } from './other-sites.js'
 import type { RequestSessionState } from './request-session-state.js'
 import { reportDrop } from './tracking.js'
 
@@ -119,7 +119,7 @@ export class BrowserCookies {
     if (!hasChanged && !this.isBehind(session)) return NO_COOKIES
     if (!hasChanged && this.#hidesSpare) reportDrop('displaced', this.#settings.onDropped)
     if (isLogin) this.#needsSpare = false
-    else if (this.#cookieless) this.#needsSpare = mayWithhold(this.#cookieless, this.#settings)
+    else if (this.#cookieless) this.#needsSpare = isCookieWithheld(this.#cookieless, this.#settings)
     if (!this.#needsSpare) this.#cookieless = undefined
     const spare = this.#needsSpare
     const issued = cookie.serializeAll(session, { after, issuedAt: Math.floor(session.lastUsedAt), spare })

@@ -44,7 +44,7 @@ export const signalOf = (session: Watchable | undefined, socket?: object): Abort
   const watch = watches.get(opened) ?? new EndWatch(sessions, clock)
   watches.set(opened, watch)
   const connection = socket ?? (request as { readonly socket?: object } | undefined)?.socket
-  if (!connection) return watch.lasting(handle)
+  if (!connection) return watch.sharedSignal(handle)
   // Socket.IO keeps the request after its connection closes, and `ws` keeps only the connection, so use both as keys.
   const anchor = socket ?? request!
   for (let known = controllers.get(anchor); known; known = known.earlier)

@@ -52,7 +52,7 @@ export class EndWatch {
   }
 
   /** Returns the signal that all callers without a socket share. It is kept until the session ends. */
-  lasting(handle: SessionKey): AbortSignal {
+  sharedSignal(handle: SessionKey): AbortSignal {
     const controller = this.#lasting.get(handle) ?? new AbortController()
     if (!this.#lasting.has(handle)) this.add(handle, controller)
     this.#lasting.set(handle, controller)

@@ -1,4 +1,7 @@
-/** Finds the session of a request for the middleware of any framework. */
+/**
+ * The framework-independent part of the session middleware. It reads the cookie, loads the session, takes its lock if
+ * configured, and returns a `RequestSession`, which the adapter of each framework attaches to its request.
+ */
 import { types } from 'node:util'
 import {
   andThen,
@@ -21,33 +24,33 @@ import { checkOptions, type MiddlewareOptions, type MiddlewareSettings } from '.
 import { checkWrite, type IncomingRequest } from './other-sites.js'
 import { plainFields } from './plain.js'
 import { RequestLock } from './request-lock.js'
-import { type Give, RequestSession, type SendCookies } from './request-session.js'
+import { type ExposeSession, RequestSession, type SendCookies } from './request-session.js'
 import { type RequestSessionState, VISITOR } from './request-session-state.js'
 import { getSession, type ResilientSessions } from './sessions.js'
 import { isUpgrade } from './upgrade.js'
 
-/** On a request, the name of the cookie by which it has got its session. */
+/** The request property that holds the cookie name of the middleware that has handled the request. */
 const COOKIE_NAME = Symbol.for('sojourn.cookie')
 
-/** True if a turn has failed because the store is away. Other errors of a turn need the developer's attention. */
+/** Returns true if locking failed because the store is unreachable. Other lock errors must reach the developer. */
 const isOutage = (error: unknown): boolean =>
   isSojournError(error) && ['UNAVAILABLE', 'TIMEOUT', 'CONNECTION_LOST'].includes(error.code)
 
 export class SessionMiddleware {
   readonly #settings: MiddlewareSettings
-  /** Opens the sessions at the first call. */
+  /** Returns the sessions, and opens them on first use. */
   readonly sessions: () => MaybePromise<ResilientSessions>
   readonly #Session: SessionClass
 
   /**
-   * @param Session the class of session objects, with further members that the framework's users expect
+   * @param Session the class of session objects, with any extra members that the framework's users expect
    * @throws INVALID_OPTION
    */
   constructor(options: MiddlewareOptions, Session: SessionClass = BaseSession) {
     this.#settings = checkOptions(options)
     this.sessions = openOnce(this.#settings.sessions)
     this.#Session = withFields(Session, this.#settings.fields)
-    // With open sessions, the app has created all its parts, so the warning need not wait for further findings.
+    // If the sessions are already open, the app is fully set up, and no more unsafe settings can be reported.
     if (typeof options.sessions !== 'function' && !isThenable(options.sessions)) printUnsafe()
   }
 
@@ -62,12 +65,12 @@ export class SessionMiddleware {
 
   /**
    * Tags a request. Returns false if it already has the tag, because the middleware is mounted twice on its route.
-   * @throws INVALID_OPTION if the two have different cookies
+   * @throws INVALID_OPTION if the two instances use different cookies
    */
   tagOnce(request: object): boolean {
-    const marked = request as { [COOKIE_NAME]?: string }
-    const [first, name] = [marked[COOKIE_NAME], this.cookieName]
-    if (first === undefined) marked[COOKIE_NAME] = name
+    const tagged = request as { [COOKIE_NAME]?: string }
+    const [first, name] = [tagged[COOKIE_NAME], this.cookieName]
+    if (first === undefined) tagged[COOKIE_NAME] = name
     else if (first !== name)
       refuseOption(
         'cookie',
@@ -78,16 +81,21 @@ export class SessionMiddleware {
 
   /**
    * Reads the session that the request's cookie names. Without a cookie, nothing is read.
-   * @param give receives the session object, and each one that takes its place. By default, `visit.session` stays the same
-   * @param send receives the cookies after `save` and `destroy`, for frameworks that have no moment before the response
-   * @param isExempt true for a request that takes no turn, because it stays open or runs within another one
+   * @param expose receives the session object and each replacement. Without it, the same object is reused
+   * @param send receives the cookies after `save` and `destroy`, for frameworks that have no hook before the response
+   * @param isExempt true for a request that takes no lock, because it stays open or runs within another one
    * @throws CSRF_REFUSED if a page of another site writes with the cookie; LOCK_TIMEOUT. Errors have the HTTP status as `status`
    */
-  open(request: IncomingRequest, give?: Give, send?: SendCookies, isExempt = false): MaybePromise<RequestSession> {
+  open(
+    request: IncomingRequest,
+    expose?: ExposeSession,
+    send?: SendCookies,
+    isExempt = false,
+  ): MaybePromise<RequestSession> {
     const settings = this.#settings
     const values = settings.cookie.readAll(request)
     const formerId = settings.adoptFrom?.idIn(request.headers)
-    const visit = (state: RequestSessionState, turn?: RequestLock) =>
+    const open = (state: RequestSessionState, lock?: RequestLock) =>
       new RequestSession({
         sessions: this.sessions,
         settings,
@@ -95,24 +103,24 @@ export class SessionMiddleware {
         request,
         values,
         state,
-        give,
+        expose,
         send,
-        lock: turn,
+        lock,
       })
-    if (values.length === 0 && formerId === undefined) return visit(VISITOR)
+    if (values.length === 0 && formerId === undefined) return open(VISITOR)
     const find = () =>
       andThen(this.#find(values), (session) => (session || formerId === undefined ? session : this.#adopt(formerId)))
     const failed = (error: unknown, isAway: boolean) => {
-      if (settings.guestsWhenAway && isAway) return visit({ name: 'away', find })
+      if (settings.guestsWhenAway && isAway) return open({ name: 'away', find })
       throw withStatus(error)
     }
-    const visitWith = (stored: Session | undefined) => {
-      if (stored === undefined) return visit(VISITOR)
+    const openWith = (stored: Session | undefined) => {
+      if (stored === undefined) return open(VISITOR)
       const { lock } = settings
       const isLocked = lock !== false && !isExempt && !isUpgrade(request) && (lock === true || lock(request))
-      if (!isLocked) return visit({ name: 'live', stored })
-      return this.#inTurn(request, stored).then(
-        ({ state, turn }) => visit(state, turn),
+      if (!isLocked) return open({ name: 'live', stored })
+      return this.#readLocked(request, stored).then(
+        (locked) => open(locked.state, locked.lock),
         (error: unknown) => failed(error, isOutage(error)),
       )
     }
@@ -120,17 +128,17 @@ export class SessionMiddleware {
       if (request.method !== 'GET') checkWrite(request, settings.cookie.origin, settings.origins)
       return find()
     })
-    if (!types.isPromise(found)) return visitWith(found)
-    return found.then(visitWith, (error: unknown) => failed(error, !isSojournError(error, 'CSRF_REFUSED')))
+    if (!types.isPromise(found)) return openWith(found)
+    return found.then(openWith, (error: unknown) => failed(error, !isSojournError(error, 'CSRF_REFUSED')))
   }
 
-  /** Only a request that has opened the session may queue for it. It reads the session again in its turn. */
-  async #inTurn(request: object, first: Session): Promise<{ state: RequestSessionState; turn: RequestLock }> {
+  /** Takes the lock and reads the session again. Only a request that has already read the session may wait for it. */
+  async #readLocked(request: object, first: Session): Promise<{ state: RequestSessionState; lock: RequestLock }> {
     const sessions = await this.sessions()
-    const turn = new RequestLock(sessions, first.handle, this.#settings, request)
-    const stored = await turn.take(() => getSession(sessions, first.id))
-    if (stored) return { state: { name: 'live', stored }, turn }
-    return { state: { name: 'displaced', id: first.id, ...((await turn.mayUseFirstRead()) && { last: first }) }, turn }
+    const lock = new RequestLock(sessions, first.handle, this.#settings, request)
+    const stored = await lock.take(() => getSession(sessions, first.id))
+    if (stored) return { state: { name: 'live', stored }, lock }
+    return { state: { name: 'displaced', id: first.id, ...((await lock.mayUseFirstRead()) && { last: first }) }, lock }
   }
 
   /** Returns the first live session. A browser may send several cookies: see `readAll`. */
@@ -139,10 +147,10 @@ export class SessionMiddleware {
     return andThen(this.#get(value), (session) => session ?? this.#find(others))
   }
 
-  /** Returns the session of a previous cookie, which moves here at its first request. */
+  /** Imports the session of the previous session library (`adoptFrom`) at its first request. */
   #adopt(id: string): MaybePromise<Session | undefined> {
     const { adoptFrom, clock, subject, auth } = this.#settings
-    // The previous cookie is of no more use.
+    // The `cookie` field of the imported session is not needed.
     const dataOf = (legacy: object) => plainFields(legacy, undefined, [], 'cookie') as Data
     return andThen(this.sessions(), (sessions) => adoptFrom!.find(id, { sessions, clock, subject, auth, dataOf }))
   }
@@ -151,7 +159,7 @@ export class SessionMiddleware {
     return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isWritten(after)) return getSession(sessions, id)
       return sessions.get(id, { after }).catch((error: unknown) => {
-        // The region of the last write is away. Its writes arrive later.
+        // The region of the last write is unreachable. Its writes arrive later.
         if (isSojournError(error, 'QUORUM_UNMET')) return sessions.get(id, { read: 'local' })
         throw error
       })
@@ -159,7 +167,7 @@ export class SessionMiddleware {
   }
 }
 
-/** Frameworks answer with the status that an error has, and without its message, which is for the app's developers. */
+/** Adds the HTTP status to an error. Frameworks send that status, but not the message, which is for developers. */
 export const withStatus = (error: unknown): unknown => {
   if (!(error instanceof SojournError) || 'status' in error) return error
   const status = { value: httpStatusOf(error.code), configurable: true, writable: true }

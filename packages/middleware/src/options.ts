@@ -1,4 +1,4 @@
-/** The options of sessions in web frameworks, and their checks. */
+/** Declares and validates the options of the session middleware, which the adapters of all frameworks share. */
 import { types } from 'node:util'
 import {
   type AnyData,
@@ -35,7 +35,7 @@ import type { DropReason } from './tracking.js'
 
 export type { KeyValueOptions, MiddlewareOptions } from './options.generated.js'
 
-/** How the data of a session merges, and whose it is. */
+/** The options that decide how a session's data merges, and which user it belongs to. */
 export const DATA_OPTIONS = {
   counters: option(pointersRule('/views'), [], 'JSON pointers of integers whose concurrent increments add up'),
   atomic: option(
@@ -180,7 +180,7 @@ const read = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
   saveUninitialized: 'A session is stored when there is something to keep',
 })
 
-/** @throws INVALID_OPTION */
+/** Validates the options, and returns them with their defaults. @throws INVALID_OPTION */
 export const checkOptions = (given: GivenOf<typeof MIDDLEWARE_OPTIONS>) => {
   const { cookie, clock = systemClock, random = systemRandom, ...settings } = read(given)
   checkLogins(settings)
@@ -234,7 +234,7 @@ export const DEVICES_OPTIONS = {
 
 export const readDevicesOptions = settingsReader(DEVICES_OPTIONS, 'devices')
 
-/** Of storage whose keys the framework chooses. */
+/** The options of key-value adapters, where the framework chooses the keys. */
 export const KEY_VALUE_OPTIONS = {
   sessions: MIDDLEWARE_OPTIONS.sessions,
   base: optional(

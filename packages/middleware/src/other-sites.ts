@@ -25,7 +25,7 @@ export const checkWrite = (request: IncomingRequest, own: string | undefined, or
  * Returns true if `SameSite` keeps the browser from sending its cookie with this request. Without `subject`, a login
  * looks like any other write, so this returns false to let every request replace the cookie.
  */
-export const mayWithhold = (request: IncomingRequest, { cookie, subject }: MiddlewareSettings): boolean => {
+export const isCookieWithheld = (request: IncomingRequest, { cookie, subject }: MiddlewareSettings): boolean => {
   if (subject === undefined || cookie.sameSite === 'none') return false
   const { method, headers } = request
   const isRead = method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'

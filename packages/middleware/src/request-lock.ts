@@ -254,7 +254,7 @@ export class RequestLock {
    * Lets the save at the end of a stream merge if the lock was lost, because no handler could retry that save. A write
    * that was already rejected stays rejected.
    */
-  outlast(): void {
+  allowLateMerge(): void {
     this.#mergesWrites ||= !this.#hasRefused && !this.#sections.isBusy
   }
 

@@ -41,7 +41,7 @@ const MAX_REPLACED = 8
  * Puts the session where the framework's users expect it, and is called again with a new one after `destroy`. Without
  * this function, `destroy` empties the same object, because handlers that received it have no way to get another.
  */
-export type Give = (session: AppSession) => void
+export type ExposeSession = (session: AppSession) => void
 
 /** Receives `Set-Cookie` headers after each save, for frameworks that have no hook before the response. */
 export type SendCookies = (headers: readonly string[]) => void
@@ -52,7 +52,7 @@ export interface RequestSessionOptions extends SentCookies {
   readonly settings: MiddlewareSettings
   readonly Session: SessionClass
   readonly state: RequestSessionState
-  readonly give: Give | undefined
+  readonly expose: ExposeSession | undefined
   readonly send: SendCookies | undefined
   /** The request's lock, with the option `lock`. */
   readonly lock: RequestLock | undefined
@@ -83,7 +83,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   #sectionLock: RequestLock | undefined
 
   constructor(options: RequestSessionOptions) {
-    const { sessions, settings, request, state, give } = options
+    const { sessions, settings, request, state, expose } = options
     const found = state.name === 'live' ? state.stored : undefined
     this.sessions = sessions
     this.settings = settings
@@ -93,7 +93,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#saver = new Saver(this, state)
     const initial = state.name === 'displaced' ? state.last : found
     this.#session = appSession(options.Session, this, initial ? this.#read(initial) : {})
-    give?.(this.#session)
+    expose?.(this.#session)
     // Renew now, so that the session outlasts a slow request. The save before the response retries a failure.
     const renewed = found && attempt(() => saveInOrder(this.#order, () => this.#saver.renew(false)))
     if (types.isPromise(renewed)) renewed.catch(() => {})
@@ -109,10 +109,10 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Starts a new session with some fields of the previous one. */
   #restart(keep: readonly string[]): void {
-    const [{ Session, give }, previous] = [this.#options, this.#session]
+    const [{ Session, expose }, previous] = [this.#options, this.#session]
     const kept = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
-    this.#session = appSession(Session, this, kept, give ? undefined : previous)
-    if (!give) return
+    this.#session = appSession(Session, this, kept, expose ? undefined : previous)
+    if (!expose) return
     const saver = this.#saver
     const user = saver.userIn(saver.base.data)
     const replaced = new ReplacedSession(previous, {
@@ -121,7 +121,7 @@ export class RequestSession implements SessionOwner, SaverContext {
       dropped: () => reportDrop('ended', this.settings.onDropped),
     })
     this.#replaced = [...(this.#replaced ?? []), replaced].slice(-MAX_REPLACED)
-    give(this.#session)
+    expose(this.#session)
   }
 
   /** Forwards pending changes from replaced session objects to the current one. */
@@ -206,7 +206,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     saver.stored(found)
     // Refill the same object, because the app may hold it, as the handler of a socket does.
     appSession(this.#options.Session, this, this.#read(found), this.#session)
-    this.#options.give?.(this.#session)
+    this.#options.expose?.(this.#session)
   }
 
   lockable(): Lockable {
@@ -315,7 +315,7 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Makes the save before the response, and then releases the lock. */
   #finish(current: object | null, isLate = false): MaybePromise<void> {
-    if (isLate) this.#options.lock?.outlast()
+    if (isLate) this.#options.lock?.allowLateMerge()
     const saved = attempt(() => (current === null ? this.destroy() : this.#save(current, isLate)))
     const finished = (isClosed: boolean) => {
       this.#isClosed = isClosed

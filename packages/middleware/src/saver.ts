@@ -13,7 +13,7 @@ import {
 } from '@sojourn/core/internal'
 import type { MiddlewareSettings } from './options.js'
 import { ENDED, type RequestSessionState, writeFor } from './request-session-state.js'
-import { type ResilientSessions, repeatLost, touchSession } from './sessions.js'
+import { type ResilientSessions, retryIfResponseLost, touchSession } from './sessions.js'
 import { isReauthenticated, loginIn, subjectIn } from './subject.js'
 import {
   changeTracked,
@@ -218,7 +218,7 @@ export class Saver implements Tracked {
     const sessions = await this.#context.sessions()
     const options = { ...this.#loginIn(next)!, ...this.#lifetime(sessions) }
     try {
-      await writeTracked(this, this.base, () => repeatLost(() => sessions.elevate(id, options)))
+      await writeTracked(this, this.base, () => retryIfResponseLost(() => sessions.elevate(id, options)))
     } catch (error) {
       if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
       // The anonymous session ended meanwhile, which must not undo the login.

@@ -40,7 +40,7 @@ export const touchSession = (
  * Retries a call once if its response was lost with the process that ran it. Another process has taken over by then. An
  * id that was generated for the lost response stays unused.
  */
-export const repeatLost = <T>(call: () => Promise<T>): Promise<T> =>
+export const retryIfResponseLost = <T>(call: () => Promise<T>): Promise<T> =>
   call().catch((error: unknown) => {
     if (isSojournError(error, 'CONNECTION_LOST')) return call()
     throw error

@@ -28,7 +28,7 @@ import {
   warnOnce,
 } from '@sojourn/core/internal'
 import { plainFields } from './plain.js'
-import { type ResilientSessions, repeatLost, replaceSession, writingArraysWhole } from './sessions.js'
+import { type ResilientSessions, replaceSession, retryIfResponseLost, writingArraysWhole } from './sessions.js'
 
 /** A copy of a session's data at one moment. */
 export interface Snapshot {
@@ -157,7 +157,7 @@ export const createTracked = async (
       if (found) return found
       throw error
     })
-  await writeTracked(tracked, next, () => repeatLost(create))
+  await writeTracked(tracked, next, () => retryIfResponseLost(create))
 }
 
 /**
@@ -247,7 +247,7 @@ const withCounters = (snapshot: Snapshot, counted: Data, counters: readonly stri
 }
 
 export const endTracked = async (sessions: ResilientSessions, id: string, reason: EndReason): Promise<void> => {
-  await repeatLost(() => sessions.end(id, { reason }))
+  await retryIfResponseLost(() => sessions.end(id, { reason }))
 }
 
 const DROPS = {

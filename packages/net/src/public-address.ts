@@ -1,4 +1,4 @@
-/** Tells addresses of the internet from those of this machine and its networks. */
+/** Distinguishes public internet addresses from those of this machine and of private networks. */
 import type { LookupAddress } from 'node:dns'
 import { BlockList, isIP } from 'node:net'
 import { SojournError } from '@sojourn/core/internal'
@@ -21,7 +21,7 @@ const GLOBAL_V6 = subnets('ipv6', '2000::/3')
 const SPECIAL_V6 = subnets('ipv6', '2001::/23 2001:db8::/32 2002::/16 3fff::/20')
 
 /**
- * False for private and special addresses, and for names.
+ * Returns false for private and special-purpose addresses, and for host names.
  * @example isPublicAddress('10.0.2.7') // false
  */
 export const isPublicAddress = (address: string): boolean =>

@@ -1,4 +1,7 @@
-/** The entry point of `@sojourn/replica`. */
+/**
+ * The entry point of `@sojourn/replica`. A replica stores a region's sessions, and exchanges changes with the replicas
+ * of other regions.
+ */
 /// <reference types="node" preserve="true" />
 import { withTraces } from '@sojourn/core/internal'
 import type { ReplicaOptions, ShardRole } from './options.js'

@@ -187,7 +187,7 @@ export class Runtime {
       },
       unverified: this.store.unverified,
       peers,
-      confirm: (key) => this.reads.consult(key, 'linked', timeoutMs),
+      confirm: (key) => this.reads.askRegions(key, 'linked', timeoutMs),
     })
   }
 

@@ -22,7 +22,7 @@ export {
 } from './config/load.js'
 export { settingsTable } from './config/reference.js'
 export { shownDestination } from './config/sinks.js'
-export { strangeVariables } from './config/sources.js'
+export { unknownVariables } from './config/sources.js'
 export { dataPathsIn } from './data-paths.js'
 export { checkKeyFiles } from './identity/keys.js'
 export { openLog } from './log.js'

@@ -2,7 +2,7 @@
  * The entry point `@sojourn/store/keys`. It exports key handling and encryption without the storage engines, for
  * settings, commands and backups.
  */
-export { ENCRYPTION_OVERHEAD_BYTES, encryptBytes, KEY_BYTES, NONCE_BYTES, openBytes } from './encryption/aes-gcm.js'
+export { decryptBytes, ENCRYPTION_OVERHEAD_BYTES, encryptBytes, KEY_BYTES, NONCE_BYTES } from './encryption/aes-gcm.js'
 export {
   type Encryption,
   encryptionFault,

@@ -195,7 +195,7 @@ export class RecordStore {
     options: TransactOptions = {},
   ): MaybePromise<Committed> {
     this.#admit(options)
-    const why = options.passing ? 'scan' : options.source === undefined ? 'call' : 'decision'
+    const why = options.isCatchUp ? 'scan' : options.source === undefined ? 'call' : 'decision'
     const reading = this.#reader.read(key, why, options.bookmark)
     if (!(reading instanceof Promise)) return this.#decide(key, reading, decide, options)
     const late = ([latest]: readonly Reading[]) => {
@@ -214,9 +214,9 @@ export class RecordStore {
     const decided = decide(reading)
     if (!('refusal' in decided)) return this.#commit(key, reading, decided, options)
     // Its reason may be a commit that the journal still refuses.
-    const unsure = this.#reader.unsure(key)
-    if (unsure === undefined) throw decided.refusal
-    return unsure.then(() => this.transact(key, decide, options))
+    const settled = this.#reader.whenSettled(key)
+    if (settled === undefined) throw decided.refusal
+    return settled.then(() => this.transact(key, decide, options))
   }
 
   /**
@@ -265,7 +265,7 @@ export class RecordStore {
       origin,
       event: decision.event,
       source: options.source ?? 'local',
-      passing: options.passing ?? false,
+      isCatchUp: options.isCatchUp ?? false,
       bookmark: options.bookmark,
       done: undefined,
     }
@@ -276,7 +276,7 @@ export class RecordStore {
   #add(commit: Commit): Promise<void> {
     const pending = commit as Pending
     pending.done = this.#parts.writer.add(pending)
-    this.#reader.pend(pending)
+    this.#reader.addPending(pending)
     return pending.done
   }
 

@@ -54,7 +54,7 @@ export const text = <T extends string = string>(min = 0, max = Number.MAX_SAFE_I
   )
 
 /** Validates with an option's rule. The value must not be an object. */
-export const ruled = <T>({ allowed, takes }: OptionRule<T, unknown>): JsonShape<T> =>
+export const shapeOfRule = <T>({ allowed, takes }: OptionRule<T, unknown>): JsonShape<T> =>
   single(allowed, (value) => takes(value, '', ''))
 
 export const word = <const W extends readonly string[]>(...words: W): JsonShape<W[number]> =>

@@ -19,15 +19,15 @@ export const commandHere = async (args: readonly string[], env: NodeJS.ProcessEn
     isLive: false,
     paint: (_, text) => text,
     paintAside: (_, text) => text,
-    whenUnread() {},
+    onReaderClosed() {},
     isLog() {},
     progress: () => NO_PROGRESS,
   }
   const done = (code: number) => {
     ran.code = code
   }
-  const surroundings = { env, input: Readable.from([]), out }
-  const program = programOf({ entries: COMMANDS, about: '', version: '0', more: '', surroundings, done })
+  const context = { env, input: Readable.from([]), out }
+  const program = programOf({ entries: COMMANDS, about: '', version: '0', more: '', context, done })
   await program.parseAsync(['node', 'sojourn', ...args]).catch((error: unknown) => {
     if (!isSojournError(error)) throw error
     out.aside(error.message)

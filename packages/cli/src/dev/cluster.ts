@@ -135,7 +135,7 @@ const listenForStop = (regions: LocalCluster, out: Output) => {
     resolve('asked')
   }
   for (const signal of SIGNALS) process.on(signal, onStop)
-  out.whenUnread(onStop)
+  out.onReaderClosed(onStop)
   return {
     promise,
     release: () => {

@@ -20,7 +20,7 @@ import {
   SETTINGS,
   type Setting,
   shownDestination,
-  strangeVariables,
+  unknownVariables,
   warnOf,
 } from '@sojourn/server/parts'
 import { EXIT } from '../exit-codes.js'
@@ -81,7 +81,7 @@ const WARNING = 'no setting has this variable'
 
 /** Warns about `SOJOURN_` variables that are not settings, and suggests the closest name. */
 const warningsOf = (env: NodeJS.ProcessEnv): string[] =>
-  strangeVariables(env, OTHER_VARIABLES).map((name) => {
+  unknownVariables(env, OTHER_VARIABLES).map((name) => {
     const closest = nearestName(
       name,
       SETTINGS.map((setting) => setting.env),

@@ -4,7 +4,7 @@
  */
 import { isSojournError } from '@sojourn/core/internal'
 import type { Running } from '@sojourn/server'
-import { type ConfigInput, loadConfig, openLog, strangeVariables } from '@sojourn/server/parts'
+import { type ConfigInput, loadConfig, openLog, unknownVariables } from '@sojourn/server/parts'
 import { EXIT, exitOf, exitOfSignal } from '../exit-codes.js'
 import { ENDS_WITH_PARENT, OTHER_VARIABLES, type ParentMessage } from '../flags/settings-flags.js'
 import { logWarnings } from './process-warnings.js'
@@ -25,7 +25,7 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
   // Runs before the command line's own listener, so that the error reaches the log.
   process.prependListener('uncaughtException', crash)
   process.on('unhandledRejection', crash)
-  for (const name of strangeVariables(input.env, OTHER_VARIABLES)) log.warn({ name }, 'no setting has this variable')
+  for (const name of unknownVariables(input.env, OTHER_VARIABLES)) log.warn({ name }, 'no setting has this variable')
 
   let isStopRequested = false
   let running: Running | undefined

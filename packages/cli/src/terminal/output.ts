@@ -19,7 +19,7 @@ export interface Output {
   /** Colours for {@link aside}. */
   readonly paintAside: Paint
   /** Sets the handler for when the reader closes the output. By default, the command then exits successfully. */
-  whenUnread(then: () => void): void
+  onReaderClosed(then: () => void): void
   /** Marks the output as a log: the command continues if it cannot be written. */
   isLog(): void
   /** Reports the progress of a long command. */
@@ -57,7 +57,7 @@ export const processOutput = (env: NodeJS.ProcessEnv): Output => {
     isLive: isLive(stdout, env),
     paint: paintFor(stdout, env),
     paintAside: paintFor(stderr, env),
-    whenUnread: (then) => {
+    onReaderClosed: (then) => {
       onPipeClosed = then
     },
     isLog: () => {

@@ -12,7 +12,7 @@ import {
   type OrderedElement,
   othersIn,
   valueOfElement,
-  withoutTwins,
+  withoutDuplicateAdds,
 } from './arrays/list-order.js'
 import { fillPositions } from './arrays/position.js'
 import { type ActorId, type Change, isInteger, type Op, type OpId, type Scalar } from './automerge/op.js'
@@ -229,7 +229,7 @@ export class Author {
         value: marks[0]!.value as Scalar,
         pred: marks.map(idOf),
       })
-    const slots = arrange(edit.isDeclared ? edit.elements : withoutTwins(edit.elements, others), read, others)
+    const slots = arrange(edit.isDeclared ? edit.elements : withoutDuplicateAdds(edit.elements, others), read, others)
     this.#place(idOf(list), slots, edit.path, edit.isDeclared ? undefined : idsByValue(lists.map(this.#read)))
     return true
   }

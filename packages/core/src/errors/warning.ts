@@ -1,9 +1,9 @@
-/** Warnings for developers, which Node.js prints by default. */
+/** Prints warnings for developers. They go through `process.emitWarning`, which Node.js prints by default. */
 import { node } from '../ports/platform.js'
 
 const given = new Set<string>()
 
-/** @param code identifies the warning: `SOJOURN_…` */
+/** Prints a warning. @param code identifies it, and begins with `SOJOURN_` */
 export const printWarning = (code: string, message: string, type = 'SojournWarning'): void => {
   // Cloudflare Workers have a `process` without this function.
   if (node?.emitWarning === undefined) console.warn(`${type}: ${message}`)
@@ -18,7 +18,7 @@ export const warnOnce = (code: string, message: string, type?: string): void => 
 }
 
 /**
- * Warns once about a former name. `node --no-deprecation` hides it.
+ * Warns once about a deprecated name. `node --no-deprecation` hides it.
  * @example warnDeprecated('replica.readLevel', 'replica.levels.read')
  */
 export const warnDeprecated = (former: string, instead: string): void =>

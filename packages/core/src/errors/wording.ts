@@ -24,7 +24,7 @@ export const maskedValue = (value: unknown): string =>
   typeof value === 'string' ? `a string of ${value.length} characters` : kindOf(value)
 
 /** Formats the value of an unknown option. Long strings are masked, because they could be secrets. */
-export const strangeValue = (value: unknown): string =>
+export const formatUnknownValue = (value: unknown): string =>
   typeof value === 'string' && value.length > MAX_UNKNOWN_CHARS ? maskedValue(value) : shownValue(value)
 
 const kindOf = (value: unknown): string => {

@@ -103,7 +103,7 @@ export const cutoffText = (cutoff: Cutoff | undefined): string =>
   cutoff === undefined ? '' : ` cutoff ${cutoff.subject} ${cutoff.entries.map(textOf).join(' ')}`
 
 /** Returns the first entry that ends the session, if any. */
-export const cutBy = (
+export const cutoffThatEnds = (
   cutoff: Cutoff | undefined,
   key: SessionKey,
   { identity }: { readonly identity?: Identity },
@@ -114,7 +114,7 @@ export const cutBy = (
     : cutByEntry(cutoff.entries, key, authentication)
 }
 
-/** Like {@link cutBy}, for a login whose subject is known to match. */
+/** Like {@link cutoffThatEnds}, for a login whose subject is known to match. */
 export const cutByEntry = (
   entries: readonly CutoffEntry[],
   key: SessionKey,

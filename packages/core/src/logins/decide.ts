@@ -99,7 +99,7 @@ export const cutOff = (current: SessionRecord | undefined, subject: SubjectHash,
 const endOf = ({ reason, stamp, horizon }: CutoffEntry): End => ({ reason, stamp, horizon })
 
 /** Creates the session that succeeds another one under a new id. The caller must also end the old one. */
-export const succeedSession = (
+export const createSuccessorSession = (
   current: SessionRecord | undefined,
   now: number,
   request: {

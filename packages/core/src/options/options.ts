@@ -3,7 +3,7 @@
  * correction for a misspelt name. option-table.ts builds the tables from declarations.
  */
 import { SojournError } from '../errors/errors.js'
-import { maskedValue, nearestName, shownValue, strangeValue } from '../errors/wording.js'
+import { formatUnknownValue, maskedValue, nearestName, shownValue } from '../errors/wording.js'
 
 /**
  * Refuses a valid value that contradicts another one.
@@ -136,7 +136,7 @@ const unknownName = (name: string, value: unknown, table: OptionTable, owner: st
   const option = `${prefix}${name}`
   return new SojournError(
     'INVALID_OPTION',
-    `${option} is not an option of ${owner}. It is ${isSecret ? maskedValue(value) : strangeValue(value)}. ${
+    `${option} is not an option of ${owner}. It is ${isSecret ? maskedValue(value) : formatUnknownValue(value)}. ${
       hint === undefined ? (near === undefined ? '' : `Did you mean ${prefix}${near}? `) : `${hint}. `
     }${at === '' ? 'There are' : `In ${at} there are`} ${names.join(', ')}`,
     { option },

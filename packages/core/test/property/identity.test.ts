@@ -2,7 +2,7 @@
 import type { Cutoff, CutoffEntry, LiveRecord, SessionRecord, Stamp } from '@sojourn/core/internal'
 import {
   compareStamps,
-  cutBy,
+  cutoffThatEnds,
   cutSession,
   decodeRecord,
   elevateSession,
@@ -306,13 +306,13 @@ describe('cutoffs', () => {
         const of = (subject: string) => ({
           identity: { authentication: { ...authentication, subject }, credentials: undefined },
         })
-        const found = cutBy(cutoff, keyOf(n), of(SUBJECT)) !== undefined
+        const found = cutoffThatEnds(cutoff, keyOf(n), of(SUBJECT)) !== undefined
         // If a region knew a later login, the sessions before it are left to the regions that have them.
         if (known.every(({ since }) => since === undefined || compareStamps(since, login) <= 0))
           expect(found).toBe(isCut)
         else if (found) expect(isCut).toBe(true)
-        expect(cutBy(cutoff, keyOf(n), of('e2'.repeat(16)))).toBeUndefined()
-        expect(cutBy(cutoff, keyOf(n), {})).toBeUndefined()
+        expect(cutoffThatEnds(cutoff, keyOf(n), of('e2'.repeat(16)))).toBeUndefined()
+        expect(cutoffThatEnds(cutoff, keyOf(n), {})).toBeUndefined()
       }),
       { numRuns: runs(500) },
     )

@@ -2,6 +2,7 @@
 import type { OtherParts, SessionRecord } from '@sojourn/core/internal'
 import {
   createDocument,
+  createSuccessorSession,
   decodeRecord,
   encodeRecord,
   isSojournError,
@@ -9,7 +10,6 @@ import {
   nextStamp,
   recordVersion,
   sameRecord,
-  succeedSession,
   touchSession,
   versionHash,
 } from '@sojourn/core/internal'
@@ -50,7 +50,7 @@ describe('record parts from a newer version', () => {
         const touched = touchSession(live(others), 30_000, { key: KEY, renewal: {}, stamps: ACTOR })
         expect('next' in touched && touched.next).toMatchObject({ others })
         const document = () => createDocument({}, ACTOR, { maxDepth: 1 })
-        const rotated = succeedSession(live(others), 30_000, { document, stamps: ACTOR, secret: SECRET })
+        const rotated = createSuccessorSession(live(others), 30_000, { document, stamps: ACTOR, secret: SECRET })
         expect('next' in rotated && rotated.next).toMatchObject({ others })
       }),
       { numRuns: runs(200) },

@@ -13,12 +13,12 @@ import {
   changeSession,
   createDocument,
   createSession,
+  createSuccessorSession,
   DEFAULT_LIMITS,
   EMPTY_FOLD,
   encodeRecord,
   endSession,
   materialize,
-  succeedSession,
   takeItem,
   takeRecord,
   touchSession,
@@ -127,7 +127,7 @@ describe('changing a session', () => {
     expect(changed(current, now, [set('/n', 2)])).toMatchObject(refused)
     expect(touchSession(current, now, { key: KEY, renewal: {}, stamps: OURS })).toMatchObject(refused)
     expect(
-      succeedSession(current, now, { document: () => documentOf({}), stamps: OURS, secret: SECRET }),
+      createSuccessorSession(current, now, { document: () => documentOf({}), stamps: OURS, secret: SECRET }),
     ).toMatchObject(refused)
   })
 
@@ -187,7 +187,11 @@ describe('ending a session', () => {
 test('[API-1] a rotation keeps the lifetime and the idle timeout, and stores the given data', () => {
   const now = T + 10 * MINUTE
   const { next, event } = decided(
-    succeedSession(created(), now, { document: () => documentOf({ role: 'admin' }), stamps: OURS, secret: SECRET }),
+    createSuccessorSession(created(), now, {
+      document: () => documentOf({ role: 'admin' }),
+      stamps: OURS,
+      secret: SECRET,
+    }),
   )
   expect(event).toEqual({ name: 'created' })
   expect(next).toMatchObject({

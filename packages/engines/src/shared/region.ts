@@ -11,7 +11,7 @@ import type { Database, RegionNote } from './database.js'
 import { LATE, within } from './deadline.js'
 import { type DatabaseLocation, type DatabaseLogin, databaseLocationOf } from './login.js'
 import type { EngineSettings } from './options.js'
-import { spreadOver } from './spread.js'
+import { connectToServers } from './spread.js'
 import { type Requests, requestsTo, ShardStorage } from './storage.js'
 
 /** The version of the stored layout. Increase it when the layout changes. */
@@ -78,7 +78,7 @@ export const engineOf = <
       throw wrongShards(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
     const { addresses, infix } = partsOf(location)
     let storedShards: number | undefined
-    return spreadOver(addresses.length, shards, async ({ index, count }) => {
+    return connectToServers(addresses.length, shards, async ({ index, count }) => {
       const latest = () => parse(partsOf(options.currentLocation?.() ?? location).addresses[index] ?? '')
       const target = databaseLocationOf(withInfix(parse(addresses[index]!), infix), latest, limits, options.clock)
       const database = await databaseAt(target, options)

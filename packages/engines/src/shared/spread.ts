@@ -15,7 +15,7 @@ type Connect = (part: ServerPart) => Promise<SharedStorage>
  * @param shards the number for a new region
  * @throws the first error if no server can be reached, or if one refuses the region
  */
-export const spreadOver = async (count: number, shards: number, connect: Connect): Promise<SharedStorage> => {
+export const connectToServers = async (count: number, shards: number, connect: Connect): Promise<SharedStorage> => {
   if (shards < count) refuseOption('shards', `is ${shards}, fewer than the ${count} servers`)
   if (count === 1) return connect({ index: 0, count })
   const servers = Array.from({ length: count }, (_, index) => new Server(() => connect({ index, count })))

@@ -66,7 +66,7 @@ export class RedisDialogue implements Dialogue {
     try {
       return this.#request(name, command ?? unknown(words), words)
     } catch (error) {
-      this.#transaction.spoil()
+      this.#transaction.markFailed()
       return answered(command ? name : 'unknown', this.#caller.failed(error))
     }
   }

@@ -31,7 +31,7 @@ export class RedisTransaction {
   }
 
   /** Makes the next `EXEC` fail, because a command could not be queued. */
-  spoil(): void {
+  markFailed(): void {
     if (this.#state === 'queueing') this.#state = 'spoilt'
   }
 

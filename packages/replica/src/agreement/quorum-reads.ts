@@ -64,7 +64,12 @@ export class QuorumReads {
    * @param level the number of regions; `linked` for all that can be asked; or the only peer to ask
    * @throws OVERLOADED
    */
-  async consult(key: SessionKey, level: number | 'linked' | Peer, timeoutMs: number, caller?: object): Promise<Tally> {
+  async askRegions(
+    key: SessionKey,
+    level: number | 'linked' | Peer,
+    timeoutMs: number,
+    caller?: object,
+  ): Promise<Tally> {
     const held = this.#options.repair.held(key)
     return this.#consult(key, held instanceof Promise ? await held : held, level, timeoutMs, caller)
   }

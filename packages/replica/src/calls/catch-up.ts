@@ -152,7 +152,7 @@ export class CatchUp {
 
   async #ask(link: Link, key: SessionKey): Promise<void> {
     const askedAt = this.#clock.monotonic()
-    const { answered } = await this.#runtime.reads.consult(key, link.peer, this.#askMs)
+    const { answered } = await this.#runtime.reads.askRegions(key, link.peer, this.#askMs)
     const now = this.#clock.monotonic()
     // Timers may fire a little early.
     if (!answered.includes(link.peer.region) && now - askedAt > this.#askMs / 2) this.#unresponsiveSince.set(link, now)

@@ -206,7 +206,7 @@ export class Commits {
   /** Requests a corrupt record from the peers. */
   async heal(key: SessionKey): Promise<void> {
     const { settings, reads } = this.#runtime
-    await reads.consult(key, 'linked', settings.timeoutMs)
+    await reads.askRegions(key, 'linked', settings.timeoutMs)
   }
 
   /** Reads a record, and heals it if it is corrupt. @throws STORE_CORRUPT if no peer has it */

@@ -48,7 +48,7 @@ export class Ends {
     let mayExistElsewhere = false
     if ((await store.read(key)).state !== 'held') {
       // The session may exist elsewhere. Skip the tombstone only if every region says that it has no such session.
-      const tally = await reads.consult(key, 'linked', settings.timeoutMs, callerOf(options))
+      const tally = await reads.askRegions(key, 'linked', settings.timeoutMs, callerOf(options))
       mayExistElsewhere = tally.answered.length < settings.members
     }
     const decide = (reading: Reading): Decided => {

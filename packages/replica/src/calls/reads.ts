@@ -62,7 +62,7 @@ export class Reads {
     for (;;) {
       if (links.first.areExpected(need - 1)) await links.first.wait(need - 1, until)
       const timeoutMs = Math.max(0, until - clock.monotonic())
-      const tally = await reads.consult(key, need, timeoutMs, callerOf(options))
+      const tally = await reads.askRegions(key, need, timeoutMs, callerOf(options))
       if (verdict(tally) === 'met') return
       // Retry, because a first link may be replaced at once when both sides dial.
       const mayRepeat = links.first.areExpected(need - 1) && clock.monotonic() < until && !this.#runtime.fenced
@@ -85,7 +85,7 @@ export class Reads {
     await links.first.wait(settings.members - 1, until)
     if (isHere()) return
     const timeoutMs = Math.max(0, until - clock.monotonic())
-    const tally = await reads.consult(key, 'linked', timeoutMs, callerOf(options))
+    const tally = await reads.askRegions(key, 'linked', timeoutMs, callerOf(options))
     const { answered } = tally
     const region = progress.regionOf(feed)
     if (answered.length === settings.members || (region && answered.includes(region)) || isHere()) return

@@ -15,7 +15,7 @@ export type DeliveryState = 'delivered' | 'awaited' | 'orphaned'
  * The facts that one region must deliver to a sink: the commits of its feed, or the expiries of the sessions that it
  * renewed last.
  */
-export interface Duty {
+export interface DeliveryDuty {
   readonly sink: string
   readonly feed: FeedId
   readonly measure: 'sequence' | 'expiredThrough'
@@ -57,7 +57,7 @@ export class PeerReports {
    * Returns the delivery state of a fact.
    * @param at the position of the fact, in the duty's measure
    */
-  deliveryStateOf(duty: Duty, at: number): DeliveryState {
+  deliveryStateOf(duty: DeliveryDuty, at: number): DeliveryState {
     const { peers } = this.#options
     for (const [region, report] of this.#reports) {
       const state = deliveryStateIn(report, duty, at)
@@ -70,7 +70,11 @@ export class PeerReports {
 }
 
 /** Returns the state of a fact according to one report, or undefined if its feed is not the reporting region's. */
-const deliveryStateIn = (report: Delivered, { sink, feed, measure }: Duty, at: number): DeliveryState | undefined => {
+const deliveryStateIn = (
+  report: Delivered,
+  { sink, feed, measure }: DeliveryDuty,
+  at: number,
+): DeliveryState | undefined => {
   const ancestor = report.feed === feed ? undefined : report.lineage.find((each) => each.feed === feed)
   if (report.feed !== feed && ancestor === undefined) return undefined
   const progress = report.sinks.find(({ name }) => name === sink)

@@ -48,7 +48,7 @@ export class Recorder {
     if (before && (!isLocal || this.#wasDue(before))) this.#revive(key, before, entry)
     for (const fact of transitions(key, before?.record, entry.record))
       this.#write(fact, fact.kind === 'ended' ? before : entry, sender)
-    if (!before && !isLocal) this.#arrived(key, entry, options.passing ? sender : undefined)
+    if (!before && !isLocal) this.#arrived(key, entry, options.isCatchUp ? sender : undefined)
     // The reaper has already passed this deadline, so after a crash it would assume that the expiry was recorded.
     if (this.#wasDue(entry)) this.expired(key, entry)
   }

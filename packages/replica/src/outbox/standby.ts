@@ -5,7 +5,7 @@
 import type { FeedId } from '@sojourn/core/internal'
 import type { Fact } from './facts.js'
 import type { JournalPosition } from './journal-position.js'
-import type { DeliveryState, Duty, PeerReports } from './peer-reports.js'
+import type { DeliveryDuty, DeliveryState, PeerReports } from './peer-reports.js'
 
 /** Facts that were recorded within this time share a span. */
 const SPAN_MS = 1_000
@@ -66,7 +66,7 @@ export class Standby {
     return hasOrphans
   }
 
-  #deliveryStateOf(duty: Duty, { lowest, highest }: Span): DeliveryState {
+  #deliveryStateOf(duty: DeliveryDuty, { lowest, highest }: Span): DeliveryState {
     return this.#reports.deliveryStateOf(duty, lowest) === 'orphaned'
       ? 'orphaned'
       : this.#reports.deliveryStateOf(duty, highest)

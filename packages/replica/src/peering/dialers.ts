@@ -27,7 +27,7 @@ export interface DialersOptions {
   /** Returns false while the shard lease has lapsed. Peers would keep a link dialed then, and refuse the next owner. */
   readonly isOwner: () => boolean
   /** Returns the handler for a connection to a dialed region. */
-  readonly attend: (connection: Connection, region: string) => ConnectionHandler
+  readonly handleConnection: (connection: Connection, region: string) => ConnectionHandler
 }
 
 interface Dialer {
@@ -109,14 +109,14 @@ export class Dialers {
   }
 
   #dial(dialer: Dialer): void {
-    const { isWanted, isOwner, attend, transport, transportOptions } = this.#options
+    const { isWanted, isOwner, handleConnection, transport, transportOptions } = this.#options
     if (dialer.connection || dialer.timer || !isWanted(dialer.region)) return
     if (!isOwner()) {
       this.#dialIn(dialer, LEASE_POLL_MS)
       return
     }
     let connection: Connection | undefined
-    const handler = attend(
+    const handler = handleConnection(
       {
         send: (frame) => connection?.send(frame),
         get bufferedBytes() {

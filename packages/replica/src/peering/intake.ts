@@ -121,7 +121,7 @@ export class Intake {
     for (const { key, decision, reading, bytes } of taken) {
       // An earlier item changed this record. That commit is still pending, so the read is synchronous.
       const current = reading ?? (store.read(key) as Reading)
-      const written = this.#enter(key, current, decision, { source: region, origin, bytes, passing: isCatchUp })
+      const written = this.#enter(key, current, decision, { source: region, origin, bytes, isCatchUp })
       if (written) writes.add(written)
     }
     for (const written of this.#restoreChoices()) writes.add(written)

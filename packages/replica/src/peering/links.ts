@@ -122,7 +122,7 @@ export class Links {
       maxReconnectDelayMs,
       isWanted: (region) => !this.#closed && !this.#isolated && !this.#links.has(region),
       isOwner: () => options.host.isOwner(),
-      attend: (connection, region) => this.#handle(connection, region),
+      handleConnection: (connection, region) => this.#handle(connection, region),
     })
     for (const [region, url] of options.peers) this.#dialers.add(region, url)
   }

@@ -21,6 +21,7 @@ import type {
 import {
   createDocument,
   createSession,
+  createSuccessorSession,
   cutoffKey,
   elevateSession,
   notFound,
@@ -29,7 +30,6 @@ import {
   resolveId,
   rotateSecret,
   SojournError,
-  succeedSession,
   type WriteId,
   withNewSecret,
   writeIdOf,
@@ -50,7 +50,7 @@ const LOGGED_OUT: Refusal = {
 /** See `CallOrder.creating`. */
 type Created = (key: SessionKey) => void
 
-type NewLogin = NonNullable<Parameters<typeof succeedSession>[2]['login']>
+type NewLogin = NonNullable<Parameters<typeof createSuccessorSession>[2]['login']>
 
 export class LoginCalls {
   readonly #runtime: Runtime
@@ -293,7 +293,7 @@ export class LoginCalls {
       if (before!.state === 'corrupt') throw UNREADABLE.refusal
       const entry = before!.state === 'held' ? before : undefined
       if (entry && !this.#commits.opens(id, entry, now)) throw notFound().refusal
-      const decided = succeedSession(entry?.record, now, {
+      const decided = createSuccessorSession(entry?.record, now, {
         document: () => document(entry!),
         stamps: store.actor,
         secret: newId.secret!,

@@ -120,7 +120,7 @@ export class SubjectCalls {
     if (await subjects.knows(session, subject)) return session
     const until = clock.monotonic() + settings.timeoutMs
     await links.first.wait(settings.members - 1, until)
-    await reads.consult(cutoffKey(session), 'linked', Math.max(0, until - clock.monotonic()))
+    await reads.askRegions(cutoffKey(session), 'linked', Math.max(0, until - clock.monotonic()))
     if (subject === undefined || (await subjects.knows(session, subject))) return session
     if (mustKnow) throw notFound().refusal
     return subject

@@ -4,7 +4,7 @@
  */
 import { createHmac, createSecretKey, hkdfSync, type KeyObject } from 'node:crypto'
 import { KEY_BYTES, type ProviderSession, type Random, type SubjectHash } from '@sojourn/core/internal'
-import { encryptBytes, NONCE_BYTES, openBytes } from '@sojourn/store/keys'
+import { decryptBytes, encryptBytes, NONCE_BYTES } from '@sojourn/store/keys'
 
 const DERIVED_BYTES = 32
 /** An encrypted subject is not bound to a particular record. */
@@ -52,6 +52,6 @@ export class SubjectKeys {
 
   /** Decrypts a subject. Returns undefined if the bytes are invalid or were encrypted with a different key. */
   decrypt(encrypted: Uint8Array): string | undefined {
-    return openBytes(this.#encryptionKey, NO_ASSOCIATED_DATA, encrypted)?.toString()
+    return decryptBytes(this.#encryptionKey, NO_ASSOCIATED_DATA, encrypted)?.toString()
   }
 }

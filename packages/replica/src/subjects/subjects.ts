@@ -21,9 +21,9 @@ import type {
 } from '@sojourn/core/internal'
 import {
   compareStamps,
-  cutBy,
   cutByEntry,
   cutoffKey,
+  cutoffThatEnds,
   cutSession,
   GONE,
   isVisible,
@@ -181,7 +181,7 @@ export class Subjects {
     if (this.#cutoffs.size === 0) return undefined
     const { authentication } = record.identity ?? {}
     if (authentication?.subject === undefined) return undefined
-    const cut = cutBy(this.#cutoffs.get(authentication.subject), key, record)
+    const cut = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record)
     const session = cut === undefined && record.others ? providerSessionOf(record) : undefined
     return session === undefined ? cut : cutByEntry(this.#cutoffs.get(session)?.entries ?? [], key, authentication)
   }

@@ -5,7 +5,15 @@
  */
 import { createSecretKey } from 'node:crypto'
 import { type Random, SojournError } from '@sojourn/core/internal'
-import { type Encryption, encryptBytes, KEY_BYTES, keyRefused, NONCE_BYTES, openBytes, Ring } from '@sojourn/store/keys'
+import {
+  decryptBytes,
+  type Encryption,
+  encryptBytes,
+  KEY_BYTES,
+  keyRefused,
+  NONCE_BYTES,
+  Ring,
+} from '@sojourn/store/keys'
 
 /** The part of a backup's header that is needed to decrypt it. */
 export interface EncryptionHeader {
@@ -69,7 +77,7 @@ export class BackupCipher {
     if (encryption === undefined)
       throw keyRefused(`the backup is encrypted, and no key ring was given. Give the encryption key ${id}`)
     const wrapped = Buffer.from(header.wrapped, 'base64url')
-    const key = openBytes(await new Ring(encryption).key(header.key), headerAad(header.key, about), wrapped)
+    const key = decryptBytes(await new Ring(encryption).key(header.key), headerAad(header.key, about), wrapped)
     if (key?.length !== KEY_BYTES)
       throw keyRefused(
         `key ${id} of the key ring is not the one that the backup was encrypted with, or its header was altered`,
@@ -91,7 +99,7 @@ export class BackupCipher {
 
   /** Decrypts the next chunk. @throws STORE_CORRUPT if it was altered or belongs at another index */
   decrypt(chunk: Uint8Array): Buffer {
-    return openBytes(this.#key, chunkAad('chunk', this.#index++), chunk) ?? altered()
+    return decryptBytes(this.#key, chunkAad('chunk', this.#index++), chunk) ?? altered()
   }
 
   /** Returns the trailer that authenticates the number of chunks and rows. */
@@ -101,7 +109,7 @@ export class BackupCipher {
 
   /** Verifies the trailer. @throws STORE_CORRUPT if chunks are missing */
   checkEnd(rows: number, end: Uint8Array): void {
-    if (openBytes(this.#key, chunkAad('end', this.#index, rows), end) === undefined) altered()
+    if (decryptBytes(this.#key, chunkAad('end', this.#index, rows), end) === undefined) altered()
   }
 }
 

@@ -81,7 +81,7 @@ export const fromEnvironment = (given: NodeJS.ProcessEnv): SettingsSource => {
  * Returns the `SOJOURN_` variables that are not settings, and so may be misspelt. They only cause a warning, because
  * other programs use the prefix, too.
  */
-export const strangeVariables = (env: NodeJS.ProcessEnv, known: readonly string[]): string[] => {
+export const unknownVariables = (env: NodeJS.ProcessEnv, known: readonly string[]): string[] => {
   const names = new Set([...SETTINGS.map((setting) => setting.env), ...FORMER_VARIABLES, ...known])
   return Object.keys(env).filter((name) => name.startsWith('SOJOURN_') && !names.has(name))
 }

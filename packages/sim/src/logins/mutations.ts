@@ -51,7 +51,7 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     'cut-off-what-is-here-only',
     'a cutoff ends only the sessions that its region has, and is forgotten',
     'replica/dist/subjects/subjects.js',
-    'const cut = cutBy(this.#cutoffs.get(authentication.subject), key, record);',
+    'const cut = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record);',
     'const cut = undefined;',
     60,
   ),

@@ -234,7 +234,7 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
     what: 'openReplica begins an empty store in a directory of several shards',
     within: 20,
     edits: [
-      { file: 'store/dist/engines/level.js', find: 'refuseDivided(location);', replace: ';' },
+      { file: 'store/dist/engines/level.js', find: 'refuseIfSharded(location);', replace: ';' },
       { file: 'region/dist/directory.js', find: 'if (shards > 1)', replace: 'if (false)' },
     ],
     worlds: 'directories',

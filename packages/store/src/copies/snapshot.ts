@@ -118,7 +118,7 @@ export const fillStore = async (
 ): Promise<number> => {
   const storage = await engine.open(location, region)
   try {
-    await refuseFilled(storage, location)
+    await refuseUnlessEmpty(storage, location)
     let count = 0
     // One chunk is held back, so that the last write can be synced, which includes all earlier ones.
     let last: RowWrite[] = []
@@ -136,7 +136,7 @@ export const fillStore = async (
 }
 
 /** Checks that a storage is empty. @throws INVALID_OPTION if it has rows */
-export const refuseFilled = async ({ rows }: Storage, location: string): Promise<void> => {
+export const refuseUnlessEmpty = async ({ rows }: Storage, location: string): Promise<void> => {
   for await (const found of rows.scan())
     if (found.length > 0)
       throw new SojournError('INVALID_OPTION', `${location} already contains a store; give an empty location`, {

@@ -54,7 +54,7 @@ export const refuseServerDirectory = (directory: string): void => {
 }
 
 /** Checks that a directory is not sharded. @throws INVALID_OPTION if it has several shards */
-export const refuseDivided = (directory: string): void => {
+export const refuseIfSharded = (directory: string): void => {
   const shards = shardsAt(directory) ?? 1
   if (shards > 1)
     refuseOption('location', `${JSON.stringify(directory)} holds a region of ${shards} shards. Open it with openRegion`)

@@ -40,7 +40,7 @@ export const encryptBytes = (
 }
 
 /** Decrypts bytes. Returns undefined if they were altered, or if the key or the associated data differ. */
-export const openBytes = (key: KeyObject, associatedData: Uint8Array, encrypted: Uint8Array): Buffer | undefined => {
+export const decryptBytes = (key: KeyObject, associatedData: Uint8Array, encrypted: Uint8Array): Buffer | undefined => {
   if (encrypted.length < ENCRYPTION_OVERHEAD_BYTES) return undefined
   const end = encrypted.length - TAG_BYTES
   const decipher = createDecipheriv(ALGORITHM, key, encrypted.subarray(0, NONCE_BYTES), WHOLE_TAG)

@@ -5,7 +5,7 @@
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { ByteReader, ByteWriter, type Random, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import { DATA_KEY_ROWS, verifyChecksum, withChecksum } from '../records/row.js'
-import { ENCRYPTION_OVERHEAD_BYTES, encryptBytes, KEY_BYTES, NONCE_BYTES, openBytes } from './aes-gcm.js'
+import { decryptBytes, ENCRYPTION_OVERHEAD_BYTES, encryptBytes, KEY_BYTES, NONCE_BYTES } from './aes-gcm.js'
 import { isKeyId, keyRefused, type Ring } from './key-ring.js'
 
 /** The format version of all encrypted data. */
@@ -53,7 +53,7 @@ export const wrap = async (
 
 /** Unwraps a data key with the ring key that it names. @throws ENCRYPTION_KEY */
 export const unwrap = async (ring: Ring, from: WrappedKey): Promise<DataKey> => {
-  const bytes = openBytes(await ring.key(from.ring), associatedDataOf(from), from.wrapped)
+  const bytes = decryptBytes(await ring.key(from.ring), associatedDataOf(from), from.wrapped)
   if (bytes === undefined)
     throw keyRefused(
       `key ${JSON.stringify(from.ring)} of the key ring is not the one that the store was encrypted with`,

@@ -5,7 +5,7 @@
 import { createSecretKey } from 'node:crypto'
 import type { Random, Rows } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import { encryptBytes, KEY_BYTES, NONCE_BYTES, openBytes } from './aes-gcm.js'
+import { decryptBytes, encryptBytes, KEY_BYTES, NONCE_BYTES } from './aes-gcm.js'
 import { type DataKey, dataKeyWrites, unwrap, type WrappedKey, wrap } from './data-key-row.js'
 import type { Ring } from './key-ring.js'
 
@@ -190,7 +190,7 @@ export class DataKeys {
   open(associatedData: Uint8Array, encrypted: Uint8Array): Buffer | undefined {
     if (encrypted.length < NUMBER_BYTES) return undefined
     const key = this.#byNumber.get(numberOf(encrypted))
-    return key && openBytes(key.key, associatedData, encrypted.subarray(NUMBER_BYTES))
+    return key && decryptBytes(key.key, associatedData, encrypted.subarray(NUMBER_BYTES))
   }
 
   /** Returns true if the bytes were encrypted with the current data key. */

@@ -2,7 +2,7 @@
 import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { StorageEngine } from '@sojourn/core/internal'
-import { refuseDivided, refuseServerDirectory } from '../directory/layout.js'
+import { refuseIfSharded, refuseServerDirectory } from '../directory/layout.js'
 import { type DirectoryLock, lockDirectory } from '../directory/lock.js'
 import { makeFilesPrivate, makePrivateDirectory } from '../directory/private-directory.js'
 import { assignRegion } from '../directory/region-marker.js'
@@ -43,7 +43,7 @@ const open = async (
   migrating: (migration: Migration) => void,
 ): Promise<CompleteStorage> => {
   if (location === IN_MEMORY) return openMemory()
-  refuseDivided(location)
+  refuseIfSharded(location)
   refuseServerDirectory(location)
   makePrivateDirectory(location)
   const lock = lockDirectory(location)

@@ -39,7 +39,7 @@ export interface CheckpointOptions {
   /** Returns the state to store once the rows contain everything through a journal entry. */
   readonly state: (checkpoint: number) => StoreState
   /** Returns further writes to store atomically with that state. */
-  readonly beside?: ((checkpoint: number) => readonly RowWrite[]) | undefined
+  readonly extraWrites?: ((checkpoint: number) => readonly RowWrite[]) | undefined
   readonly failed: (error: unknown) => void
 }
 
@@ -217,7 +217,7 @@ export class Checkpoint {
     const through = writer.head
     // Capture the state now, because the rows may lack later changes.
     const noted = state(through)
-    const beside = this.#options.beside?.(through) ?? []
+    const extraWrites = this.#options.extraWrites?.(through) ?? []
     this.#journalBytes = journal.bytes
     const keys = [...this.#dirty.keys()]
     for (let start = 0, rows = 0; start < keys.length; start += rows) {
@@ -228,7 +228,10 @@ export class Checkpoint {
     if (through === this.#through && !readers.isKeeping) return
     // Sync first: after a power failure, the state must not refer to commits that were lost.
     await journal.sync()
-    await into.write([{ type: 'put', key: STATE_KEY, value: encodeState(noted) }, ...beside, ...readers.noted()], true)
+    await into.write(
+      [{ type: 'put', key: STATE_KEY, value: encodeState(noted) }, ...extraWrites, ...readers.noted()],
+      true,
+    )
     await readers.drop(through)
     // Set this last, so that the next checkpoint retries a failed drop even if nothing has changed.
     this.#through = through

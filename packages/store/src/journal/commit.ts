@@ -49,7 +49,7 @@ export const purgeOf = (key: SessionKey, sequence: number): Commit => ({
   origin: undefined,
   event: undefined,
   source: 'local',
-  passing: false,
+  isCatchUp: false,
   bookmark: undefined,
   done: undefined,
 })
@@ -74,7 +74,8 @@ export interface TransactOptions {
   readonly origin?: Origin | undefined
   /** The item as a peer sent it. */
   readonly bytes?: Uint8Array | undefined
-  readonly passing?: boolean
+  /** True for an item of a catch-up, which must not displace cached records. */
+  readonly isCatchUp?: boolean
   /** Speeds up the cache lookup. A bookmark must always be used with the same key. */
   readonly bookmark?: RecordBookmark
   /** Skips the overload check, because a commit that belongs with this one has passed it in the same tick. */

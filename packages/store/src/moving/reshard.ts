@@ -17,7 +17,7 @@ import {
   SojournError,
   type Storage,
 } from '@sojourn/core/internal'
-import { checkedRows, copiesIn, refuseFilled } from '../copies/snapshot.js'
+import { checkedRows, copiesIn, refuseUnlessEmpty } from '../copies/snapshot.js'
 import {
   decodeRecordRow,
   encodeRecordRow,
@@ -67,7 +67,7 @@ class ShardRange {
   async open(shard: number): Promise<void> {
     const storage = await this.#options.open(shard)
     this.#shards.set(shard, { storage, writes: [] })
-    await refuseFilled(storage, this.#options.name)
+    await refuseUnlessEmpty(storage, this.#options.name)
   }
 
   /** Distributes the copy of one old shard. */

@@ -169,9 +169,9 @@ export class StoreCopy {
     const unverifiedKeys = [...store.unverified.keys()]
     await Promise.all(
       successors.map((successor) => {
-        const beside = [...store.parts.beside(successor.journal.head), readerWrite(positionsIn(successor))]
+        const extraWrites = [...store.parts.extraWrites(successor.journal.head), readerWrite(positionsIn(successor))]
         const own = unverifiedKeys.filter((key) => successor.index.has(key))
-        return successor.finish(attempt, state, beside, own)
+        return successor.finish(attempt, state, extraWrites, own)
       }),
     )
   }

@@ -90,7 +90,7 @@ export interface StoreParts<C extends JournalCommit> {
   readonly writeIds: WriteIds
   readonly format: StoreFormat
   /** Returns the writes to store together with the state of a checkpoint. */
-  readonly beside: (checkpoint: number) => readonly RowWrite[]
+  readonly extraWrites: (checkpoint: number) => readonly RowWrite[]
   readonly erasure: Erasure
   readonly writer: JournalWriter<C>
   readonly recovered: Recovered
@@ -134,7 +134,7 @@ const partsOf = async <C extends JournalCommit>(
   format.raise(state?.format ?? 0)
   const writeIds = new WriteIds(clock)
   if (isShard) writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
-  const beside = (through: number) => [...formatWrites(format), ...(isShard ? [writeIds.noted(through)] : [])]
+  const extraWrites = (through: number) => [...formatWrites(format), ...(isShard ? [writeIds.noted(through)] : [])]
   const index = found.index ?? new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
   const notes = new JournalNotes<Annotator>({ journal, clock, maxBytes: limits.maxRecentBytes, writer: () => writer })
   const writer: JournalWriter<C> = new JournalWriter<C>({
@@ -156,7 +156,7 @@ const partsOf = async <C extends JournalCommit>(
   const readers = await JournalReaders.open({ storage, clock, head, maxBytes: limits.maxHeldJournalBytes })
   const unverified = await Unverified.open(rows)
   const checkpoint = new Checkpoint(
-    { journal, rows, clock, limits, writer, readers, unverified, state: owner.stateAt, beside, failed },
+    { journal, rows, clock, limits, writer, readers, unverified, state: owner.stateAt, extraWrites, failed },
     state?.checkpoint ?? 0,
   )
   const now = clock.now()
@@ -178,8 +178,8 @@ const partsOf = async <C extends JournalCommit>(
     failed,
   })
   await erasure.start()
-  const parts = { storage, index, checkpoint, unverified, readers, notes, writeIds, format, beside, erasure, writer }
-  return { ...parts, gate, recovered, incarnation, inherited }
+  const parts = { storage, index, checkpoint, unverified, readers, notes, writeIds, format, extraWrites, erasure }
+  return { ...parts, writer, gate, recovered, incarnation, inherited }
 }
 
 /**
@@ -188,7 +188,7 @@ const partsOf = async <C extends JournalCommit>(
  * @param handover data for the next process
  */
 export const closeParts = async <C extends JournalCommit>(
-  { storage, index, writer, checkpoint, unverified, beside, erasure, incarnation }: StoreParts<C>,
+  { storage, index, writer, checkpoint, unverified, extraWrites, erasure, incarnation }: StoreParts<C>,
   stateAt: (checkpoint: number, indexRows: number) => StoreState,
   handover?: () => Uint8Array | undefined,
 ): Promise<void> => {
@@ -200,7 +200,7 @@ export const closeParts = async <C extends JournalCommit>(
     const state = stateAt(writer.head, await writeIndexCopy(storage.rows, index))
     const left = handOver(storage, index, incarnation.actor, writer.head, handover?.())
     await storage.rows.write(
-      [{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...beside(writer.head), ...left],
+      [{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...extraWrites(writer.head), ...left],
       true,
     )
   } catch (error) {

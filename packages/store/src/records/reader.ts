@@ -40,7 +40,7 @@ export interface PendingRecord {
   /** Undefined for a purge. */
   readonly entry: Entry | undefined
   /** True for a commit of a catch-up, which must not displace cached records. */
-  readonly passing: boolean
+  readonly isCatchUp: boolean
   readonly bookmark: RecordBookmark | undefined
 }
 
@@ -120,15 +120,15 @@ export class RecordReader<P extends Waiting> {
    * @throws STORE_FAILED, STORE_FENCED
    */
   readCommitted(key: SessionKey, why: ReadFor, bookmark?: RecordBookmark): MaybePromise<Reading> {
-    const unsure = this.unsure(key)
-    if (unsure === undefined) return this.#find(key, why, bookmark)
+    const settled = this.whenSettled(key)
+    if (settled === undefined) return this.#find(key, why, bookmark)
     if (why === 'call') this.#hits++
     // Wait only for the current commit. Waiting for later ones too could take forever.
-    return unsure.then(() => this.#cache.get(key) ?? this.#load(key, why === 'scan' ? entryOf : this.#cacheEntry))
+    return settled.then(() => this.#cache.get(key) ?? this.#load(key, why === 'scan' ? entryOf : this.#cacheEntry))
   }
 
   /** Resolves when the journal has accepted or refused a record's pending commit. Undefined if there is none. */
-  unsure(key: SessionKey): Promise<void> | undefined {
+  whenSettled(key: SessionKey): Promise<void> | undefined {
     return this.pending(key)?.done.then(
       () => this.#checkOwner(),
       () => this.#checkOwner(),
@@ -268,14 +268,14 @@ export class RecordReader<P extends Waiting> {
     return this.#pending.size > 0 ? this.#pending.get(key) : undefined
   }
 
-  pend(pending: P): void {
+  addPending(pending: P): void {
     this.#pending.set(pending.key, pending)
   }
 
   /** Moves a pending state to the cache, once the journal has its commit. */
   settled(pending: P): void {
-    const { key, entry, passing, bookmark } = pending
-    if (entry && (!passing || this.#cache.has(key))) this.#cache.set(key, entry, bookmark)
+    const { key, entry, isCatchUp, bookmark } = pending
+    if (entry && (!isCatchUp || this.#cache.has(key))) this.#cache.set(key, entry, bookmark)
     else this.#cache.delete(key)
     if (this.#pending.get(key) === pending) this.#pending.delete(key)
   }

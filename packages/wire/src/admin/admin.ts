@@ -25,7 +25,7 @@ import {
   maybe,
   nothing,
   record,
-  ruled,
+  shapeOfRule,
   struct,
   text,
   whole,
@@ -131,7 +131,7 @@ export const ADMIN_ROUTES = {
     path: '/inspect',
     scope: 'admin',
     isLogged: true,
-    request: exactly({ handle: ruled(HANDLE_RULE) }),
+    request: exactly({ handle: shapeOfRule(HANDLE_RULE) }),
     answer: struct({
       state: word('live', 'ended', 'expired', 'unknown', 'corrupt'),
       cause: maybe(text<EndReason | 'idle' | 'absolute'>()),
@@ -183,7 +183,7 @@ export const ADMIN_ROUTES = {
     path: '/sessions',
     scope: 'admin',
     isLogged: true,
-    request: exactly({ subject: ruled(SUBJECT_RULE) }),
+    request: exactly({ subject: shapeOfRule(SUBJECT_RULE) }),
     answer: lines(struct(listed)),
   },
   /** Lists a page of this region's live sessions, most recently written first. `before` takes a page's `next`. */
@@ -192,7 +192,7 @@ export const ADMIN_ROUTES = {
     path: '/recent',
     scope: 'admin',
     isLogged: true,
-    request: exactly({ before: maybe(text()), limit: maybe(ruled(wholeRule(1, RECENT_SESSIONS.max))) }),
+    request: exactly({ before: maybe(text()), limit: maybe(shapeOfRule(wholeRule(1, RECENT_SESSIONS.max))) }),
     answer: struct({ sessions: list(struct({ ...listed, subject: maybe(text()) })), next: maybe(text()) }),
   },
   /** Ends the sessions of a subject in all regions, or the session with a handle. */
@@ -203,12 +203,12 @@ export const ADMIN_ROUTES = {
     isLogged: true,
     request: call({
       subject: {
-        subject: ruled(SUBJECT_RULE),
+        subject: shapeOfRule(SUBJECT_RULE),
         /** Handles of sessions to keep. */
-        except: maybe(list(ruled(HANDLE_RULE), MAX_EXCEPT)),
+        except: maybe(list(shapeOfRule(HANDLE_RULE), MAX_EXCEPT)),
         ...ending,
       },
-      handle: { handle: ruled(HANDLE_RULE), ...ending },
+      handle: { handle: shapeOfRule(HANDLE_RULE), ...ending },
     }),
     answer: receipt,
   },

@@ -3,7 +3,7 @@
  * these entries to each other, and keep the highest version of each.
  */
 import { isAddress, textRule, wholeRule } from '@sojourn/core/internal'
-import { exactly, flag, type JsonOf, list, maybe, ruled } from '../json.js'
+import { exactly, flag, type JsonOf, list, maybe, shapeOfRule } from '../json.js'
 import { isRegionName, REGION_NAMES } from '../region-name.js'
 
 /** The maximum number of entries, including those of removed regions. */
@@ -16,18 +16,18 @@ export const isAdminUrl = (text: unknown): text is string =>
   isAddress(text, /^https?:$/) && String(text).length <= MAX_URL_CHARS
 
 const entry = exactly({
-  region: ruled(textRule(REGION_NAMES, isRegionName)),
+  region: shapeOfRule(textRule(REGION_NAMES, isRegionName)),
   /** Increases with each change. The entry with the higher version wins. */
-  version: ruled(wholeRule(1, Number.MAX_SAFE_INTEGER - 1)),
+  version: shapeOfRule(wholeRule(1, Number.MAX_SAFE_INTEGER - 1)),
   /** False if the region was removed. */
   present: flag,
   /** The address of its peer listener; `null` if it dials the others. */
-  url: ruled<string | null>({
+  url: shapeOfRule<string | null>({
     allowed: 'an address with ws:// or wss://, or null',
     takes: (value) => value === null || isPeerUrl(value),
   }),
   /** The address of its admin listener, if known. */
-  admin: maybe(ruled<string>({ allowed: 'an address with http:// or https://', takes: isAdminUrl })),
+  admin: maybe(shapeOfRule<string>({ allowed: 'an address with http:// or https://', takes: isAdminUrl })),
 })
 
 export type MemberEntry = JsonOf<typeof entry>

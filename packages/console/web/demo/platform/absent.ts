@@ -55,5 +55,5 @@ export {
   absent as endsCopy,
   absent as fillStore,
   absent as checkedRows,
-  absent as refuseFilled,
+  absent as refuseUnlessEmpty,
 }

@@ -40,7 +40,10 @@ export const mayBeAmong = (values: readonly unknown[], elements: readonly Elemen
 }
 
 /** Drops the new elements that another writer has already added, so that a double click adds once. */
-export const withoutTwins = (edits: readonly ElementEdit[], others: readonly Element[]): readonly ElementEdit[] => {
+export const withoutDuplicateAdds = (
+  edits: readonly ElementEdit[],
+  others: readonly Element[],
+): readonly ElementEdit[] => {
   if (others.length === 0) return edits
   const added = edits.map((one) => (one.from === undefined ? contentToValue(one.value) : undefined))
   const twins = matchElements(others.map(valueOfElement), added, [], false)
