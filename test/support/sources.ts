@@ -1,3 +1,4 @@
+/** Lists and reads the repository's source files and their imports, for the architecture tests. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'

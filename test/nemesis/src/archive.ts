@@ -1,7 +1,9 @@
+/**
+ * Checks across rounds that the sessions of earlier rounds stay unchanged until they expire, and that ended ones do not
+ * return.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import type { FinalState, Observation, Violation } from '@sojourn/sim'
-
-/** The sessions of earlier rounds, which must stay unchanged until they expire. Ended ones must not return. */
 
 /** The tolerance for clocks and listings, milliseconds. */
 const SLACK_MS = 2_000

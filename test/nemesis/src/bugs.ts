@@ -1,6 +1,5 @@
+/** Seeded bugs, which are put into the servers on purpose to prove that the nemesis finds them. */
 import { ALL_MUTATIONS, MUTATIONS, type SourceEdit } from '@sojourn/sim'
-
-/** Bugs that can be put into the servers on purpose, to prove that the nemesis can find them. */
 
 export interface Bug {
   readonly name: string
@@ -65,7 +64,7 @@ export const OWN_BUGS: readonly Bug[] = [
 /** Includes the bugs of the simulator. */
 export const BUGS: readonly Bug[] = [...OWN_BUGS, ...MUTATIONS]
 
-/** Those that a region of several processes can have. */
+/** The bugs that apply to a region of several processes. */
 export const REGION_BUGS: readonly Bug[] = ALL_MUTATIONS
 
 /** The environment that gives servers the bug. @throws for an unknown name */

@@ -1,3 +1,4 @@
+/** The users of a nemesis run: real clients that make seeded random calls, and record them for the checkers. */
 import { type Client, connect, type Level } from '@sojourn/client'
 import { type CallTarget, type OperationStep, type Prng, type SessionName, Users } from '@sojourn/sim'
 import { pause } from './pause.js'
@@ -5,8 +6,6 @@ import type { Region } from './region.js'
 import { REGIONS, type RegionName, USERS, type UserPlan } from './schedule.js'
 import { TOKENS } from './server.js'
 import type { Wires } from './wires.js'
-
-/** The users of a run: real clients that make random calls from a seed, one after the other. */
 
 /** The time limit of a call in addition to its wait for other regions, milliseconds. */
 const CLIENT_TIMEOUT_MS = 3_000
@@ -84,7 +83,7 @@ export class Crowd {
     return client
   }
 
-  /** Makes calls until the signal is given. Resolves when every call has ended. */
+  /** Makes calls until the signal aborts. Resolves when every call has ended. */
   async work(plan: UserPlan, random: Prng, signal: AbortSignal): Promise<void> {
     const users = await this.#gather(plan)
     const meanMs = (users.length * 1_000 * plan.burst) / this.#options.rate

@@ -1,3 +1,4 @@
+/** The data directory of a region, on its own file system if that is requested and permitted. */
 import { execFileSync } from 'node:child_process'
 import {
   closeSync,
@@ -11,8 +12,6 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
-
-/** The data directory of a region, on its own file system if that is requested and permitted. */
 
 /** Enough for the data of a run, but small enough to fill quickly. */
 const SMALL_BYTES = 96 * 1024 * 1024

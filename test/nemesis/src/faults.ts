@@ -1,11 +1,10 @@
+/** Injects the faults of a round's schedule into processes, disks, clocks and connections, and repairs them. */
 import type { FaultWindow, Loss } from '@sojourn/sim'
 import { newSignal, pause } from './pause.js'
 import type { Region } from './region.js'
 import { type FaultKind, type FaultStep, showStep, USERS } from './schedule.js'
 import type { Watch } from './watch.js'
 import type { Wires } from './wires.js'
-
-/** Causes the faults of a schedule, and repairs them. */
 
 export interface FaultsHost {
   readonly now: () => number

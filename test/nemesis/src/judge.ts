@@ -1,7 +1,6 @@
+/** Checks the history of a round with the simulator's checkers. */
 import { boundsOf, CHECKERS, type FinalState, type History, type Operation, type Violation } from '@sojourn/sim'
 import { MAX_LIFETIME_MS, PURGE_GRACE_MS, REGIONS } from './schedule.js'
-
-/** Checks the history of a round with the simulator's checkers. */
 
 /** The usual delay on a machine with other load, milliseconds. */
 const USUAL_DELAY_MS = 150

@@ -1,6 +1,5 @@
+/** A lane is one direction of a proxied connection. It delivers bytes in order, but can delay or drop them. */
 import type { Socket } from 'node:net'
-
-/** One direction of a proxied connection, which delivers bytes in order, late, or never. */
 
 /** The possible faults of a direction. */
 export type LaneFault =

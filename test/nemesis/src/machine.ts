@@ -1,7 +1,6 @@
+/** Detects that the machine itself is overloaded, which is not a fault of the product. */
 import type { FaultWindow } from '@sojourn/sim'
 import type { RegionName } from './schedule.js'
-
-/** Detects that the machine itself is overloaded, which is not a fault of the product. */
 
 const EVERY_MS = 50
 /** After a longer delay, all processes may have been affected. */

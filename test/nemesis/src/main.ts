@@ -1,3 +1,4 @@
+/** The command `npm run nemesis`, which runs three real servers under random faults and checks the results. */
 import { tmpdir } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import { parseArgs } from 'node:util'
@@ -6,8 +7,6 @@ import { newSignal } from './pause.js'
 import { showFailure, showPlan, showStanding, showTotals } from './report.js'
 import { Run, type RunOptions } from './run.js'
 import { FAULT_DESCRIPTIONS, FAULTS, type FaultKind, planOf } from './schedule.js'
-
-/** The command `npm run nemesis`. */
 
 const USAGE = `Runs three real servers and real clients on this machine (127.0.0.1 only), breaks what lies between and beneath them, and
 judges what they did by the simulator's checkers.

@@ -1,6 +1,7 @@
+/** Abortable waiting, for the loops of the nemesis. */
 import { setMaxListeners } from 'node:events'
 
-/** Resolves after this time in milliseconds, or when the signal is given. */
+/** Resolves after this time in milliseconds, or when the signal aborts. */
 export const pause = (ms: number, signal?: AbortSignal): Promise<void> =>
   new Promise((resolve) => {
     if (signal?.aborted) {

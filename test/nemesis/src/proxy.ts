@@ -1,7 +1,6 @@
+/** A TCP proxy that can cut, stall, delay or throttle each direction. The nemesis and many tests use it. */
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { Lane, type LaneFault } from './lane.js'
-
-/** A TCP proxy that can disturb each direction. */
 
 export interface Address {
   readonly host: string

@@ -1,7 +1,6 @@
+/** The wall clock of a region's processes, which libfaketime reads from a file. */
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-
-/** The wall clock of a region's processes, which libfaketime reads from a file. */
 
 /** The paths in Debian, Fedora and Homebrew. */
 const LIBRARIES = [

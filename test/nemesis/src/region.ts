@@ -1,3 +1,4 @@
+/** One region of a nemesis run, with its server process, data directory and clock. */
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { Directory } from './directory.js'
@@ -5,8 +6,6 @@ import { RegionClock } from './region-clock.js'
 import { REGIONS, type RegionName, type Settings } from './schedule.js'
 import { Server } from './server.js'
 import type { Wires } from './wires.js'
-
-/** A region of a run, with its process, directory and clock. */
 
 /** The time after a full disk was freed during which a process may still end because of it, milliseconds. */
 const FREED_MS = 3_000

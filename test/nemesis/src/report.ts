@@ -1,7 +1,6 @@
+/** Formats the progress and the result of a nemesis run. */
 import type { Failure, Run, RunOptions, Standing } from './run.js'
 import { FAULTS, type RoundPlan, showStep } from './schedule.js'
-
-/** Reports the progress and the result of a run. */
 
 const thousands = (value: number): string => Math.round(value).toLocaleString('en-US')
 

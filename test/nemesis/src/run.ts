@@ -1,3 +1,4 @@
+/** Runs three regions and their users through rounds of faults, and checks each round after the healing. */
 import { createWriteStream, mkdirSync, mkdtempSync, rmSync, type WriteStream, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type FaultWindow, type Loss, Prng, type Violation } from '@sojourn/sim'
@@ -14,8 +15,6 @@ import { type FaultKind, planOf, REGIONS, type RoundPlan, showStep, smallRegionO
 import { agree, namesOf, type Settled, settle } from './settling.js'
 import { Watch } from './watch.js'
 import { Wires } from './wires.js'
-
-/** Runs three regions and their users through rounds of faults, and checks each round after the healing. */
 
 /** The time of a round in addition to its faults, for healing and comparing. */
 const SETTLING_MS = 12_000
@@ -154,7 +153,7 @@ export class Run {
     }
   }
 
-  /** Plays rounds until the time is over, the signal is given, or a round violates a rule, which is then returned. */
+  /** Plays rounds until the time is over, the signal aborts, or a round violates a rule, which is then returned. */
   async play(signal: AbortSignal): Promise<Failure | undefined> {
     await this.#open(signal)
     for (let index = 0; !signal.aborted; index++) {

@@ -1,7 +1,6 @@
+/** Generates the plan of a round from a seed, before anything runs: which faults happen, where and when. */
 import type { Level } from '@sojourn/client'
 import { drawWeights, LIMITS, type OperationWeights, Prng, USUAL } from '@sojourn/sim'
-
-/** The faults of a round and their times, as data drawn from a seed before anything runs. */
 
 export const REGIONS = ['eu', 'us', 'ap'] as const
 export type RegionName = (typeof REGIONS)[number]

@@ -1,3 +1,4 @@
+/** The `sojourn serve` process of a region, which can be started, stopped, killed and restarted. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { appendFileSync, createWriteStream, type WriteStream } from 'node:fs'
 import { createInterface } from 'node:readline'
@@ -6,8 +7,6 @@ import { pause } from './pause.js'
 import type { Address } from './proxy.js'
 import { removeTraces } from './region-clock.js'
 import type { RegionName, Settings } from './schedule.js'
-
-/** The `sojourn serve` process of a region, which can be started, stopped, killed and restarted. */
 
 const BIN = fileURLToPath(new URL('../../../packages/cli/bin/sojourn.js', import.meta.url))
 
@@ -98,7 +97,7 @@ export class Server {
     return this.#listeners[listener]
   }
 
-  /** Resolves when the server is ready, or `signal` is given. */
+  /** Resolves when the server is ready, or `signal` aborts. */
   async start(signal?: AbortSignal): Promise<void> {
     this.#isWanted = true
     if (this.#child === undefined) this.#spawn()
@@ -223,7 +222,7 @@ export class Server {
     for (const each of [...this.#onChange]) each()
   }
 
-  /** Resolves when the condition is true, after the time limit, or when the signal is given. */
+  /** Resolves when the condition is true, after the time limit, or when the signal aborts. */
   #until(test: () => boolean, ms: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const done = () => {

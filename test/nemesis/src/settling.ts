@@ -1,3 +1,4 @@
+/** Checks that the regions agree after all faults are repaired. */
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { sessionKey } from '@sojourn/client'
@@ -9,8 +10,6 @@ import type { Region } from './region.js'
 import { REGIONS } from './schedule.js'
 import { TOKENS } from './server.js'
 import type { ReplicaStatus, Watch } from './watch.js'
-
-/** Checks that the regions agree after all faults are repaired. */
 
 /** The time limit for agreeing, and for a write that all regions must hold, milliseconds. */
 const AGREE_MS = 90_000

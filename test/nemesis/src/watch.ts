@@ -1,9 +1,8 @@
+/** Polls the status of the regions: the number of their sessions, and their progress on each other's feeds. */
 import type { IncarnationSeen, Loss, StateSample } from '@sojourn/sim'
 import { newSignal, pause } from './pause.js'
 import type { Region } from './region.js'
 import { TOKENS } from './server.js'
-
-/** Polls the status of the regions: the number of their sessions, and their progress on each other's feeds. */
 
 /** The used parts of /status. */
 interface Status {

@@ -1,3 +1,4 @@
+/** The network of a nemesis run. Every connection passes through a proxy, so that faults can be injected into it. */
 import type { LaneFault } from './lane.js'
 import { type Address, type Direction, openProxy, type TcpProxy } from './proxy.js'
 import { REGIONS, type RegionName, USERS } from './schedule.js'
@@ -45,7 +46,7 @@ export class Wires {
     ].filter((end): end is End => end.proxy !== undefined)
   }
 
-  /** Returns a function that undoes it. */
+  /** Adds a fault to the directions. Returns a function that removes it. */
   spoil(ways: readonly string[], fault: LaneFault): () => void {
     const undos = ways.flatMap((way) => this.#ends(way)).map(({ proxy, direction }) => proxy.spoil(direction, fault))
     return () => {
@@ -53,7 +54,7 @@ export class Wires {
     }
   }
 
-  /** Returns a function that undoes it. */
+  /** Cuts the connections. Returns a function that restores them. */
   cut(ways: readonly string[]): () => void {
     const proxies = new Set(ways.flatMap((way) => this.#ends(way)).map(({ proxy }) => proxy))
     for (const proxy of proxies) this.#count(proxy, 1)

@@ -1,4 +1,4 @@
-/** The ways in which an app of a Node.js framework answers: each saves the session and sends its cookie. */
+/** The ways in which an app of a Node.js framework can respond. Each must save the session and send its cookie. */
 import { once } from 'node:events'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'

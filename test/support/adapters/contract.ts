@@ -1,4 +1,4 @@
-/** The contract of sessions in web frameworks: each adapter keeps it, in the oldest and newest version it supports. */
+/** The contract tests that every framework adapter must pass, with the oldest and newest version that it supports. */
 import type { Server } from 'node:http'
 import { type SessionApi, SojournError } from '@sojourn/core/internal'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'

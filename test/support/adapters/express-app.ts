@@ -1,3 +1,4 @@
+/** Express apps with express-session and a Sojourn store, and helpers that make their requests overlap. */
 import { once } from 'node:events'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'

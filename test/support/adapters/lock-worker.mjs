@@ -1,4 +1,4 @@
-// A worker of a shop with express-session, from what `tsc -b` built. It reports its port, and each request that hangs.
+// A worker of a shop with express-session, run from the build. It reports its port, and each request that hangs.
 
 import { SojournStore } from '@sojourn/express'
 import { openRegion } from '@sojourn/region'

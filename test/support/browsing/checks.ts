@@ -1,4 +1,4 @@
-/** Judges the exchanges of a history by what a user may expect. It knows nothing of how sessions are kept. */
+/** Checks the requests and responses of a history against a user's expectations, independently of the store. */
 import type { Limits } from './apps.js'
 import { userOf } from './handler.js'
 import { FIELDS, isLogin, isLogout, type Step } from './history.js'

@@ -1,4 +1,4 @@
-/** Plays a history: browsers, a shared cache and a store around an app, with every order of events from a seed. */
+/** Runs a history with browsers, a shared cache, an app and a store. A seed decides the order of events. */
 import { setImmediate as turn } from 'node:timers/promises'
 import { type Clock, type LockCalls, type SessionApi, SojournError, systemClock } from '@sojourn/core/internal'
 import { openReplica, type Replica } from '@sojourn/replica'

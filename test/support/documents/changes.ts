@@ -1,9 +1,8 @@
+/** Generates random document changes of all kinds, for property tests. */
 import type * as A from '@automerge/automerge'
 import fc from 'fast-check'
 import type { Change, ChangeLimits, Op, OpId, Scalar } from '../../../packages/core/src/document/automerge/op.js'
 import { compareOpIds, isInteger } from '../../../packages/core/src/document/automerge/op.js'
-
-/** Random changes of all kinds. */
 
 export const LIMITS: ChangeLimits = {
   maxChangeBytes: 1 << 20,

@@ -1,10 +1,9 @@
-import type { Replica } from '@sojourn/replica'
-import { expect } from 'vitest'
-
 /**
  * The results of all pairs of operations on one session in two regions at the same time. The tables in
  * docs/conflicts.md are generated from it.
  */
+import type { Replica } from '@sojourn/replica'
+import { expect } from 'vitest'
 
 export const OPS = [
   'create',

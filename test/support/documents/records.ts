@@ -1,3 +1,4 @@
+/** Random records of one session: related documents with all combinations of leases, limits and ends. */
 import type {
   ActorId,
   Cutoff,
@@ -16,8 +17,6 @@ import { END_REASONS, encodeDetails, isMap, openLease, withCutoff } from '@sojou
 import fc from 'fast-check'
 import { mapWorlds } from './map-worlds.js'
 import { type World, worlds } from './worlds.js'
-
-/** Random records of one session: related documents with all combinations of leases, limits and ends. */
 
 export interface Life {
   /** The time of creation and last use. */

@@ -1,3 +1,7 @@
+/**
+ * Generates random sessions and histories, in which several authors edit a session and exchange their changes in every
+ * supported way.
+ */
 import type {
   ActorId,
   ChangeDelta,
@@ -24,8 +28,6 @@ import {
   thaw,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
-
-/** Random sessions and histories: authors edit, and learn from each other in all ways. */
 
 export const CHANGE_LIMITS: ChangeLimits = {
   maxChangeBytes: 1 << 20,

@@ -1,4 +1,4 @@
-/** Floods of client messages, whose tokens are each a separate bearer. */
+/** Floods of client messages, in which each token counts as a separate bearer. */
 import type { Bearer, TokenBook } from '@sojourn/server'
 import type { FromClient, FromServer } from '@sojourn/wire'
 import type { Served } from '../regions/serve.js'

@@ -1,3 +1,4 @@
+/** A client that a test controls message by message, so that it can violate the protocol. */
 import { ByteWriter } from '@sojourn/core/internal'
 import {
   CLIENT_DIALECT,

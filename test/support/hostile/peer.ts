@@ -1,3 +1,4 @@
+/** The other end of a link, controlled by a test, which can send anything at any time. */
 import { randomBytes } from 'node:crypto'
 import type { Replica } from '@sojourn/replica'
 import {
@@ -15,8 +16,6 @@ import {
 import { WebSocket } from 'ws'
 import { SECRET } from '../regions/region.js'
 import { until } from '../until.js'
-
-/** The other end of a link, controlled by a test, which can send anything at any time. */
 
 const MAX_FRAME_BYTES = 16 * 1024 * 1024
 

@@ -1,3 +1,7 @@
+/**
+ * Regions for tests of hostile peers. Region `a` is attacked by a peer that is anonymous or pretends to be `b`. Region
+ * `c` is honest, and linked with `a`.
+ */
 import {
   type Change,
   type ChangeDelta,
@@ -17,8 +21,6 @@ import { afterEach, beforeEach, expect } from 'vitest'
 import { contents, SECRET } from '../regions/region.js'
 import { until } from '../until.js'
 import { greeting, helloOf, hex, linkAs, type Peer, type Remote } from './peer.js'
-
-/** Region `a` is attacked by somebody who pretends to be `b`, or nobody. `c` is honest and linked. */
 
 export const MAX_FRAME_BYTES = 256 * 1024
 export const ID = 'a session that is there all the time'

@@ -1,6 +1,5 @@
-import type { Recorded } from '../regions/proxy.js'
-
 /** The bytes of connections as seen by an eavesdropper, with decoded WebSocket frames if there is no TLS. */
+import type { Recorded } from '../regions/proxy.js'
 
 const HEAD_END = '\r\n\r\n'
 

@@ -1,4 +1,4 @@
-/** Loaded before a snippet: whatever port it listens on is a free one, and what it connects to is where the test says. */
+/** Preloaded into a snippet. Makes it listen on free ports, and redirects its connections to those of the test. */
 import cluster from 'node:cluster'
 import { appendFileSync } from 'node:fs'
 import { Server, Socket } from 'node:net'

@@ -1,3 +1,4 @@
+/** Runs the README's app with the built packages, in any JavaScript runtime. */
 import { symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'

@@ -1,4 +1,4 @@
-// Two workers of node:cluster listen on one port, one after the other. Writes what became of each.
+// Two workers of node:cluster listen on one port, one after the other. Prints the outcome of each.
 import cluster from 'node:cluster'
 import { createServer } from 'node:http'
 import { listenOn } from '@sojourn/net'

@@ -1,3 +1,4 @@
+/** Runs external programs for tests, and captures their output. */
 import { execFile } from 'node:child_process'
 
 export interface Ran {

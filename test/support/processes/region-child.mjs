@@ -1,5 +1,5 @@
-// A region in a process of its own (see region-process.ts), from what `tsc -b` built. Acknowledged writes are written to
-// standard output before anything else happens, so that whoever kills the process knows of each.
+// A region in a process of its own (see region-process.ts), run from the build. It prints each acknowledged write
+// synchronously, so that the test that kills it has a complete list.
 import { writeSync } from 'node:fs'
 import { openReplica } from '@sojourn/replica'
 

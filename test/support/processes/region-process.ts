@@ -1,10 +1,9 @@
+/** A region in its own process, which a test can kill. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import type { Encryption, Level, ReplicaOptions, ReplicaStatus, StoredSession } from '@sojourn/replica'
-
-/** A region in its own process, which a test can kill. */
 
 const CHILD = fileURLToPath(new URL('./region-child.mjs', import.meta.url))
 const BUILT = fileURLToPath(new URL('../../../packages/replica/dist/index.js', import.meta.url))

@@ -1,10 +1,9 @@
+/** Runs the command line in its own process, as built by `tsc -b`. */
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { until } from '../until.js'
 import { type ChildOutput, type Ended, outputOf, wholeLines } from './child-output.js'
-
-/** Runs the command line in its own process, as built by `tsc -b`. */
 
 export const BIN = fileURLToPath(new URL('../../../packages/cli/bin/sojourn.js', import.meta.url))
 const BUILT = fileURLToPath(new URL('../../../packages/cli/dist/index.js', import.meta.url))

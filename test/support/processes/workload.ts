@@ -1,3 +1,4 @@
+/** Writes to sessions, and tracks the acknowledged writes, so that a test can check that none was lost. */
 import { type Client, isSojournError } from '@sojourn/client'
 import { type Level, SojournError } from '@sojourn/core/internal'
 import { until } from '../until.js'

@@ -1,10 +1,14 @@
+/**
+ * Lets the same tests run against each entry point of the session API: a replica, a sharded region or a client. The
+ * variable SOJOURN_DOOR selects it.
+ */
 import { connect } from '@sojourn/client'
 import { type AtOnce, CALL_NAMES } from '@sojourn/core/internal'
 import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
 import { listenForClients, type TokenBook } from '@sojourn/server'
 import { openMember } from './member.js'
 
-/** Everybody has all permissions. */
+/** Accepts every token, with the admin scope. */
 export const ANYBODY: TokenBook = { check: () => ({ name: 'anybody', scope: 'admin' }) }
 
 /** The synchronous calls, which a client does not have. */

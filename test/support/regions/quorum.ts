@@ -1,3 +1,4 @@
+/** Timeouts and expected errors for tests of quorum reads and writes. */
 import type { Replica } from '@sojourn/replica'
 import { expect } from 'vitest'
 

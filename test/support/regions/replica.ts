@@ -1,3 +1,4 @@
+/** Single replicas for tests of the session API, called through {@link door}. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -12,8 +13,6 @@ import { expect } from 'vitest'
 import { openDoor } from './entry-point.js'
 import { type SteppedClock, steppedClock } from './region.js'
 import { Opened } from './serve.js'
-
-/** Single replicas for tests of the session API, called through {@link door}. */
 
 export const MINUTE = 60_000
 export const HOUR = 60 * MINUTE

@@ -1,3 +1,4 @@
+/** Serves a replica to clients in tests, and closes both afterwards. */
 import { type Client, type ClientOptions, connect } from '@sojourn/client'
 import type { SessionApi } from '@sojourn/core/internal'
 import { openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'

@@ -1,3 +1,4 @@
+/** Servers in this process, like those of `sojourn serve`, with real stores and sockets. Their peers use proxies. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -6,8 +7,6 @@ import { loadConfig, openLog, type Running, serve } from '@sojourn/server'
 import { until } from '../until.js'
 import { openProxy, type TcpProxy } from './proxy.js'
 import { SECRET } from './region.js'
-
-/** Servers in this process, like those of `sojourn serve`, with real stores and sockets. Their peers use proxies. */
 
 export const TOKENS = {
   admin: 'an-admin-token-of-the-tests',

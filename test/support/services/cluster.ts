@@ -1,3 +1,4 @@
+/** Three regions in containers, started by docker-compose.yml in a separate project for each test. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -5,8 +6,6 @@ import { type Client, connect } from '@sojourn/client'
 import { output, type Ran, run } from '../processes/program.js'
 import { openProxy, type TcpProxy } from '../regions/proxy.js'
 import { ROOT } from '../sources.js'
-
-/** Three regions in containers, started by docker-compose.yml in a separate project for each test. */
 
 export const REGIONS = ['eu', 'us', 'ap'] as const
 export type Region = (typeof REGIONS)[number]

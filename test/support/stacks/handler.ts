@@ -1,4 +1,4 @@
-/** The app behind the stack: it runs the steps of a request, and notes what it sees. */
+/** The app behind a middleware stack. It runs the steps of a request, and records the session that it sees. */
 import { once } from 'node:events'
 import { Readable } from 'node:stream'
 import { setImmediate as turn } from 'node:timers/promises'

@@ -1,4 +1,4 @@
-/** An engine that answers every read, write and append at least one turn of the event loop later. */
+/** An engine that completes every read, write and append at least one tick of the event loop later. */
 import type { StorageEngine } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage } from '@sojourn/store'
 

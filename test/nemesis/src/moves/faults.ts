@@ -1,4 +1,4 @@
-/** Sends small regions on journeys, until they have met enough faults. */
+/** Moves small regions repeatedly, until enough faults have been injected. */
 import { randomFrom } from '../processes/random.js'
 import { STEPS } from '../processes/steps.js'
 import { Journey, type Kind, type Tally } from './journey.js'

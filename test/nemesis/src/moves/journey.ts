@@ -1,4 +1,4 @@
-/** Moves a small region four times, and brings faults at chosen steps of each move. */
+/** A journey moves a small region four times, and injects faults at chosen steps of each move. */
 import { isSojournError } from '@sojourn/core/internal'
 import { openRegion, type RegionOptions } from '@sojourn/region'
 import { Directory } from '../directory.js'

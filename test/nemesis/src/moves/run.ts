@@ -1,4 +1,4 @@
-/** What the scenarios of `npm run nemesis:moves` share. */
+/** The code shared by the scenarios of `npm run nemesis:moves`. */
 import { moveText } from '@sojourn/wire'
 import { pause } from '../pause.js'
 import type { Porcupine } from '../processes/porcupine.js'

@@ -1,4 +1,4 @@
-/** Has Porcupine check histories for linearizability, with the model in test/nemesis/porcupine. */
+/** Checks histories for linearizability with Porcupine, using the model in test/nemesis/porcupine. */
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import type { History } from './contenders.js'
