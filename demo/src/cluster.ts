@@ -1,3 +1,4 @@
+/** The demo's main program, which runs three regions on this machine, each in its own process. */
 import { type ChildProcess, fork } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { createInterface } from 'node:readline'
@@ -43,7 +44,7 @@ class Cluster {
     this.#children.set(name, child)
     for (const stream of [child.stdout, child.stderr])
       createInterface({ input: stream! }).on('line', (line) => this.#print(name, line))
-    child.on('message', (message) => this.#heard(name, message as RegionMessage))
+    child.on('message', (message) => this.#onMessage(name, message as RegionMessage))
     // A message to a region that has just died fails; `close` reports its death.
     child.on('error', () => {})
     child.on('close', (code, signal) => {
@@ -56,7 +57,7 @@ class Cluster {
     })
   }
 
-  #heard(name: RegionName, message: RegionMessage): void {
+  #onMessage(name: RegionName, message: RegionMessage): void {
     if (message.kind === 'failed') this.#failed.add(name)
     if (this.#isStopping) return
     if (message.kind === 'failed') {

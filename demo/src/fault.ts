@@ -1,3 +1,4 @@
+/** Turns a region's startup error into advice for the user. */
 import { isSojournError } from '@sojourn/replica'
 import type { RegionSettings } from './settings.js'
 

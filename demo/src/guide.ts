@@ -1,3 +1,4 @@
+/** The instructions that the demo prints at its start. */
 import type { DemoSettings } from './settings.js'
 
 const pageOf = ({ regions }: DemoSettings): string => `http://localhost:${regions[0]!.appPort}/demo/`

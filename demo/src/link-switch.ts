@@ -1,3 +1,4 @@
+/** The demo's switch that cuts a region off from the others, and reconnects it. */
 import type { Replica } from '@sojourn/replica'
 import { Router } from 'express'
 import { say } from './say.js'

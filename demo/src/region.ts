@@ -1,3 +1,4 @@
+/** Runs one region in its own process: `region.js eu`. The cluster marks its output with its name. */
 import { once } from 'node:events'
 import { pageAnswer } from '@sojourn/console'
 import { answerHttp } from '@sojourn/net'
@@ -9,8 +10,6 @@ import { isLinked, linkSwitch } from './link-switch.js'
 import { readSecret } from './secret.js'
 import { HOST, type RegionSettings, readSettings } from './settings.js'
 import { shop } from './shop.js'
-
-/** Runs one region in its own process: `region.js eu`. The cluster marks its output with its name. */
 
 /** A report to the cluster: serving requests, linked with all others, or the reason why it could not start. */
 export type RegionMessage = { readonly kind: 'serving' | 'linked' } | { readonly kind: 'failed'; readonly why: string }

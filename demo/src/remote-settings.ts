@@ -1,3 +1,4 @@
+/** Reads the environment of the shop that keeps its sessions in a server (remote.ts). */
 import { readSecret } from './secret.js'
 
 /** The settings of a shop that uses a server, from its environment. */

@@ -1,3 +1,4 @@
+/** The shop with its sessions in a server: that of its region or, if that is offline, the next one. */
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
 import { type Client, type ClientOptions, connect, isSojournError } from '@sojourn/client'
@@ -5,8 +6,6 @@ import type { RequestHandler } from 'express'
 import { readRemoteSettings } from './remote-settings.js'
 import { say } from './say.js'
 import { shop } from './shop.js'
-
-/** The shop with its sessions in a server: that of its region or, if that is offline, the next one. */
 
 const log = (line: string) => console.log(line)
 

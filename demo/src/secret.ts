@@ -1,3 +1,4 @@
+/** Creates and reads the files that hold the demo's secrets. */
 import { randomBytes } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 

@@ -1,3 +1,4 @@
+/** Reads the ports, directories and secrets of the demo's three regions from the environment. */
 import { join, resolve } from 'node:path'
 
 const REGION_NAMES = ['eu', 'us', 'ap'] as const

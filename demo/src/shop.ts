@@ -1,3 +1,4 @@
+/** The demo shop, which shows that concurrent changes to a cart merge across regions. */
 import { isSojournError, type SessionApi } from '@sojourn/core'
 import { SojournStore } from '@sojourn/express'
 import express, { type ErrorRequestHandler, type Express, type RequestHandler } from 'express'

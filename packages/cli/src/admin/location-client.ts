@@ -50,7 +50,7 @@ export class LocationClient extends AdminClient {
     super(pathToFileURL(`/${all.length}`), token, tls, NAMES)
     this.#location = location
     this.#options = {
-      visit: { ...secretsOf(call), location: storeAt(location) },
+      attachTo: { ...secretsOf(call), location: storeAt(location) },
       showData: call.flags.showData?.split(',').map((pointer) => pointer.trim()) ?? [],
       others: () => all.flatMap((client) => client.#attached ?? []),
       failed: (error) => call.out.aside(`sojourn: ${error instanceof Error ? error.stack : error}`),
@@ -87,7 +87,7 @@ export class LocationClient extends AdminClient {
     const alive = systemClock.after(FOREVER_MS, () => {})
     alive.hold()
     this.#cleanups.push(alive.cancel)
-    if (!isDatabase(this.#location)) this.#cleanups.push(await actAsOwner(String(this.#options.visit.location)))
+    if (!isDatabase(this.#location)) this.#cleanups.push(await actAsOwner(String(this.#options.attachTo.location)))
     this.#attached = await AttachedRegion.join(this.#options)
     return this.#attached
   }

@@ -15,7 +15,7 @@ import type { ServerCalls } from '../shards/server-calls.js'
 
 export interface AttachedRegionOptions {
   /** The location, secrets and keys with which the command attaches to the region. */
-  readonly visit: Parameters<typeof visitRegion>[0]
+  readonly attachTo: Parameters<typeof visitRegion>[0]
   /** The fields of session data that `inspect` may show. */
   readonly showData: readonly string[]
   /** Returns the other regions that the command is attached to. */
@@ -32,7 +32,7 @@ const onlyServers = (): never =>
 
 /**
  * @internal A command's attachment to one region.
- * @example const attached = await AttachedRegion.join({ visit: { location: './data/eu' }, ...options })
+ * @example const attached = await AttachedRegion.join({ attachTo: { location: './data/eu' }, ...options })
  */
 export class AttachedRegion {
   readonly handlers: AdminHandlers
@@ -56,7 +56,7 @@ export class AttachedRegion {
         clock: systemClock,
         showData: options.showData,
         receiptWaitMs: RECEIPT_MS,
-        readKeys: () => options.visit.encryption,
+        readKeys: () => options.attachTo.encryption,
         others: () => this.#members.map(({ region: name }) => this.#other(name)),
         log: { info() {} },
       },
@@ -82,7 +82,7 @@ export class AttachedRegion {
    */
   static async join(options: AttachedRegionOptions): Promise<AttachedRegion> {
     let region: Region | undefined
-    region = await visitRegion(options.visit, {
+    region = await visitRegion(options.attachTo, {
       awaitsRestored: true,
       answer(request) {
         if (region === undefined) throw new SojournError('SHARD_MOVED', 'the command is starting')
