@@ -99,7 +99,7 @@ export const hasListTag = (registers: Registers): boolean => isListTag(registers
 export const isList = (live: LiveOp): boolean => isMap(live) && hasListTag(live.value.registers)
 
 /** Returns the data of a session that is stored as one value, which hides all other fields. */
-export const wholeIn = (root: Registers): Uint8Array | undefined => {
+export const singleValueIn = (root: Registers): Uint8Array | undefined => {
   const wholes = root.get(TAG_KEY)?.filter(({ value }) => isWholeData(value))
   return wholes?.length ? (winner(wholes).value as Uint8Array) : undefined
 }

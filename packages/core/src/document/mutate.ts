@@ -23,7 +23,7 @@ import {
 } from './field-slot.js'
 import { makeCounter } from './first-increment.js'
 import { advanced, applyChange, type Context, type Fold, maxOpOf } from './fold.js'
-import { idOf, latestTimeIn, type Registers, wholeIn } from './live.js'
+import { idOf, latestTimeIn, type Registers, singleValueIn } from './live.js'
 import { keysOf } from './pointer.js'
 import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
 
@@ -101,7 +101,7 @@ const writeChange = (fold: Fold, actor: ActorId, edits: readonly Edit[], writing
   const head = { actor, startOp: maxOp + 1, time: timeAfter?.(latestTimeIn(fold.registers)) }
   const prefersLists = timeAfter !== undefined && !isCrowded && hasConvertedEnough(current.seen.keys())
   const author = new Author(current.registers, { ...head, prefersLists, maxKeyBytes, conflicts })
-  if (all) author.writeAll(all, timeAfter !== undefined || wholeIn(fold.registers) !== undefined)
+  if (all) author.writeAll(all, timeAfter !== undefined || singleValueIn(fold.registers) !== undefined)
   else for (const edit of edits) author.write(edit)
   const registers = author.finish()
   conflicts?.ofCreations(edits, fold.registers, registers)
@@ -119,7 +119,7 @@ const writeChange = (fold: Fold, actor: ActorId, edits: readonly Edit[], writing
 const allData = ({ registers }: Fold, edits: readonly Edit[]): Data | undefined => {
   const [first] = edits
   if (first?.kind === 'whole') return fromScalar(first.value) as Data
-  const whole = first && wholeIn(registers)
+  const whole = first && singleValueIn(registers)
   return whole && edits.reduce((data, edit) => edited(data, keysOf(edit.path), edit), fromScalar(whole) as Data)
 }
 

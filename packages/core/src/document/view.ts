@@ -7,7 +7,7 @@ import { elementsOf, keysIn, registersOf, searchIn, VALUE } from './arrays/list.
 import { compareOpIds, type OpId, type Scalar } from './automerge/op.js'
 import type { Fold } from './fold.js'
 import { elementIdsOf, identify, identifyAs, identifyElements } from './identity.js'
-import { isList, isMap, type LiveMap, type Registers, wholeIn } from './live.js'
+import { isList, isMap, type LiveMap, type Registers, singleValueIn } from './live.js'
 import { type Shown, scalarAt, shownAt } from './shown.js'
 import { type Data, fromScalar, isShareable, thaw, type Value } from './value.js'
 
@@ -20,7 +20,7 @@ export interface View {
 
 /** Builds the data from the registers. */
 export const materialize = (fold: Fold): View => {
-  const whole = wholeIn(fold.registers)
+  const whole = singleValueIn(fold.registers)
   if (whole) {
     const data = fromScalar(whole) as Data
     return { data, shareable: isShareable(data) }
@@ -107,7 +107,7 @@ const objectOf = (maps: readonly LiveMap[], building: Building): Data => {
 
 /** Builds the view of `after` from that of `before`, sharing unchanged parts. Undefined if all data is one value. */
 export const deriveView = (view: View, before: Fold, after: Fold): View | undefined => {
-  if (wholeIn(before.registers) || wholeIn(after.registers)) return undefined
+  if (singleValueIn(before.registers) || singleValueIn(after.registers)) return undefined
   const building = { shareable: true }
   const data = derive(view.data, before.registers, after.registers, building)
   return { data, shareable: building.shareable && (view.shareable || isShareable(data)) }
