@@ -25,7 +25,7 @@ import {
   levelEngine,
   loadLevel,
   makePrivateDirectory,
-  markDivided,
+  markAsSharded,
   readIfThere,
   refuseForeign,
   refuseServerDirectory,
@@ -158,7 +158,7 @@ class SharedDirectory implements SharedStorage {
     this.marks = stampFilesIn(processesIn(location))
     this.#identity = identityOf(location)
     refuseForeign(this.#directoryOf(0), options.region)
-    if (shards > 1) markDivided(location, options.region, this.#member.id)
+    if (shards > 1) markAsSharded(location, options.region, this.#member.id)
     this.#announce()
   }
 

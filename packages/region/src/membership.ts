@@ -98,7 +98,7 @@ export class Membership {
         if (Object(request).linkPort === undefined) yield* hooks.answer(request)
         else yield Buffer.from(JSON.stringify(hooks.port.has(request as PortRequest)))
       },
-      changed: () => this.shards?.poke(),
+      changed: () => this.shards?.requestStep(),
       failed,
     })
     this.#grants = new Grants(id, settings.clock, settings.processes.maxGrants, (key) => served.runs(key))

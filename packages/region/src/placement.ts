@@ -141,8 +141,8 @@ export class Placement {
         else throw new SojournError('UNAVAILABLE', 'this process of the region answers no requests')
       },
       left: (departure) => move()?.left(departure),
-      met: (shards) => move()?.met(shards),
-      heard: () => move()?.poke(),
+      onOtherShardCount: (shards) => move()?.onOtherShardCount(shards),
+      heard: () => move()?.requestStep(),
       isSplitting: () => this.outgoing?.isSplitting === true || clock.monotonic() < this.#switchedAt + SPLIT_MS,
     })
     await joined.connect()

@@ -241,7 +241,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** @internal Reads the roster, which may otherwise be a second old. @throws STORE_MOVED */
   async refresh(): Promise<void> {
     if (this.#closing) return
-    this.#shards.poke()
+    this.#shards.requestStep()
     if (!this.#placement.gone) await this.#shards.changed()
     if (this.#placement.gone) throw this.#placement.gone
   }

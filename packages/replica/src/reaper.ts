@@ -59,7 +59,7 @@ export class Reaper {
   }
 
   /** Wakes up earlier if a record is due sooner than planned. */
-  poke(): void {
+  reschedule(): void {
     if (!this.#task.isBusy && this.#options.store.index.nextDue < this.#wakesAt)
       this.#sleep(this.#options.store.index.nextDue)
   }

@@ -306,7 +306,7 @@ export class Runtime {
       else this.actors.removed(key)
       if (this.healing.healed(key, !entry) && entry) this.totals.repaired.corrupt++
     }
-    this.reaper.poke()
+    this.reaper.reschedule()
     for (const link of this.links) link.pump()
     if (this.events.has('committed')) this.events.emit('committed', this.subjects.changedBy(commits))
     for (const { key, event, source: origin } of commits)

@@ -1,6 +1,6 @@
 /** The warnings that a server logs at startup about risky settings, a restored store and too little memory. */
 import { readText } from '@sojourn/net'
-import { givenMemory } from '@sojourn/region/admin'
+import { memoryLimits } from '@sojourn/region/admin'
 import { isLoopback } from './admin/hosts.js'
 import type { Config } from './config/load.js'
 import { unquote } from './config/sources.js'
@@ -74,5 +74,5 @@ export const reportMemory = ({ settings }: Config, log: Logger): void => {
   const served = clients.port === undefined ? undefined : clients.limits
   const need = memoryNeed({ limits, clients: served, protocols: settings, peers: Object.keys(peers).length })
   log.info(describeMemory(need), 'memory')
-  for (const shortage of memoryShortages(need, givenMemory())) log.warn({}, shortage)
+  for (const shortage of memoryShortages(need, memoryLimits())) log.warn({}, shortage)
 }

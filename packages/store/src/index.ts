@@ -9,7 +9,7 @@ export { copiesIn, endsCopy, type FillOptions, fillStore } from './copies/snapsh
 export { holdsSessions, refuseServerDirectory, shardsAt, shardsFileOf } from './directory/layout.js'
 export { type DirectoryLock, lockDirectory } from './directory/lock.js'
 export { makePrivateDirectory } from './directory/private-directory.js'
-export { markDivided, refuseForeign, regionIn } from './directory/region-marker.js'
+export { markAsSharded, refuseForeign, regionIn } from './directory/region-marker.js'
 export { refuseRestored, restoredNoteOf } from './directory/restored-note.js'
 export { fileError, readIfThere, syncDirectory, tried, writeWhole } from './directory/small-files.js'
 export { EncryptedEngine } from './encryption/encrypted-engine.js'

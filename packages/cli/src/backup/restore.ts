@@ -96,7 +96,7 @@ export const restore = async (
   return EXIT.ok
 }
 
-/** Tells an app's operator what to do after a restore about the sessions that were logged out since the backup. */
+/** Advises an app's operator on the sessions that were logged out since the backup, which a restore revives. */
 export const nextStep = (location: string, servesAtOnce: boolean): string => {
   const at = isDatabase(location) ? '<address>' : location
   if (servesAtOnce)
@@ -141,7 +141,7 @@ export const fillTarget = async (
   return directory ?? 'the database'
 }
 
-/** @throws INVALID_OPTION if it cannot be restored */
+/** Checks the destination of a restore. @throws INVALID_OPTION if it cannot be restored into */
 export const checkTarget = ({ data, location }: RestoreTarget): void => {
   if (location === undefined) checkData(data)
   else checkLocation(`${location}`)

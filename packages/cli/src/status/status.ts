@@ -1,4 +1,4 @@
-/** `sojourn status` and `sojourn top`. */
+/** The commands `sojourn status` and `sojourn top`, which ask the regions for their status and print it as tables. */
 import { type Clock, isSojournError } from '@sojourn/core/internal'
 import { moveText } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
@@ -96,7 +96,7 @@ const CLEAR = '\u001b[H\u001b[2J'
 const showLook = (text: string, isFirst: boolean, out: Output): void =>
   out.text(`${out.isLive ? CLEAR : isFirst ? '' : '\n'}${text}`)
 
-/** Undefined if no region is encrypted. */
+/** Describes the encryption of the regions; undefined if none is encrypted. */
 const encryptionTable = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
   const sealed = asked.flatMap(({ region, status }) => {
     const encryption = status?.replica.encryption
@@ -150,7 +150,7 @@ const formatText = (asked: readonly RegionReport[], paint: Paint): string | unde
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
-/** Undefined if no region moves. */
+/** Describes the moves in progress; undefined if there are none. */
 const movesText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
   const lines = asked.flatMap(({ region, status: { move } = {} }) =>
     move
@@ -206,7 +206,7 @@ export interface TopOptions extends Repeated {
   readonly isJson: boolean
 }
 
-/** Changes per second between two answers. */
+/** Computes rates per second from two consecutive answers. */
 const rates = (now: RegionReport, before: RegionReport | undefined, seconds: number) => {
   const [status, old] = [now.status, before?.status]
   if (status === undefined || old === undefined || status.uptimeSeconds < old.uptimeSeconds) return undefined

@@ -26,7 +26,7 @@ const show = async (status: object) => {
   return { text: written.text.join('\n'), aside: written.aside.join('\n') }
 }
 
-it('[CLI-1] status shows what a region has lost for good', async () => {
+it('[CLI-1] status shows the permanent losses of a region', async () => {
   const { text, aside } = await show(statusOf(['eu'], ['the rows are gone']))
   expect(text).toContain('eu: the rows are gone')
   expect(aside).toBe('')
@@ -43,7 +43,7 @@ it('[FORMAT-1] status says why a region keeps its format', async () => {
   expect(text).toContain('eu keeps format 4, in which arrays do not merge: "us" is not linked')
 })
 
-it('[CLI-3] status names the regions that nobody could ask', async () => {
+it('[CLI-3] status names the regions that it could not ask', async () => {
   const { aside } = await show(statusOf(['eu', 'us', 'ap']))
   expect(aside).toMatch(/^sojourn: not asked: ap, us\. Set admin\.peers/)
 })

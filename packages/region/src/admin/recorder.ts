@@ -3,7 +3,7 @@ import type { Timer } from '@sojourn/core/internal'
 import type { Activity, ActivitySample } from '@sojourn/wire'
 import { addUp } from './joined-status.js'
 import type { Meter } from './meter.js'
-import { directoryOf, diskUsage, givenMemory, processName } from './resources.js'
+import { directoryOf, diskUsage, memoryLimits, processName } from './resources.js'
 
 export const SAMPLE_MS = 1_000
 /** Ten minutes of samples. */
@@ -63,7 +63,7 @@ export class ActivityRecorder {
     const now = this.#meter.region.settings.clock.now()
     this.#unasked = 0
     if (this.#timer === undefined && this.#options.isOnDemand) this.start()
-    const memory = { bytes: process.memoryUsage.rss(), limitBytes: givenMemory().memory }
+    const memory = { bytes: process.memoryUsage.rss(), limitBytes: memoryLimits().memory }
     const servers = [{ host: processName(), memory, disk: await this.#diskUsage() }]
     return { samples: this.#samples.filter(({ at }) => at > time || time > now + 10 * SAMPLE_MS), servers }
   }

@@ -12,7 +12,7 @@ export const directoryOf = ({ membership: { where }, storage }: Region): string 
 export const processName = (): string => `${hostname()} (${process.pid})`
 
 /** Returns the bytes available to this process: from its container or machine, and for V8's heap. */
-export const givenMemory = (): { readonly memory: number; readonly heap: number } => {
+export const memoryLimits = (): { readonly memory: number; readonly heap: number } => {
   // Without a limit, Node.js reports 0 or more than the machine has.
   const constrained = process.constrainedMemory?.() ?? 0
   const memory = constrained > 0 ? Math.min(constrained, totalmem()) : totalmem()

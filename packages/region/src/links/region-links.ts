@@ -26,7 +26,7 @@ import { type RelayHeader, relayedConnection, withoutUrl, withRelayedLinks } fro
 export interface LinkHooks {
   readonly port: LinkPort
   /** Called when a linked region turns out to have another number of shards. */
-  readonly met: (shards: number) => void
+  readonly onOtherShardCount: (shards: number) => void
 }
 
 interface LinksSettings extends MemberSettings {
@@ -64,7 +64,7 @@ export class RegionLinks {
         return owner && sockets?.dial(owner.address, handler, { ...transportOptions, tls: {} })
       },
       changed() {
-        shards().poke()
+        shards().requestStep()
         return shards().changed()
       },
     }
@@ -133,7 +133,7 @@ export class RegionLinks {
       drained: () => handler.drained(),
       closed: (reason, code, fault) => {
         const shards = refusingShards(reason)
-        if (shards !== undefined) this.#hooks.met(shards)
+        if (shards !== undefined) this.#hooks.onOtherShardCount(shards)
         handler.closed(reason, code, fault)
       },
     }
@@ -150,7 +150,8 @@ export class RegionLinks {
   take(connection: Connection): ConnectionHandler {
     const { count } = this.#shards()
     const dialed = linkShard(connection.url)
-    if (dialed.shards > count && this.#isSplit(connection.url, dialed.shards)) this.#hooks.met(dialed.shards)
+    if (dialed.shards > count && this.#isSplit(connection.url, dialed.shards))
+      this.#hooks.onOtherShardCount(dialed.shards)
     const refusal = shardRefusal(dialed, { shard: 0, shards: count })
     // Even a link that must be refused goes to a replica, so that the replica's status shows the reason.
     const shard = dialed.shard < count ? dialed.shard : 0

@@ -75,13 +75,15 @@ export class SwitchAttempt {
     await each(({ shard }) => shard.step())
     if (!copies.every(({ own }) => own.isOpen)) throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
     this.#paused = copies
-    const hurry = pause(settings.clock, QUORUM_MS)
-    void hurry.over.then(() => this.#state === 'freezing' && copies.map(({ shard }) => shard.hurry()))
+    const quorumWait = pause(settings.clock, QUORUM_MS)
+    void quorumWait.over.then(
+      () => this.#state === 'freezing' && copies.map(({ shard }) => shard.stopWaitingForPeers()),
+    )
     await each(({ own }) => {
       const pausing = own.pause()
       host.leaving?.()
       return pausing
-    }).finally(() => hurry.timer.cancel())
+    }).finally(() => quorumWait.timer.cancel())
     const isLinked = target.desired.shards > from.shards.count && copies.some(({ shard }) => shard.hasPeers)
     await each(({ shard }) => Promise.all([shard.drain(), isLinked && sleep(settings.clock, LINGER_MS, true)]))
     await each(({ shard }) => shard.freeze(this.id))

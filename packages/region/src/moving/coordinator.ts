@@ -65,7 +65,7 @@ export class Coordinator {
     const isReady = reasons.length === 0 && ready.size === shards.count
     if (target.desired.shards > shards.count) {
       const { split } = first.replica.runtime.links
-      split.tell(target.desired.shards, isReady)
+      split.announce(target.desired.shards, isReady)
       if (!reports.some((report) => report?.isBehind)) reasons.push(...split.obstacles(target.desired.shards))
     }
     if (this.#failures.isBackingOff) reasons.push(this.#failures.text!)

@@ -108,7 +108,7 @@ export class Move {
   async #join(desired: DesiredState): Promise<void> {
     this.#target = await MoveTarget.join(this.#options, desired)
     this.#joinFailures.text = undefined
-    this.#copies = new Copies(this.#options, this.#target, () => this.poke())
+    this.#copies = new Copies(this.#options, this.#target, () => this.requestStep())
   }
 
   start(): void {
@@ -116,7 +116,7 @@ export class Move {
     this.#isStarted = true
     if (from.where.place.split && !host.isCommand && this.#desired === undefined)
       this.#sweep.every(SWEEP_MS, () => this.#sweep.isBusy || void this.#sweep.track(this.#sweepCopies()))
-    if (this.isActive) this.poke()
+    if (this.isActive) this.requestStep()
   }
 
   /** True while the move needs calls of {@link step}. */
@@ -129,16 +129,16 @@ export class Move {
   }
 
   /** Requests the next step soon. */
-  poke(): void {
+  requestStep(): void {
     this.#dueAt = 0
-    if (this.isActive) this.#options.from.shards.poke()
+    if (this.isActive) this.#options.from.shards.requestStep()
   }
 
   /** Called with a linked region's number of shards. If that region is already split, this one must follow. */
-  met(shards: number): void {
+  onOtherShardCount(shards: number): void {
     if (this.#isBehind || shards !== this.#desired?.shards) return
     this.#isBehind = true
-    this.poke()
+    this.requestStep()
   }
 
   /** Runs a step, if one is due. */
@@ -154,7 +154,7 @@ export class Move {
       if (!this.#task.isClosed) this.#stepFailures.add(error)
     }
     this.#options.changed()
-    if (this.#dueAt === 0) this.poke()
+    if (this.#dueAt === 0) this.requestStep()
   }
 
   async #step(): Promise<void> {

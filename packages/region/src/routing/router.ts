@@ -287,7 +287,7 @@ export class Router {
     if (this.#successors) return undefined
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
     if (this.#settings.clock.monotonic() >= until) throw this.#unavailable(shard, timeoutMs)
-    this.#shards.poke()
+    this.#shards.requestStep()
     return this.#shards.changed(changes)
   }
 

@@ -24,7 +24,7 @@ export interface Failure {
   readonly count: number
 }
 
-export const oneMore = (failure: Failure | undefined, error: unknown): Failure => ({
+export const countFailure = (failure: Failure | undefined, error: unknown): Failure => ({
   error,
   count: (failure?.count ?? 0) + 1,
 })
@@ -78,7 +78,8 @@ export const nextState = <Own>(state: ShardState<Own>, event: ShardEvent<Own>, n
     }
     case 'opening':
       if (event.name === 'missed') return { name: 'free', since: state.since, failure: state.failure }
-      if (event.name === 'failed') return { name: 'free', since: now, failure: oneMore(state.failure, event.error) }
+      if (event.name === 'failed')
+        return { name: 'free', since: now, failure: countFailure(state.failure, event.error) }
       if (event.name === 'opened' && state.isLost) return { name: 'leaving', own: event.own, isLost: true }
       if (event.name === 'opened') return { name: 'open', own: event.own, openedAt: now }
       // The roster may predate the lease. But once leases have lapsed, only a lease that it lists is certain.

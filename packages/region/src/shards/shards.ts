@@ -23,10 +23,10 @@ import type { Grants } from '../routing/grants.js'
 import type { Roles } from './non-owners.js'
 import { OwnShard, type ShardStates } from './own-shard.js'
 import {
+  countFailure,
   ELSEWHERE,
   type Failure,
   nextState,
-  oneMore,
   type Reserved,
   type ShardEvent,
   type ShardState,
@@ -88,7 +88,7 @@ export class Shards implements ShardStates {
   #heldUntil = 0
   /** The failed attempts to read the roster since the last success. */
   #failure: Failure | undefined
-  #isPoked = false
+  #isStepRequested = false
   /** Shards that a move has filled. They are opened when a roster has confirmed their leases. */
   readonly #reserved = new Map<number, Reserved>()
   /** Set while a caller waits for the next change. */
@@ -198,13 +198,13 @@ export class Shards implements ShardStates {
   start(reserved: ReadonlyMap<number, Reserved> = new Map()): void {
     for (const [shard, each] of reserved) this.#reserved.set(shard, each)
     if (this.#phase === 'joined') this.#phase = 'running'
-    this.poke()
+    this.requestStep()
   }
 
   /** Requests a round soon. Rounds stay {@link RETRY_MS} apart, however many calls wait. */
-  poke(): void {
-    if (this.#isPoked || this.#phase === 'joined') return
-    this.#isPoked = true
+  requestStep(): void {
+    if (this.#isStepRequested || this.#phase === 'joined') return
+    this.#isStepRequested = true
     if (!this.#task.isBusy) this.#schedule()
   }
 
@@ -212,7 +212,7 @@ export class Shards implements ShardStates {
     const { clock, isMoving } = this.#options
     const { leaseMs = RENEWALS * ROSTER_MS } = this.storage
     const isAwaited =
-      this.#isPoked ||
+      this.#isStepRequested ||
       this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
       (this.#roles.isNonOwner ? this.all.length > 0 : isShort(this.member.id, this.#roles.runners))
     const idleMs = Math.min(leaseMs / RENEWALS, isMoving() ? MOVE_STEP_MS : leaseMs)
@@ -224,13 +224,13 @@ export class Shards implements ShardStates {
   async #round(): Promise<void> {
     const { clock, rolesIn, failed } = this.#options
     const askedAt = clock.monotonic()
-    this.#isPoked = false
+    this.#isStepRequested = false
     this.#task.enter()
     try {
       this.#reconcile(rolesIn(await this.storage.renew()), askedAt)
       this.#failure = undefined
     } catch (error) {
-      this.#failure = oneMore(this.#failure, error)
+      this.#failure = countFailure(this.#failure, error)
       if (this.#failure.count === 1) failed(error)
     }
     this.#readAt = clock.monotonic()
@@ -270,7 +270,7 @@ export class Shards implements ShardStates {
     const { take, give } = step(this.#states, { id: this.member.id, runners, former: this.#former, wants, now })
     for (const shard of take) void this.#take(shard)
     for (const shard of give) {
-      if (wants === 'share') this.#handovers.gave(shard, now)
+      if (wants === 'share') this.#handovers.recordRelease(shard, now)
       this.#apply(shard, { name: 'give' })
     }
   }
@@ -306,7 +306,7 @@ export class Shards implements ShardStates {
       grants.opened(shard, replica, !this.mayLose && !isAlone && !isClear)
       replica.on('fenced', () => this.send(own, 'lose'))
       opened(own)
-      this.#handovers.took(shard, clock.monotonic())
+      this.#handovers.recordAcquisition(shard, clock.monotonic())
       this.#apply(shard, { name: 'opened', own })
       if (this.#phase === 'closing') this.#apply(shard, { name: 'give' })
     } catch (error) {

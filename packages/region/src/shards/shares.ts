@@ -102,11 +102,11 @@ export class Handovers {
     return now < this.#until
   }
 
-  gave(shard: number, now: number): void {
+  recordRelease(shard: number, now: number): void {
     this.#givenAt.set(shard, now)
   }
 
-  took(shard: number, now: number): void {
+  recordAcquisition(shard: number, now: number): void {
     if (this.isPaused(now) || now > (this.#givenAt.get(shard) ?? Number.NEGATIVE_INFINITY) + RETURN_MS) return
     this.#returns = now < this.#until + RETURN_MS ? this.#returns + 1 : 1
     this.#until = now + backoffMs(this.#returns, MIN_PAUSE_MS, MAX_PAUSE_MS)

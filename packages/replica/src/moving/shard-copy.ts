@@ -82,7 +82,7 @@ export class ShardCopy {
   }
 
   /** Completes the calls that are waiting for other regions, as if they had timed out. */
-  hurry(): void {
+  stopWaitingForPeers(): void {
     this.#runtime.reads.close()
     this.#runtime.writes.close()
   }

@@ -50,7 +50,7 @@ export class SplitGate {
    * Announces this region's readiness to all peers.
    * @param shards the number of shards that this region wants
    */
-  tell(shards: number, isReady: boolean): void {
+  announce(shards: number, isReady: boolean): void {
     if (this.#ownState?.shards === shards && this.#ownState.isReady === isReady) return
     this.#ownState = { type: 'split', shards, isReady }
     for (const link of this.#options.links.values()) this.greet(link)

@@ -38,10 +38,10 @@ export const refuseForeign = (directory: string, region: string): void => {
 /**
  * Marks a directory as sharded. Earlier versions would start an empty store in it; with this marker, they refuse it as
  * belonging to another region, and show the explanation in the name.
- * @example markDivided('./data/eu', 'eu', member.id)
+ * @example markAsSharded('./data/eu', 'eu', member.id)
  * @throws STORE_FAILED
  */
-export const markDivided = (directory: string, region: string, writer: string): void => {
+export const markAsSharded = (directory: string, region: string, writer: string): void => {
   const path = join(directory, MARKER)
   const name = `${region}${DIVIDED}`
   if (read(path) !== name) write(path, name, writer)

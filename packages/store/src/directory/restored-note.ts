@@ -1,4 +1,7 @@
-/** The note that `sojourn restore` leaves in or beside a store, because its sessions may have ended since the backup. */
+/**
+ * `sojourn restore` leaves a note file in or beside a store, because its sessions may have ended since the backup. This
+ * file locates that note, and keeps an app from opening such a store.
+ */
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { SojournError } from '@sojourn/core/internal'

@@ -92,7 +92,7 @@ export class EncryptedRows implements Rows {
    * Re-encrypts the rows that use an older data key. Rows that cannot be decrypted are left unchanged.
    * @throws STORE_FAILED
    */
-  reseal(keys: readonly Uint8Array[]): Promise<void> {
+  reencrypt(keys: readonly Uint8Array[]): Promise<void> {
     return this.#enqueue(async () => {
       const old: Row[] = []
       for (const key of keys) {

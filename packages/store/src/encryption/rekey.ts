@@ -95,7 +95,7 @@ export class Rekey {
     this.#checkOpen()
     await this.#store.checkpoint()
     // All other kinds of rows: the checkpoint has dropped the copy of the index.
-    await rows.reseal([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, UNVERIFIED_KEY, WRITE_IDS_KEY])
+    await rows.reencrypt([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, UNVERIFIED_KEY, WRITE_IDS_KEY])
     for (const some of this.#store.index.keys())
       for (let start = 0; start < some.length; start += ROWS_A_TURN)
         await this.#rows(some.slice(start, start + ROWS_A_TURN))
@@ -108,7 +108,7 @@ export class Rekey {
   /** Records that are added or changed meanwhile use the new key already. */
   async #rows(some: readonly SessionKey[]): Promise<void> {
     this.#checkOpen()
-    await this.#seal.rows.reseal(some.map(recordRowKey))
+    await this.#seal.rows.reencrypt(some.map(recordRowKey))
     this.#done += some.length
     await yieldToLoop(this.#clock)
   }
