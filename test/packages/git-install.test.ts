@@ -1,6 +1,6 @@
 /** The package at the top of the repository is `sojourn`, which `npm pack` and `npm install git+…` build. */
 import { existsSync, readFileSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -52,13 +52,20 @@ describe('[PACK-6] the package at the top of the repository', () => {
     async () => {
       const clone = join(await mkdtemp(join(tmpdir(), 'sojourn-steps-')), 'clone')
       await output('git', ['clone', '--quiet', ROOT, clone])
-      const steps = /^npm pack .*?(?=^```)/ms.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))![0]
-      await output('sh', ['-ec', `npm ci\n${steps}`], { cwd: clone })
+      const steps = /^npm ci\nnpm pack .*?(?=^```)/ms.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))![0]
+      await output('sh', ['-ec', steps], { cwd: clone })
       await output(process.execPath, [join(ROOT, 'test/suite/dist/readme-app.js'), '../shop'], { cwd: clone })
       await rm(join(clone, '..'), { recursive: true })
     },
     INSTALLING_MS,
   )
+
+  it('refuses to pack a clone without `npm ci`, which would give an empty package', async () => {
+    const clone = await mkdtemp(join(tmpdir(), 'sojourn-bare-'))
+    for (const path of ['package.json', 'tools/release/library.mjs']) await cp(join(ROOT, path), join(clone, path))
+    await expect(output('npm', ['pack', '--offline'], { cwd: clone })).rejects.toThrow(/Run `npm ci` first/)
+    await rm(clone, { recursive: true })
+  })
 
   it.runIf(isInstalling)(
     'runs the app of the README from a git address',

@@ -23,6 +23,11 @@ const neededBy = (name, found = new Set()) => {
   return found
 }
 
+if (!existsSync(TSC) && process.env.npm_command === 'pack') {
+  console.error('Sojourn is not built, so the package would be empty. Run `npm ci` first.')
+  process.exit(1)
+}
+
 // An install without development dependencies has no compiler and needs none.
 if (existsSync(TSC)) {
   run('tools/release/build.mjs', 'packages/sojourn')

@@ -61,7 +61,7 @@ export const reportUnsafeCookie = (cookie: Record<'isLocal' | 'isSigned' | 'acce
     )
   if (!cookie.isSigned)
     reportUnsafe(
-      'The session cookie is not signed, so an id from a log opens its session. Give the region a secret, and set cookie: { keys: sessions.cookieKeys }, or give other keys. To keep users logged in, add acceptUnsigned: true for one idle timeout',
+      'The session cookie is not signed, so an id from a log opens its session. Set cookie: { keys: sessions.cookieKeys }, which needs a secret of 32 characters in openRegion({ secret }), or give other keys. To keep users logged in, use cookie: { keys, acceptUnsigned: true } for one idle timeout',
     )
   else if (cookie.acceptUnsigned)
     reportUnsafe(

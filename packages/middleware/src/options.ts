@@ -171,6 +171,7 @@ const OF_COOKIE = 'It is an option of `cookie`'
 const read = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
   secret: 'Give secrets that sign the cookie as cookie: { keys: [secret] }, or use the cookieKeys of the region',
   keys: OF_COOKIE,
+  acceptUnsigned: OF_COOKIE,
   name: OF_COOKIE,
   url: OF_COOKIE,
   store: 'Give the open region as `sessions`',

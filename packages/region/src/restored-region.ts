@@ -36,7 +36,9 @@ export const checkRestored = async (storage: SharedStorage, location: string, aw
   refuseRestored(location)
   throw new SojournError(
     'INVALID_OPTION',
-    'location is a database that was restored from a backup: sessions that ended since would show again. With peers, run `sojourn serve` with it until it is ready, for it waits until they have reported what ended. Without peers, accept ended sessions: restore into an empty location with --dangerously-serve-at-once',
+    'location is a database that was restored from a backup, so sessions that were logged out since would be live again. ' +
+      'With peers, fetch their logouts: run `sojourn serve` with the app\'s location, region, secret and peers, and stop it when it logs "ready". ' +
+      'Without peers, those logouts are lost. To accept that, restore into an empty location with --dangerously-serve-at-once',
     { option: 'location' },
   )
 }
