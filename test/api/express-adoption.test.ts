@@ -180,7 +180,7 @@ describe('[EXPR-15] SojournStore with adoptFrom', () => {
     ['promises nothing, and ignores its callback', async (_id, _done) => undefined, 0],
     ['has a damaged session', async () => JSON.parse('{'), 1],
     ['has a session that does not fit', async () => ({ cookie: new session.Cookie(), user: 'x'.repeat(100_000) }), 1],
-  ])('treats the visitor as a guest if the previous store %s', async (_, get, failed) => {
+  ])('treats the visitor as anonymous if the previous store %s', async (_, get, failed) => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, adoptFrom: { get }, adoptTimeout: '20ms' })
     expect(await store.get('a')).toBeNull()

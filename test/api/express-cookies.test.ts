@@ -137,7 +137,7 @@ describe('when the app changes the session cookie', () => {
     [58_000, 58_000],
     [60_300, 60_300],
   ])(
-    '[EXP-6] a maxAge of %i ms is saved as a new lifetime, unless it only reflects a short pause',
+    '[EXP-6] a changed maxAge is saved as a new lifetime, unless it only reflects a short pause: %i ms',
     async (asked, stored) => {
       const { eu } = await regionsOf(['eu'])
       const store = new SojournStore({ sessions: eu })

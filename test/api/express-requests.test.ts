@@ -178,25 +178,28 @@ describe('a single Express request', () => {
       [false, true].map((saveUninitialized) => ({ resave, rolling, saveUninitialized })),
     ),
   )
-  it.each(flags)('[EXPR-4] reads and writes its session with the options %o', async (options) => {
-    const { eu } = await regionsOf(['eu'])
-    const { url, errors } = await serve(
-      eu,
-      { '/login': login, '/view': view, '/': show },
-      { session: { ...options, cookie: { maxAge: MINUTE_MS } } },
-    )
-    const browser = new Browser()
-    const fresh = await browser.request('GET', url)
-    // The last byte arrives when the session is saved.
-    await fresh.text()
-    expect(await eu.count()).toBe(options.saveUninitialized ? 1 : 0)
-    expect(fresh.headers.getSetCookie()).toHaveLength(options.saveUninitialized ? 1 : 0)
-    await browser.json('GET', `${url}/login`)
-    for (let n = 0; n < 3; n++) await browser.json('GET', `${url}/view`)
-    const read = await browser.request('GET', url)
-    expect(await read.json()).toMatchObject({ user: 'ada', views: 3 })
-    expect(read.headers.getSetCookie()).toHaveLength(options.rolling ? 1 : 0)
-    expect(await eu.count()).toBe(1)
-    expect(errors).toEqual([])
-  })
+  it.each(flags)(
+    "[EXPR-4] reads and writes its session under each combination of express-session's options: %o",
+    async (options) => {
+      const { eu } = await regionsOf(['eu'])
+      const { url, errors } = await serve(
+        eu,
+        { '/login': login, '/view': view, '/': show },
+        { session: { ...options, cookie: { maxAge: MINUTE_MS } } },
+      )
+      const browser = new Browser()
+      const fresh = await browser.request('GET', url)
+      // The last byte arrives when the session is saved.
+      await fresh.text()
+      expect(await eu.count()).toBe(options.saveUninitialized ? 1 : 0)
+      expect(fresh.headers.getSetCookie()).toHaveLength(options.saveUninitialized ? 1 : 0)
+      await browser.json('GET', `${url}/login`)
+      for (let n = 0; n < 3; n++) await browser.json('GET', `${url}/view`)
+      const read = await browser.request('GET', url)
+      expect(await read.json()).toMatchObject({ user: 'ada', views: 3 })
+      expect(read.headers.getSetCookie()).toHaveLength(options.rolling ? 1 : 0)
+      expect(await eu.count()).toBe(1)
+      expect(errors).toEqual([])
+    },
+  )
 })

@@ -58,7 +58,7 @@ describe.each(Object.entries(ways))('SojournStore called by %s', (_name, by) => 
     expect(await by((done) => store.all(done))).toEqual([])
   })
 
-  it('[EXPR-7] delivers errors in the same way, with their code', async () => {
+  it('[EXPR-7] delivers a failure to the caller with its error code', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     await eu.close()
@@ -71,7 +71,7 @@ describe('[EXPR-7] an exception in a store callback', () => {
   const failure = new Error('of the application')
 
   it.each(['get', 'touch', 'destroy', 'length'] as const)(
-    'is passed to the same callback as its error: %s',
+    'is passed to the same callback as its error argument: %s',
     async (name) => {
       const { eu } = await regionsOf(['eu'])
       const store = new SojournStore({ sessions: eu })
@@ -91,7 +91,7 @@ describe('[EXPR-7] an exception in a store callback', () => {
     },
   )
 
-  it('is uncaught the second time, and the callback is not called again', async () => {
+  it('becomes an uncaught exception if the callback throws again, and the callback is not called a third time', async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu })
     const thrown: unknown[] = []

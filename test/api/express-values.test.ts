@@ -58,7 +58,7 @@ const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields })
 
 describe('values that JSON cannot represent', () => {
   it.each(ODD)(
-    '[EXPR-5] %s does not fail the save, and is stored as JSON would convert it',
+    '[EXPR-5] do not fail the save, and are stored as JSON would convert them: %s',
     async (_what, odd, found) => {
       const { eu } = await regionsOf(['eu'])
       const store = new SojournStore({ sessions: eu })

@@ -39,7 +39,7 @@ describe('handles and ids', () => {
     expect(chosen.handle).toBe(sessionKey('chosen by middleware'))
   })
 
-  it('[API-1] an id with the right locator and a wrong secret opens the session in no call', async () => {
+  it('[API-1] an id with the right locator and a wrong secret does not open the session in any call', async () => {
     const eu = await open({ subjectKey })
     const { id, handle } = await eu.create({ n: 1 }, { subject: 'ada' })
     const wrong = `${id.slice(0, 22)}.${'A'.repeat(22)}`
@@ -230,7 +230,7 @@ describe('rotate', () => {
     expect(await eu.count()).toBe(1)
   })
 
-  it('[API-1] with a grace lets both ids open the session until the grace ends, and keeps writes under the old id', async () => {
+  it('[API-1] with a grace period lets both ids open the session until it ends, and keeps writes under the old id', async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const old = await eu.create({ n: 0 })
     const emitted = listen(eu, 'reused')
@@ -246,7 +246,7 @@ describe('rotate', () => {
     expect(await eu.get(rotated.id)).toMatchObject({ data: { n: 2 } })
   })
 
-  it("[API-1] with the old id cannot extend that id's grace", async () => {
+  it("[API-1] with the old id cannot extend that id's grace period", async () => {
     const [eu, clock] = await openStepped({ session: IDLE })
     const { id } = await eu.create({})
     await eu.rotate(id, { grace: '10s' })
@@ -257,7 +257,7 @@ describe('rotate', () => {
     expect(await eu.get(second.id)).toBeDefined()
   })
 
-  it('[API-1] with reuse: end, using a superseded id after its grace ends the session', async () => {
+  it("[API-1] with reuse: 'end', using a superseded id after its grace period ends the session", async () => {
     const eu = await open({ reuse: 'end' })
     const { id, handle } = await eu.create({})
     const ended = listen(eu, 'ended')
@@ -315,7 +315,7 @@ describe('the sessions of a subject', () => {
     expect(seen).toBe(3)
   })
 
-  it('[API-1] endHandle ends one of them with the given reason', async () => {
+  it('[API-1] endHandle ends the one with the given handle, with the given reason', async () => {
     const eu = await open({ subjectKey })
     const ended = listen(eu, 'ended')
     const [one, other] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]

@@ -27,7 +27,7 @@ const signedIn = async (region: Replica, header: string) => {
   return read && region.get<{ cart: Record<string, number> }>(read.id, { after: read.after, timeout: '2s' })
 }
 
-test('[CRED-3] [CUT-1] [SUBJ-1] a user logs in on two devices, again, and changes the password while a region is cut off', async () => {
+test("[CRED-3] [CUT-1] [SUBJ-1] a password change ends a user's other logins in every region, even in one that is cut off at the time", async () => {
   await using regions = await openRegions(['eu', 'us', 'ap'])
   const { eu, us, ap } = regions
 

@@ -11,27 +11,30 @@ const subjectKey = 'a key for subjects, of the tests'
 describe('an id from a forged cookie', () => {
   const ODD = ['', 'x'.repeat(600), 'x'.repeat(200_000), '漢'.repeat(513), '\0', '\ud800', 'a\udc00b', 'é\n']
 
-  it.each(ODD.map((id) => [JSON.stringify(id).slice(0, 20), id]))('%s finds no session', async (_shown, id) => {
-    const eu = await open({ subjectKey })
-    const { data } = await eu.create({ n: 1 }, { id: 'one' })
-    expect(await eu.get(id)).toBeUndefined()
-    expect(await eu.get(id, { read: 'all' })).toBeUndefined()
-    expect(await eu.touch(id)).toBeUndefined()
-    expect(await eu.end(id)).toBe(false)
-    expect(await eu.isLive(id)).toBe(false)
-    const changes: (() => Promise<unknown>)[] = [
-      () => eu.update(id, { n: 2 }),
-      () => eu.update(id, (draft) => ({ ...draft, n: 2 })),
-      () => eu.replace(id, { n: 2 }),
-      () => eu.increment(id, '/n'),
-      () => eu.rotate(id),
-      () => eu.elevate(id, { subject: 'ada' }),
-      () => eu.endOthers(id),
-    ]
-    for (const change of changes) await refuses(change(), 'SESSION_NOT_FOUND', {}, String(change))
-    expect((await eu.get('one'))?.data).toEqual(data)
-    expect(await eu.count()).toBe(1)
-  })
+  it.each(ODD.map((id) => [JSON.stringify(id).slice(0, 20), id]))(
+    'finds no session and causes no error: %s',
+    async (_shown, id) => {
+      const eu = await open({ subjectKey })
+      const { data } = await eu.create({ n: 1 }, { id: 'one' })
+      expect(await eu.get(id)).toBeUndefined()
+      expect(await eu.get(id, { read: 'all' })).toBeUndefined()
+      expect(await eu.touch(id)).toBeUndefined()
+      expect(await eu.end(id)).toBe(false)
+      expect(await eu.isLive(id)).toBe(false)
+      const changes: (() => Promise<unknown>)[] = [
+        () => eu.update(id, { n: 2 }),
+        () => eu.update(id, (draft) => ({ ...draft, n: 2 })),
+        () => eu.replace(id, { n: 2 }),
+        () => eu.increment(id, '/n'),
+        () => eu.rotate(id),
+        () => eu.elevate(id, { subject: 'ada' }),
+        () => eu.endOthers(id),
+      ]
+      for (const change of changes) await refuses(change(), 'SESSION_NOT_FOUND', {}, String(change))
+      expect((await eu.get('one'))?.data).toEqual(data)
+      expect(await eu.count()).toBe(1)
+    },
+  )
 
   it('is refused by create', async () => {
     const eu = await open()

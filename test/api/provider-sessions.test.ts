@@ -15,7 +15,7 @@ describe("a logout by the identity provider's sid", () => {
   it.each([
     ['with the subject', 'ada'],
     ['alone', undefined],
-  ] as const)('%s ends the sessions with that sid, and no others', async (_how, subject) => {
+  ] as const)('ends the sessions with that sid and no others, when the sid is given %s', async (_how, subject) => {
     const eu = await open({ subjectKey })
     const guest = await eu.create({})
     const [created, elevated, laptop, bob] = [
@@ -77,14 +77,18 @@ describe('[NET-16] calls that are not awaited take effect in order', () => {
     ['elevated', undefined],
     ['created', 'ada'],
     ['elevated', 'ada'],
-  ] as const)('a session is %s, then ended by sid with subject %s', async (how, subject) => {
-    const eu = await open({ subjectKey })
-    const { id } = await eu.create({})
-    const made = how === 'created' ? eu.create({}, { subject: 'ada', auth }) : eu.elevate(id, { subject: 'ada', auth })
-    const ended = eu.endSubject(subject, auth)
-    expect(await eu.get((await made).id)).toBeUndefined()
-    expect(await ended).toMatchObject({ ended: 1 })
-  })
+  ] as const)(
+    'a session that is %s is ended by an immediately following end by sid (subject: %s)',
+    async (how, subject) => {
+      const eu = await open({ subjectKey })
+      const { id } = await eu.create({})
+      const made =
+        how === 'created' ? eu.create({}, { subject: 'ada', auth }) : eu.elevate(id, { subject: 'ada', auth })
+      const ended = eu.endSubject(subject, auth)
+      expect(await eu.get((await made).id)).toBeUndefined()
+      expect(await ended).toMatchObject({ ended: 1 })
+    },
+  )
 
   it('a login after endSubject is ended by a following endAll', async () => {
     const eu = await open({ subjectKey })
@@ -95,14 +99,14 @@ describe('[NET-16] calls that are not awaited take effect in order', () => {
     await ended
   })
 
-  it('a user logs in, ends the other sessions, and then ends this one', async () => {
+  it('a login, an end of the other sessions and an end of this one are applied in that order', async () => {
     const eu = await open({ subjectKey })
     const [phone, laptop] = [await eu.create({}, { subject: 'ada' }), await eu.create({}, { subject: 'ada' })]
     const ended = [eu.elevate(phone.id, { subject: 'ada' }), eu.endOthers(laptop.id), eu.endHandle(laptop.handle)]
     expect(await Promise.all(ended)).toMatchObject([{}, { ended: 1 }, { ended: 1 }])
   })
 
-  it.each([undefined, 'ada'])('a read after an end by sid with subject %s finds nothing', async (subject) => {
+  it.each([undefined, 'ada'])('a read that follows an end by sid finds no session (subject: %s)', async (subject) => {
     const eu = await open({ subjectKey })
     const { id } = await eu.create({}, { subject: 'ada', auth })
     const ended = eu.endSubject(subject, auth)

@@ -181,7 +181,7 @@ describe.runIf(isEmbedded)('openReplica', () => {
   ]
 
   for (const [option, options] of BAD_OPTIONS)
-    it(`[API-1] refuses a bad ${option}: ${JSON.stringify(options).slice(0, 70)}`, async () => {
+    it(`[API-1] rejects an invalid ${option} option: ${JSON.stringify(options).slice(0, 70)}`, async () => {
       await refuses(openReplica(options as ReplicaOptions), 'INVALID_OPTION', { option })
     })
 

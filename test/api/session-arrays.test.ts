@@ -82,7 +82,7 @@ const line = (name: string, quantity = 1, tags: string[] = []) => ({ name, quant
 
 describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   it.each(['middleware', 'SojournStore'] as const)(
-    '[LIST-6] declared arrays merge concurrent edits with %s',
+    '[LIST-6] that are declared in `merge` keep concurrent edits under %s',
     async (app) => {
       const declared = { counters: ['/cart/*/quantity'], merge: ['/cart', '/seen'] }
       const browser = await APPS[app](await WAYS[way]!(), { cart: [line('tea'), line('cup')] }, declared)
@@ -122,7 +122,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   )
 
   it.each(['middleware', 'SojournStore'] as const)(
-    '[LIST-7] %s merges overlapping requests exactly as a region does',
+    '[LIST-7] merge overlapping requests under %s exactly as a region does',
     async (app) => {
       const sessions = await WAYS[way]!()
       const random = seeded(way.length + app.length)
@@ -140,7 +140,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
   )
 
   it.each([{}, { merge: ['/cart'] }])(
-    '[LIST-2] a removal after an earlier save in the same request is applied, with %j',
+    '[LIST-2] apply a removal that follows an earlier save in the same request (options: %j)',
     async (declared) => {
       const browser = await APPS.middleware(await WAYS[way]!(), { cart: [line('tea'), line('jam')] }, declared)
       const { session, save } = await browser()
@@ -157,7 +157,7 @@ describe.each(Object.keys(WAYS))('arrays through %s', (way) => {
     },
   )
 
-  it('[LIST-1] [LIST-4] [DOC-9] update and replace merge or overwrite as their options say', async () => {
+  it('[LIST-1] [LIST-4] [DOC-9] are merged or overwritten by update and replace, as their options say', async () => {
     const sessions = await WAYS[way]!()
     const { id, data: base } = await sessions.create({ cart: [line('tea')], total: 4 })
     await Promise.all(['pot', 'cup'].map((name) => sessions.update(id, (draft) => void draft.cart.push(line(name)))))
@@ -206,19 +206,22 @@ describe('a request that edits an array', () => {
 it.each([
   ['a list takes more room than its array', 300, 'x'.repeat(80), 1_000_000],
   ['a list would not fit into a record', 2_000, '', 130_000],
-])('[DATA-3] can shrink an oversized session, although %s', async (_, length, title, maxRecordBytes) => {
-  const location = await temporary()
-  const region = (maxSessionBytes: number) => open({ location, limits: { maxSessionBytes, maxRecordBytes } })
-  const before = await region(65_000)
-  const { id } = await before.create({ history: Array.from({ length }, (_, id) => ({ id, title })) })
-  await before.close()
-  const after = await region(20_000)
-  const { data } = await after.update(id, ({ history }) => void history.shift())
-  expect(data.history).toHaveLength(length - 1)
-  await refuses(after.update(id, { more: 1 }), 'SESSION_TOO_LARGE')
-})
+])(
+  '[DATA-3] an update can shrink the array of an oversized session, even if %s',
+  async (_, length, title, maxRecordBytes) => {
+    const location = await temporary()
+    const region = (maxSessionBytes: number) => open({ location, limits: { maxSessionBytes, maxRecordBytes } })
+    const before = await region(65_000)
+    const { id } = await before.create({ history: Array.from({ length }, (_, id) => ({ id, title })) })
+    await before.close()
+    const after = await region(20_000)
+    const { data } = await after.update(id, ({ history }) => void history.shift())
+    expect(data.history).toHaveLength(length - 1)
+    await refuses(after.update(id, { more: 1 }), 'SESSION_TOO_LARGE')
+  },
+)
 
-it('[LIST-5] does not make the session too large just by editing the array', async () => {
+it('[LIST-5] editing a large array does not make its session exceed the size limit through list metadata alone', async () => {
   const { replica } = await opened.serve()
   const { id } = await replica.create({ cart: Array.from({ length: 1_000 }, (_, at) => line(`line ${at}`)) })
   const { data } = await replica.update(id, (draft) => void draft.cart.push(line('tea')))

@@ -269,41 +269,38 @@ describe('rotate', () => {
   it.each([
     ['that the store made goes on under its handle', undefined],
     ['that middleware chose goes on under another one', 'chosen'],
-  ])(
-    '[API-1] of an id %s, keeps data, creation time and lifetime, and invalidates the old id',
-    async (_what, chosen) => {
-      const [eu, clock] = await openStepped({ session: { idleTimeout: '20m', maxLifetime: '1h' } })
-      const emitted = listen(eu, 'created', 'rotated', 'ended')
-      const old = await eu.create({ ...EVERYTHING }, chosen === undefined ? {} : { id: chosen })
-      clock.advance(10 * MINUTE)
-      const rotated = await eu.rotate(old.id)
-      expect(rotated.id).toMatch(/^[\w-]{22}\.[\w-]{22}$/)
-      expect(rotated.id).not.toBe(old.id)
-      expect(rotated.data).toStrictEqual(EVERYTHING)
-      expect(rotated.createdAt).toBe(old.createdAt)
-      expect(await eu.get(old.id)).toBeUndefined()
-      await refuses(eu.update(old.id, {}), 'SESSION_NOT_FOUND')
-      expect(await eu.count()).toBe(1)
-      const [key, next] = [sessionKey(old.id), sessionKey(rotated.id)]
-      expect(key === next).toBe(chosen === undefined)
-      expect(emitted).toEqual([
-        ['created', { key, origin: 'local' }],
-        ...(chosen === undefined
-          ? [['rotated', { key, origin: 'local' }]]
-          : [
-              ['created', { key: next, origin: 'local' }],
-              ['ended', { key, origin: 'local', reason: 'rotated' }],
-            ]),
-      ])
-      await eu.touch(rotated.id)
-      for (let minutes = 10; minutes < 55; minutes += 15) {
-        clock.advance(15 * MINUTE)
-        expect((await eu.touch(rotated.id))!.expiresAt).toBeLessThanOrEqual(old.createdAt + HOUR)
-      }
-      clock.advance(5 * MINUTE)
-      expect(await eu.get(rotated.id)).toBeUndefined()
-    },
-  )
+  ])('[API-1] keeps data, creation time and lifetime, and invalidates the old id: an id %s', async (_what, chosen) => {
+    const [eu, clock] = await openStepped({ session: { idleTimeout: '20m', maxLifetime: '1h' } })
+    const emitted = listen(eu, 'created', 'rotated', 'ended')
+    const old = await eu.create({ ...EVERYTHING }, chosen === undefined ? {} : { id: chosen })
+    clock.advance(10 * MINUTE)
+    const rotated = await eu.rotate(old.id)
+    expect(rotated.id).toMatch(/^[\w-]{22}\.[\w-]{22}$/)
+    expect(rotated.id).not.toBe(old.id)
+    expect(rotated.data).toStrictEqual(EVERYTHING)
+    expect(rotated.createdAt).toBe(old.createdAt)
+    expect(await eu.get(old.id)).toBeUndefined()
+    await refuses(eu.update(old.id, {}), 'SESSION_NOT_FOUND')
+    expect(await eu.count()).toBe(1)
+    const [key, next] = [sessionKey(old.id), sessionKey(rotated.id)]
+    expect(key === next).toBe(chosen === undefined)
+    expect(emitted).toEqual([
+      ['created', { key, origin: 'local' }],
+      ...(chosen === undefined
+        ? [['rotated', { key, origin: 'local' }]]
+        : [
+            ['created', { key: next, origin: 'local' }],
+            ['ended', { key, origin: 'local', reason: 'rotated' }],
+          ]),
+    ])
+    await eu.touch(rotated.id)
+    for (let minutes = 10; minutes < 55; minutes += 15) {
+      clock.advance(15 * MINUTE)
+      expect((await eu.touch(rotated.id))!.expiresAt).toBeLessThanOrEqual(old.createdAt + HOUR)
+    }
+    clock.advance(5 * MINUTE)
+    expect(await eu.get(rotated.id)).toBeUndefined()
+  })
 
   it('[API-1] keeps the session’s own idle timeout', async () => {
     const [eu, clock] = await openStepped()

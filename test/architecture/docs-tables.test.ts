@@ -31,14 +31,14 @@ const between = (text: string, mark: string, content: string): string =>
     (_, begin, end) => `${begin}${content}\n${end}`,
   )
 
-it('[README-4] every event has a row', async () => {
+it('[README-4] docs/events.md has a table row for every in-process event', async () => {
   const named = (await readFile(join(ROOT, 'docs/events.md'), 'utf8')).split('## In your process')[1]!
   const rows = named.split('\n').filter((line) => line.startsWith('| `'))
   const events = rows.flatMap((row) => [...row.split('|')[1]!.matchAll(/`(\w+)`/g)].map(([, name]) => name!))
   expect(events.sort()).toEqual([...EVENT_NAMES].sort())
 })
 
-it('[README-4] every error code has a row, with its meaning and HTTP status', async () => {
+it('[README-4] the manual has a table row for every error code, with its meaning and HTTP status', async () => {
   const text = await readFile(PAGE, 'utf8')
   for (const mark of ['errors', 'faults']) expect(text).toContain(`<!-- ${mark} -->`)
   const right = between(between(text, 'errors', errors()), 'faults', faults())

@@ -86,7 +86,7 @@ describe('[README-4] docs/api.md', () => {
     ['packages/replica/src/replica.ts', 'export class Replica'],
     ['packages/client/src/client.ts', 'export class Client'],
     ['packages/region/src/region.ts', 'export class Region'],
-  ])('mentions every other method of %s', (path, declaration) => {
+  ])('mentions every public method of the class in %s', (path, declaration) => {
     const calls = callsOf(path, declaration)
     expect(calls).toContain('status')
     expect(calls.filter((name) => !new RegExp(`\`${name}\\b|^### ${name}$`, 'm').test(page))).toEqual([])

@@ -62,7 +62,7 @@ describe('[README-7] docs/security.md', () => {
     expect(idle).toEqual([])
   })
 
-  it('names only rules that SPEC.md states and a test carries', () => {
+  it('cites only rules that SPEC.md states and that appear in a test title', () => {
     const [carried, stated] = [carriedRules(), new Set(statedRules())]
     const named = [...new Set(rulesIn(page))]
     expect(named.length).toBeGreaterThan(30)

@@ -252,7 +252,7 @@ describe('[ARCH-4] errors have a code from the error table', () => {
   })
 })
 
-describe('[ARCH-7] a type has a name of its own', () => {
+describe('[ARCH-7] type names are unique', () => {
   it('no two files export a class, an interface or a type of the same name', () => {
     const names = all.flatMap(({ code }) => [
       ...new Set(code.match(/(?<=^export (?:abstract )?(?:class|interface|type) )\w+/gm)),

@@ -154,17 +154,20 @@ describe.skipIf(!isThere)(`[DEPLOY-4] Prometheus${isThere ? '' : ' (skipped: no 
   })
   afterEach(() => rm(directory, { recursive: true, force: true }))
 
-  it.for(['prometheus.yml', 'prometheus-kubernetes.yml'])('accepts %s', async (name, { skip }) => {
-    const file = join(directory, name)
-    const config = await readFile(file, 'utf8')
-    await writeFile(file, config.replace('/run/secrets/metrics_token', join(directory, 'metrics_token')))
-    const { code, stderr } = await run('promtool', ['check', 'config', file])
-    skip(
-      stderr.includes('kubernetes_sd_configs not found in type config.ScrapeConfig'),
-      "Debian's build lacks Kubernetes",
-    )
-    expect(code, stderr).toBe(0)
-  })
+  it.for(['prometheus.yml', 'prometheus-kubernetes.yml'])(
+    'accepts the shipped configuration file %s',
+    async (name, { skip }) => {
+      const file = join(directory, name)
+      const config = await readFile(file, 'utf8')
+      await writeFile(file, config.replace('/run/secrets/metrics_token', join(directory, 'metrics_token')))
+      const { code, stderr } = await run('promtool', ['check', 'config', file])
+      skip(
+        stderr.includes('kubernetes_sd_configs not found in type config.ScrapeConfig'),
+        "Debian's build lacks Kubernetes",
+      )
+      expect(code, stderr).toBe(0)
+    },
+  )
 
   it('accepts the alert rules, which fire when they should', async () => {
     expect(await output('promtool', ['check', 'rules', join(directory, 'alerts.yml')])).toContain('SUCCESS')

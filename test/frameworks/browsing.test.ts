@@ -29,7 +29,7 @@ const APPS = Object.entries(ADAPTERS).flatMap(([name, adapter]) => [
   ...(adapter.seesOnlyCookie ? [] : [[`${name} with lock`, { ...adapter, lock: true }] as const]),
 ])
 
-it.each(APPS)('[WEB-6] %s keeps the session rules in random browsing histories', { timeout: 0 }, async (_, adapter) => {
+it.each(APPS)('[WEB-6] %s breaks no session rule in random browsing histories', { timeout: 0 }, async (_, adapter) => {
   const world = new World()
   await world.reset()
   const [{ sessions, clock, route }, { lock }] = [world, adapter]

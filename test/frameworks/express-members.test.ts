@@ -41,7 +41,7 @@ describe('[WEB-7] req.sessionID', () => {
     expect([await get('/id'), await get('/leave'), await get.sessions.count()]).toEqual([user, user, 0])
   })
 
-  it("changes at a login, even if the guest's id was read in the same request", async () => {
+  it("changes at a login, even if the anonymous visitor's id was read in the same request", async () => {
     const get = await visitor({
       '/both': (req) => {
         const guest = req.sessionID
@@ -54,7 +54,7 @@ describe('[WEB-7] req.sessionID', () => {
     expect([await get.sessions.get(guest), (await get.sessions.get(user))?.subject]).toEqual([undefined, 'ada'])
   })
 
-  it('binds csrf-csrf tokens to a guest who has no session data', async () => {
+  it('binds csrf-csrf tokens to an anonymous visitor who has no session data', async () => {
     const csrf = doubleCsrf({
       getSecret: () => 'a secret',
       getSessionIdentifier: (req) => req.sessionID,
@@ -110,13 +110,16 @@ describe("[WEB-7] other members of express-session's API", () => {
 })
 
 describe('[WEB-8] a data field with the name of a session method', () => {
-  it.each(['id', 'handle', 'remember', 'flash', 'touch', 'cookie'])('is stored like any other: %s', async (name) => {
-    const get = await visitor({ '/set': sloppy(`req.session.${name} = 'mine'`), '/get': (req) => req.session[name] })
-    await get('/set')
-    expect([await get('/get'), await get('/')]).toEqual(['mine', { [name]: 'mine' }])
-  })
+  it.each(['id', 'handle', 'remember', 'flash', 'touch', 'cookie'])(
+    'is stored like any other field: %s',
+    async (name) => {
+      const get = await visitor({ '/set': sloppy(`req.session.${name} = 'mine'`), '/get': (req) => req.session[name] })
+      await get('/set')
+      expect([await get('/get'), await get('/')]).toEqual(['mine', { [name]: 'mine' }])
+    },
+  )
 
-  it('is stored if the app adds properties to flash, and refused for other methods', async () => {
+  it('is stored if the app adds properties to `flash`, but adding them to another method fails the request', async () => {
     const get = await visitor({
       '/flash': sloppy('const box = (req.session.flash ||= {}); (box.notes ||= []).push("welcome")'),
       '/notes': ({ session }) => [session.flash.notes, { ...session.flash }, session.flash],

@@ -95,7 +95,7 @@ describe("[EXPR-15] Sojourn's middleware with adoptFrom", () => {
     ['that of its cookie', 120 * MINUTE_MS, 120],
     ['the default for a cookie without one', null, 30],
   ])(
-    'finds an imported login without the previous store, and sets its idle timeout: %s',
+    'finds an imported login without the previous store, and sets its idle timeout to %s',
     async (_, maxAge, minutes) => {
       const { eu } = await regionsOf(['eu'], { session: { idleTimeout: '30m', touchGranularity: 0 } })
       const legacy = await serve(eu, { '/login': login }, { session: { store: new MemoryStore() } })

@@ -64,7 +64,7 @@ describe("[WEB-9] a request that arrives without its browser's session", () => {
     ['a link', 'strict', 'GET', '/note', { 'sec-fetch-site': 'cross-site' }, 'sid-guest'],
     ['the post of a login', 'lax', 'POST', '/login', OTHER_SITE, 'sid'],
   ] as const)(
-    'keeps its data after %s from another site, with %s',
+    'keeps its data in a cookie that the browser can store, after %s from another site (SameSite=%s)',
     async (_, sameSite, method, path, headers, name) => {
       const { url } = await sessionApp({ '/note': note }, { cookie: { ...CONTRACT_OPTIONS.cookie, sameSite } })
       const response = await fetch(url + path, { method, headers })
@@ -133,7 +133,7 @@ describe('a request whose store fails', () => {
     expect(visit.failureCookies()).toEqual(CLEARED)
   })
 
-  it('[WEB-10] still logs out a user whom it has treated as a guest', async () => {
+  it('[WEB-10] still logs out a user whom it has treated as anonymous', async () => {
     const { sessions, visit } = await opened('get', failing(1), { guestsWhenAway: true })
     await visit.session.destroy()
     expect([await visit.close(), await sessions.count()]).toEqual([CLEARED, 0])
@@ -198,7 +198,7 @@ describe('the session cookie', () => {
   it.each([
     ['signed', CONTRACT_OPTIONS.cookie],
     ['unsigned', { url: 'http://localhost' }],
-  ])('[WEB-3] is sent again once after a background job has renewed the session: %s', async (_, cookie) => {
+  ])('[WEB-3] is sent again once after a background job has renewed the session (%s cookie)', async (_, cookie) => {
     const { url, sessions, clock } = await sessionApp({ '/id': (req) => req.sessionID }, { cookie })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)

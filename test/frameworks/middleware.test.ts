@@ -67,7 +67,7 @@ describe('the session middleware of every framework', () => {
     expect(opened).toBe(2)
   })
 
-  it('[WEB-2] with guestsWhenAway treats users as guests during an outage, and saves nothing for them', async () => {
+  it('[WEB-2] with guestsWhenAway treats users as anonymous during an outage, and saves nothing for them', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, guestsWhenAway: true })
     await browser.visit((session) => Object.assign(session, { name: 'Ada' }))
@@ -106,7 +106,7 @@ describe('the session middleware of every framework', () => {
     expect(await browser.visit(all)).toEqual({ theme: 'dark' })
   })
 
-  it('logs a user in even if the guest session has just ended', async () => {
+  it('logs a user in even if the anonymous session has just ended', async () => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, subject: (session) => session.user })
     await browser.visit((session) => Object.assign(session, { cart: { tea: 1 } }))
@@ -165,7 +165,7 @@ describe('the session middleware of every framework', () => {
   it.each([
     ['before it was written', false],
     ['after it was written', true],
-  ])('[WEB-5] writes once if its server dies %s', async (_when, isWritten) => {
+  ])('[WEB-5] applies a write exactly once if the server dies %s', async (_when, isWritten) => {
     const { eu } = await open()
     const browser = browse({ sessions: eu, subject: (session) => session.user, counters: ['/count'] })
     const lossy = new Proxy(eu, {

@@ -45,13 +45,16 @@ it.each<[string, () => RequestHandler, RegExp]>([
     () => expressSession({ secret: 'a secret', resave: false, saveUninitialized: false }),
     /express-session has already given this request a session/,
   ],
-])('a session middleware mounted after one %s fails the request with the cause', async (_, first, message) => {
-  const show: ErrorRequestHandler = (error, _req, res, _next) => void res.send(error.message)
-  const app = express().use(first(), session({ sessions: regions.eu }), show)
-  const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
-  onTestFinished(async () => void (await stop()))
-  expect(await (await fetch(url)).text()).toMatch(message)
-})
+])(
+  'a request fails with an explanation if the middleware is mounted after another session middleware %s',
+  async (_, first, message) => {
+    const show: ErrorRequestHandler = (error, _req, res, _next) => void res.send(error.message)
+    const app = express().use(first(), session({ sessions: regions.eu }), show)
+    const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
+    onTestFinished(async () => void (await stop()))
+    expect(await (await fetch(url)).text()).toMatch(message)
+  },
+)
 
 /** Runs the middleware as Socket.IO does, and returns the session of the handshake. */
 const handshake = async (cookie: string, response: object) => {

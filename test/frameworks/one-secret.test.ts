@@ -72,7 +72,7 @@ it('[SECRET-1] an app that does not ask for cookieKeys accepts the unsigned cook
   expect(await app.usersOf(sessionCookie().serialize(created).split(';')[0]!)).toEqual(['ada'])
 })
 
-it('[SECRET-2] a rolling deploy with acceptUnsigned begins to sign, and logs no active user out', async () => {
+it('[SECRET-2] a rolling deploy with acceptUnsigned starts signing cookies, and logs no active user out', async () => {
   const before = await start({ secret: OLD }, () => ({}))
   const during = await start({ secret: OLD }, (sessions) => ({ ...signed(sessions), acceptUnsigned: true }))
   const [unsigned, fresh] = [await before.login(), await during.login()]
@@ -84,7 +84,7 @@ it('[SECRET-2] a rolling deploy with acceptUnsigned begins to sign, and logs no 
   expect(await after.usersOf(renewed, fresh, unsigned)).toEqual(['ada', 'ada', null])
 })
 
-it('[SECRET-3] a rolling rotation logs no active user out, and then refuses cookies of the old secret', async () => {
+it('[SECRET-3] a rolling rotation of the secret logs no active user out, and then refuses cookies of the old secret', async () => {
   let app = await start({ secret: OLD })
   const first = await app.login()
   let cookies = [first]

@@ -91,7 +91,7 @@ describe('[OPEN-1] a `sessions` function that a hot reload recreates', () => {
   it.each([
     ['of another region', 'development', ['a', 'b']],
     ['in production', 'production', ['a', 'a']],
-  ])('does not close the previous member %s', async (_, mode, folders) => {
+  ])('leaves the previously opened region open if it is one %s', async (_, mode, folders) => {
     vi.stubEnv('NODE_ENV', mode)
     const open = await regionsInDirectory()
     const regions = []
@@ -100,7 +100,7 @@ describe('[OPEN-1] a `sessions` function that a hot reload recreates', () => {
   })
 })
 
-it('[OPEN-1] a function that keeps joining a region causes a warning, and one that returns the same region does not', async () => {
+it('[OPEN-1] a `sessions` function that joins a region repeatedly causes a warning, and one that reuses its region does not', async () => {
   const open = await regionsInDirectory()
   const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warned.mockRestore())

@@ -39,16 +39,21 @@ describe.each(Object.entries(MOUNTS))('[WEB-15] the option `auth` of %s', (_, mo
     return { sessions, post, devices }
   }
 
-  it.each(['a guest', 'a new visitor'])('a back-channel logout ends only the device of %s', async (kind) => {
-    const { sessions, post, devices } = await start()
-    const [phone, laptop] = [new Browser(), new Browser()]
-    if (kind === 'a guest') await post(phone, { cart: ['tea'] })
-    await post(phone, { claims: { sub: 'ada', sid: 'phone', acr: 'gold', amr: ['pwd', 'otp'], iat: 1, time: 'noon' } })
-    await post(laptop, { claims: { sub: 'ada', sid: 'laptop', acr: null, amr: null } })
-    expect(await devices()).toMatchObject([{ acr: 'gold', amr: ['pwd', 'otp'] }, {}])
-    await sessions.endSubject('ada', { sid: 'phone' })
-    expect([await post(phone), await post(laptop)]).toEqual([null, 'ada'])
-  })
+  it.each(['a guest', 'a new visitor'])(
+    'a back-channel logout ends only the named device, which logged in as %s',
+    async (kind) => {
+      const { sessions, post, devices } = await start()
+      const [phone, laptop] = [new Browser(), new Browser()]
+      if (kind === 'a guest') await post(phone, { cart: ['tea'] })
+      await post(phone, {
+        claims: { sub: 'ada', sid: 'phone', acr: 'gold', amr: ['pwd', 'otp'], iat: 1, time: 'noon' },
+      })
+      await post(laptop, { claims: { sub: 'ada', sid: 'laptop', acr: null, amr: null } })
+      expect(await devices()).toMatchObject([{ acr: 'gold', amr: ['pwd', 'otp'] }, {}])
+      await sessions.endSubject('ada', { sid: 'phone' })
+      expect([await post(phone), await post(laptop)]).toEqual([null, 'ada'])
+    },
+  )
 
   describe.each(['', '/unsaved'])('at the path %j', (path) => {
     it.each([{ sid: 'second' }, { acr: 'gold' }, { amr: ['pwd', 'otp'] }])(

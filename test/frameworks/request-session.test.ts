@@ -53,7 +53,7 @@ describe('[WEB-12] a session change after the headers were sent', () => {
     ['a login with save', { a: 1 }, (session) => set({ user: 'ada' })(session).save(), { a: 1 }, ['late'], 1],
     ["another user's login", { user: 'ada' }, set({ user: 'bob' }), {}, ['late'], 0],
     ["reading a guest's id", {}, (session) => session.id, {}, [], 0],
-  ])('%s', async (_, start, change, ...outcome) => {
+  ])('is applied only if it needs no new cookie: %s', async (_, start, change, ...outcome) => {
     expect(await outcomeOf(start, streaming(change))).toEqual(outcome)
   })
 
@@ -67,7 +67,7 @@ describe('[WEB-12] a session change after the headers were sent', () => {
     expect(onError.mock.calls.map(([error]) => error.code)).toEqual(['SESSION_TOO_LARGE'])
   })
 
-  it("does not include an error handler's save after the request's own save has failed", async () => {
+  it("is not reported for an error handler's save, which succeeds after the request's own save has failed", async () => {
     const onError = async (_error: unknown, { session }: AnyData, res: AnyData, _next: unknown) => {
       await set({ large: 'too large' })(session).save()
       res.status(413).end()
@@ -93,7 +93,7 @@ describe('[WEB-12] a session change after the headers were sent', () => {
     ['in chunks', fetching, { 'content-type': 'application/json', 'transfer-encoding': 'chunked' }],
     ['of SvelteKit', svelteKit, { 'content-type': 'text/html' }],
     ['of Nitro without a socket', nitro, {}],
-  ])('is saved at the end of a Response %s', async (_, serve, headers) => {
+  ])('is saved when the body ends, for a Response %s', async (_, serve, headers) => {
     const { sessions } = await regionOfTest()
     const { id } = await sessions.create({ a: 1 })
     const { readable, writable } = new TransformStream()
@@ -138,7 +138,7 @@ describe('[WEB-13] a session object that the app keeps after regenerate', () => 
     ['passes on a deletion', upon('regenerate', (held) => delete held.cart, ['user', 'cart']), { user: 'ada' }, []],
     ['undoes no logout', upon('destroy', set({ user: 'ada' })), {}, ['ended']],
     ['saves after reload', upon('reload', (held) => set({ cart: [] })(held).save()), { user: 'ada', cart: [] }, []],
-  ])('%s', async (_, route, ...outcome) => {
+  ])('stays usable, and passes later writes on to the new session: it %s', async (_, route, ...outcome) => {
     expect((await outcomeOf({ ...ADA, user: 'ada' }, route)).slice(0, 2)).toEqual(outcome)
   })
 
@@ -171,7 +171,7 @@ describe('[WEB-11] a cookie renewal', () => {
     [{ 'x-accel-expires': '@1900000000' }, false],
     [{ 'cache-control': 'no-store', 'surrogate-control': 'max-age=600' }, false],
     [{ 'cache-control': 'public', 'cdn-cache-control': 'no-store' }, false],
-  ])('is sent with the headers %j: %s', async (headers, isRenewed) => {
+  ])('is sent only if no shared cache may store the response: the headers %j give %s', async (headers, isRenewed) => {
     const { url, clock } = await sessionApp({ '/page': cached })
     const browser = new Browser()
     await browser.json('GET', `${url}/login`)
@@ -235,7 +235,7 @@ describe('[WEB-5] a failed save is reported even if the app already responds wit
         return toNodeListener(createApp().use([eventHandler(onNuxt(options)), handler]))
       },
     ],
-  ])('to %s', async (_, start) => {
+  ])('under %s', async (_, start) => {
     const report = vi.fn()
     const listener = await start({ sessions: (await regionOfTest()).sessions, ...CONTRACT_OPTIONS }, report)
     const { url, stop } = await serving(createServer(listener).listen(0, '127.0.0.1'))
@@ -250,7 +250,7 @@ it.each<[string, object, number]>([
   ['a post', { method: 'POST' }, 1],
   ['a request that Node.js serves as any other', { method: 'GET', upgrade: false }, 1],
 ])(
-  '[TURN-7] of the requests with an Upgrade header, only a handshake skips the lock: %s',
+  '[TURN-7] only a WebSocket handshake skips the session lock, not every request with an Upgrade header: %s',
   async (_, request, locks) => {
     const { sessions } = await regionOfTest()
     const { id } = await sessions.create({ a: 1 })

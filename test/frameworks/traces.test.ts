@@ -52,8 +52,8 @@ const subscribe = () => {
   return events
 }
 
-describe.each(Object.entries(OPENERS))('[TRACE-1] %s', (_name, open) => {
-  it('publishes each call once, with its name only', async () => {
+describe.each(Object.entries(OPENERS))('[TRACE-1] tracing of %s', (_name, open) => {
+  it('publishes each call once, with only the name of its operation', async () => {
     const sessions = await open()
     const events = subscribe()
     const { id, handle, data } = await sessions.create({ views: 1 }, { subject: 'ada' })
@@ -88,7 +88,7 @@ describe.each(Object.entries(OPENERS))('[TRACE-1] %s', (_name, open) => {
   })
 })
 
-it('[TRACE-1] a traced read still answers at once, and a bound store holds the message during a call', async () => {
+it('[TRACE-1] tracing keeps a read synchronous, and a bound AsyncLocalStorage holds the trace message during a call', async () => {
   const sessions = opened.add(await openReplica(options))
   const { id } = await sessions.create({})
   const store = new AsyncLocalStorage<AnyData>()

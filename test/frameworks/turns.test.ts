@@ -108,7 +108,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
     return { sessions, middleware, requests, url, browser, cookie, get, answer, go: slow.go }
   }
 
-  it('[TURN-1] saves a change that restores the value from when the request arrived', async () => {
+  it("[TURN-1] saves a waiting request's change even if it restores the value that the session had when the request arrived", async () => {
     const { sessions, get, go } = await held((req) => Object.assign(req.session, { step: 'two' }))
     const back = get('/set?step=one')
     await waiting(sessions, 1)
@@ -192,7 +192,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
     expect(await get('/')).toEqual({ step: 'one', user: 'ada' })
   })
 
-  it("[TURN-6] a double click on a login keeps the guest's data", async () => {
+  it("[TURN-6] a double click on a login keeps the anonymous visitor's data", async () => {
     const login: Handler = async (req) => {
       const { step } = req.session
       await called(req.session, 'regenerate')
@@ -244,7 +244,7 @@ describe.each(Object.entries(MOUNTS))('`lock` with %s', (_, mount) => {
   })
 })
 
-it('[TURN-3] [TURN-5] a streamed response releases the lock, and cannot overwrite a later write', async () => {
+it('[TURN-3] [TURN-5] a streamed response releases the session lock, and cannot overwrite a later write', async () => {
   const { sessions } = await regionOfTest()
   const stream = pause()
   const app = express().use(session({ sessions, ...CONTRACT_OPTIONS, lock: true }))
@@ -267,31 +267,34 @@ it('[TURN-3] [TURN-5] a streamed response releases the lock, and cannot overwrit
   expect(await browser.json('GET', `${url}/count`)).toEqual({ n: 13 })
 })
 
-it.each(Object.entries(MOUNTS))('[TURN-3] %s merges the changes of a stream at its end', async (_, mount) => {
-  const { sessions, clock } = await regionOfTest()
-  const stream = pause()
-  const app = express().use(mount(sessions, {}))
-  app.get('/count', (req: AnyData, res) => res.json(Object.assign(req.session, { n: (req.session.n ?? 0) + 1 })))
-  app.get('/stream', async (req: AnyData, res) => {
-    res.write('begun')
-    await stream.wait()
-    req.session.note = 'late'
-    res.end()
-  })
-  const [url, browser] = [await listening(app), new Browser()]
-  await browser.json('GET', `${url}/count`)
-  const streamed = await browser.request('GET', `${url}/stream`)
-  const second = browser.json('GET', `${url}/count`)
-  // With express-session, a stream keeps its turn for the rest of the lease.
-  await until(() => {
-    if (sessions.status().turns?.waiting) clock.advance(100)
-    return sessions.status().turns?.held === 0
-  }, 'the end of the turn')
-  await second
-  stream.go()
-  expect(await streamed.text()).toBe('begun')
-  expect(await browser.json('GET', `${url}/count`)).toMatchObject({ n: 3, note: 'late' })
-})
+it.each(Object.entries(MOUNTS))(
+  '[TURN-3] %s merges the session changes of a streamed response when the stream ends',
+  async (_, mount) => {
+    const { sessions, clock } = await regionOfTest()
+    const stream = pause()
+    const app = express().use(mount(sessions, {}))
+    app.get('/count', (req: AnyData, res) => res.json(Object.assign(req.session, { n: (req.session.n ?? 0) + 1 })))
+    app.get('/stream', async (req: AnyData, res) => {
+      res.write('begun')
+      await stream.wait()
+      req.session.note = 'late'
+      res.end()
+    })
+    const [url, browser] = [await listening(app), new Browser()]
+    await browser.json('GET', `${url}/count`)
+    const streamed = await browser.request('GET', `${url}/stream`)
+    const second = browser.json('GET', `${url}/count`)
+    // With express-session, a stream keeps its turn for the rest of the lease.
+    await until(() => {
+      if (sessions.status().turns?.waiting) clock.advance(100)
+      return sessions.status().turns?.held === 0
+    }, 'the end of the turn')
+    await second
+    stream.go()
+    expect(await streamed.text()).toBe('begun')
+    expect(await browser.json('GET', `${url}/count`)).toMatchObject({ n: 3, note: 'late' })
+  },
+)
 
 it('[TURN-7] internal fetches within a SvelteKit or Nitro request do not wait for its lock', async () => {
   const { sessions } = await regionOfTest()
@@ -339,7 +342,7 @@ describe('`lock` through clients', () => {
   })
 })
 
-it('[WEB-2] with `guestsWhenAway`, an outage during the wait makes the user a guest, but a full queue gives 503', async () => {
+it('[WEB-2] with `guestsWhenAway`, an outage during the wait for the lock makes the user anonymous, but a full queue gives 503', async () => {
   const { sessions } = await regionOfTest()
   const headers = { cookie: `__Host-sid=${(await sessions.create({ user: 'ada' })).id}` }
   const handler = sessionHandler({ sessions, lock: true, guestsWhenAway: true }, (_, data) =>
@@ -353,7 +356,7 @@ it('[WEB-2] with `guestsWhenAway`, an outage during the wait makes the user a gu
   expect((await answerAfter('OVERLOADED')).status).toBe(503)
 })
 
-it('an unsupported use of `lock` is refused, and the error names the right one', async () => {
+it('an unsupported use of `lock` is refused, and the error names the supported one', async () => {
   const { sessions } = await regionOfTest()
   expect(() => new SojournStore({ sessions, lock: true } as AnyData)).toThrow('store.lock(session(')
   expect(() => new SojournStore({ sessions }).lock(undefined)).toThrow('store.lock(session(')

@@ -17,16 +17,19 @@ test.each<[string, (cart: Line[]) => unknown, number]>([
   ['a longer array', (cart) => Object.assign(cart[1]!.tags, { length: 2 }), 3],
   ['an equal object in the place of another', (cart) => Object.assign(cart[1]!, { options: { size: 'M' } }), 3],
   ['a hidden toJSON', (cart) => Object.defineProperty(cart[1]!, 'toJSON', { value: () => 1 }), 3],
-])('[LIST-5] a snapshot copies %s, and shares the unchanged items', (_, change, count) => {
-  const session = { cart: [0, 1, 2, 3].map(line) }
-  const base = snapshotOf(session)
-  change(session.cart)
-  const cart = snapshotOf(session, undefined, base).data.cart as Line[]
-  expect(cart).toEqual(JSON.parse(JSON.stringify(session.cart)))
-  expect(cart.filter((item) => (base.data.cart as Line[]).includes(item))).toHaveLength(count)
-})
+])(
+  '[LIST-5] a snapshot of an array copies only the changed items and shares the others, after %s',
+  (_, change, count) => {
+    const session = { cart: [0, 1, 2, 3].map(line) }
+    const base = snapshotOf(session)
+    change(session.cart)
+    const cart = snapshotOf(session, undefined, base).data.cart as Line[]
+    expect(cart).toEqual(JSON.parse(JSON.stringify(session.cart)))
+    expect(cart.filter((item) => (base.data.cart as Line[]).includes(item))).toHaveLength(count)
+  },
+)
 
-test('[LIST-4] a second save can change an item that the first save wrote as part of a whole array', async () => {
+test('[LIST-4] a second save of a session can change an array item that the first save wrote as part of the whole array', async () => {
   const regions = await openRegions(['eu'])
   onTestFinished(() => regions.close())
   const middleware = new SessionMiddleware({

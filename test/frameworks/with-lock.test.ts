@@ -245,7 +245,7 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
     expect(await get('/')).toMatchObject({ step: 'two' })
   })
 
-  it('stores no session for a guest without data', async () => {
+  it('stores no session for an anonymous visitor without data', async () => {
     const { sessions, url } = await browsing(() => {})
     expect((await fetch(`${url}/locked`)).headers.getSetCookie()).toEqual([])
     expect(await sessions.count()).toBe(1)
@@ -315,6 +315,9 @@ describe.each(Object.entries(MOUNTS))('[TURN-8] withLock with %s', (_, mount) =>
   })
 })
 
-it.each([undefined, null, 'an id', {}])("[TURN-8] refuses %j, which is not a request's session", async (given) => {
-  await expect(withLock(given as object, () => {})).rejects.toThrow(/takes the session of a request/)
-})
+it.each([undefined, null, 'an id', {}])(
+  "[TURN-8] withLock refuses an argument that is not a request's session: %j",
+  async (given) => {
+    await expect(withLock(given as object, () => {})).rejects.toThrow(/takes the session of a request/)
+  },
+)

@@ -13,7 +13,7 @@ afterEach(() => opened.close())
 
 const MB = 1024 * 1024
 
-describe('watches', () => {
+describe("a server's watches of cached sessions", () => {
   it('[BUDGET-1] of 200,000 unknown ids use no memory', async () => {
     const served = await opened.serve({ tokens })
     const caller = await joined(direct(served), { token: 'read' })
@@ -43,7 +43,7 @@ describe('watches', () => {
   })
 })
 
-describe('remembered answers', () => {
+describe('the replies that a server remembers for retries', () => {
   const increment = (number: number): FromClient => ({
     type: 'increment',
     number,

@@ -294,7 +294,7 @@ openRegion({ region: 'eu', location, secret: 'a secret of the tests' }).catch(({
     expect(needed.filter((name) => ['vite', 'preact', 'uplot'].includes(name))).toEqual([])
   })
 
-  it('[PACK-4] comes with the command', async () => {
+  it('[PACK-4] comes with the `sojourn` command', async () => {
     const { manifest } = packed('sojourn')
     const version = await output(process.execPath, [join(modules, 'sojourn', manifest.bin!.sojourn!), '--version'])
     expect(version.split('+')[0]).toBe(manifest.version)
@@ -311,11 +311,11 @@ describe('the README of a package', () => {
   const opened = new Opened()
   afterAll(() => opened.close())
 
-  it('[PACK-5] has an example', () => {
+  it('[PACK-5] has a code example', () => {
     expect(names.filter((name) => !pages.some(([other]) => other === name))).toEqual([])
   })
 
-  it.each(names)('[PACK-5] %s has no links to files outside the package', (name) => {
+  it.each(names)('[PACK-5] has no links to files outside the package: %s', (name) => {
     const links = [
       ...packed(name)
         .files.get('README.md')!
@@ -326,7 +326,7 @@ describe('the README of a package', () => {
 
   // The example of a storage engine needs a database server, so test/services-* runs it.
   const running = pages.filter(([, { mark }]) => !mark?.startsWith('not run'))
-  it.each(running)('[PACK-5] %s has an example that runs', async (_name, snippet) => {
+  it.each(running)('[PACK-5] has an example that runs: %s', async (_name, snippet) => {
     if (isApp(snippet)) return countsViews(snippet.code, 'app.mjs')
     if (isClient(snippet)) {
       const { listener } = await opened.serve()

@@ -18,7 +18,7 @@ describe.skipIf(!hasWine)('on Windows', () => {
     900_000,
   )
 
-  it('[RUN-2] a named pipe needs the passwords in its file', async () => {
+  it('[RUN-2] a named pipe accepts only callers that have the passwords from its file', async () => {
     const printed = await output(SCRIPT, ['node', join(ROOT, 'test/support/processes/named-pipe.mjs')], {
       cwd: await temporary(),
     })

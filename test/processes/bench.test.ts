@@ -41,7 +41,7 @@ describe.runIf(hasRedis && (await hasPostgres()))('[BENCH-2] npm run bench', () 
     expect(readdirSync(stores)).toEqual([])
   })
 
-  it.runIf(EVERYTHING)('measures every target and every row of the documentation', async () => {
+  it.runIf(EVERYTHING)('measures every benchmark target and every row of the documented tables', async () => {
     const { code, stdout, results } = await bench(['--beside', ROOT])
     expect(stdout).not.toMatch(/not measured|suite \w+ failed/)
     expect(code).toBe(0)

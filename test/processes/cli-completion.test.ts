@@ -94,7 +94,7 @@ it.skipIf(!hasShell('bash'))('[CLI-4] bash offers exactly the flags of each comm
     )
 })
 
-it('[CLI-4] rejects an unsupported shell', async () => {
+it('[CLI-4] the completion command rejects an unsupported shell', async () => {
   expect(await sojourn(['completion', 'csh'])).toMatchObject({
     code: 2,
     stdout: '',

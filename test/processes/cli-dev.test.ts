@@ -205,7 +205,7 @@ describe('[CLI-6] sojourn dev', () => {
   it.each([
     [[], true],
     [['--idle'], false],
-  ])('with %j, runs sample visitors: %s', async (args, hasVisitors) => {
+  ])('runs sample visitors unless --idle is given: %j gives %s', async (args, hasVisitors) => {
     const child = dev(['--regions', '1', ...args])
     await until(() => child.stdout.includes('Ctrl-C'), 'the cluster to be ready')
     const [, admin, token] = /SOJOURN_ADMIN_URL=(\S+) SOJOURN_TOKEN=(\S+)/.exec(child.stdout)!

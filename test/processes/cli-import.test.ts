@@ -12,7 +12,7 @@ import { openServers, TOKENS } from '../support/regions/servers.js'
 
 const DAY_MS = 86_400_000
 
-it('[CLI-10] import fills a running server, from standard input', async () => {
+it('[CLI-10] import reads sessions from standard input into a running server', async () => {
   await using servers = await openServers(['eu'])
   const url = servers.get('eu').url('clients')
   const lines = Array.from({ length: 300 }, (_, n) => JSON.stringify({ id: `id-${n}`, data: { user: `user-${n}` } }))

@@ -37,7 +37,7 @@ const heal = async (servers: Two) => {
 const HELD = { eu: 'held', us: 'held' }
 const PENDING = { eu: 'held', us: 'pending' }
 
-it('[CON-7] the commands show the same data as the console, and can wait for a pending region', async () => {
+it('[CON-7] the session commands show the same data as the console, and can wait for a pending region', async () => {
   await using servers = await openServers(REGIONS, { options: { flags: { 'console.showData': '/cart' } } })
   const eu = servers.get('eu')
   const client = await clientOf(eu)

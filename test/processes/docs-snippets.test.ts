@@ -48,8 +48,8 @@ const WAYS: { readonly [mark: string]: readonly string[] } = {
   'run: transcript of the demo, started again': ['console'],
 }
 
-describe('[README-1] each snippet says how it is run', () => {
-  it('by a mark that a test knows, or a reason', () => {
+describe('[README-1] every code snippet of the manual declares how it is tested', () => {
+  it('by a known annotation, or gives a reason why it is not run', () => {
     expect(snippets.length).toBeGreaterThan(30)
     const strays = snippets.filter(({ mark = '', language }) => {
       if (/^not run: .{20,}/.test(mark)) return false
@@ -58,11 +58,11 @@ describe('[README-1] each snippet says how it is run', () => {
     expect(strays.map((snippet) => `${nameOf(snippet)}: ${snippet.mark}`)).toEqual([])
   })
 
-  it('and each way is taken', () => {
+  it('and every known annotation is used by some snippet', () => {
     expect(Object.keys(WAYS).filter((mark) => marked(mark).length === 0)).toEqual([])
   })
 
-  it('and each fence of a page is one of them', () => {
+  it('and every code fence of a page is recognized as a snippet', () => {
     for (const page of PAGES) {
       const fences = readFileSync(join(ROOT, page), 'utf8').match(/^```/gm)?.length ?? 0
       expect(snippetsOfPage(page), page).toHaveLength(fences / 2)
@@ -81,14 +81,14 @@ beforeAll(async () => {
   for (const [index, code] of made.emitted.entries()) emitted.set(nameOf(typed[index]!), code)
 })
 
-describe('[README-2] TypeScript compiles with strict', () => {
-  it.each(['nodenext', 'bundler'] as const)('under %s', async (resolution) => {
+describe("[README-2] the manual's TypeScript snippets compile in strict mode", () => {
+  it.each(['nodenext', 'bundler'] as const)('with the module resolution %s', async (resolution) => {
     expect(typed.length).toBeGreaterThan(3)
     const codes = typed.map(({ code }) => code)
     expect((await compile(codes, resolution)).errors).toBe('')
   })
 
-  it('and a wrong one does not', async () => {
+  it('while a snippet with an invalid duration fails to compile', async () => {
     const wrong = "import type { Duration } from 'sojourn'\nexport const idle: Duration = '30 months'\n"
     expect((await compile([wrong], 'bundler')).errors).toContain('30 months')
   })
@@ -119,14 +119,14 @@ const expectScript = async (script: { readonly code: string }): Promise<void> =>
     expect(bare(running.output())).toContain(bare(comment!))
 }
 
-describe.each(marked('run: script'))('the script %s', (_name, snippet) => {
-  it('[README-1] runs to its end, in one region, without a secret', () => expectScript(javaScriptOf(snippet)))
+describe.each(marked('run: script'))("the manual's script %s", (_name, snippet) => {
+  it('[README-1] runs to completion in one region without a secret', () => expectScript(javaScriptOf(snippet)))
 })
 
 describe.each(PAGES.filter((page) => marked('run: page').some(([, snippet]) => snippet.page === page)))(
   'the snippets of %s',
   (page) => {
-    it('[README-1] form one program, which runs to its end', () =>
+    it('[README-1] form one program, which runs to completion', () =>
       expectScript({
         code: marked('run: page')
           .filter(([, snippet]) => snippet.page === page)
@@ -136,8 +136,8 @@ describe.each(PAGES.filter((page) => marked('run: page').some(([, snippet]) => s
   },
 )
 
-describe.each(marked('run: region'))('the region %s', (_name, snippet) => {
-  it('[README-1] listens for the others, and goes on without them', async () => {
+describe.each(marked('run: region'))("the manual's region snippet %s", (_name, snippet) => {
+  it('[README-1] listens for its peers, and keeps running while they are down', async () => {
     await using running = await runSnippet(javaScriptOf(snippet), { env: { SOJOURN_SECRET: 'a secret of the tests' } })
     expect(await running.port(7101)).toBeGreaterThan(0)
     await until(() => running.output().includes('us'), 'the links')
@@ -145,8 +145,8 @@ describe.each(marked('run: region'))('the region %s', (_name, snippet) => {
   })
 })
 
-describe.each(marked('run: app'))('the app %s', (_name, snippet) => {
-  it('[README-1] remembers its browser on http://localhost', async () => {
+describe.each(marked('run: app'))("the manual's app %s", (_name, snippet) => {
+  it('[README-1] keeps a separate session for each browser on http://localhost', async () => {
     await using running = await runSnippet(javaScriptOf(snippet))
     const url = `http://localhost:${await running.port(3000)}`
     const browser = new Browser()
@@ -175,7 +175,7 @@ describe('the app on the demo page', () => {
 })
 
 describe.each(marked('run: second region of the app'))('the regions of %s', (_name, lines) => {
-  it('[README-1] count on in each other, and one serves without the other', async () => {
+  it('[README-1] share one view counter, and one keeps serving when the other is down', async () => {
     const [, app] = marked('run: app').find(([, { page }]) => page === lines.page)!
     const code = app.code.replace(/^.*openRegion\(.*\n/m, () => lines.code)
     const browser = new Browser()
@@ -194,8 +194,8 @@ describe.each(marked('run: second region of the app'))('the regions of %s', (_na
   })
 })
 
-describe.each(marked('run: login app'))('the app %s', (_name, snippet) => {
-  it('[README-1] logs in under another id, and keeps what the guest had', async () => {
+describe.each(marked('run: login app'))("the manual's app %s", (_name, snippet) => {
+  it("[README-1] logs a visitor in under a new id, and keeps the visitor's cart", async () => {
     await using running = await runSnippet(javaScriptOf(snippet))
     const url = `http://localhost:${await running.port(3000)}`
     const browser = new Browser()
@@ -215,7 +215,7 @@ describe.each(marked('run: login app'))('the app %s', (_name, snippet) => {
     expect(running.output()).toBe('')
   })
 
-  it('[README-1] is ready for production', async () => {
+  it('[README-1] sets a Secure cookie in production, and only over HTTPS', async () => {
     const production = { NODE_ENV: 'production', SUBJECT_KEY: 'a secret of the tests, at length' }
     const env = { ...production, COOKIE_SECRET: 'another secret of the tests, at length' }
     await using running = await runSnippet(javaScriptOf(snippet), { env })
@@ -230,8 +230,8 @@ describe.each(marked('run: login app'))('the app %s', (_name, snippet) => {
   })
 })
 
-describe.each(marked('run: framework'))('the app %s', (_name, snippet) => {
-  it('[README-1] logs a user in under a new id, and knows the user afterwards', async () => {
+describe.each(marked('run: framework'))("the manual's app %s", (_name, snippet) => {
+  it('[README-1] logs a user in under a new id, and recognizes the user in later requests', async () => {
     const secret = 'a secret of the tests, at length'
     const env = { APP_URL: 'http://localhost:3000', COOKIE_SECRET: secret, COOKIE_KEY: secret, SUBJECT_KEY: secret }
     await using running = await runSnippet(javaScriptOf(snippet), { env, files: filesOf(snippet) })
@@ -247,8 +247,8 @@ describe.each(marked('run: framework'))('the app %s', (_name, snippet) => {
   })
 })
 
-describe.each(marked('run: client'))('the client %s', (_name, snippet) => {
-  it('[README-1] connects to a server as the page starts one', async () => {
+describe.each(marked('run: client'))("the manual's client snippet %s", (_name, snippet) => {
+  it('[README-1] connects to a server that has the token shown on the page', async () => {
     const shop = { name: 'shop', scope: 'write' } as const
     const tokens = { check: (token: string) => (token === 'a-token-of-the-shop' ? shop : undefined) }
     const { listener } = await opened.serve({ tokens })
@@ -274,15 +274,15 @@ const cookieOf = (sid: string): string => {
   return `connect.sid=${encodeURIComponent(`s:${sid}.${mac}`)}`
 }
 
-describe.runIf(hasRedis)('[README-1] sessions of Redis', () => {
+describe.runIf(hasRedis)('[README-1] sessions that are migrated from Redis as the manual describes', () => {
   const [, app] = marked('run: app from redis')[0]!
   const [, command] = marked('run: import from redis')[0]!
 
-  it('live as long as connect-redis kept them if they have no maxAge', () => {
+  it("get connect-redis's default idle timeout of one day if they have no maxAge", () => {
     expect(app.code).toContain("session: { idleTimeout: '1d' }")
   })
 
-  it('live on in the app, and stay dead once they are logged out', async () => {
+  it('keep working in the app, and stay ended after a logout', async () => {
     await using redis = await startRedis()
     const { client } = redis
     await client.set('sess:ada', oldSession(7))
@@ -308,7 +308,7 @@ describe.runIf(hasRedis)('[README-1] sessions of Redis', () => {
     expect(running.output()).toBe('')
   })
 
-  it('are all imported by the command', async () => {
+  it('are all imported by the documented command', async () => {
     await using redis = await startRedis()
     const { client } = redis
     for (let n = 0; n < 300; n++) await client.set(`sess:${n}`, oldSession(n))

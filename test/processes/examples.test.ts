@@ -166,25 +166,25 @@ const logins = async ([eu, us, ap]: readonly string[]): Promise<void> => {
 
 describe('[EXAMPLE-1] each example runs unmodified', () => {
   const OTHERS = ['client-and-server', 'logins', 'three-regions']
-  it.each(names.filter((name) => !OTHERS.includes(name)))('%s', async (name) => {
+  it.each(names.filter((name) => !OTHERS.includes(name)))('and serves its shop: %s', async (name) => {
     const { urls, stop } = await start(await copyOf(name), ['eu'])
     await shop(urls)
     await stop()
   })
 
-  it('three-regions', async () => {
+  it('and three-regions serves one shop from three regions', async () => {
     const { urls, stop } = await start(await copyOf('three-regions'), ['eu', 'us', 'ap'])
     await shop(urls)
     await stop()
   })
 
-  it('logins', async () => {
+  it('and logins handles logins across three regions', async () => {
     const { urls, stop } = await start(await copyOf('logins'), ['eu', 'us', 'ap'])
     await logins(urls)
     await stop()
   })
 
-  it('client-and-server', async () => {
+  it('and client-and-server serves its shop through a server', async () => {
     const directory = await copyOf('client-and-server')
     const server = runScript(directory, 'server', {
       NODE_OPTIONS: `--import ${join(ROOT, 'test/support/pages/mapped-ports.mjs')}`,
@@ -215,7 +215,7 @@ const fits = (version: string, range: string): boolean => {
 }
 
 describe('[EXAMPLE-2] each example declares its dependencies', () => {
-  it.each(names)('%s: in the versions that the tests run', (name) => {
+  it.each(names)('in the versions that the tests run: %s', (name) => {
     const { dependencies, devDependencies } = manifestOf(join(EXAMPLES, name))
     for (const [dependency, range] of Object.entries({ ...dependencies, ...devDependencies })) {
       expect(range).toMatch(/^\^\d+\.\d+\.\d+$/)
@@ -224,7 +224,7 @@ describe('[EXAMPLE-2] each example declares its dependencies', () => {
     }
   })
 
-  it.each(names)('%s: exactly those that it imports', (name) => {
+  it.each(names)('exactly those that it imports: %s', (name) => {
     const { dependencies } = manifestOf(join(EXAMPLES, name))
     const source = ['app.js', 'src/app.ts'].map((file) => join(EXAMPLES, name, file)).find(existsSync)!
     const imports = [...readFileSync(source, 'utf8').matchAll(/from '([^.'][^']*)'/g)].map(([, target]) => target!)

@@ -73,7 +73,7 @@ const twoRegions = async () => {
   return { eu, startUs, id, pushApart }
 }
 
-it('[FORMAT-1] [UPGRADE-1] two regions agree on an array through an upgrade, a rollback and the format switch', async () => {
+it("[FORMAT-1] [UPGRADE-1] two regions agree on an array's content through an upgrade, a rollback and the format switch", async () => {
   const { eu, startUs, id, pushApart } = await twoRegions()
   let us = await startUs('earlier')
   expect(await pushApart(us, 'b')).toHaveLength(2)
@@ -143,7 +143,7 @@ it.each<[Build, Build]>([
   ['earlier', 'current'],
   ['current', 'earlier'],
 ])(
-  '[GUAR-2] [UPGRADE-1] no process shows an outdated copy while the %s build hands a shard to the %s one',
+  '[GUAR-2] [UPGRADE-1] no process returns an outdated session while the %s build hands a shard to the %s one',
   async (...builds) => {
     const kill = (member: MemberProcess) => member.close()
     for (const end of EVERYTHING ? [kill, stop] : [kill]) {

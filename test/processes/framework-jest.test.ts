@@ -7,9 +7,12 @@ import { run } from '../support/processes/program.js'
 await inFullRun('Jest', async () => {
   const project = await buildProject('test/frameworks/jest', { jest: '30.5.2', supertest: '^7.0.0', express: '5.3.0' })
 
-  it.skipIf(!project)('[PACK-4] Jest tests an app without extra configuration, and exits', async () => {
-    onTestFinished(() => rm(project!, { recursive: true }))
-    const ran = await run('npm', ['test', '--', '--testTimeout=120000'], { cwd: project! })
-    expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining('2 passed') })
-  })
+  it.skipIf(!project)(
+    '[PACK-4] Jest runs the tests of an app that uses Sojourn without extra configuration, and exits',
+    async () => {
+      onTestFinished(() => rm(project!, { recursive: true }))
+      const ran = await run('npm', ['test', '--', '--testTimeout=120000'], { cwd: project! })
+      expect(ran).toMatchObject({ code: 0, stderr: expect.stringContaining('2 passed') })
+    },
+  )
 })

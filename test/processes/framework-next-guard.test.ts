@@ -30,14 +30,17 @@ await inFullRun('a guard in Next.js', async () => {
       { ...FILES, ...files },
     )
 
-    it.skipIf(!project)(`[README-1] lets only logged-in users through in Next.js ${next}`, async () => {
-      const { url, stop } = await startProject(project!)
-      onTestFinished(stop)
-      const statusOf = async (cookie = '') =>
-        (await fetch(`${url}/account`, { headers: { cookie }, redirect: 'manual' })).status
-      expect(await statusOf()).toBe(302)
-      const login = await fetch(`${url}/login`, { method: 'POST' })
-      expect(await statusOf(login.headers.getSetCookie().at(-1)?.split(';')[0])).toBe(200)
-    })
+    it.skipIf(!project)(
+      `[README-1] the manual's route guard lets only logged-in users through in Next.js ${next}`,
+      async () => {
+        const { url, stop } = await startProject(project!)
+        onTestFinished(stop)
+        const statusOf = async (cookie = '') =>
+          (await fetch(`${url}/account`, { headers: { cookie }, redirect: 'manual' })).status
+        expect(await statusOf()).toBe(302)
+        const login = await fetch(`${url}/login`, { method: 'POST' })
+        expect(await statusOf(login.headers.getSetCookie().at(-1)?.split(';')[0])).toBe(200)
+      },
+    )
   }
 })

@@ -83,7 +83,7 @@ await describeExample('astro', { astro: '7.5.1', ...NODE_24 })
 
 const example = await buildProject('examples/better-auth', BETTER_AUTH)
 
-it.skipIf(!example)('[EXAMPLE-1] examples/better-auth signs a user up and out', async () => {
+it.skipIf(!example)('[EXAMPLE-1] the app in examples/better-auth signs a user up and out', async () => {
   const { url, stop } = await startProject(example!)
   onTestFinished(stop)
   const post = (path: string, body: object, cookie = '') =>

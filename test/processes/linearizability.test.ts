@@ -86,12 +86,12 @@ const FORBIDDEN: { readonly [name: string]: History } = {
   'a repeated write that is applied twice': [call('increment', [2, 3], [2, 0], REPEATED)],
 }
 
-describe.runIf(isChecked)('the model of a session', () => {
-  it.each(Object.keys(ALLOWED))('[LIN-1] [LIN-2] [LIN-3] allows %s', async (name) => {
+describe.runIf(isChecked)('the linearizability model of a session', () => {
+  it.each(Object.keys(ALLOWED))('[LIN-1] [LIN-2] [LIN-3] accepts a valid history: %s', async (name) => {
     expect(await judged(ALLOWED[name]!)).toEqual([])
   })
 
-  it.each(Object.keys(FORBIDDEN))('[LIN-1] [LIN-2] [LIN-3] forbids %s', async (name) => {
+  it.each(Object.keys(FORBIDDEN))('[LIN-1] [LIN-2] [LIN-3] rejects an invalid history: %s', async (name) => {
     expect(await judged(FORBIDDEN[name]!)).toEqual([expect.stringMatching(/^not linearizable: /)])
   })
 

@@ -14,7 +14,7 @@ import { until } from '../support/until.js'
 const EVERYWHERE = { write: 'all', timeout: '60s' } as const
 const DECLARATIONS = [{}, {}, { merge: ['/cart'] }, { merge: [''] }]
 
-describe.runIf(EVERYTHING)('together with a build of commit 224c603', () => {
+describe.runIf(EVERYTHING)('the current build and an earlier one (commit 224c603)', () => {
   let openEarlier: typeof openReplica
   beforeAll(async () => {
     openEarlier = (await import((await buildOf('224c6030'))('replica'))).openReplica

@@ -87,8 +87,8 @@ describe('a listener', () => {
   })
 })
 
-describe('a probe', () => {
-  it.each(['GET', 'HEAD', 'OPTIONS'])('answers %s requests', async (method) => {
+describe('a health probe', () => {
+  it.each(['GET', 'HEAD', 'OPTIONS'])('answers a %s request with status 200', async (method) => {
     const server = await start()
     await until(() => server.status().ready, 'readiness')
     for (const path of ['/livez', '/readyz']) expect((await server.ask(path, { method })).status, path).toBe(200)

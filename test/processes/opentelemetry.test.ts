@@ -38,7 +38,7 @@ app.get('/spans', async (_req, res) => {
 app.listen(3000, '127.0.0.1')
 `
 
-it('[TRACE-1] [README-1] each span has its own request as its parent, also among concurrent requests', async () => {
+it('[TRACE-1] [README-1] each OpenTelemetry span of a session call has its own request as parent, even among concurrent requests', async () => {
   const [subscriber] = snippetsOfPage('docs/monitoring.md')
   await using app = await runSnippet({ code: APP }, { files: { 'traces.mjs': subscriber!.code } })
   const url = `http://127.0.0.1:${await app.port(3000)}`

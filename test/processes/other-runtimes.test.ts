@@ -63,7 +63,7 @@ setInterval(() => {}, 1000)
 `
 
 inEach(
-  '[LOCK-2] in %s, another thread takes over from a terminated one, even in a long path',
+  "[LOCK-2] in %s, another thread takes over the shards of a terminated one, even if the directory's path is long",
   async (runtime, ...args) => {
     const cwd = await linkedProject()
     await writeFile(join(cwd, 'threads.mjs'), THREADS)

@@ -98,22 +98,25 @@ it('[MOVE-4] [MOVE-6] a split leaves no sessions in the old files, and writes no
   }
 })
 
-it.each(EVERYTHING ? [1, 8] : [2])('[MOVE-9] a backup of 4 shards is restored into %i', async (shards) => {
-  const root = await temporary()
-  const server = await start(join(root, 'data'), { shards: '4' })
-  const client = await clientOf(server)
-  const login = async (n: number) => client.elevate((await client.create({ n })).id, { subject: `user ${n % 3}` })
-  const sessions = await Promise.all(Array.from({ length: 30 }, (_, n) => login(n)))
-  await client.endSubject('user 0')
-  const [file, restored] = [join(root, 'backup'), join(root, 'restored')]
-  expect(await sojourn(['backup', file, '--admin', server.url('admin')], ADMIN)).toMatchObject({ code: 0 })
-  expect(await sojourn(['restore', file, '--data', restored, '--shards', `${shards}`])).toMatchObject({ code: 0 })
-  const next = await start(restored, { shards: `${shards}`, restoredDangerouslyServeAtOnce: 'true' })
-  const other = await clientOf(next)
-  expect(next.status().move).toBeUndefined()
-  for (const [n, { id }] of sessions.entries()) expect((await other.get(id))?.data.n).toBe(n % 3 ? n : undefined)
-  expect(await other.endSubject('user 1')).toMatchObject({ ended: 10 })
-})
+it.each(EVERYTHING ? [1, 8] : [2])(
+  '[MOVE-9] a backup of 4 shards can be restored into a different number of shards (%i)',
+  async (shards) => {
+    const root = await temporary()
+    const server = await start(join(root, 'data'), { shards: '4' })
+    const client = await clientOf(server)
+    const login = async (n: number) => client.elevate((await client.create({ n })).id, { subject: `user ${n % 3}` })
+    const sessions = await Promise.all(Array.from({ length: 30 }, (_, n) => login(n)))
+    await client.endSubject('user 0')
+    const [file, restored] = [join(root, 'backup'), join(root, 'restored')]
+    expect(await sojourn(['backup', file, '--admin', server.url('admin')], ADMIN)).toMatchObject({ code: 0 })
+    expect(await sojourn(['restore', file, '--data', restored, '--shards', `${shards}`])).toMatchObject({ code: 0 })
+    const next = await start(restored, { shards: `${shards}`, restoredDangerouslyServeAtOnce: 'true' })
+    const other = await clientOf(next)
+    expect(next.status().move).toBeUndefined()
+    for (const [n, { id }] of sessions.entries()) expect((await other.get(id))?.data.n).toBe(n % 3 ? n : undefined)
+    expect(await other.endSubject('user 1')).toMatchObject({ ended: 10 })
+  },
+)
 
 it('[MOVE-8] a password in movedFrom is refused as a flag, and never shown', async () => {
   const address = 'postgres://app:hunter2@127.0.0.1:1/shop'

@@ -22,7 +22,7 @@ describe('[DEMO-6] npm run replay', () => {
     ['eu-us.5000', 'from 20 to 400'],
     ['--seed tea', '--seed is "tea"'],
     ['--random 1000000', '--random is "1000000"'],
-  ])('refuses %s', (line, reason) => {
+  ])('refuses invalid arguments with exit code 2 and the reason: %s', (line, reason) => {
     expect(replay(line)).toMatchObject({ status: 2, stderr: expect.stringContaining(reason) })
   })
 })

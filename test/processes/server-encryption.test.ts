@@ -161,7 +161,7 @@ describe('[CRYPT-6] a backup of an encrypted region', () => {
     await again.stop()
   })
 
-  test('[CRYPT-6] is not needed to encrypt a store: a plain backup can be restored with keys', async () => {
+  test('[CRYPT-6] can be made from a plain one: restoring a plain backup with keys encrypts the store', async () => {
     const { directory, keysFile, data, start } = await place()
     const flags = { 'clients.port': '0' }
     const clear = await started(data, flags)

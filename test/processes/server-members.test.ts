@@ -182,7 +182,7 @@ describe('[MEM-3] sojourn region', () => {
     expect(namesOf(servers.get('us'))).toEqual(['eu'])
   })
 
-  it('stores its changes in a file that a server refuses to start with if it is damaged', async () => {
+  it('stores its changes in a file, and a server refuses to start if that file is damaged', async () => {
     await using servers = await openServers(['eu'])
     await servers.stop('eu')
     const file = join(servers.data('eu'), 'members.json')

@@ -56,6 +56,6 @@ createApp().use(defineEventHandler(session(options))).use(defineEventHandler(({ 
 }))`,
 }
 
-it.each(Object.entries(APPS))('type-checks the session fields of an app on %s', async (_name, app) => {
+it.each(Object.entries(APPS))('TypeScript checks the declared session fields of an app on %s', async (_name, app) => {
   expect(await compile([app], 'bundler')).toEqual({ errors: '', emitted: [] })
 })

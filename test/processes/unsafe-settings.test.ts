@@ -49,11 +49,11 @@ it('[SAFE-1] one warning lists all unsafe settings, each once and with its remed
   ])
 })
 
-it('[SAFE-1] outside production, only the insecure cookie has a warning', async () => {
+it('[SAFE-1] outside production, the only unsafe setting that causes a warning is an insecure cookie', async () => {
   expect(await warningsOf(UNSAFE, 'development')).toEqual([['[SOJOURN_INSECURE_COOKIE]']])
 })
 
-it('[SAFE-1] signed cookies, encrypted or local connections and private instances get no warning', async () => {
+it('[SAFE-1] signed cookies, encrypted or local connections and private instances cause no warning about unsafe settings', async () => {
   const code = `
     const peers = { us: 'wss://us.invalid:7101', ap: 'ws://localhost:7101', sa: 'ws://[::1]:7101', af: null }
     const sessions = await openRegion({ ...eu, peers, listen: { port: 0 } })
@@ -65,7 +65,7 @@ it('[SAFE-1] signed cookies, encrypted or local connections and private instance
   expect(await warningsOf(code)).toEqual([])
 })
 
-it('[SAFE-1] the warning also comes while the middleware has not opened its sessions', async () => {
+it('[SAFE-1] the warning about unsafe settings appears even before the middleware has opened its sessions', async () => {
   const code = `
     const replica = await openReplica({ ...eu, peers: { us: 'ws://us.invalid:7101' } })
     session({ sessions: () => openRegion(eu), cookie: { keys: [eu.secret], acceptUnsigned: true } })

@@ -54,7 +54,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
       .client('eu')
       .create({ cart: { tea: 2 }, card: 'not-for-operators' }, { subject, device, auth: { amr: ['pwd', 'otp'] } })
 
-  it('refuses a wrong token, keeps the right one nowhere, and limits a read token', async () => {
+  it('refuses a wrong token, does not store the right one in the browser, and limits a read-only token', async () => {
     const urls: string[] = []
     const prepare = async (page: Page) => page.on('request', (request) => urls.push(request.url()))
     const page = await open(`${cluster.admin('us')}/console`, { expectedErrors: /status of 401/, prepare })
@@ -94,7 +94,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await inSync(page)
   })
 
-  it('does not ask for a token where the browser reports an insecure connection', async () => {
+  it('does not ask for a token if the browser reports an insecure connection', async () => {
     const prepare = (page: Page) =>
       page.addInitScript('Object.defineProperty(window, "isSecureContext", { value: false })')
     const page = await open(`${cluster.admin('eu')}/console`, { prepare })
@@ -102,7 +102,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     expect(await page.locator('input').count()).toBe(0)
   })
 
-  it('shows calls, last week, servers, and lag that moves', async () => {
+  it("shows the calls, last week's history, the servers, and a replication lag that updates", async () => {
     // Clears the charts of the test's own setup.
     if (process.env.SCREENSHOTS) await cluster.kill('eu').then(() => cluster.start('eu'))
     const eu = cluster.client('eu')
@@ -164,7 +164,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     expect(tookMs).toBeLessThan(3_000)
   })
 
-  it('ends one session with a receipt that fills in, says why it ended, and ends all', async () => {
+  it("ends one session and shows each region's confirmation and the reason, and can end all sessions", async () => {
     const ada = 'ada@example.net'
     const [phone, laptop] = [
       await login(ada, 'Safari on iPhone'),
@@ -204,7 +204,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     expect(page.url()).not.toContain('ada')
   })
 
-  it('[CON-8] lists recent sessions in pages, and returns to the page after a look at one', async () => {
+  it('[CON-8] lists recent sessions in pages, and returns to the same page after one is inspected', async () => {
     for (let index = 0; index < 22; index++) await login(`user${index}@example.net`, index % 3 ? 'Shop app' : FIREFOX)
     const page = await signedIn()
     await visit(page, 'Sessions')
@@ -276,7 +276,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     })
   })
 
-  it('shows markup in a device as text, and finds a subject that looks like a handle', async () => {
+  it('escapes HTML in a device name, and finds a subject that looks like a handle', async () => {
     const device = `<b>${'w'.repeat(90)}</b>`
     await login('ab'.repeat(16), device)
     const page = await signedIn()
@@ -288,7 +288,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await see(page, 'has no record of the handle')
   })
 
-  it('shows the events of another region, also those during a pause, and links to their session', async () => {
+  it("shows another region's events, including those that arrive while the view is paused, and links to their session", async () => {
     const page = await signedIn()
     await visit(page, 'Events')
     await page.getByText('Waiting for events').or(card(page, 'The latest 100 events')).waitFor()
@@ -305,7 +305,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await see(page, 'The user logged out')
   })
 
-  it('verifies, backs up, and adds and removes a region', async () => {
+  it('lets the operator verify the regions, download a backup, and add and remove a region', async () => {
     const page = await signedIn({ expectedErrors: /status of 400/ })
     await visit(page, 'Maintenance')
     // A region that is slow to answer is left out of one comparison.
@@ -372,7 +372,7 @@ describe.skipIf(!hasChromium)('[CON-7] the console', { timeout: 600_000 }, () =>
     await page.getByText('of eu is failing').waitFor({ state: 'detached' })
   })
 
-  it('says when its own server is gone, resumes, and asks to sign in after a restart', async () => {
+  it('reports when its server is down, resumes when it is back, and asks for a new sign-in after a restart', async () => {
     const page = await signedIn({ expectedErrors: /net::ERR_|status of 401/ })
     const resumed = page.waitForRequest((request) => /eu=\d+/.test(request.headers()['last-event-id'] ?? ''))
     await see(page, 'Per second')

@@ -19,7 +19,7 @@ for (const [service, isInstalled, ...settings] of SERVERS)
   describe.runIf(isInstalled)(service, () => {
     const server = useServer(service, ...settings)
 
-    it('[STORE-1] stores journal entries and rows larger than 16 MB', async () => {
+    it('[STORE-1] the engine stores journal entries and rows larger than 16 MB', async () => {
       const location = freshIn(server().url)
       const engine = oneShardOf((await databaseEngine(location))!)
       const [key, value] = [Buffer.of(1), Buffer.alloc(17_000_000, 'seven b')]
@@ -36,14 +36,14 @@ for (const [service, isInstalled, ...settings] of SERVERS)
       expect(found.map((bytes) => value.equals(bytes!))).toEqual([true, true, true])
     })
 
-    it('[BACKUP-3] accepts a restored backup, and admits no client until the peers have reported ended sessions', () =>
+    it('[BACKUP-3] the engine accepts a restored backup, and no client is admitted until the peers have reported ended sessions', () =>
       restoreInto(freshIn(server().url)))
 
-    it.runIf(EVERYTHING)('[CLI-11] works as the --location of CLI commands', () =>
+    it.runIf(EVERYTHING)("[CLI-11] the engine's URL works as the --location of CLI commands", () =>
       commandsAtDatabase(freshIn(server().url)),
     )
 
-    it('[PROC-2] keeps all users logged in while one of three servers stops and another is killed', () =>
+    it('[PROC-2] all users stay logged in while one of three servers on the engine stops and another is killed', () =>
       stopAndKill(4, ['--processes-host', '127.0.0.1', '--processes-timeout', '30s'], {
         SOJOURN_LOCATION: freshIn(server().url),
       }))

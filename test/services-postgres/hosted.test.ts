@@ -59,7 +59,7 @@ describe.runIf(isInstalled)('with a hosted PostgreSQL, the engine', () => {
     ['require_auth=none', '', 'trusted', true],
     ['require_auth=none', '', 'postgres', false],
   ])(
-    '[STORE-21] connects with ?%s and PGSSLMODE=%s as the role %s: %s',
+    '[STORE-21] applies the TLS mode of the URL or the environment: ?%s with PGSSLMODE=%s as the role %s connects: %s',
     async (query, variable, username, isAdmitted) => {
       vi.stubEnv('PGSSLMODE', variable)
       onTestFinished(() => void vi.unstubAllEnvs())

@@ -56,14 +56,14 @@ const deploy = async (databaseUrl: string) => {
   }
 }
 
-it('[README-1] the page shows the whole app of examples/production, in at most 1,200 words', () => {
+it('[README-1] the production page shows the whole app of examples/production, in at most 1,200 words', () => {
   const app = read('examples/production/app.js')
   expect(snippetsOfPage(PAGE).map(({ code }) => code)).toEqual([app.slice(app.indexOf('import '))])
   expect(read(PAGE).match(/\S*\w\S*/g)!.length).toBeLessThanOrEqual(1200)
 })
 
 it.skipIf(!(await hasPostgres()))(
-  '[EXAMPLE-1] [PROC-2] [SAFE-1] two instances start without a warning, restart under load without a failed request, and serve a restored backup',
+  '[EXAMPLE-1] [PROC-2] [SAFE-1] two instances of the production example start without a warning, restart under load without a failed request, and serve a restored backup',
   async () => {
     await using postgres = await PostgresServer.start()
     const { env, printed, start, send, sojourn } = await deploy(postgres.url)

@@ -81,58 +81,64 @@ const keepVisiting = (browser: Browser, workers: readonly Worker[]) => {
 const ask = (worker: Worker, path: string, browser = new Browser(), method = 'GET') =>
   browser.json(method, worker.url + path)
 
-it.skipIf(!(await hasPostgres()))('[README-1] a user stays logged in from one process to two regions', async () => {
-  await using postgres = await PostgresServer.start()
-  const directory = await emptyDirectory()
-  onTestFinished(() => rm(directory, { recursive: true, force: true, maxRetries: 5 }))
-  const ports: Record<string, number> = { 7101: await freePort(), 7102: await freePort() }
-  const save = (step: number) =>
-    writeFile(
-      join(directory, 'app.mjs'),
-      appAt(step).replace(/710[12]/g, (port) => String(ports[port])),
-    )
-  const env = { SOJOURN_SECRET: 'a secret of the tests, at length', DATABASE_URL: postgres.url }
-  expect(STEPS).toHaveLength(4)
+it.skipIf(!(await hasPostgres()))(
+  "[README-1] a user stays logged in while the manual's app is scaled from one process to two regions",
+  async () => {
+    await using postgres = await PostgresServer.start()
+    const directory = await emptyDirectory()
+    onTestFinished(() => rm(directory, { recursive: true, force: true, maxRetries: 5 }))
+    const ports: Record<string, number> = { 7101: await freePort(), 7102: await freePort() }
+    const save = (step: number) =>
+      writeFile(
+        join(directory, 'app.mjs'),
+        appAt(step).replace(/710[12]/g, (port) => String(ports[port])),
+      )
+    const env = { SOJOURN_SECRET: 'a secret of the tests, at length', DATABASE_URL: postgres.url }
+    expect(STEPS).toHaveLength(4)
 
-  await save(0)
-  const workers = [await startWorker(directory, env)]
-  const [ada, bob, eve] = [new Browser(), new Browser(), new Browser()]
-  for (const [name, browser] of Object.entries({ ada, bob, eve }))
-    await ask(workers[0]!, `/login/${name}`, browser, 'POST')
-  await ask(workers[0]!, '/logout', eve.copy(), 'POST')
-  const visits = keepVisiting(ada, workers)
-  workers.push(await startWorker(directory, env))
+    await save(0)
+    const workers = [await startWorker(directory, env)]
+    const [ada, bob, eve] = [new Browser(), new Browser(), new Browser()]
+    for (const [name, browser] of Object.entries({ ada, bob, eve }))
+      await ask(workers[0]!, `/login/${name}`, browser, 'POST')
+    await ask(workers[0]!, '/logout', eve.copy(), 'POST')
+    const visits = keepVisiting(ada, workers)
+    workers.push(await startWorker(directory, env))
 
-  let printed = ''
-  const restartAt = async (step: number, shards: number) => {
-    await save(step)
-    for (const _ of [...workers]) {
-      const leaving = workers.shift()!
-      await visits.answered()
-      printed += await leaving.stop()
-      workers.push(await startWorker(directory, env))
+    let printed = ''
+    const restartAt = async (step: number, shards: number) => {
+      await save(step)
+      for (const _ of [...workers]) {
+        const leaving = workers.shift()!
+        await visits.answered()
+        printed += await leaving.stop()
+        workers.push(await startWorker(directory, env))
+      }
+      for (const worker of workers)
+        await until(async () => {
+          const status = await ask(worker, '/status')
+          if (status.move?.keptUntil) await settleMove(postgres.url, 'release')
+          return status.shards.length === shards && (status.move?.state ?? 'done') === 'done'
+        }, `${shards} shards`)
     }
-    for (const worker of workers)
-      await until(async () => {
-        const status = await ask(worker, '/status')
-        if (status.move?.keptUntil) await settleMove(postgres.url, 'release')
-        return status.shards.length === shards && (status.move?.state ?? 'done') === 'done'
-      }, `${shards} shards`)
-  }
-  await restartAt(1, 4)
-  await restartAt(2, 16)
-  await rm(join(directory, 'data'), { recursive: true })
-  await restartAt(3, 16)
-  const views = await visits.stop()
+    await restartAt(1, 4)
+    await restartAt(2, 16)
+    await rm(join(directory, 'data'), { recursive: true })
+    await restartAt(3, 16)
+    const views = await visits.stop()
 
-  const us = await startWorker(directory, { ...env, REGION: 'us', DATABASE_URL: `${postgres.url}?prefix=us_` })
-  await until(async () => (await ask(us, '/user', ada.copy())) && (await ask(us, '/user', bob.copy())), 'the sessions')
-  for (const worker of workers) printed += await worker.stop()
-  expect(await Promise.all([ada, bob, eve].map((browser) => ask(us, '/user', browser)))).toEqual(['ada', 'bob', null])
-  expect(await ask(us, '/', ada)).toMatchObject({ views: views + 1 })
-  expect(await ask(us, '/end/bob', undefined, 'POST')).toBe(1)
-  expect(await ask(us, '/user', bob)).toBe(null)
-  printed += await us.stop()
-  expect(printed).toContain('is done, so movedFrom can be removed')
-  expect(printed.split('\n').filter((line) => !/^$|SojournNotice|--trace-warnings/.test(line))).toEqual([])
-})
+    const us = await startWorker(directory, { ...env, REGION: 'us', DATABASE_URL: `${postgres.url}?prefix=us_` })
+    await until(
+      async () => (await ask(us, '/user', ada.copy())) && (await ask(us, '/user', bob.copy())),
+      'the sessions',
+    )
+    for (const worker of workers) printed += await worker.stop()
+    expect(await Promise.all([ada, bob, eve].map((browser) => ask(us, '/user', browser)))).toEqual(['ada', 'bob', null])
+    expect(await ask(us, '/', ada)).toMatchObject({ views: views + 1 })
+    expect(await ask(us, '/end/bob', undefined, 'POST')).toBe(1)
+    expect(await ask(us, '/user', bob)).toBe(null)
+    printed += await us.stop()
+    expect(printed).toContain('is done, so movedFrom can be removed')
+    expect(printed.split('\n').filter((line) => !/^$|SojournNotice|--trace-warnings/.test(line))).toEqual([])
+  },
+)

@@ -133,7 +133,7 @@ const openSites = async (app: App, flags: Flags) => {
 
 for (const [name, [app, protecting]] of Object.entries(APPS))
   describe.skipIf(!installed.has(app[0]))(name, () => {
-    it('[KEYS-1] logs in, out and in again with default settings, also with the cookie of an ended session', async () => {
+    it('[KEYS-1] a user can log in, out and in again with default settings, even with the cookie of an ended session', async () => {
       const { eu, us, visit, logIn, expectGone, admin, settled } = await openSites(app, {})
       const browser = new Browser()
       for (const site of [us, eu]) {

@@ -21,13 +21,13 @@ const useBroker = (service: 'nats' | 'rabbitmq', path: string, refusal: RegExp):
   })
   afterAll(() => server[Symbol.asyncDispose]())
 
-  it('[SINK-4] reports a wrong password without showing it', async () => {
+  it('[SINK-4] a broker sink reports a wrong password without showing it', async () => {
     const opening = opened(sinkFromUrl(server.url.replace('for-tests', 'hunter2')))
     await expect(opening).rejects.toThrow(refusal)
     await expect(opening).rejects.not.toThrow('hunter2')
   })
 
-  it('[SINK-1] can be closed while the broker does not respond', async () => {
+  it('[SINK-1] a broker sink can be closed while the broker does not respond', async () => {
     const { url, proxy } = await proxied(server.url)
     const sink = await opened(sinkFromUrl(url + path))
     proxy.stall()
@@ -80,17 +80,20 @@ describe.skipIf(!(await hasService('nats')))('the NATS sink', () => {
     ['127.0.0.1', 'DNS:localhost', false],
     ['localhost', 'DNS:localhost', true],
     ['localhost', 'IP:127.0.0.1', false],
-  ])('[SINK-1] connecting to %s accepts a certificate for %s: %s', async (host, name, isTaken) => {
-    const directory = await mkdtemp(join(tmpdir(), 'sojourn-nats-'))
-    onTestFinished(() => rm(directory, { recursive: true }))
-    const [caFile, key] = [join(directory, 'cert'), join(directory, 'key')]
-    const request = `req -x509 -nodes -newkey ed25519 -subj /CN=nats -addext subjectAltName=${name}`
-    execFileSync('openssl', [...request.split(' '), '-keyout', key, '-out', caFile], { stdio: 'pipe' })
-    await using secure = await startService('nats', '--tls', '--tlscert', caFile, '--tlskey', key)
-    const opening = opened(natsSink({ url: secure.url.replace('127.0.0.1', host), caFile }))
-    if (isTaken) await opening
-    else await expect(opening).rejects.toThrow(/does not match/)
-  })
+  ])(
+    '[SINK-1] accepts only a certificate that names the dialed host: %s with a certificate for %s gives %s',
+    async (host, name, isTaken) => {
+      const directory = await mkdtemp(join(tmpdir(), 'sojourn-nats-'))
+      onTestFinished(() => rm(directory, { recursive: true }))
+      const [caFile, key] = [join(directory, 'cert'), join(directory, 'key')]
+      const request = `req -x509 -nodes -newkey ed25519 -subj /CN=nats -addext subjectAltName=${name}`
+      execFileSync('openssl', [...request.split(' '), '-keyout', key, '-out', caFile], { stdio: 'pipe' })
+      await using secure = await startService('nats', '--tls', '--tlscert', caFile, '--tlskey', key)
+      const opening = opened(natsSink({ url: secure.url.replace('127.0.0.1', host), caFile }))
+      if (isTaken) await opening
+      else await expect(opening).rejects.toThrow(/does not match/)
+    },
+  )
 })
 
 describe.skipIf(!(await hasService('rabbitmq')))('the RabbitMQ sink', () => {

@@ -11,7 +11,7 @@ const results = savedResults()
 const resultOf = (name: string): Result => results.find(({ suite }) => suite === name)!
 
 describe('[BENCH-1] the benchmark pages', () => {
-  it.each(PAGES)('%s shows bench/results; otherwise, run node bench/dist/readme.js', (page) => {
+  it.each(PAGES)('match bench/results (if not, run node bench/dist/readme.js): %s', (page) => {
     const { text } = readSource(page)
     expect(text).toContain('<!-- figures: ')
     expect(text).toBe(fill(text, results))
@@ -43,10 +43,12 @@ describe('[BENCH-1] the benchmark pages', () => {
     [16_009, 'B', '16 kB'],
     [275e6, 'B', '275 MB'],
     [Number.NaN, 'B', '–'],
-  ] as const)('show %s %s as %s', (value, unit, shown) => expect(showFigure(value, unit)).toBe(shown))
+  ] as const)('round a figure and scale its unit: %s %s is shown as %s', (value, unit, shown) =>
+    expect(showFigure(value, unit)).toBe(shown),
+  )
 })
 
-describe('[BENCH-1] the targets', () => {
+describe('[BENCH-1] the benchmark targets', () => {
   it('all refer to figures in the saved results', () => {
     const own = TARGETS.filter((target) => !('to' in target && target.to === BESIDE))
     expect(own.filter((target) => judge(target, resultOf(target.suite)).outcome === 'not measured')).toEqual([])
@@ -59,7 +61,7 @@ describe('[BENCH-1] the targets', () => {
     [{ maxRatio: 0.5, to: BESIDE }, 'reached'],
     [{ maxRatio: 0.4, to: BESIDE }, 'missed'],
     [{ max: 29, unit: 'ms' }, 'missed'],
-  ] as const)('%j is %s', (bound, outcome) => {
+  ] as const)('are judged as reached, missed or not measured by their bounds: %j is %s', (bound, outcome) => {
     const rows = [{ name: 'row', unit: 'ms', values: { ours: 30, theirs: 20, [BESIDE]: 60 } }] as const
     const target = { suite: 'process', row: 'row', column: 'ours', ...bound } as const
     expect(judge(target, { ...resultOf('process'), rows }).outcome).toBe(outcome)
@@ -79,5 +81,7 @@ describe('the arguments of the benchmarks', () => {
     ['--only worker', 'The suites are process, workers'],
     ['--patience long', 'Give a number of seconds'],
     ['--beside docs', 'npm run build'],
-  ])('refuse %s', (line, reason) => expect(() => readArguments(line.split(' '), () => {})).toThrow(reason))
+  ])('are refused with the reason if invalid: %s', (line, reason) =>
+    expect(() => readArguments(line.split(' '), () => {})).toThrow(reason),
+  )
 })

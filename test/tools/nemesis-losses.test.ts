@@ -108,7 +108,7 @@ describe('a region that lost its directory', () => {
 })
 
 describe('a clock that was hours off', () => {
-  it('[NEM-2] exempts the sessions that it timed from the lifetime checks', () => {
+  it("[NEM-2] exempts the sessions whose deadlines it set from the checker's lifetime checks", () => {
     const never = { ...EMPTIED, at: -1 }
     expect(broken([operation({})], never)).toEqual(['KEEP-1'])
     expect(broken([operation({ hadWrongClock: true })], never)).toEqual([])

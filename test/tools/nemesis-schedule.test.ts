@@ -4,7 +4,7 @@ import { FAULTS, planOf, REGIONS, smallRegionOf } from '../nemesis/src/schedule.
 
 const SEEDS = Array.from({ length: 50 }, (_, index) => index + 1)
 
-describe('the schedule of a nemesis', () => {
+describe('the fault schedule of a nemesis run', () => {
   it('[NEM-1] depends only on the seed and the round', () => {
     for (const seed of SEEDS) expect(planOf(seed, 3)).toEqual(planOf(seed, 3))
     expect(planOf(1, 1)).not.toEqual(planOf(2, 1))

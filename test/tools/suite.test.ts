@@ -10,7 +10,7 @@ const file = (path: string, status: string, ...tests: string[]): FileReport => (
   assertionResults: tests.map((each, index) => ({ status: each, fullName: `case ${index}` })),
 })
 
-describe('[CI-1] a run', () => {
+describe('[CI-1] a test run', () => {
   it('ends with a summary of passed and skipped tests, and counts a file that did not load as failed', () => {
     const files = [
       file('test/services-sinks/kafka.test.ts', 'passed', 'passed', 'skipped', 'skipped', 'skipped'),

@@ -15,7 +15,7 @@ describe('[RELEASE-1] a release', () => {
     ['- { name: sojourn, newTag: 0.1.0 }', '- { name: sojourn, newTag: 0.2.0 }'],
     ['# converts a store of version 0.1.0', '# converts a store of version 0.1.0'],
     ['image: nginx:1.29.0', 'image: nginx:1.29.0'],
-  ])('turns %s into %s', (before, after) => {
+  ])('updates mentions of the current version only: %s becomes %s', (before, after) => {
     expect(withVersion(before, '0.2.0')).toBe(after)
   })
 
@@ -26,7 +26,7 @@ describe('[RELEASE-1] a release', () => {
     )
   })
 
-  it('has left no mention of another version', () => {
+  it('leaves no mention of another version in the repository', () => {
     const { version } = JSON.parse(read(join(ROOT, 'package.json')))
     expect(filesWithVersion(ROOT).filter((file) => withVersion(read(file), version) !== read(file))).toEqual([])
   })

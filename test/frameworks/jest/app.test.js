@@ -1,4 +1,4 @@
-test('an Express app under Jest counts views', async () => {
+test('an Express app that runs under Jest counts page views in its session', async () => {
   const browser = require('supertest').agent(require('./app'))
   await browser.get('/').expect({ views: 1 })
   await browser.get('/').expect({ views: 2 })

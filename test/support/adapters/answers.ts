@@ -29,7 +29,7 @@ export const change = (path: string, session: object): void => {
  * writes more than a session holds
  */
 export const describeAnswers = (name: string, start: StartApp, answers: Record<string, number>): void => {
-  describe(`${name}: the session is saved before the answer`, () => {
+  describe(`${name}: the session is saved before the response is sent`, () => {
     let regions: Awaited<ReturnType<typeof openRegions<'eu'>>>
     let app: Awaited<ReturnType<StartApp>>
 
@@ -42,7 +42,7 @@ export const describeAnswers = (name: string, start: StartApp, answers: Record<s
       await regions?.close()
     })
 
-    it.each(Object.entries({ '/login?name=ada': 200, ...answers }))('%s', async (path, status) => {
+    it.each(Object.entries({ '/login?name=ada': 200, ...answers }))('for a request to %s', async (path, status) => {
       for (const method of path.startsWith('/login') ? ['HEAD', 'GET'] : ['GET']) {
         const response = await fetch(app.url + path, { method, redirect: 'manual' })
         const cookies = response.headers.getSetCookie()

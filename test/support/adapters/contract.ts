@@ -66,7 +66,7 @@ export const describeFramework = (name: string, start: StartApp): void => {
       return browser
     }
 
-    it('[WEB-2] a visitor without a session costs nothing: no record, no cookie', async () => {
+    it('[WEB-2] a visitor who stores nothing gets no session record and no cookie', async () => {
       const before = await regions.eu.count()
       const response = await new Browser().request('GET', app.url)
       expect(response.status).toBe(200)
@@ -74,26 +74,26 @@ export const describeFramework = (name: string, start: StartApp): void => {
       expect(await regions.eu.count()).toBe(before)
     })
 
-    it('[WEB-1] three requests that each write one field keep all three', async () => {
+    it('[WEB-1] three concurrent requests that each write one field keep all three fields', async () => {
       const browser = await loggedIn()
       await Promise.all(['a', 'b', 'c'].map((field) => get(browser.copy(), `/add?name=${field}&of=3`)))
       expect((await get(browser, '/')).before).toMatchObject({ user: 'ada', fields: { a: 1, b: 1, c: 1 } })
     })
 
-    it('[WEB-1] counters add up', async () => {
+    it('[WEB-1] increments of a counter by concurrent requests add up', async () => {
       const browser = await loggedIn()
       await Promise.all([1, 2, 3].map(() => get(browser.copy(), '/count?of=3')))
       expect((await get(browser, '/')).before.views).toBe(3)
     })
 
-    it('[WEB-1] an assigned object stays whole', async () => {
+    it('[WEB-1] two requests that each assign an object leave one complete object, not a mixture', async () => {
       const browser = await loggedIn()
       await Promise.all(['x', 'y'].map((by) => get(browser.copy(), `/assign?name=${by}&of=2`)))
       const { profile } = (await get(browser, '/')).before
       expect(profile).toEqual({ [profile.by]: profile.by, by: profile.by })
     })
 
-    it('[WEB-3] a login gives the session a new id, which belongs to the user', async () => {
+    it('[WEB-3] a login gives the session a new id, and binds the session to the user', async () => {
       const browser = new Browser()
       await get(browser, '/add?name=tea')
       const guest = browser.copy()
@@ -106,7 +106,7 @@ export const describeFramework = (name: string, start: StartApp): void => {
       expect(handles).toEqual([handle])
     })
 
-    it('regenerate keeps the fields that it names, under a new id', async () => {
+    it('regenerate keeps the fields that the app lists, under a new id', async () => {
       const browser = await loggedIn()
       await get(browser, '/add?name=tea')
       const old = browser.copy()
@@ -115,7 +115,7 @@ export const describeFramework = (name: string, start: StartApp): void => {
       expect((await get(old, '/')).before).toEqual({})
     })
 
-    it('[WEB-13] a write to the object that the handler holds counts after regenerate, also of the same value', async () => {
+    it('[WEB-13] a write to the previous session object is saved after regenerate, even if it sets the same value', async () => {
       const browser = await loggedIn()
       await get(browser, '/add?name=tea')
       for (const name of ['ada', 'grace']) {
@@ -124,7 +124,7 @@ export const describeFramework = (name: string, start: StartApp): void => {
       }
     })
 
-    it('[WEB-7] reading the id after a logout begins no session', async () => {
+    it('[WEB-7] reading the session id after a logout starts no new session', async () => {
       const browser = await loggedIn()
       const before = await regions.eu.count()
       await get(browser, '/logout-logged')
@@ -132,7 +132,7 @@ export const describeFramework = (name: string, start: StartApp): void => {
       expect(await regions.eu.count()).toBe(before - 1)
     })
 
-    it('[WEB-1] a logout beside a slow request stays a logout', async () => {
+    it('[WEB-1] a logout is not undone by a concurrent slow request', async () => {
       const browser = await loggedIn()
       const { handle } = await get(browser, '/')
       const slow = get(browser.copy(), '/add?name=late&of=2&gate=here,go')
@@ -144,7 +144,7 @@ export const describeFramework = (name: string, start: StartApp): void => {
       expect((await get(browser, '/')).before).toEqual({})
     })
 
-    it('[WEB-3] a session expires, and "remember me" keeps it', async () => {
+    it('[WEB-3] an idle session expires, unless "remember me" has extended it', async () => {
       const [browser, remembered] = [await loggedIn(), new Browser()]
       const response = await remembered.request('GET', `${app.url}/remember`)
       expect(response.headers.getSetCookie().join()).toMatch(/Max-Age=2592000/i)
@@ -153,7 +153,7 @@ export const describeFramework = (name: string, start: StartApp): void => {
       expect((await get(remembered, '/')).before).toEqual({ user: 'ada' })
     })
 
-    it('[WEB-11] a response that renews the cookie is private', async () => {
+    it('[WEB-11] a response that renews the cookie is marked as private for caches', async () => {
       const browser = await loggedIn()
       clock.advance(10 * MINUTE_MS)
       const { headers } = await browser.request('GET', app.url)
@@ -170,7 +170,7 @@ export const describeFramework = (name: string, start: StartApp): void => {
       expect((await get(browser, '/hear')).heard).toEqual([])
     })
 
-    it('[WEB-2] while the store is away, visitors are served and users get status 503', async () => {
+    it('[WEB-2] while the store is unavailable, anonymous visitors are served and logged-in users get status 503', async () => {
       const browser = await loggedIn()
       store.state.isAway = true
       try {
@@ -182,7 +182,7 @@ export const describeFramework = (name: string, start: StartApp): void => {
       expect((await get(browser, '/')).before).toEqual({ user: 'ada' })
     })
 
-    it('[WEB-4] a page of another site cannot write with the cookie', async () => {
+    it("[WEB-4] a page of another site cannot change the session with the user's cookie", async () => {
       const browser = await loggedIn()
       const response = await browser.request('POST', `${app.url}/add?name=evil`, undefined, {
         'sec-fetch-site': 'cross-site',

@@ -26,7 +26,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     return { to, sink, second, archive, days }
   }
 
-  it('[ARCHIVE-1] has each event once, however often and in whatever order regions deliver it', async () => {
+  it('[ARCHIVE-1] the archive stores each event once, however often and in whatever order regions deliver it', async () => {
     const { sink, second, archive } = await start()
     const about = {
       subject: 'ada',
@@ -51,7 +51,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     )
   })
 
-  it('[ARCHIVE-1] takes the states after a gap, and an end without details does not keep out the full one', async () => {
+  it('[ARCHIVE-1] the archive stores ended states that follow a gap, and a full end event even after one without details', async () => {
     const { sink, days } = await start()
     const type = 'sojourn.session.state'
     await sink.send([endOn(1, {}, { type: 'sojourn.session.gap' }), endOn(2, { state: 'live' }, { type })])
@@ -63,7 +63,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     expect([await days(), await days({ subject: 'ada' })]).toEqual([[4, 4, 3], [4]])
   })
 
-  it('[ARCHIVE-1] finds by subject, handle and time', async () => {
+  it('[ARCHIVE-1] the archive finds entries by subject, handle and time range', async () => {
     const { sink, days } = await start()
     await sink.send([1, 2, 3, 4, 5].map((number) => endOn(number, { subject: number % 2 ? 'ada' : 'adam' })))
     expect(await days({ subject: 'ada', limit: 2 })).toEqual([5, 3])
@@ -72,7 +72,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     for (const subject of [undefined, { $ne: '' }]) await expect(days({ subject })).rejects.toThrow('INVALID_OPTION')
   })
 
-  it('[ARCHIVE-1] is not stopped by any text', async () => {
+  it('[ARCHIVE-1] the archive stores and finds entries with quotes, null bytes and query operators in their text', async () => {
     const { sink, archive } = await start()
     const subject = 'o\'neil"; $1 %\n\0🍵'
     const plain = { 'a.b': '\\u0000', $set: [{ _bsontype: 'Long' }], '': null }
@@ -81,7 +81,7 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     expect([await archive.forget('%'), await archive.forget(subject)]).toEqual([0, 1])
   })
 
-  it('[ARCHIVE-2] forgets a person, also for repeated and late events, until the next login', async () => {
+  it('[ARCHIVE-2] the archive erases a subject and drops its repeated and late events, until the next login', async () => {
     const { sink, archive, days } = await start()
     const ada = { subject: 'ada' }
     const events = [endOn(1, ada), endOn(2, ada), endOn(3, { subject: 'bob', session: ada })]
@@ -91,11 +91,11 @@ export const archiveCases = (newUrl: () => Promise<string>): void => {
     expect(await days()).toEqual([12, 3])
   })
 
-  it('[ARCHIVE-2] does not take a mistyped URL for an empty archive', async () => {
+  it('[ARCHIVE-2] the archive reports a mistyped URL as an error, not as an empty archive', async () => {
     await expect(openArchive(await newUrl())).rejects.toThrow(/SINK_FAILED.*(does not exist|no such file)/)
   })
 
-  it('[ARCHIVE-3] deletes entries after keep, also while nothing ends', async () => {
+  it('[ARCHIVE-3] the archive deletes entries older than `keep`, even while no session ends', async () => {
     const { to, sink, days } = await start()
     await sink.send([1, 2, 3, 4].map((number) => endOn(number, {})))
     let now = day(9)

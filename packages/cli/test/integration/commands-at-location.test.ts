@@ -64,7 +64,7 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     await expect(status()).rejects.toMatchObject({ code: 'STORE_MOVED' })
   })
 
-  it('commands see all workers and shards, need no subject key, and move no shard', async () => {
+  it('commands see all workers and shards of the app, need no subject key, and take over no shard', async () => {
     const { folder, enter, run, status } = await place({ shards: 2, subjectKey: SUBJECT_KEY })
     const [one, two] = [await enter(), await enter()]
     await spread([one, two])
@@ -130,7 +130,7 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     expect(await run(`end --handle ${handle}`)).toMatchObject({ code: 0 })
   })
 
-  it('the backup of an encrypted region needs the keys', async () => {
+  it('backing up an encrypted region requires its keys', async () => {
     const { folder, enter, run } = await place({ encryption: ENCRYPTION })
     await fill(await enter(), 1)
     const backup = `backup ${join(folder, 'eu.backup')}`
@@ -179,7 +179,7 @@ describe('[GUEST-3] commands with --location while no app runs', () => {
     expect(sink.events.map(({ data }) => data.session)).toEqual([{ n: 1 }, { n: 2 }, { n: 2 }, { n: 1 }])
   })
 
-  it("commands for a subject need the app's subject key, and receipts and quorums include the peers", async () => {
+  it("ending a subject's sessions requires the app's subject key, and its receipt lists the peers", async () => {
     const { enter, run } = await place({ secret: SECRET, subjectKey: SUBJECT_KEY, peers: { us: null } })
     const app = await enter()
     await app.create({}, { subject: 'ada' })

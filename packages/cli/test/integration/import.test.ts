@@ -104,7 +104,7 @@ describe('[CLI-10] import', () => {
       'the field names of mongoexport',
       { _id: 'a', session: { n: 1 }, expires: { $date: { $numberLong: `${inMinutes(10)}` } } },
     ],
-  ])('reads %s', async (_, line) => {
+  ])('reads the id, data and expiry from a line with %s', async (_, line) => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     expect(await importing(JSON.stringify(line), eu)).toMatchObject({ imported: 1 })
     const session = (await eu.get('a'))!
@@ -135,12 +135,12 @@ describe('[CLI-10] import', () => {
     ['{"id":7,"data":{}}', 'id is not a string'],
     ['{"id":"a","data":{},"expiresAt":"01/02/2099"}', 'expiry is not a time'],
     ['{"id":"a","data":{},"expiresAt":true}', 'expiry is not a time'],
-  ])('reports what is wrong with the line %s', async (line, fault) => {
+  ])('fails on a malformed line and reports what is wrong with it: %s', async (line, fault) => {
     expect(await importing(line)).toMatchObject({ code: 1, problems: [expect.stringContaining(fault)] })
   })
 
   it.each(['', '2099-01-02 10:00:00+01', 'Fri, 02 Jan 2099 10:00:00 GMT'])(
-    'accepts the expiry "%s"',
+    'accepts an empty expiry and common date formats: "%s"',
     async (expiresAt) => {
       expect(await importing(JSON.stringify({ id: 'a', data: {}, expiresAt }))).toMatchObject({ code: 0, imported: 1 })
     },

@@ -36,14 +36,14 @@ it('[CLI-1] status has no table of links for a region without peers', async () =
   expect((await show(statusOf(['eu']))).text).not.toContain('LINK')
 })
 
-it('[FORMAT-1] status says why a region keeps its format', async () => {
+it('[FORMAT-1] status says why a region has not upgraded its storage format', async () => {
   const status = statusOf(['eu'])
   const format = { current: 4, reasons: ['"us" is not linked'] }
   const { text } = await show({ ...status, replica: { ...status.replica, format } })
   expect(text).toContain('eu keeps format 4, in which arrays do not merge: "us" is not linked')
 })
 
-it('[CLI-3] status names the regions that it could not ask', async () => {
+it('[CLI-3] status names the regions that it could not query', async () => {
   const { aside } = await show(statusOf(['eu', 'us', 'ap']))
   expect(aside).toMatch(/^sojourn: not asked: ap, us\. Set admin\.peers/)
 })

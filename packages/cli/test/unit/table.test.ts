@@ -54,7 +54,7 @@ describe('[CLI-8] the table of commands', () => {
   })
 })
 
-describe('[CLI-7] colours', () => {
+describe('[CLI-7] colours in the output', () => {
   const cases: [what: string, env: NodeJS.ProcessEnv, onTerminal: boolean, elsewhere: boolean][] = [
     ['are used only on terminals by default', { TERM: 'xterm' }, true, false],
     ['are off if NO_COLOR is set', { NO_COLOR: '1' }, false, false],
@@ -64,12 +64,12 @@ describe('[CLI-7] colours', () => {
     ['follow the default if NO_COLOR is empty', { NO_COLOR: '' }, true, false],
     ['are off on a dumb terminal', { TERM: 'dumb' }, false, false],
   ]
-  it.each(cases)('%s', (_, env, onTerminal, elsewhere) => {
+  it.each(cases)('are turned on or off by the terminal and the environment: %s', (_, env, onTerminal, elsewhere) => {
     expect([hasColours({ isTTY: true }, env), hasColours({}, env)]).toEqual([onTerminal, elsewhere])
   })
 })
 
-describe('[CLI-7] progress', () => {
+describe('[CLI-7] the progress display', () => {
   const open = (isLive: boolean) => {
     let now = 0
     const written: string[] = []

@@ -54,7 +54,7 @@ describe('several ids of one session in the near cache', () => {
     expect(cache().entries).toBe(1)
   })
 
-  it('[NET-15] both ids are cached during a grace, and one change invalidates both', async () => {
+  it('[NET-15] the old and the new id are both cached during the grace period, and one change invalidates both', async () => {
     const { client, replica, requests, cache } = await cached()
     const { id } = await replica.create({ n: 0 })
     const rotated = await client.rotate(id, { grace: '1h' })
@@ -71,7 +71,7 @@ describe('several ids of one session in the near cache', () => {
     expect((await both()).map((session) => session!.data)).toEqual([{ n: 1 }, { n: 1 }])
   })
 
-  it('[NET-15] a superseded id is not served from the cache after its grace, even if nothing changed', async () => {
+  it('[NET-15] a superseded id is not served from the cache after its grace period, even if nothing changed', async () => {
     const { client, replica, clock, cache } = await cached({}, { heartbeat: '10m', timeout: '1h' }, { maxStale: '1h' })
     const { id } = await replica.create({ n: 0 }, { idleTimeout: '2h' })
     const rotated = await client.rotate(id, { grace: '10s' })
@@ -138,7 +138,7 @@ describe('sessions that are ended by subject or in another region', () => {
 })
 
 describe('a read with `after`', () => {
-  it('[NET-15] is answered from the cache only if the cached session includes that write', async () => {
+  it('[NET-15] is answered from the cache only if the cached session includes the write that `after` names', async () => {
     const { client, replica, requests } = await cached()
     const made = await client.create({ n: 0 })
     const kept = (await client.get(made.id))!

@@ -114,7 +114,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache!.hits).toBeGreaterThan(0)
   })
 
-  it('[NET-5] does not keep a reply that a change has overtaken', async () => {
+  it('[NET-5] does not cache a reply if a change of its session arrived first', async () => {
     const gate = new Gate()
     const { url, replica } = await opened.serve({ around: gate.around })
     const client = await opened.connect({ url, nearCache: true })

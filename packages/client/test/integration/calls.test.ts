@@ -284,7 +284,7 @@ describe("when a client's connection is lost", () => {
     expect(await codeOf(client.end(id))).not.toHaveProperty('mayHaveApplied')
   })
 
-  it("[NET-3] a write that completed during the outage is answered from the server's memory", async () => {
+  it('[NET-3] a write that the server completed during the outage is answered from its remembered replies', async () => {
     const { served, proxy, gate, id, client, call, replica } = await underWay()
     proxy.cut()
     gate.open()
@@ -383,7 +383,7 @@ describe('a client with several servers', () => {
     return { regions, eu, us, client, changes, urls }
   }
 
-  it('[NET-4] uses the nearest reachable one, and returns to a nearer one without losing a call', async () => {
+  it('[NET-4] uses the nearest reachable server, and returns to a nearer one without losing a call', async () => {
     const { regions, eu, us, client, changes } = await two()
     expect(client.status().region).toBe('eu')
     const { id } = await client.create({ n: 0 })
@@ -406,14 +406,14 @@ describe('a client with several servers', () => {
     )
   })
 
-  it('[NET-4] starts with the next one if the nearest is down', async () => {
+  it('[NET-4] connects to the next server if the nearest is down', async () => {
     const { eu, urls } = await two()
     eu.proxy.cut()
     const client = await opened.connect({ urls })
     expect(client.status().region).toBe('us')
   })
 
-  it('[NET-4] skips one that accepts connections but never answers', async () => {
+  it('[NET-4] skips a server that accepts connections but never answers', async () => {
     const { eu, urls } = await two()
     eu.proxy.stall()
     const client = await opened.connect({ urls, connection: { timeout: 200 } })
@@ -505,7 +505,7 @@ describe('connect', () => {
     ['tls.ca', { url: 'wss://a', tls: { ca: [5] } }],
     ['linkChanged', { url: 'ws://a', linkChanged: true }],
     ['ports.clock', { url: 'ws://a', ports: { clock: {} } }],
-  ])('[NET-2] refuses a bad %s: %j', async (option, options) => {
+  ])('[NET-2] rejects an invalid option with INVALID_OPTION and names it: %s in %j', async (option, options) => {
     expect(await codeOf(connect(options as never))).toMatchObject({ code: 'INVALID_OPTION', option })
   })
 

@@ -77,7 +77,7 @@ describe('[EDGE-1] a client over fetch', () => {
     expect(await far.get(id, { after: written })).toMatchObject({ data: { user: 'ada' } })
   })
 
-  it('streams lists, and can abandon them early', async () => {
+  it('streams session lists, and lets the caller stop reading early', async () => {
     const { replica, ...served } = await opened.serve({ region: { subjectKey: 'k'.repeat(32) } })
     for (let n = 0; n < 300; n++) await replica.create({ n, text: 'x'.repeat(2_000) }, { subject: 'ada' })
     const client = await connect({ url: httpOf(served as Served) })
@@ -128,7 +128,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     expect(client.status().totals.repeated).toBe(5)
   })
 
-  it('is applied by the retry if the server never received it', async () => {
+  it('is applied by its retry if the server never received the first attempt', async () => {
     const served = await opened.serve()
     let losing = 0
     const client = await connectThrough(

@@ -68,7 +68,7 @@ describe('when the connection is lost during identity calls', () => {
     expect(served.replica.status().head).toBe(head)
   })
 
-  it('[NET-3] ends of other sessions and isLive are retried at another server', async () => {
+  it('[NET-3] calls that end other sessions, and isLive, are retried at another server', async () => {
     const gate = new Gate()
     const regions = opened.add(await openRegions(['eu', 'us']))
     const eu = await opened.serve({ on: regions.eu, around: gate.around })

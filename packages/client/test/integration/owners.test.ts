@@ -19,7 +19,7 @@ const openPair = async (options: ServeOptions = {}) => {
 const requestsTo = ({ listener }: Served): number => listener.status().totals.requests
 
 describe('a client of a region with several servers', () => {
-  it("[NET-17] calls a session's owner directly, and its own server for other sessions", async () => {
+  it('[NET-17] calls the server that owns a session directly, and its own server for other sessions', async () => {
     const { first, second, move } = await openPair()
     const client = await opened.connect({ url: first.url, nearCache: true })
     const { id } = await client.create({ n: 0 })
@@ -74,7 +74,7 @@ describe('a client of a region with several servers', () => {
     expect((await read)!.data).toEqual({ n: 1 })
   })
 
-  it('[NET-3] a write whose owner is gone fails with CONNECTION_LOST, and a read is repeated', async () => {
+  it("[NET-3] if a session's owner is gone, a write fails with CONNECTION_LOST and a read is retried", async () => {
     const gate = new Gate()
     const { first, second } = await openPair({ around: gate.around })
     const client = await opened.connect({ url: first.url })
@@ -93,7 +93,7 @@ describe('a client of a region with several servers', () => {
     ['is switched off', { direct: false }, {}],
     ['has a client of an older version', { connection: { maxVersion: 5 } }, {}],
     ['has a server of an older version', {}, { maxVersion: 5 }],
-  ])('[NET-17] uses one connection if it %s', async (_why, options, older) => {
+  ])('[NET-17] opens no direct connections to shard owners if direct routing %s', async (_why, options, older) => {
     const first = await opened.serve(older)
     const second = await opened.serve({ on: first.replica })
     first.listener.showOwners({ urls: [second.url], owners: [1] })
@@ -116,7 +116,7 @@ describe('a client of a region with several servers', () => {
   })
 })
 
-describe('[NET-17] the address of an owner', () => {
+describe('[NET-17] the advertised address of a shard owner', () => {
   it.each([
     ['wss://10.0.0.2:7401', 'wss://eu.example.net', true],
     ['wss://10.0.0.2:7401', 'ws://10.0.0.1:7401', true],
@@ -125,11 +125,14 @@ describe('[NET-17] the address of an owner', () => {
     ['ws://[::1]:7401', 'ws://eu.example.net', false],
     ['ws://127.0.0.1:7401', 'ws://localhost:7402', true],
     ['http://10.0.0.2', 'ws://10.0.0.1', false],
-  ])('%s, as advertised by %s, is dialed: %s', (url, toldBy, isDialed) => {
-    expect(mayDial(url, toldBy)).toBe(isDialed)
-  })
+  ])(
+    'is dialed only if it is no less secure and no more local than the advertising server: %s from %s gives %s',
+    (url, toldBy, isDialed) => {
+      expect(mayDial(url, toldBy)).toBe(isDialed)
+    },
+  )
 
-  it('decides which name its certificate must have', () => {
+  it("is verified against the known server's host name over TLS if it is an IP address", () => {
     const known = 'wss://eu.example.net'
     expect(tlsFor('wss://eu-2.example.net', known, {})).toEqual({})
     expect(tlsFor('wss://10.0.0.2:7401', known, {})).toEqual({ servername: 'eu.example.net' })

@@ -65,7 +65,7 @@ describe('once a client knows that its server is down', () => {
     expect((await write).data).toEqual({ n: 1 })
   })
 
-  it('[NET-12] a refused token is final only if no other server might accept it', async () => {
+  it('[NET-12] connect fails with TOKEN_REFUSED only if no other server might accept the token', async () => {
     const strict = await opened.serve({ tokens: { check: () => undefined } })
     const refused = { token: 'x', connectTimeout: 300 }
     expect(await codeOf(connect({ url: strict.url, ...refused }))).toMatchObject({ code: 'TOKEN_REFUSED' })

@@ -126,25 +126,28 @@ describe('[CON-1] a console sign-in', () => {
     for (const secret of [TOKENS.read, reader.cookie.slice(-43)]) expect(server.log.join()).not.toContain(secret)
   })
 
-  it.each(['time', 'sign-out', 'revocation', 'newer sign-ins'])('ends by %s, and so do its streams', async (cause) => {
-    const { clock, advance } = manualClock()
-    const tokensFile = join(await temporary(), 'tokens')
-    await writeFile(tokensFile, `ops:admin:${TOKENS.admin} support:read:${TOKENS.read}`)
-    const flags = { tokensFile, 'console.signInLifetime': '1m', 'console.maxSignInsPerToken': '1' }
-    const server = await start(flags, { clock, env: { SOJOURN_TOKENS: undefined } })
-    const page = await signIn(server, TOKENS.admin)
-    await signIn(server, TOKENS.read)
-    await advance(MINUTE - 10_000)
-    expect(await mayRead(server, page)).toBe(true)
-    const stream = (await send(server, 'GET', '/console/api/live', page)).toArray()
-    if (cause === 'time') await advance(10_000)
-    if (cause === 'sign-out') await send(server, 'POST', '/console/api/sign-out', page)
-    if (cause === 'newer sign-ins') await signIn(server, TOKENS.admin)
-    if (cause === 'revocation') await writeFile(tokensFile, `ops:admin:${TOKENS.write}`).then(server.reload)
-    expect(await mayRead(server, page)).toBe(false)
-    await advance(6_000)
-    expect((await stream).join('')).toMatch(/event: failed\ndata: .*TOKEN_REFUSED.*\n\n$/)
-  })
+  it.each(['time', 'sign-out', 'revocation', 'newer sign-ins'])(
+    'ends together with its event streams because of %s',
+    async (cause) => {
+      const { clock, advance } = manualClock()
+      const tokensFile = join(await temporary(), 'tokens')
+      await writeFile(tokensFile, `ops:admin:${TOKENS.admin} support:read:${TOKENS.read}`)
+      const flags = { tokensFile, 'console.signInLifetime': '1m', 'console.maxSignInsPerToken': '1' }
+      const server = await start(flags, { clock, env: { SOJOURN_TOKENS: undefined } })
+      const page = await signIn(server, TOKENS.admin)
+      await signIn(server, TOKENS.read)
+      await advance(MINUTE - 10_000)
+      expect(await mayRead(server, page)).toBe(true)
+      const stream = (await send(server, 'GET', '/console/api/live', page)).toArray()
+      if (cause === 'time') await advance(10_000)
+      if (cause === 'sign-out') await send(server, 'POST', '/console/api/sign-out', page)
+      if (cause === 'newer sign-ins') await signIn(server, TOKENS.admin)
+      if (cause === 'revocation') await writeFile(tokensFile, `ops:admin:${TOKENS.write}`).then(server.reload)
+      expect(await mayRead(server, page)).toBe(false)
+      await advance(6_000)
+      expect((await stream).join('')).toMatch(/event: failed\ndata: .*TOKEN_REFUSED.*\n\n$/)
+    },
+  )
 
   it('[CON-2] is valid only for the console’s own pages and calls', async () => {
     const server = await start()
@@ -170,7 +173,7 @@ describe('[CON-1] a console sign-in', () => {
 })
 
 describe("[CON-3] the console's live data", () => {
-  it('counts each call once, and resumes after the last event', async () => {
+  it('counts each call once, and resumes a stream after its last event', async () => {
     const { clock, advance } = manualClock()
     const server = await start({}, { clock })
     const client = await clientOf(server)
@@ -225,7 +228,7 @@ describe("[CON-3] the console's live data", () => {
     expect(error).toMatchObject({ code: 'UNAVAILABLE', message: expect.stringMatching(/us .*scope read/) })
   })
 
-  it('is refused beyond the limit of streams, until one closes', async () => {
+  it('refuses a new stream at the stream limit, until another one closes', async () => {
     const server = await start({ 'admin.limits.maxStreams': '1' })
     const first = await send(server, 'GET', '/live', {})
     expect(await statusOf(server, 'GET', '/live', {})).toBe(503)
@@ -263,7 +266,7 @@ describe('[CON-5] inspecting a session', () => {
     [{}, undefined],
     [{ 'console.showData': '/user/name,/a~1b/0,/missing/x,/constructor' }, { '/user/name': 'Ada', '/a~1b/0': 7 }],
     [{ 'console.showData': '/*/name,/a~1b/*' }, { '/user/name': 'Ada', '/a~1b/0': 7, '/a~1b/1': 8 }],
-  ])('shows only the data that %j allows', async (flags, shown) => {
+  ])('shows only the data that console.showData allows, with the settings %j', async (flags, shown) => {
     const server = await start(flags)
     const { handle } = await (await clientOf(server)).create({ user: { name: 'Ada', pin: 1 }, 'a/b': [7, 8] })
     const { state, data } = await ask<AdminAnswer<'inspect'>>(server, '/inspect', { handle })
@@ -318,7 +321,7 @@ describe('[CON-8] browsing sessions', () => {
   }
 
   it.each(['1', '4'])(
-    'lists each live session of %s shards once, newest first, while new ones are created',
+    'lists each live session once, newest first, while new ones are created (shards: %s)',
     async (shards) => {
       const { clock, advance } = manualClock()
       const server = await start({ shards }, { clock }, await temporary())

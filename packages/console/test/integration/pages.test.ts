@@ -21,7 +21,7 @@ describe.each(['demo', 'console'])('the files of the %s', (page) => {
     ['gzip, deflate, br, zstd', 'br'],
     ['GZIP; q=0.5, br;q=0', 'gzip'],
     ['identity', null],
-  ])('[DEMO-9] are sent to a client that accepts %s as %s', async (accepted, encoding) => {
+  ])('[DEMO-9] are compressed with an encoding that the client accepts: "%s" gives %s', async (accepted, encoding) => {
     const origin = await servePages()
     const answer = await fetch(`${origin}/${page}?seed=7`, { headers: { 'accept-encoding': accepted } })
     expect([answer.url, answer.headers.get('content-encoding')]).toEqual([`${origin}/${page}/?seed=7`, encoding])

@@ -21,7 +21,7 @@ const expectSame = (use: (platform: typeof NODE, bytes: Uint8Array, text: string
   )
 
 describe('[DEMO-6] the browser implementations return the same results as Node.js', () => {
-  it.each(['utf8', 'hex', 'latin1', 'base64', 'base64url'] as const)('for %s', (encoding) =>
+  it.each(['utf8', 'hex', 'latin1', 'base64', 'base64url'] as const)('for text in the encoding %s', (encoding) =>
     expectSame(({ Buffer }, bytes) => {
       const text = Buffer.from(bytes).toString(encoding, 1, 50)
       const out = Buffer.alloc(200)
@@ -56,7 +56,7 @@ describe('[DEMO-6] the browser implementations return the same results as Node.j
       new Uint8Array(hkdfSync('sha256', bytes, 'salt', text, 32)),
     ]))
 
-  it('for encryption, also with a wrong tag', () =>
+  it('for encryption and decryption, including a wrong authentication tag', () =>
     expectSame(({ createCipheriv, createDecipheriv }, bytes, text) => {
       const [key, nonce] = [Buffer.alloc(32, 1), Buffer.alloc(12, 2)]
       const cipher = createCipheriv('aes-256-gcm', key, nonce)

@@ -45,7 +45,7 @@ describe('the simulation behind the demo page', () => {
     expect((await played(script, 2)).fingerprint).not.toBe(world.fingerprint)
   })
 
-  it('[DEMO-8] loses no write in the blob store without concurrent writes, despite partitions and restarts', async () => {
+  it('[DEMO-8] loses no write even in the last-write-wins store if no writes are concurrent, despite partitions and restarts', async () => {
     const { blob } = await played([
       'eu-ap.cut',
       'eu.login',
@@ -86,7 +86,7 @@ describe('the simulation behind the demo page', () => {
   })
 })
 
-describe('the ledger', () => {
+describe("the demo's ledger of acknowledged writes", () => {
   const TEA = [{ order: 1, product: 'tea' }] as const
   it.each([
     ['an order that stays', ['tea'], [TEA], 0],
@@ -95,11 +95,14 @@ describe('the ledger', () => {
     ['a session that disappears without a logout', ['login', 'tea'], [undefined], 2],
     ['a cart that a logout ends', ['tea', 'logout'], [undefined], 0],
     ['a logout that is undone for a while', ['logout'], [undefined, [], undefined], 1],
-  ] as const)('[DEMO-8] counts the lost writes for %s', (_name, actions: readonly ShopAction[], reads, lost) => {
-    const ledger = new Ledger()
-    for (const [at, action] of actions.entries())
-      ledger.acknowledged({ number: at + 1, session: 1, region: 'eu', action, at })
-    for (const copy of reads) ledger.read('eu', 1, copy, 10)
-    expect(ledger.lost).toBe(lost)
-  })
+  ] as const)(
+    '[DEMO-8] counts the writes whose effect is missing from later reads: %s',
+    (_name, actions: readonly ShopAction[], reads, lost) => {
+      const ledger = new Ledger()
+      for (const [at, action] of actions.entries())
+        ledger.acknowledged({ number: at + 1, session: 1, region: 'eu', action, at })
+      for (const copy of reads) ledger.read('eu', 1, copy, 10)
+      expect(ledger.lost).toBe(lost)
+    },
+  )
 })

@@ -61,7 +61,7 @@ describe('ByteWriter', () => {
     )
   })
 
-  test('[BOUND-2] shares a block between small results only', () => {
+  test('[BOUND-2] shares one memory block between small results, but not with large ones', () => {
     const out = new ByteWriter(1024)
     const [a, large, b] = [10, 200, 10].map((length) => out.raw(new Uint8Array(length)).take())
     expect(a!.buffer).toBe(b!.buffer)

@@ -177,7 +177,7 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
 ]
 
 describe('a change with malformed map columns', () => {
-  test('[WIRE-1] is accepted if the test leaves the hand-made chunk intact', () => {
+  test('[WIRE-1] is accepted as a control case if its hand-made chunk is left intact', () => {
     expect(accepts(assemble(inMaps()))).toBe(true)
     // 3@OTHER is a map of another author.
     expect(accepts(assemble(inMaps({ 2: bytesOf(0, 1, run(2, 3)) })))).toBe(true)
@@ -196,7 +196,7 @@ describe('a change with malformed map columns', () => {
   })
 
   // Checking the reason proves that the chunk is refused for the fault in its title, not for a mistake in the test.
-  test.each(HOSTILE)('[WIRE-1] is refused for %s', (_, reason, bytes) => {
+  test.each(HOSTILE)('[WIRE-1] is refused if it contains %s', (_, reason, bytes) => {
     expect(accepts(bytes)).toBe(false)
     expect(() => decodeChange(bytes, LIMITS)).toThrow(reason)
   })

@@ -249,7 +249,7 @@ describe('the decoder of changes', () => {
   })
 
   // Checking the reason proves that the chunk is refused for the fault in its title, not for a mistake in the test.
-  test.each(HOSTILE)('[WIRE-1] refuses %s', (_, reason, bytes) => {
+  test.each(HOSTILE)('[WIRE-1] refuses a malformed chunk: %s', (_, reason, bytes) => {
     expect(accepts(bytes)).toBe(false)
     expect(() => decodeChange(bytes, LIMITS)).toThrow(reason)
   })

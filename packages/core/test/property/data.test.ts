@@ -247,7 +247,7 @@ describe('valid session data', () => {
     ['reserved keys inside arrays', { a: [{ $date: 1 }, { $: 1 }, { $$: { $number: '-0' } }] }, undefined],
     ['empty values', { a: {}, b: [], c: '', d: new Uint8Array(), e: [[], {}] }, undefined],
     ['inherited names', { a: [{ toString: 1, toJSON: 2, length: 3 }], toJSON: 'x', hasOwnProperty: null }, undefined],
-  ])('[DATA-1] is read back with %s', (_, data: Data, expected) => {
+  ])('[DATA-1] is read back correctly in the edge case of %s', (_, data: Data, expected) => {
     expect(dataOf(travelled(data))).toEqual(expected ?? data)
   })
 
@@ -284,7 +284,7 @@ describe('valid session data', () => {
 })
 
 describe('a draft', () => {
-  test('[REC-2] distinguishes assigned objects from edited ones, however many there are', () => {
+  test('[REC-2] distinguishes objects that were assigned from objects that were edited, however many there are', () => {
     fc.assert(
       fc.property(fc.array(fc.boolean(), { maxLength: 40, size: 'max' }), (areAssigned) => {
         const data = Object.fromEntries(areAssigned.map((_, at) => [at, { n: 0 }]))

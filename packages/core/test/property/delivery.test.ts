@@ -197,7 +197,7 @@ const witnessed = ({ origin, log }: ReturnType<typeof run>): SessionRecord => {
   return witness.record
 }
 
-describe('the readiness of a change', () => {
+describe('a received change', () => {
   const [a, b, c] = ['0a', '0b', '0c'].map((byte) => byte.repeat(16)) as [ActorId, ActorId, ActorId]
   const fold: Fold = {
     heads: [],
@@ -234,9 +234,12 @@ describe('the readiness of a change', () => {
       'ready',
     ],
     [c, 2, [], 'missing'],
-  ] as const)('[CONV-2] of actor %s with number %d and context %j is %s', (actor, seq, context, state) => {
-    expect(readiness(fold, { actor, seq, ops: [] }, context)).toBe(state)
-  })
+  ] as const)(
+    '[CONV-2] is ready only if it is new and no predecessor is missing: actor %s, number %d, context %j is %s',
+    (actor, seq, context, state) => {
+      expect(readiness(fold, { actor, seq, ops: [] }, context)).toBe(state)
+    },
+  )
 
   // The creation of a counter depends on its map, not on a change.
   test.each([
@@ -244,12 +247,15 @@ describe('the readiness of a change', () => {
     ['a map that was seen', { actor: a, counter: 9 }, 'ready'],
     ['a map that was not seen', { actor: a, counter: 10 }, 'missing'],
     ['a map of an unknown actor', { actor: 'ee'.repeat(16), counter: 1 }, 'missing'],
-  ] as const)('[CONV-2] with an operation in %s is %s', (_, obj, state) => {
-    const inRoot: Op = { action: 'set', obj: undefined, key: 'k', value: 1, pred: [] }
-    expect(readiness(fold, { actor: c, seq: 1, ops: [inRoot, { ...inRoot, obj }] }, [])).toBe(state)
-    // A known change stays known, whatever it refers to.
-    expect(readiness(fold, { actor: b, seq: 1, ops: [{ ...inRoot, obj }] }, [])).toBe('known')
-  })
+  ] as const)(
+    '[CONV-2] is ready only if the maps that it edits are known: an operation in %s is %s',
+    (_, obj, state) => {
+      const inRoot: Op = { action: 'set', obj: undefined, key: 'k', value: 1, pred: [] }
+      expect(readiness(fold, { actor: c, seq: 1, ops: [inRoot, { ...inRoot, obj }] }, [])).toBe(state)
+      // A known change stays known, whatever it refers to.
+      expect(readiness(fold, { actor: b, seq: 1, ops: [{ ...inRoot, obj }] }, [])).toBe('known')
+    },
+  )
 })
 
 describe('replicas converge', () => {

@@ -71,7 +71,7 @@ describe('increments', () => {
     )
   })
 
-  test('[DOC-3] win or lose as a whole against a concurrent assignment', () => {
+  test('[DOC-3] either win or lose against a concurrent assignment, and are never added to the assigned value', () => {
     fc.assert(
       fc.property(
         field,

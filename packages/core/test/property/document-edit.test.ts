@@ -39,7 +39,7 @@ const bothWays = (base: Data, nexts: readonly [Data, Data], actors: readonly str
 }
 
 describe('saving an object as a difference', () => {
-  test('[DOC-2] turns the base into the new data', () => {
+  test('[DOC-2] produces edits that turn the base into the new data', () => {
     fc.assert(
       fc.property(tree, tree, actorIds, (base, next, [creator, author]) => {
         const fold = createdFold(base, creator!)

@@ -17,7 +17,7 @@ const nodesOf = (registers: Fold['registers']): MapNode[] =>
     .flat()
     .flatMap(({ value }) => (value instanceof MapNode ? [value, ...nodesOf(value.registers)] : []))
 
-describe('a fold', () => {
+describe("a fold (the compacted state of a document's history)", () => {
   test('[CONV-2] equals the fold of its whole history after any edits, deltas and joins', () => {
     fc.assert(
       fc.property(worlds(30), ({ authors }) => {
@@ -86,7 +86,7 @@ describe('a fold', () => {
     )
   })
 
-  test('[CONV-1] is tested with replaced maps, conflicting maps, and maps with overwritten scalars and maps', () => {
+  test('[CONV-1] is tested on random histories that include replaced, conflicting and overwritten maps', () => {
     const met = { replaced: 0, beside: 0, besideScalar: 0, lost: 0, lostMap: 0, twoOfOneKey: 0, deep: 0 }
     for (const { states } of fc.sample(worlds(40), { numRuns: 300, seed: 5 })) {
       const nodes = states.flatMap(({ fold }) => nodesOf(fold.registers))

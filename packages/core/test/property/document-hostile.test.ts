@@ -91,7 +91,7 @@ describe('a document that a peer has crafted to be expensive', () => {
   })
 
   // Regression: one change took 17 s to find the values that it overwrites.
-  test('[HOST-9] applies a change quickly that refers to many of the 100,000 values of one field', () => {
+  test('[HOST-9] quickly applies a change that refers to many of the 100,000 values of one field', () => {
     const fold = received({ n: upTo(100_000).map((at) => scalar(at + 1, 1)) })
     const preds = upTo(16_000).map((at) => ({ counter: 80_001 + at, actor: A }))
     const change = { actor: B, seq: 1, startOp: MANY + 1, deps: [] }

@@ -44,7 +44,7 @@ const nextOf = (decided: object): SessionRecord => {
   return decided.next as SessionRecord
 }
 
-describe('secrets', () => {
+describe('the secrets of a session id', () => {
   /** Rotations of one session in regions that exchange records now and then, in any order. */
   const rotations = fc.array(
     fc.record({
@@ -247,7 +247,7 @@ test('[EXP-3] a login or rotation in a region whose clock is days behind does no
     expect(isVisible(next, later + day - 1)).toBe(true)
 })
 
-describe('cutoffs', () => {
+describe("cutoffs (records that end a subject's earlier logins)", () => {
   test('[CONV-1] have a join that is associative, commutative and idempotent', () => {
     fc.assert(
       fc.property(cutoffs, cutoffs, cutoffs, (a, b, c) => {

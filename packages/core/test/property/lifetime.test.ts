@@ -125,7 +125,7 @@ describe('expiry', () => {
     )
   })
 
-  test('[EXP-1] hides a joined session after the earliest limit of its last login, or after all its idle deadlines', () => {
+  test('[EXP-1] hides a merged session once the lifetime of its latest login, or every idle deadline, has passed', () => {
     fc.assert(
       fc.property(
         records,
@@ -171,7 +171,7 @@ describe('expiry', () => {
     })
   })
 
-  test('[EXP-2] loses against a concurrent renewal', () => {
+  test('[EXP-2] is undone by a concurrent renewal in another region, even after a purge', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: IDLE - 1 }), fc.boolean(), (use, purged) => {
         const session = created(0)

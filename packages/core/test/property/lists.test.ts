@@ -69,7 +69,7 @@ const ids = (lines: readonly Line[]): string[] => lines.map(({ id }) => id)
 const MERGED = { merge: ['/cart'] }
 
 describe('an array that is declared in `merge`', () => {
-  test('[LIST-1] [LIST-2] [LIST-3] contains each inserted line that nobody removed exactly once, with all its edits', () =>
+  test('[LIST-1] [LIST-2] [LIST-3] contains every inserted element exactly once with all its edits, unless it was removed', () =>
     forSeeds(100, (random) => {
       const model = new CartModel(random)
       const regions = listRegions({ cart: model.newLines(random.below(5)) })
@@ -82,7 +82,7 @@ describe('an array that is declared in `merge`', () => {
       expect(byId(regions[0].data.cart)).toEqual(model.lines)
     }))
 
-  test('[LIST-1] keeps the lines of one write together, and the order that each writer saw', () =>
+  test('[LIST-1] keeps the elements of one write together, and in the order that each writer saw', () =>
     forSeeds(200, (random) => {
       const model = new CartModel(random)
       const regions = listRegions({ cart: model.newLines(random.below(4)) })
@@ -148,7 +148,7 @@ const expectOperations = (registers: Registers, backend: Backend, object: string
   }
 }
 
-describe('any data with arrays', () => {
+describe('random session data with arrays', () => {
   test('[DOC-5] [LIST-4] converges in all regions, and a write on current data stores exactly that data', () =>
     forSeeds(75, (random) => expectAgreement(playAnything(random, { a: [[1], { id: 1, a: [2, 3] }], b: [] }))))
 

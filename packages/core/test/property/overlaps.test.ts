@@ -45,8 +45,8 @@ describe.each([
   [3, 1],
   [3, 2],
   [3, 3],
-])('%i requests in %i regions', (requestCount, regionCount) => {
-  test('[LIST-7] [CONFLICT-1] give the result of some of them in some order, and report each lost edit', () =>
+])('%i overlapping requests in %i regions', (requestCount, regionCount) => {
+  test('[LIST-7] [CONFLICT-1] give the same data as a serial run of a subset of them, and report each lost edit', () =>
     fc.assert(
       fc.property(fc.noShrink(fc.noBias(fc.integer())), (seed) => {
         const random = seeded(seed)

@@ -225,7 +225,7 @@ describe('the decoder of records', () => {
     ['overwritten maps nested deeper than any session', 'deeper than 256', () => deep(1, { lost: { k: lostIn(256) } })],
     ['an overwritten map in the deepest map', 'deeper than 256', () => deep(256, { lost: { k: new Map() } })],
     ['eighty thousand overwritten maps', 'deeper than 256', () => manyLost(80_000)],
-  ] as const)('[WIRE-2] refuses %s', (_, reason, make) => expectRefused(make(), reason))
+  ] as const)('[WIRE-2] refuses a forged record: %s', (_, reason, make) => expectRefused(make(), reason))
 
   test('[WIRE-2] refuses a count that exceeds the remaining bytes before it allocates anything', () => {
     const huge = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f]
@@ -277,7 +277,9 @@ describe('the decoder of records', () => {
       ],
       ['a float that is infinite', 'not in its own form', [op(A, 13, { value: Number.POSITIVE_INFINITY })]],
       ['a float that is not a number', 'not in its own form', [op(A, 13, { value: Number.NaN })]],
-    ] as const)('[WIRE-2] refuses %s', (_, reason, register) => expectRefused(at('fd', register), reason))
+    ] as const)('[WIRE-2] refuses a malformed field: %s', (_, reason, register) =>
+      expectRefused(at('fd', register), reason),
+    )
 
     test('[WIRE-2] refuses a reserved key', () => expectRefused(at('__proto__', [op(A, 13)]), 'is reserved'))
     test('[WIRE-2] refuses a key longer than maxKeyBytes', () =>

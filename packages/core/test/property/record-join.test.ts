@@ -64,7 +64,7 @@ describe('joining records', () => {
     )
   })
 
-  test('[CONV-1] can rely on the version to change with every field of a record', () => {
+  test('[CONV-1] gives a different version whenever any field of a record differs', () => {
     const stamp: Stamp = { time: 1, count: 1, actor: '0a'.repeat(16) }
     const lease: IdleDeadline = { stamp, idleTimeoutMs: 5, deadline: 6, horizon: 7 }
     const end: End = { reason: 'logout', stamp, horizon: 9 }

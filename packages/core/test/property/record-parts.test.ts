@@ -87,7 +87,7 @@ describe('record parts from a newer version', () => {
     ['of a kind that is known', [4, 0]],
     ['longer than the remaining bytes', [8, 2, 0]],
     ['tagged above the maximum', [0x80, 2, 0]],
-  ])('[REC-1] are refused if a part is %s', (_, bytes) => {
+  ])('[REC-1] are refused if malformed: a part that is %s', (_, bytes) => {
     const bad = Buffer.concat([encodeRecord(live()), Uint8Array.from(bytes)])
     expect(() => decodeRecord(bad, RECORD_LIMITS)).toThrow(
       expect.toSatisfy((error) => isSojournError(error, 'RECORD_INVALID')),

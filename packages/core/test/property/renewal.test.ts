@@ -15,7 +15,7 @@ const lease = fc
     return { stamp: { time, count, actor }, idleTimeoutMs, deadline, horizon: deadline + more }
   })
 
-it('[EXP-3] a renewal with an unverified clock never shortens a session, and wins over the deadline that it replaces', () => {
+it('[EXP-3] a renewal with an unverified clock never shortens a session, and wins a merge against the deadline that it replaces', () => {
   fc.assert(
     fc.property(
       lease,

@@ -46,8 +46,8 @@ class Recorder extends SessionCalls {
 
 const argumentsFor = (name: CallName): unknown[] => CALLS[name].takes.map((parameter) => ARGUMENTS[parameter])
 
-describe('the table of calls', () => {
-  it.each(CALL_NAMES)('dispatches %s to its method, which builds the same call again', (name) => {
+describe('the table of session calls', () => {
+  it.each(CALL_NAMES)('dispatches each call to the method that builds it: %s', (name) => {
     const calls: unknown[] = []
     const args = [...argumentsFor(name), OPTIONS[name]]
     new Call(name, args).on(new Recorder(calls))
@@ -55,7 +55,7 @@ describe('the table of calls', () => {
   })
 
   it.each(CALL_NAMES.filter((name) => CALLS[name].gives !== 'list'))(
-    'sends %s with all its arguments and options',
+    'sends each call with all its arguments and options: %s',
     (name) => {
       const options = OPTIONS[name]
       const request = requestOf(CALLS[name], argumentsFor(name), options)

@@ -107,7 +107,7 @@ describe('changing a session', () => {
     expect((decision.next as LiveRecord).lease.deadline).toBe(T + 30 * MINUTE)
   })
 
-  test('[EXP-3] without edits only renews it, and writes nothing soon after a renewal', () => {
+  test('[EXP-3] without edits only renews it, and writes nothing if it was just renewed', () => {
     const record = created()
     const now = T + 10 * MINUTE
     expect(decided(changed(record, now, []))).toMatchObject({
@@ -122,7 +122,7 @@ describe('changing a session', () => {
     ['is unknown', undefined, T],
     ['expires at this millisecond', created(), T + 30 * MINUTE],
     ['has ended', ended(), T],
-  ])('[END-1] is refused, like a touch or a rotation, if it %s', (_, current, now) => {
+  ])('[END-1] is refused, as are a touch and a rotation, if the session %s', (_, current, now) => {
     const refused = { refusal: { code: 'SESSION_NOT_FOUND' } }
     expect(changed(current, now, [set('/n', 2)])).toMatchObject(refused)
     expect(touchSession(current, now, { key: KEY, renewal: {}, stamps: OURS })).toMatchObject(refused)
@@ -156,7 +156,7 @@ describe('touching a session', () => {
     expect(touched(T + 1, { granularityMs: 0 })).toMatchObject({ item: { lease: { deadline: T + 1 + 30 * MINUTE } } })
   })
 
-  test('[EXP-2] with a shorter idle timeout keeps the horizon, so that a stale copy cannot revive it after a purge', () => {
+  test('[EXP-2] with a shorter idle timeout keeps its purge horizon, so that a stale copy cannot revive it', () => {
     const { next } = touched(T + 2 * MINUTE, { idleTimeoutMs: MINUTE, granularityMs: 0 })
     expect((next as LiveRecord).lease).toMatchObject({ deadline: T + 3 * MINUTE, horizon: T + 30 * MINUTE })
   })
@@ -178,7 +178,7 @@ describe('ending a session', () => {
     expect(decision).toMatchObject({ wasVisible: false, next: { end: { horizon: T + 60 * 24 * HOUR } } })
   })
 
-  test('[END-1] a second time writes nothing, and an expired one is reported as not visible', () => {
+  test('[END-1] a second time writes nothing, and ending an expired session reports that it was not live', () => {
     expect(endSession(ended(), T, END)).toMatchObject({ next: undefined, event: undefined, wasVisible: false })
     expect(endSession(created(), T + HOUR, END)).toMatchObject({ next: { kind: 'ended' }, wasVisible: false })
   })
@@ -201,7 +201,7 @@ test('[API-1] a rotation keeps the lifetime and the idle timeout, and stores the
   expect(dataOf(next)).toEqual({ role: 'admin' })
 })
 
-describe('an item from a peer', () => {
+describe('a replication item from a peer', () => {
   const record = created()
   const theirWriter = { stamps: THEIRS, actorFor: () => THEIRS }
   const theirs = (current: LiveRecord, now: number, edits: readonly Edit[]) =>
@@ -225,7 +225,7 @@ describe('an item from a peer', () => {
     expect(takeItem(first.next, item!, CONTEXT)).toMatchObject({ next: undefined, event: undefined })
   })
 
-  test('[SYNC-1] needs the whole record if an earlier change is missing', () => {
+  test('[SYNC-1] requires the whole record to be fetched if an earlier change is missing', () => {
     const first = theirs(record, T + 1, [set('/n', 2)])
     const second = theirs(first.next as LiveRecord, T + 2, [set('/n', 3)])
     expect(takeItem(record, second.item!, CONTEXT)).toMatchObject({ isMissing: true, next: undefined })

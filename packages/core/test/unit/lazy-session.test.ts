@@ -66,7 +66,7 @@ describe('a lazy session', () => {
     expect(Object.keys(made('id', () => ({})))).not.toContain('subject')
   })
 
-  test('[API-1] has `written` and `opensUntil`, but leaves them out of JSON', () => {
+  test('[API-1] exposes the properties `written` and `opensUntil`, but leaves them out of its JSON', () => {
     const more: Partial<SessionSource> = { written: () => `${'a'.repeat(32)}.1z`, opensUntil: () => 7 }
     const session = made('id', () => ({}), more)
     expect([session.written, session.opensUntil]).toEqual([`${'a'.repeat(32)}.1z`, 7])

@@ -10,7 +10,7 @@ import { shownAt } from '../../src/document/shown.js'
 
 const lines = (count: number) => Array.from({ length: count }, (_, id) => ({ id, quantity: 1 }))
 
-describe('[LIST-5] a list of ten', () => {
+describe('[LIST-5] the record of a ten-element array', () => {
   const { below } = seeded(1)
   let id = 10
   const line = () => ({ id: id++, quantity: 1 })
@@ -27,7 +27,7 @@ describe('[LIST-5] a list of ten', () => {
       ][below(5)]!(),
   }
 
-  test.each(Object.keys(CHANGES))('stays small when it is edited %s', (name) => {
+  test.each(Object.keys(CHANGES))('stays below 2 kB when the array is repeatedly edited %s', (name) => {
     const [region] = listRegions({ cart: lines(10) })
     let largest = 0
     const many = name.startsWith('in every way') ? 100_000 : 10_000
@@ -45,7 +45,7 @@ test.each<[string, Change]>([
   ['added', ({ cart }) => cart.push({ id: -1 })],
   ['removed', ({ cart }) => cart.pop()],
   ['changed', ({ cart }) => cart[99].quantity++],
-])('[LIST-5] the other elements keep their identity when one is %s', (_, change) => {
+])('[LIST-5] the other elements of an array keep their object identity when one element is %s', (_, change) => {
   const [region, peer] = listRegions({ cart: lines(99) })
   region.write(({ cart }) => cart.push({ id: 99, quantity: 1 }))
   peer.take(region)
@@ -60,7 +60,7 @@ test.each<[string, Change]>([
   }
 })
 
-test('[LIST-5] an edit decodes only the elements that it changes', () => {
+test('[LIST-5] an edit of an array decodes only the elements that it changes', () => {
   const [region, peer] = listRegions({ cart: lines(99) })
   region.write(({ cart }) => cart.push({ id: 99, quantity: 1 }))
   peer.take(region)
@@ -78,7 +78,7 @@ test('[LIST-5] an edit decodes only the elements that it changes', () => {
   expect(decodedBy(region, count)).toBe(1)
 })
 
-test('[DATA-1] [LIST-5] a date in one line is copied for each caller, and the other lines stay shared', () => {
+test('[DATA-1] [LIST-5] a date in one array element is copied for each caller, while the other elements stay shared', () => {
   const [region] = listRegions({ cart: lines(3), visits: 0 })
   region.write(({ cart }) => cart.push({ id: 3, added: new Date(7) }))
   const [first] = region.data.cart
@@ -93,7 +93,7 @@ test('[DATA-1] [LIST-5] a date in one line is copied for each caller, and the ot
   expect(region.data.cart[3].added).toEqual(new Date(7))
 })
 
-test('[LIST-5] an array that is never edited has the bytes of format 1', () => {
+test('[LIST-5] an array that is never edited is encoded exactly as in document format 1', () => {
   const [now, before] = listRegions({ roles: ['admin'], cart: lines(100) })
   before.format = 1
   for (const region of [now, before]) region.write((draft) => Object.assign(draft, { more: lines(100) }))

@@ -311,8 +311,8 @@ const ROWS: Row[] = [
   ],
 ]
 
-describe('with two concurrent writes,', () => {
-  test.each(ROWS)('%s', (...[, data, first, second, after, lost, declared]) => {
+describe('two concurrent writes to an array', () => {
+  test.each(ROWS)('give the specified data and lost edits: %s', (...[, data, first, second, after, lost, declared]) => {
     for (const outcome of outcomes(data, first, second, declared)) expect(outcome).toEqual({ data: after, lost })
   })
 })
@@ -327,14 +327,17 @@ describe('a later edit of an array that was replaced', () => {
     ['brings back no paid item', set({ cart: [{ id: 'cup' }] }), more, [{ id: 'cup' }], [{ id: 'cup' }]],
     ['finds its item by value', stamped(push(1)), remove, [POT, 1], [TEA, POT, 1]],
     ['wins whole if its item has changed', stamped(more), remove, [POT], [{ ...TEA, quantity: 2 }, POT]],
-  ])('[LIST-2] [CONFLICT-1] %s in one region, and is reported as lost in two', (_, first, second, inOne, inTwo) => {
-    const [one, two] = outcomes({ cart: [TEA, POT] }, first, second)
-    expect(one!.data.cart).toEqual(inOne)
-    expect([two!.data.cart, two!.lost]).toEqual([inTwo, ['dropped /cart']])
-  })
+  ])(
+    '[LIST-2] [CONFLICT-1] is reported as lost across two regions, while within one region it %s',
+    (_, first, second, inOne, inTwo) => {
+      const [one, two] = outcomes({ cart: [TEA, POT] }, first, second)
+      expect(one!.data.cart).toEqual(inOne)
+      expect([two!.data.cart, two!.lost]).toEqual([inTwo, ['dropped /cart']])
+    },
+  )
 })
 
-test('[CONFLICT-1] a late creation reports a conflict for the object that it replaces', () => {
+test('[CONFLICT-1] creating an object from a stale base reports a conflict for the existing object that it overwrites', () => {
   const [region] = listRegions({})
   const base = region.data
   for (const cart of [{ tea: 1 }, { tea: 1, jam: 1 }]) region.write(set({ cart }))
@@ -342,7 +345,7 @@ test('[CONFLICT-1] a late creation reports a conflict for the object that it rep
   expect([region.data, region.conflicts]).toEqual([{ cart: { oil: 1 } }, [{ pointer: '/cart', kind: 'overwritten' }]])
 })
 
-test('[CONFLICT-1] a removal is reported as lost, although it looks older than the write that undoes it', () => {
+test('[CONFLICT-1] removing an array element is reported as a lost edit when a concurrent reorder undoes it, even if it looks older', () => {
   const [eu, us] = listRegions({ cart: [1, 2] })
   eu.write(push(3))
   meet([eu, us])
@@ -354,7 +357,7 @@ test('[CONFLICT-1] a removal is reported as lost, although it looks older than t
   expect([us.data.cart, eu.conflicts]).toEqual([[3, 2, 1], [{ pointer: '/*', kind: 'dropped' }]])
 })
 
-test('[LIST-4] an array of more than 2,048 elements stays one value', () => {
+test('[LIST-4] an array of more than 2,048 elements is stored as one value, not as a mergeable list', () => {
   const cart = Array.from({ length: 2_048 }, () => 0)
   for (const { data } of outcomes({ cart }, push(1), push(2))) expect(data.cart).toEqual([...cart, 2])
 })

@@ -5,7 +5,7 @@ it.each([
   ['Buffer', Buffer.from('ab')],
   ['Map', new Map([['a', 1]])],
   ['Set', new Set([1])],
-])('[EXPR-5] a %s, which comes back as another type, causes one warning', async (type, value) => {
+])('[EXPR-5] storing a %s causes one warning, because it is read back as another type', async (type, value) => {
   // A process gives each warning once.
   vi.resetModules()
   const { toPlain } = await import('../../../middleware/src/plain.js')

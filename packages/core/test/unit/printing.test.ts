@@ -97,7 +97,7 @@ describe('nearestName', () => {
     ['', undefined],
     ['ship', undefined],
     ['x'.repeat(1_000_000), undefined],
-  ])('[OPT-2] corrects %.20s to %s', (given, meant) => {
+  ])('[OPT-2] suggests a known name only for a close misspelling: %.20s gives %s', (given, meant) => {
     expect(nearestName(given, names)).toBe(meant)
   })
 })

@@ -3,7 +3,7 @@ import type { Level, Verdict } from '@sojourn/core/internal'
 import { answer, fail, quorumUnmet, regionsNeeded, startTally, verdict } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 
-describe('the number of regions that a level needs', () => {
+describe('the number of regions that a consistency level needs', () => {
   test.each<[Level, number, number]>([
     ['local', 1, 1],
     ['local', 5, 1],
@@ -16,12 +16,12 @@ describe('the number of regions that a level needs', () => {
     ['all', 4, 4],
     [1, 3, 1],
     [3, 3, 3],
-  ])('[QUO-1] for %j with %d members is %d', (level, members, need) => {
+  ])('[QUO-1] follows from the level and the member count: %j with %d members needs %d', (level, members, need) => {
     expect(regionsNeeded(level, members, 'write')).toBe(need)
   })
 
   test.each([[0], [4], [-1], [1.5], [Number.NaN], ['quorum'], ['2'], [null], [undefined], [{}]])(
-    '[QUO-1] is not defined for %j with 3 members',
+    '[QUO-1] is refused with INVALID_OPTION for a level that is invalid with 3 members: %j',
     (level) => {
       expect(() => regionsNeeded(level as Level, 3, 'write')).toThrow(
         expect.objectContaining({ code: 'INVALID_OPTION', option: 'write' }),
@@ -59,16 +59,19 @@ describe('a quorum', () => {
     [3, 5, '-b -c +d', 'open'],
     [3, 5, '-b -c -d', 'unmet'],
     [3, 5, '-b -c +d +e', 'met'],
-  ])('[QUO-1] of %d out of %d regions after "%s" is %s', (need, members, events, after) => {
-    let tally = startTally(need, members, 'a')
-    for (const event of events.split(' ').filter(Boolean)) {
-      const before = structuredClone(tally)
-      const next = (event[0] === '+' ? answer : fail)(tally, event[1]!)
-      expect(tally).toEqual(before)
-      tally = next
-    }
-    expect(verdict(tally)).toBe(after)
-  })
+  ])(
+    '[QUO-1] stays open until enough regions have answered or too many have failed: %d of %d after "%s" is %s',
+    (need, members, events, after) => {
+      let tally = startTally(need, members, 'a')
+      for (const event of events.split(' ').filter(Boolean)) {
+        const before = structuredClone(tally)
+        const next = (event[0] === '+' ? answer : fail)(tally, event[1]!)
+        expect(tally).toEqual(before)
+        tally = next
+      }
+      expect(verdict(tally)).toBe(after)
+    },
+  )
 
   test('[QUO-1] does not count a region whose own copy is corrupt, until it is repaired', () => {
     const asking = startTally(2, 3, 'a', true)

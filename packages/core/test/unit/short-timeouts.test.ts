@@ -10,7 +10,7 @@ beforeEach(() => {
 })
 afterEach(() => vi.restoreAllMocks())
 
-it('a call with an idle timeout of 30 warns once that this means milliseconds', async () => {
+it('a call with an idle timeout of 30 warns once that the number means milliseconds', async () => {
   // A new copy of the module, which has not warned yet.
   const core = await import('@sojourn/core/internal')
   for (const options of [{}, { idleTimeout: '30ms' }, { idleTimeout: 1_000, maxLifetime: '1s' }] as const)

@@ -17,7 +17,7 @@ const OTHER = '0b'.repeat(16)
 const MOST = 2 ** 31
 const LATEST = 8.64e15 / 2
 
-describe('the next stamp', () => {
+describe('the next hybrid clock stamp', () => {
   it("[HOST-10] takes the clock's time if that is later, and otherwise increments the count", () => {
     const stamp = { time: 1_000, count: 7, actor: OTHER }
     expect(nextStamp(stamp, 1_001, ACTOR)).toEqual({ time: 1_001, count: 0, actor: ACTOR })
@@ -42,9 +42,9 @@ const read = (change: Partial<typeof live>) =>
   )
 const refused = expect.objectContaining({ code: 'RECORD_INVALID' })
 
-describe('a record', () => {
+describe('a session record', () => {
   it.each(['createdAt', 'deadline', 'horizon'] as const)(
-    '[HOST-10] is refused if the %s of its limit exceeds the latest time',
+    '[HOST-10] is refused if the %s of its lifetime limit exceeds the latest representable time',
     (name) => {
       expect(read({ limit: { ...live.limit, [name]: LATEST } })).toMatchObject({ limit: { [name]: LATEST } })
       expect(() => read({ limit: { ...live.limit, [name]: LATEST + 1 } })).toThrow(refused)

@@ -2,7 +2,7 @@
 import { type Ancestor, heldThrough, raise, resumeFrom } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 
-describe('vectors', () => {
+describe('version vectors', () => {
   test('[SYNC-1] only raise their entries, and list the least recently raised first', () => {
     const vector = new Map<string, number>()
     const moves: readonly (readonly [feed: string, through: number, moved: boolean, order: string])[] = [
@@ -44,7 +44,10 @@ describe('vectors', () => {
     [{ x: 14, y: 99 }, 25, 'an ancestor counts only up to where the store left it'],
     [{ x: 10, y: 25, z: 26 }, 26, 'the present feed goes on from there'],
     [{ y: 25, z: 3 }, 25, 'an ancestor can be held further than the present feed'],
-  ])('[SYNC-1] resume a peer that has %j from %d: %s', (held, from) => {
-    expect(resumeFrom(new Map(Object.entries(held)), 'z', lineage)).toBe(from)
-  })
+  ])(
+    '[SYNC-1] resume a peer at the last position that it shares with this feed: %j resumes at %d (%s)',
+    (held, from) => {
+      expect(resumeFrom(new Map(Object.entries(held)), 'z', lineage)).toBe(from)
+    },
+  )
 })

@@ -29,7 +29,7 @@ describe('[STORE-1] the URL parser for Redis, MongoDB and Ignite', () => {
     ['mongodb://a,b', mongodb, { database: 'sojourn', prefix: 'sojourn_' }],
     ['mongodb+srv://app:p@ss@db/shop?prefix=eu_', mongodb, { password: 'p@ss', name: 'MongoDB at db', prefix: 'eu_' }],
     ['ignite://a,b:1/shop', ignite, { hosts: [{ port: 10_800 }, { port: 1 }], cache: 'shop' }],
-  ])('extracts the settings from %j', (url, parse, parts) => {
+  ])('extracts the connection settings from a valid URL: %j', (url, parse, parts) => {
     expect(parse(url)).toMatchObject(parts)
   })
 

@@ -52,7 +52,7 @@ describe('[STORE-1] the PostgreSQL URL parser', () => {
     ['PGAPPNAME=shop', '', { applicationName: 'shop' }],
     ['PGCONNECT_TIMEOUT=3', '', { connectTimeoutMs: 3_000 }],
     ['PGCONNECT_TIMEOUT=-1', '', { connectTimeoutMs: undefined }],
-  ])('[STORE-21] applies the environment variable %s together with ?%s', (setting, query, expected) => {
+  ])('[STORE-21] combines environment variables with URL parameters: %s with ?%s', (setting, query, expected) => {
     expect(withVariable(setting, `postgres://db?${query}`)).toMatchObject(expected)
   })
 

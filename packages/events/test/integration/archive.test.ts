@@ -27,7 +27,7 @@ describe('the archive in a directory', () => {
     expect(await archive.find({ limit: 1_000 })).toHaveLength(201)
   })
 
-  it("[ARCHIVE-2] forgets a subject's entry that is still being written", async () => {
+  it("[ARCHIVE-2] erases a subject's entry even if it is still being written", async () => {
     const directory = await scratchDirectory()
     const store = new DirectoryStore(directory)
     await store.create()

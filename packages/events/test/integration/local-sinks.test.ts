@@ -45,13 +45,13 @@ const stdoutFixture = async () => {
 }
 describeSink('[SINK-1] standard output', stdoutFixture, { describe, test })
 
-describe('[SINK-1] the contract fails a sink that', () => {
+describe('[SINK-1] the sink contract tests', () => {
   type Fault = (sink: EventSink, events: readonly CloudEvent[]) => ReturnType<EventSink['send']>
   it.each<[string, Fault]>([
     ['loses an event', (sink, events) => sink.send(events.slice(0, 400))],
     ['changes the order', (sink, events) => sink.send(events.toReversed())],
     ['hides failures', (sink, events) => sink.send(events).catch(() => [])],
-  ])('%s', async (_, fault) => {
+  ])('detect a faulty sink that %s', async (_, fault) => {
     const runs: Promise<void>[] = []
     const faulty = async () => {
       const place = await fileFixture()
@@ -132,7 +132,7 @@ describe('[SINK-4] the URL of a sink', () => {
     ['https://a.test/#secret=hunter2', 'openssl rand'],
     ['redis://u:hunter2@a.test', 'must begin with kafka://'],
     ['file:', 'the path of a file'],
-  ])('%s is rejected with a message that names the cause and omits the password', (url, cause) => {
+  ])('is rejected if invalid, with a message that names the cause and omits the password: %s', (url, cause) => {
     expect(() => sinkFromUrl(url)).toThrow(cause)
     expect(() => sinkFromUrl(url)).not.toThrow('hunter2')
   })

@@ -122,20 +122,23 @@ describe('logins with Passport', () => {
 /** koa-session before 6.1 does not pass the request. */
 const NAMING = [...FRAMEWORKS, ...OLDER_FRAMEWORKS].filter(([name]) => !/^koa-session (?:5|6\.0)/.test(name))
 
-it.each(NAMING)('[SUBJ-1] a login records its browser under %s', async (_name, framework) => {
-  const { eu } = await regionsOf(['eu'])
-  const logIn: Route = ({ fields }) => {
-    fields.user = 'ada'
-  }
-  const url = await framework(eu, { '/login': logIn }, { subject })
-  expect((await fetch(`${url}/login`, { headers: { 'user-agent': 'Phone' } })).status).toBe(200)
-  expect(await devicesOf(eu, 'ada')).toEqual([expect.objectContaining({ device: 'Phone' })])
-})
+it.each(NAMING)(
+  "[SUBJ-1] a login records the browser's User-Agent as its device under %s",
+  async (_name, framework) => {
+    const { eu } = await regionsOf(['eu'])
+    const logIn: Route = ({ fields }) => {
+      fields.user = 'ada'
+    }
+    const url = await framework(eu, { '/login': logIn }, { subject })
+    expect((await fetch(`${url}/login`, { headers: { 'user-agent': 'Phone' } })).status).toBe(200)
+    expect(await devicesOf(eu, 'ada')).toEqual([expect.objectContaining({ device: 'Phone' })])
+  },
+)
 
 describe('[EXPR-13] the option `subject` of SojournStore', () => {
   const dataOf = (fields: object) => ({ cookie: new session.Cookie(), ...fields }) as unknown as SessionData
 
-  it("refuses a login that keeps the guest's id, and saves a logout under the same id", async () => {
+  it("refuses a login that keeps the anonymous visitor's id, and saves a logout under the same id", async () => {
     const { eu } = await regionsOf(['eu'])
     const store = new SojournStore({ sessions: eu, subject })
     await store.set('a', dataOf({ cart: {} }))

@@ -7,7 +7,7 @@ it.each<[string, (object: object) => object]>([
   ['frozen', Object.freeze],
   ['not extensible', Object.preventExtensions],
 ])(
-  '[WEB-5] switching to dictionary mode keeps all properties of a request and a response that are %s',
+  "[WEB-5] switching a request and its response to V8's dictionary mode keeps all their properties if they are %s",
   (_, restrict) => {
     const request = { url: '/' }
     const res = Object.defineProperty({ statusCode: 200 }, 'req', { configurable: true, get: () => request })

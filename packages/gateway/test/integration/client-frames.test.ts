@@ -174,7 +174,7 @@ describe('invalid frames on a client connection', () => {
     ['a frame that is too large', new Uint8Array(100_001), 'FRAME_TOO_LARGE'],
   ]
 
-  it.each(BEFORE)('[NET-7] %s from an unauthenticated caller closes its connection', async (_what, bytes, code) => {
+  it.each(BEFORE)('[NET-7] an unauthenticated caller is disconnected if it sends %s', async (_what, bytes, code) => {
     const served = await opened.serve({ limits: { maxFrameBytes: 100_000 } })
     const caller = await new Caller(direct(served)).open()
     caller.socket.send(bytes)
@@ -185,7 +185,7 @@ describe('invalid frames on a client connection', () => {
   })
 
   it.each(AFTER)(
-    '[NET-7] %s from a client closes its connection, writes nothing, and affects no other client',
+    '[NET-7] a client that sends %s is disconnected, writes nothing, and affects no other client',
     async (_what, bytes, code) => {
       const served = await opened.serve({ limits: { maxFrameBytes: 100_000 } })
       await served.replica.create({ n: 0 }, { id: 'a' })

@@ -20,26 +20,32 @@ const expectOneClock = async (sessions: SessionApi) => {
   expect(await tokens.verify(await tokens.issue(session.id))).toMatchObject({ sub: 'ada' })
 }
 
-it.each([-HOUR, HOUR])('cookies and tokens follow an embedded store whose clock is off by %i ms', async (apart) => {
-  const clock = steppedClock()
-  clock.advance(Date.now() + apart - clock.now())
-  const replica = await openReplica({
-    region: 'eu',
-    location: ':memory:',
-    subjectKey: 'a key for subjects',
-    ports: { clock },
-  })
-  await expectOneClock(replica)
-  await replica.close()
-})
+it.each([-HOUR, HOUR])(
+  'cookie and token lifetimes follow the clock of an embedded store that is off by %i ms',
+  async (apart) => {
+    const clock = steppedClock()
+    clock.advance(Date.now() + apart - clock.now())
+    const replica = await openReplica({
+      region: 'eu',
+      location: ':memory:',
+      subjectKey: 'a key for subjects',
+      ports: { clock },
+    })
+    await expectOneClock(replica)
+    await replica.close()
+  },
+)
 
-it.each([-HOUR, HOUR])('cookies and tokens follow a remote store whose clock is off by %i ms', async (apart) => {
-  const opened = new Opened()
-  onTestFinished(() => opened.close())
-  const clock = steppedClock()
-  clock.advance(Date.now() + apart - clock.now())
-  const { url } = await opened.serve({ region: { subjectKey: 'a key for subjects', ports: { clock } } })
-  const client = opened.add(await connect({ url, token: 'any' }))
-  await until(() => client.now() !== undefined, 'the server to say its time')
-  await expectOneClock(client)
-})
+it.each([-HOUR, HOUR])(
+  'cookie and token lifetimes follow the clock of a remote store that is off by %i ms',
+  async (apart) => {
+    const opened = new Opened()
+    onTestFinished(() => opened.close())
+    const clock = steppedClock()
+    clock.advance(Date.now() + apart - clock.now())
+    const { url } = await opened.serve({ region: { subjectKey: 'a key for subjects', ports: { clock } } })
+    const client = opened.add(await connect({ url, token: 'any' }))
+    await until(() => client.now() !== undefined, 'the server to say its time')
+    await expectOneClock(client)
+  },
+)

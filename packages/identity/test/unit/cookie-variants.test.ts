@@ -39,7 +39,7 @@ describe('when a browser sends two session cookies after a change of domain or p
     [{ path: '/app' }, { path: '/' }],
     [{ path: '/' }, { path: '/app' }],
   ]
-  it.each(changes)('from %j to %j, the most recently signed cookie wins', async (before, after) => {
+  it.each(changes)('the most recently signed cookie wins (change from %j to %j)', async (before, after) => {
     const { header } = await browserOf([{ ...before, keys }, OTHER_ID], [{ ...after, keys }, ID])
     const text = await header()
     expect(text.split('; ')).toHaveLength(2)
@@ -48,16 +48,19 @@ describe('when a browser sends two session cookies after a change of domain or p
     expect(cookie.readAll(text)).toEqual([{ id: ID }, { id: OTHER_ID }])
   })
 
-  it.each(changes)('from %j to %j, `formerly` deletes the old cookie and keeps the new one', async (before, after) => {
-    const { jar, header } = await browserOf([before, OTHER_ID], [after, ID])
-    const cookie = sessionCookie({ name, ...after, formerly: [before] })
-    for (const setCookie of cookie.serializeAll(session(ID, Date.now() + MINUTE))) await jar.setCookie(setCookie, URL)
-    expect(await header()).toBe(`${name}=${ID}`)
-    const again = sessionCookie({ name, ...before }).serialize(session(OTHER_ID, Date.now() + MINUTE))
-    await jar.setCookie(again, URL)
-    for (const setCookie of cookie.clearAll()) await jar.setCookie(setCookie, URL)
-    expect(await header()).toBe('')
-  })
+  it.each(changes)(
+    '`formerly` deletes the old cookie and keeps the new one (change from %j to %j)',
+    async (before, after) => {
+      const { jar, header } = await browserOf([before, OTHER_ID], [after, ID])
+      const cookie = sessionCookie({ name, ...after, formerly: [before] })
+      for (const setCookie of cookie.serializeAll(session(ID, Date.now() + MINUTE))) await jar.setCookie(setCookie, URL)
+      expect(await header()).toBe(`${name}=${ID}`)
+      const again = sessionCookie({ name, ...before }).serialize(session(OTHER_ID, Date.now() + MINUTE))
+      await jar.setCookie(again, URL)
+      for (const setCookie of cookie.clearAll()) await jar.setCookie(setCookie, URL)
+      expect(await header()).toBe('')
+    },
+  )
 
   it('`formerly` keeps the new cookie even if the browser stores both as one', async () => {
     const jar = new CookieJar()

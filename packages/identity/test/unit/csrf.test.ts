@@ -176,7 +176,7 @@ describe('[CSRF-3] checkOrigin', () => {
       ['https://tea.shop.example', 'https://eu.tea.shop.example'],
       ['https://shop.example', 'https://myshop.example', 'http://a.shop.example', 'https://a.shop.example.org'],
     ],
-  ])('accepts only the origins that match the list entry %s', (listed, allowed, others) => {
+  ])('accepts only the origins that match an entry of the allowed list: %s', (listed, allowed, others) => {
     const from = (origin: string) => ({ method: 'POST', headers: { origin, 'sec-fetch-site': 'cross-site' } })
     const options = { origins: [listed] }
     for (const origin of allowed) expect(checkOrigin(from(origin), options)).toBe('listed-origin')

@@ -91,7 +91,7 @@ describe('[COOKIE-2] sessionCookie', () => {
     [{ name: '__Secure-a', formerly: { path: '/app' } }, 'formerly', /a list such as/],
     [{ limits: { maxHeaderBytes: 0 } }, 'limits.maxHeaderBytes', /a whole number, 1 or more/],
   ]
-  it.each(cases)('rejects the options %j, and says what is allowed', (options, option, message) => {
+  it.each(cases)('rejects invalid options, and says what is allowed: %j', (options, option, message) => {
     const error = refusalOf(options)
     expect(error).toMatchObject({ code: 'INVALID_OPTION', option })
     expect(String(error)).toMatch(message)
@@ -125,7 +125,7 @@ describe('[COOKIE-2] sessionCookie', () => {
 })
 
 describe('[COOKIE-3] on http://localhost', () => {
-  it('the cookie has no prefix and no Secure; insecureLocalhost or a request for another host warns once', async () => {
+  it('the cookie has no prefix and no Secure attribute, and insecureLocalhost or a request for another host warns once', async () => {
     // Another test file in this process may already have triggered the warning.
     vi.resetModules()
     const { sessionCookie } = await import('@sojourn/identity')

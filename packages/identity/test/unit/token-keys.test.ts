@@ -52,15 +52,15 @@ const logsOut = async (keys: Jwks, key: ReturnType<typeof newKey>, options = {},
   return (await logouts.verify(await logoutToken(key, logoutClaims(Date.now()), header))).sub
 }
 
-describe('the algorithm', () => {
-  it.each(ALGORITHMS)('%s works for session tokens and for logout tokens', async (alg) => {
+describe('signature algorithms', () => {
+  it.each(ALGORITHMS)('each work for both session tokens and logout tokens: %s', async (alg) => {
     const key = keyFor(alg)
     const tokens = tokensOf([key])
     expect(await tokens.verify(await tokens.issue('id'))).toMatchObject({ sub: 'ada' })
     expect(await logsOut({ keys: [publicJwk(key)] }, key)).toBe('ada')
   })
 
-  it('names Ed25519 and EdDSA are interchangeable', async () => {
+  it('can be named Ed25519 or EdDSA interchangeably', async () => {
     const { privateKey } = newKey('a')
     const [older, newer] = (['EdDSA', 'Ed25519'] as const).map((alg) => ({ kid: 'a', alg, privateKey }))
     for (const [one, other] of [

@@ -42,32 +42,35 @@ const MIDDLEWARE = {
     }),
 }
 
-it.each(Object.entries(MIDDLEWARE))('[SIGNAL-1] [SIGNAL-3] a logout closes a WebSocket, with %s', async (_, make) => {
-  const middleware: AnyData = make(await open())
-  const app = express().use(middleware)
-  app.get('/login', (req: AnyData, res) => res.json(Object.assign(req.session, { user: 'ada' }).user))
-  app.get('/logout', (req: AnyData, res) => req.session.destroy(() => res.end()))
-  app.get('/guest', (req: AnyData, res) => res.json(endSignal(req.session).aborted))
-  const sockets = new WebSocketServer({ noServer: true })
-  const server = createServer(app).on('upgrade', (request: AnyData, connection, head) =>
-    middleware(request, {}, () =>
-      sockets.handleUpgrade(request, connection, head, closeAtEnd(endSignal(request.session))),
-    ),
-  )
-  const { url, stop } = await serving(server.listen(0, '127.0.0.1'))
-  onTestFinished(async () => void (await stop()))
-  expect(await (await fetch(`${url}/guest`)).json()).toBe(true)
+it.each(Object.entries(MIDDLEWARE))(
+  "[SIGNAL-1] [SIGNAL-3] a logout aborts the end signal, which closes the session's WebSocket under %s",
+  async (_, make) => {
+    const middleware: AnyData = make(await open())
+    const app = express().use(middleware)
+    app.get('/login', (req: AnyData, res) => res.json(Object.assign(req.session, { user: 'ada' }).user))
+    app.get('/logout', (req: AnyData, res) => req.session.destroy(() => res.end()))
+    app.get('/guest', (req: AnyData, res) => res.json(endSignal(req.session).aborted))
+    const sockets = new WebSocketServer({ noServer: true })
+    const server = createServer(app).on('upgrade', (request: AnyData, connection, head) =>
+      middleware(request, {}, () =>
+        sockets.handleUpgrade(request, connection, head, closeAtEnd(endSignal(request.session))),
+      ),
+    )
+    const { url, stop } = await serving(server.listen(0, '127.0.0.1'))
+    onTestFinished(async () => void (await stop()))
+    expect(await (await fetch(`${url}/guest`)).json()).toBe(true)
 
-  const headers = { cookie: cookieOf(await fetch(`${url}/login`)) }
-  const client = new WebSocket(url, { headers })
-  await once(client, 'open')
-  await heldBytes()
-  const closed = once(client, 'close')
-  await fetch(`${url}/logout`, { headers })
-  expect((await closed)[0]).toBe(4_401)
-})
+    const headers = { cookie: cookieOf(await fetch(`${url}/login`)) }
+    const client = new WebSocket(url, { headers })
+    await once(client, 'open')
+    await heldBytes()
+    const closed = once(client, 'close')
+    await fetch(`${url}/logout`, { headers })
+    expect((await closed)[0]).toBe(4_401)
+  },
+)
 
-it("[SIGNAL-1] a visitor's login keeps the signal open, and a login that replaces the session aborts it", async () => {
+it("[SIGNAL-1] the end signal survives a visitor's first login, and aborts at a login that replaces the session", async () => {
   const [socket, signals] = [{}, [] as AbortSignal[]]
   const { url, sessions } = await sessionApp(
     {
@@ -91,7 +94,7 @@ it("[SIGNAL-1] a visitor's login keeps the signal open, and a login that replace
 const closeAtEnd = (signal: AbortSignal) => (socket: WebSocket) =>
   signal.addEventListener('abort', () => socket.close(4_401))
 
-it.each(FRAMEWORKS)('[SIGNAL-1] a logout aborts the signal of a session of %s', async (_, framework) => {
+it.each(FRAMEWORKS)("[SIGNAL-1] a logout aborts the session's end signal under %s", async (_, framework) => {
   const [socket, signals] = [{}, [] as AbortSignal[]]
   const url = await framework(await open(), {
     '/login': ({ fields }) => void Object.assign(fields, { user: 'ada' }),
@@ -124,7 +127,7 @@ const served = async (protocol: string, options: object = {}) => {
 }
 
 it.each(['ws', 'http'])(
-  '[SIGNAL-1] an outage aborts no signal, and a client over %s still learns of ends during it',
+  '[SIGNAL-1] an outage aborts no end signal, and a client over %s learns afterwards which sessions ended during it',
   async (protocol) => {
     const { replica, proxy, socket, sockets, id } = await served(protocol)
     proxy.cut()
@@ -138,7 +141,7 @@ it.each(['ws', 'http'])(
   },
 )
 
-it('[SIGNAL-2] [WIRE-4] a client polls each session if the server is too old for recentEnds', async () => {
+it('[SIGNAL-2] [WIRE-4] a client polls each watched session for its end if the server is too old for recentEnds', async () => {
   const { replica, client, socket, sockets, id } = await served('ws', { connection: { maxVersion: 8 } })
   await expect(client.recentEnds()).rejects.toMatchObject({ code: 'LINK_VERSION' })
   await replica.end(id)

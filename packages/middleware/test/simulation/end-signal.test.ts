@@ -21,7 +21,7 @@ const twoRegions = async (options: Parameters<typeof openRegions<'eu' | 'us'>>[1
 }
 
 it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
-  '[SIGNAL-1] a signal aborts within a second after its session ends, never before, while a shard owner leaves or dies (seed %i)',
+  '[SIGNAL-1] an end signal aborts within a second after its session ends, never before, while a shard owner leaves or dies (seed %i)',
   async (seed) => {
     const random = seeded(seed)
     const world = new VirtualProcesses(`signals ${seed}`, { shards: 2 ** random.below(3), subjectKey })
@@ -58,7 +58,7 @@ it.each(Array.from({ length: runs(20) }, (_, seed) => seed))(
   },
 )
 
-it('[SIGNAL-1] an end or a shorter timeout in another region aborts the signal within a second of its arrival', async () => {
+it('[SIGNAL-1] an end or a shorter timeout from another region aborts the end signal within a second of its arrival', async () => {
   const { regions, clock, socket } = await twoRegions()
   const made = await Promise.all([0, 1, 2].map(() => regions.eu.create({})))
   await regions.settled()
@@ -75,7 +75,7 @@ it('[SIGNAL-1] an end or a shorter timeout in another region aborts the signal w
   expect(await ended()).toEqual([true, true, false])
 })
 
-it("[SIGNAL-2] idle sockets cost only a few calls a second, and an end is noticed even if the shard's list of ends overflows", async () => {
+it("[SIGNAL-2] end signals of idle sockets cost only a few calls a second, and abort even if the shard's list of ends overflows", async () => {
   const { regions, clock, socket } = await twoRegions({ pairs: [] })
   const { us } = regions
   const made = await Promise.all(Array.from({ length: 300 }, () => us.create({})))
@@ -97,7 +97,7 @@ it("[SIGNAL-2] idle sockets cost only a few calls a second, and an end is notice
   expect(sockets.flatMap(({ signal }, at) => (signal.aborted ? at : []))).toEqual([0, 299])
 })
 
-it('[SIGNAL-3] a signal is kept while its connection, request or given socket is reachable, and otherwise until its session ends', async () => {
+it('[SIGNAL-3] an end signal is retained while its connection, request or socket is reachable, and otherwise until its session ends', async () => {
   const { regions, clock, socket } = await twoRegions({ pairs: [] })
   const { us } = regions
   const closed: string[] = []

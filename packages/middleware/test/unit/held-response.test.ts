@@ -24,7 +24,7 @@ const responseOf = async (answer: (response: ServerResponse) => void) => {
   }
 }
 
-describe('a held response', () => {
+describe('a response that is held back until the session is saved', () => {
   it.each<[string, (response: ServerResponse) => ServerResponse]>([
     ['setHeader', (response) => response.setHeader('set-cookie', 'a=1').writeHead(201)],
     ['writeHead', (response) => response.writeHead(201, { 'Set-Cookie': 'a=1' })],

@@ -3,7 +3,7 @@
 import { checkPeer } from '@sojourn/middleware'
 import { expect, it, onTestFinished, vi } from 'vitest'
 
-it('[PACK-4] an adapter warns only if the installed framework is too old', () => {
+it("[PACK-4] an adapter warns about the framework's version only if the installed one is too old", () => {
   const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
   for (const version of ['15.4.0-canary.47', '17.0.0', 'workspace']) checkPeer('next', version)

@@ -137,7 +137,7 @@ describe('[KEYS-2] merging hashes, and JSON objects in keyspace.merge,', () => {
     expect(await a.call('GET', 'w')).toBe(ADA_WITH_JAM)
   })
 
-  it.each([{}, MERGE])('reads values that earlier versions stored, with the settings %j', async (flags) => {
+  it.each([{}, MERGE])('still reads values that earlier versions stored (settings: %j)', async (flags) => {
     const { a, server } = await oneServer({ ...flags, 'clients.port': '0' })
     const sessions = await connect({ url: server.url('clients', 'ws'), token: TOKENS.write })
     onTestFinished(() => sessions.close())
@@ -155,7 +155,7 @@ describe('[KEYS-2] merging hashes, and JSON objects in keyspace.merge,', () => {
     expect([await warns({}), await warns(MERGE)]).toEqual([true, false])
   })
 
-  it('works across regions and protocols, while one of two opaque values wins', async () => {
+  it('works across regions and protocols, while only one of two concurrent opaque values is kept', async () => {
     const { a, b, us, apart } = await twoRegions(MERGE)
     await Promise.all([save(a, ADA), a.call('HSET', 'h', 'old', 1, 'kept', 1), a.call('SET', 'o', 'old')])
     await apart(async () => {
@@ -287,7 +287,7 @@ describe('[KEYS-3] a deleted key', () => {
     expect([await b.call('EXISTS', 'old'), await b.call('HGETALL', 'new')]).toEqual([':0', ['cart', 'tea']])
   })
 
-  it('that is set again does not receive old writes from a region that missed the deletion', async () => {
+  it('that is set again is not overwritten by old writes from a region that missed the deletion', async () => {
     const { a, b, apart } = await twoRegions({ 'consistency.timeout': '100ms' })
     await save(a, ADA)
     await apart(async () => {
@@ -336,7 +336,7 @@ it('[KEYS-1] a key expires unless it is renewed, and can then be set again', asy
   expect(await load(b)).toBe(ADA_WITH_TEA)
 })
 
-describe('[KEYS-4] order and quorums', () => {
+describe('[KEYS-4] ordering, locks and quorums over the Redis protocol', () => {
   it("WAIT returns the number of regions that have the connection's writes and deletions", async () => {
     const { a, b, apart } = await twoRegions()
     expect(await Promise.all([save(a, ADA), a.call('WAIT', 5, 0)])).toEqual(['+OK', ':1'])
@@ -408,7 +408,7 @@ describe('[KEYS-4] order and quorums', () => {
 
 describe('[KEYS-6] the emulated Lua scripts', () => {
   it.each(REDISLOCK)(
-    'of redislock %s let only the owner refresh or release a lock',
+    "of redislock %s let only a lock's owner refresh or release it",
     async (_, obtain, refresh, left, release, yes, no) => {
       const { a } = await oneServer()
       const run = (sha: string, ...args: (string | number)[]) => a.call('EVALSHA', sha, 1, 'ticket.lock', ...args)
@@ -465,7 +465,7 @@ it('[KEYS-5] key names never reach a disk, log or metric, and SCAN lists aliases
   expect([await a.call('FLUSHDB'), await a.call('DBSIZE')]).toEqual(['+OK', ':0'])
 })
 
-it('[KEYS-5] connect-redis counts, lists and clears its sessions', async () => {
+it('[KEYS-5] connect-redis can count, list and clear its sessions over the Redis protocol', async () => {
   const { server, a } = await oneServer()
   await a.call('MSET', 'sess:1', BOB, 'other', ADA)
   const client = await createClient({ url: server.url('redis', 'redis'), password: TOKENS.admin }).connect()

@@ -35,7 +35,7 @@ const { object } = fc.letrec<{ value: string; object: string }>((tie) => ({
   ),
 }))
 
-it('[KEYS-2] JSON text is unchanged by its own fields, and contains exactly the merged fields after a merge', () => {
+it('[KEYS-2] merging fields into JSON text yields exactly those fields, and leaves the text unchanged if they are its own', () => {
   const property = fc.property(object, object, (written, other) => {
     expect(withFields(written, fieldsIn(written)!, TEXT_LEAVES)).toBe(written)
     const shown = withFields(written, fieldsIn(other)!, TEXT_LEAVES)

@@ -43,7 +43,7 @@ it('[BACKUP-2] a backup contains all shards even if the roster is empty, as it i
 })
 
 it.each(['a stopped app', 'an app', 'a server'])(
-  '[BACKUP-2] the backup of %s fails for a corrupt record, unless the operator skips it',
+  '[BACKUP-2] backing up %s fails at a corrupt record, unless the operator chooses to skip it',
   async (owner) => {
     const [data, backups] = [await temporary(), await temporary()]
     const location = join(data, 'store')

@@ -19,7 +19,7 @@ const isKnown = async (data: string, id: string): Promise<boolean> => {
   }
 }
 
-it('a server can open the store of an embedded replica, and the reverse', async () => {
+it("a server can open the store of an embedded replica, and an embedded replica can open a server's store", async () => {
   const data = await temporary()
   const replica = await open({ location: data })
   const { id } = await replica.create({ user: 'ada' })
@@ -68,7 +68,7 @@ it.each([
   'jdbc:postgresql://db.test/shop?password=hunter2',
   'REDIS_URL=redis://:hunter2@db.test',
   'host=db.test password=hunter2',
-])('the database address %s is refused as a directory name', async (address) => {
+])('a database address is refused as the name of a data directory: %s', async (address) => {
   const parent = await temporary()
   const location = `${parent}/${address}`
   const options = { region: 'eu', location }

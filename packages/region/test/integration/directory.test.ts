@@ -105,7 +105,7 @@ describe('[PROC-3] a directory of several shards', () => {
 
 describe('[PROC-2] the socket of a process that seems dead', () => {
   it.skipIf(process.platform !== 'linux')(
-    'only if that is certain, and not when it is too busy to accept connections',
+    'is treated as dead only after the process has exited, not while it is too busy to accept connections',
     async () => {
       const path = join(await temporary(), 'paused.sock')
       const program = `require('net').createServer().listen({ path: process.argv[1], backlog: 1 }, () => console.log())`
@@ -145,8 +145,8 @@ describe('[PROC-2] the socket of a process that seems dead', () => {
   })
 })
 
-describe('[PROC-1] processes whose files are deleted', () => {
-  it.each(['', 'x'.repeat(200)])('listen again, and a new process finds them (%#)', async (more) => {
+describe('[PROC-1] processes whose socket files are deleted', () => {
+  it.each(['', 'x'.repeat(200)])('recreate them, so that a new process can find them (case %#)', async (more) => {
     const location = join(await place(), more)
     const [owner, other] = [await enter(location), await enter(location)]
     const before = await readdir(join(location, 'processes'))

@@ -51,7 +51,7 @@ describe('[REGION-3] a new region', () => {
     { location: ':memory:' },
     { expectEmpty: true },
     { secret: SECRET, peers: { us: null } },
-  ])('logs nothing with %j', async (options) => {
+  ])('does not log its empty start if it is in memory, expects to be empty, or has peers: %j', async (options) => {
     const region = await (await place()).enter(options)
     await region.get(lostId())
     await region.refresh()
@@ -76,7 +76,7 @@ describe('[REGION-3] a new region', () => {
     expect(warned).toEqual([expect.stringContaining('movedFrom')])
   })
 
-  it('does not warn about an id that the app then creates, as an adoption does', async () => {
+  it('does not warn about an unknown id that the app then creates, as it does when it adopts a session', async () => {
     const region = await (await place()).enter({ ports: { clock: hurried } })
     const isLive = vi.spyOn(region, 'isLive')
     await region.get(CHOSEN)
@@ -86,7 +86,7 @@ describe('[REGION-3] a new region', () => {
     expect(warned).toEqual([])
   })
 
-  it('does not warn once a session may have been purged', async () => {
+  it('does not warn about an unknown cookie once its session may have been purged', async () => {
     const { enter } = await place()
     const clock = { ...systemClock, now: () => systemClock.now() - 3_600_000 }
     await (await enter({ ports: { clock } })).close()

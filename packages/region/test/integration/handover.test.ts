@@ -19,20 +19,23 @@ it('[PROC-2] a write is applied once, even if its shard changes owner before the
   await other.close()
 })
 
-it.each([1, 4])('[PROC-2] calls made before close() are answered, with %i shards', async (shards) => {
-  const options = { region: 'eu', location: join(await temporary(), 'eu'), secret: SECRET, shards }
-  await using owner = await openRegion(options)
-  const leaving = await openRegion(options)
-  const created = await Promise.all(Array.from({ length: 8 }, () => owner.create({ n: 0 }, { subject: 'ada' })))
-  const { id } = created[0]!
-  // Each of these takes several round trips.
-  const updates = Array.from({ length: 100 }, () => leaving.update(id, (data) => void data.n++))
-  const [{ ended }] = await Promise.all([leaving.endOthers(id), ...updates, leaving.close()])
-  expect(ended).toBe(7)
-  expect((await owner.get(id))?.data).toEqual({ n: 100 })
-})
+it.each([1, 4])(
+  "[PROC-2] calls that were made before a region's close() are still answered (%i shards)",
+  async (shards) => {
+    const options = { region: 'eu', location: join(await temporary(), 'eu'), secret: SECRET, shards }
+    await using owner = await openRegion(options)
+    const leaving = await openRegion(options)
+    const created = await Promise.all(Array.from({ length: 8 }, () => owner.create({ n: 0 }, { subject: 'ada' })))
+    const { id } = created[0]!
+    // Each of these takes several round trips.
+    const updates = Array.from({ length: 100 }, () => leaving.update(id, (data) => void data.n++))
+    const [{ ended }] = await Promise.all([leaving.endOthers(id), ...updates, leaving.close()])
+    expect(ended).toBe(7)
+    expect((await owner.get(id))?.data).toEqual({ n: 100 })
+  },
+)
 
-it('[PROC-2] a list that is read after close() fails instead of waiting for an owner', async () => {
+it('[PROC-2] a session list that is read after close() fails instead of waiting for a shard owner', async () => {
   const region = await openRegion({ region: 'eu', location: join(await temporary(), 'eu') })
   const list = region.sessions()[Symbol.asyncIterator]()
   await region.close()

@@ -8,7 +8,7 @@ import { until } from '../../../../test/support/until.js'
 const LEASE_MS = 3_000
 
 it.each(['accepted', 'refused'])(
-  '[PROC-4] a process reopens a shard whose lease expired while it opened, if its first journal entry was %s',
+  '[PROC-4] a process reopens a shard whose lease expired while it was opening, if its first journal entry was %s',
   async (answer) => {
     const database = new Database()
     let [pausedMs, renewals, openings] = [0, 0, 0]

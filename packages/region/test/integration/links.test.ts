@@ -99,8 +99,8 @@ const replicaOf = async (region: string) => {
   return { url, open }
 }
 
-describe('links with a replica', () => {
-  it.each(['eu', 'us'])('connect it to a region of one shard when %s dials', async (dialer) => {
+describe('links between a region and a standalone replica', () => {
+  it.each(['eu', 'us'])('connect the replica to a region of one shard when %s dials', async (dialer) => {
     const { eu } = await regionsOf(opened, ['eu'])
     const { url, open } = await replicaOf('us')
     const peers = { us: dialer === 'eu' ? url : null }
@@ -134,7 +134,7 @@ describe('links with a replica', () => {
 })
 
 describe('processes that listen on the same port', () => {
-  it('take the port over when its holder closes', async () => {
+  it('take over the port when the process that holds it closes', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'])
     const port = await freePort()
     for (const _ of [1, 2]) await eu.join({ listen: { port }, peers: { us: null } })

@@ -8,41 +8,44 @@ import { Database } from '../../../../test/support/stores/database.js'
 it.each<[string, Partial<Limits>]>([
   ['in its journal', {}],
   ['already in its rows', { checkpointBytes: 1 }],
-])('[STORE-10] a region recovers the writes that its database has lost from its peers, %s', async (_where, limits) => {
-  const storage = new Database()
-  await using regions = await openRegions(['eu', 'us', 'ap'], { limits, each: { eu: { ports: { storage } } } })
-  const create = async (n: number) => (await regions.eu.create<{ [name: string]: number }>({ n })).id
-  const [changed, ended, ofPeer, unheard] = [await create(1), await create(2), await create(3), await create(4)]
-  await regions.settled()
-  await regions.reopen('eu')
-  await regions.settled()
+])(
+  '[STORE-10] a region recovers from its peers the writes that its database has lost (they were %s)',
+  async (_where, limits) => {
+    const storage = new Database()
+    await using regions = await openRegions(['eu', 'us', 'ap'], { limits, each: { eu: { ports: { storage } } } })
+    const create = async (n: number) => (await regions.eu.create<{ [name: string]: number }>({ n })).id
+    const [changed, ended, ofPeer, unheard] = [await create(1), await create(2), await create(3), await create(4)]
+    await regions.settled()
+    await regions.reopen('eu')
+    await regions.settled()
 
-  const before = storage.state
-  await regions.eu.update(changed, { lost: 1 })
-  await regions.eu.end(ended)
-  await regions.us.update(ofPeer, { us: 1 })
-  const created = await create(5)
-  await regions.settled()
-  await regions.cutOff('eu')
-  await regions.eu.update(unheard, { lost: 1 })
-  const { replica: feed, head } = regions.eu.status()
+    const before = storage.state
+    await regions.eu.update(changed, { lost: 1 })
+    await regions.eu.end(ended)
+    await regions.us.update(ofPeer, { us: 1 })
+    const created = await create(5)
+    await regions.settled()
+    await regions.cutOff('eu')
+    await regions.eu.update(unheard, { lost: 1 })
+    const { replica: feed, head } = regions.eu.status()
 
-  storage.failOver(before)
-  expect(await codeOf(regions.eu.update(changed, { n: 10 }))).toMatchObject({ code: 'STORE_FENCED' })
-  expect(await codeOf(regions.eu.get(changed))).toMatchObject({ code: 'STORE_FENCED' })
-  await regions.reopen('eu')
-  expect(regions.eu.status().replica).not.toBe(feed)
-  expect(regions.eu.status().vector[feed] ?? 0).toBeLessThan(head)
-  // Written before the region knows what it has lost.
-  await regions.eu.update(changed, { later: 1 })
-  regions.healAll()
-  await regions.settled()
-  for (const replica of regions.all) {
-    expect((await replica.get(changed))?.data).toEqual({ n: 1, lost: 1, later: 1 })
-    expect(await replica.get(ended)).toBeUndefined()
-    expect((await replica.get(ofPeer))?.data).toEqual({ n: 3, us: 1 })
-    expect((await replica.get(created))?.data).toEqual({ n: 5 })
-    // No peer had received this write.
-    expect((await replica.get(unheard))?.data).toEqual({ n: 4 })
-  }
-})
+    storage.failOver(before)
+    expect(await codeOf(regions.eu.update(changed, { n: 10 }))).toMatchObject({ code: 'STORE_FENCED' })
+    expect(await codeOf(regions.eu.get(changed))).toMatchObject({ code: 'STORE_FENCED' })
+    await regions.reopen('eu')
+    expect(regions.eu.status().replica).not.toBe(feed)
+    expect(regions.eu.status().vector[feed] ?? 0).toBeLessThan(head)
+    // Written before the region knows what it has lost.
+    await regions.eu.update(changed, { later: 1 })
+    regions.healAll()
+    await regions.settled()
+    for (const replica of regions.all) {
+      expect((await replica.get(changed))?.data).toEqual({ n: 1, lost: 1, later: 1 })
+      expect(await replica.get(ended)).toBeUndefined()
+      expect((await replica.get(ofPeer))?.data).toEqual({ n: 3, us: 1 })
+      expect((await replica.get(created))?.data).toEqual({ n: 5 })
+      // No peer had received this write.
+      expect((await replica.get(unheard))?.data).toEqual({ n: 4 })
+    }
+  },
+)

@@ -37,7 +37,7 @@ const start = async () => {
 describe('[MOVE-10] a process with movedFrom', () => {
   const OUTDATED = /movedFrom: the region in .* has not moved to this location/
 
-  it('refuses the result of a rehearsal', async () => {
+  it('refuses a location that was filled by a rehearsal of the move', async () => {
     const { open, copy, move, old, id } = await start()
     await old.close()
     copy('old', 'rehearsal')
@@ -93,7 +93,7 @@ describe('[MOVE-10] a process with movedFrom', () => {
   })
 })
 
-it('[MOVE-11] `sojourn move` names the cause if no old location is kept', async () => {
+it('[MOVE-11] `sojourn move release` and `undo` explain why they cannot run if no old location is kept', async () => {
   const { at, move, old } = await start()
   const run = async (line: string, name: string) => {
     const { stdout, stderr } = await commandHere(['move', ...line.split(' '), '--location', at(name)])
@@ -121,21 +121,24 @@ it.each([
   'postgres:/app:hunter2@db.invalid/shop',
   'app:hunter2@db.invalid/shop',
   'host=db.invalid password=hunter2',
-])('[MOVE-8] every option refuses the mistyped address %s without printing its password', async (address) => {
-  const location = join(await temporary(), 'eu')
-  const open = (options: Partial<RegionOptions>) => openRegion({ region: 'eu', location, secret: SECRET, ...options })
-  const attempts = [
-    () => open({ location: address }),
-    () => open({ movedFrom: address }),
-    () => open({ peers: { us: address } }),
-    () => open({ archive: { to: address } }),
-    () => open({ processes: { advertise: address } }),
-    () => connect({ url: address, token: SECRET }),
-  ]
-  for (const attempt of attempts)
-    await expect(attempt(), String(attempt)).rejects.toMatchObject({
-      code: 'INVALID_OPTION',
-      message: expect.not.stringContaining('hunter2'),
-    })
-  expect(readdirSync(join(location, '..'))).toEqual([])
-})
+])(
+  '[MOVE-8] every option that takes an address refuses a mistyped one without printing its password: %s',
+  async (address) => {
+    const location = join(await temporary(), 'eu')
+    const open = (options: Partial<RegionOptions>) => openRegion({ region: 'eu', location, secret: SECRET, ...options })
+    const attempts = [
+      () => open({ location: address }),
+      () => open({ movedFrom: address }),
+      () => open({ peers: { us: address } }),
+      () => open({ archive: { to: address } }),
+      () => open({ processes: { advertise: address } }),
+      () => connect({ url: address, token: SECRET }),
+    ]
+    for (const attempt of attempts)
+      await expect(attempt(), String(attempt)).rejects.toMatchObject({
+        code: 'INVALID_OPTION',
+        message: expect.not.stringContaining('hunter2'),
+      })
+    expect(readdirSync(join(location, '..'))).toEqual([])
+  },
+)

@@ -42,8 +42,8 @@ const expectStaying = async (regions: readonly Region[], counts: readonly number
   expect(regions.map(({ replicas }) => replicas.size)).toEqual(counts)
 }
 
-describe('[GUEST-1] a command', () => {
-  it("runs no shard beside an app, and its calls have the app's settings", async () => {
+describe('[GUEST-1] a CLI command that joins a region', () => {
+  it("runs no shard while an app is running, and uses the app's settings for its calls", async () => {
     const { enter, visit } = await directory()
     const sink = memorySink()
     const app = await enter({ ...APP, events: [sink] })
@@ -54,7 +54,7 @@ describe('[GUEST-1] a command', () => {
     await until(() => sink.events.length >= made.length, 'the events')
   })
 
-  it("runs the shards with the app's last lifetimes while there is no app, and gives them to one that starts", async () => {
+  it("runs the shards with the app's last session lifetimes while no app runs, and hands them to an app that starts", async () => {
     const { enter, visit } = await directory()
     await (await enter(APP)).close()
     const command = await visit()
@@ -67,7 +67,7 @@ describe('[GUEST-1] a command', () => {
   })
 })
 
-describe('[GUEST-1] a process with other settings', () => {
+describe('[GUEST-1] a process whose settings differ from those of its region', () => {
   it('runs no shard, reports which options differ, and takes over when the others have left', async () => {
     const { enter } = await directory()
     const app = await enter(APP)

@@ -37,7 +37,7 @@ it.each([
   ['deleted', rmSync],
   ['replaced by a copy', replaceByCopy],
 ])(
-  '[GUAR-2] no process shows an outdated copy after the stamp file was %s, even one that starts later',
+  '[GUAR-2] no process returns an outdated session after the version stamp file was %s, even a process that starts later',
   async (_, change) => {
     const location = await temporary()
     const [owner, early] = [await enter(location), await enter(location)]
@@ -54,11 +54,14 @@ it.each([
   },
 )
 
-it.skipIf(!disk)('[GUAR-2] copies are granted if the disk has no room for marks', async () => {
-  const location = join(disk!.directory, 'eu')
-  const [owner, reader] = [await enter(location), await enter(location)]
-  disk!.fill(16)
-  await expectFresh(owner, [reader])
-  expect(markFiles(location)).toEqual([])
-  disk!.free()
-})
+it.skipIf(!disk)(
+  '[GUAR-2] processes fall back to granted copies if the disk has no space for version stamps',
+  async () => {
+    const location = join(disk!.directory, 'eu')
+    const [owner, reader] = [await enter(location), await enter(location)]
+    disk!.fill(16)
+    await expectFresh(owner, [reader])
+    expect(markFiles(location)).toEqual([])
+    disk!.free()
+  },
+)

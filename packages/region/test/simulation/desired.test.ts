@@ -41,7 +41,7 @@ describe('[PROC-7] rekey', () => {
   })
 
   it.each([0, 2, 10, 30, 60])(
-    'covers a shard that goes to a process whose call is over, %i ms into the handover',
+    'covers a shard that is handed to a process that has already finished its own rekey (%i ms into the handover)',
     async (ms) => {
       const world = start(`handover ${ms}`)
       const first = await world.open('eu-1', { location: 'dir', shards: 2, encryption: OLD })

@@ -36,7 +36,7 @@ const timed = async <T>(call: Promise<T>): Promise<number> => {
 }
 
 describe('[GUAR-2] granted copies of sessions in other processes of a region', () => {
-  it('answer reads without a call until the session changes, and no longer', async () => {
+  it('answer reads locally until the session changes, and no longer', async () => {
     const { owner, holder, other } = await openThree('copies')
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
@@ -231,7 +231,7 @@ describe('[GUAR-2] [PROC-21] copies that are validated by version stamps', () =>
     ['a new secret', (region, id) => region.rotate(id)],
     ['a cutoff', (region) => region.endSubject('ada')],
     ['an end of all', (region) => region.endAll()],
-  ])('are invalidated by %s, which does not wait for a paused process', async (name, change) => {
+  ])('are invalidated by %s, without waiting for a paused process', async (name, change) => {
     const { holder, other, id } = await withCopy(name)
     holder.process.pause()
     expect(await timed(change(other.region, id))).toBeLessThan(20)
@@ -273,7 +273,7 @@ describe('[GUAR-2] [PROC-21] copies that are validated by version stamps', () =>
     ['by expiry if the file was deleted', [], true, GRANT_MS],
     ['by expiry if the next owner has no version stamps', ['other'], false, GRANT_MS],
     ['by expiry if their process has no version stamps', ['holder'], false, GRANT_MS],
-  ])('are invalidated %s when their owner dies', async (name, earlier, isDeleted, waitMs) => {
+  ])("are invalidated %s when their shard's owner dies", async (name, earlier, isDeleted, waitMs) => {
     const { owner, holder, other, id } = await withCopy(name, earlier)
     holder.process.pause()
     if (isDeleted) world.marks.deleteAll()

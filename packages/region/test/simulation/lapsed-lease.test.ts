@@ -22,7 +22,7 @@ const replicaOf = ({ region }: Running) => region.status().shards[0]!.replica
 const isLive = (process: Running, peer: string) => replicaOf(process)?.links[peer]?.state === 'live'
 
 it.each([[['eu', 'us']], [['eu']], [['us']]])(
-  '[PROC-4] a process whose lease has expired leaves its links to the next owner, if %j dial',
+  '[PROC-4] a process whose lease has expired leaves its links to the next shard owner (dialing regions: %j)',
   async (dials) => {
     const { world, eu, us, setWire } = start(dials)
     const [owner, other, peer] = [await eu('eu-1'), await eu('eu-2'), await us()]

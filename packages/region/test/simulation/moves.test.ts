@@ -33,7 +33,7 @@ const replace = async (world: MovingWorld, old: Running, options: Options): Prom
 const reasonsAt = ({ region }: Running) => region.status().move?.reasons.join() ?? ''
 
 describe('a region that moves while it serves', () => {
-  it.each(NAMES)('[MOVE-1] [MOVE-2] [MOVE-4] completes %s without a failed call', async (move) => {
+  it.each(NAMES)('[MOVE-1] [MOVE-2] [MOVE-4] completes each kind of move without a failed call: %s', async (move) => {
     const { load } = await moveWithFault(move, 'kill', undefined)
     expect(load.failures).toEqual([])
     expect(load.longestMs).toBeLessThan(1_000)
@@ -56,7 +56,7 @@ describe('a region that moves while it serves', () => {
     await load.check(b.region)
   })
 
-  it('[MOVE-1] waits for a process with the old options, and stays if the new options are reverted', async () => {
+  it('[MOVE-1] waits for a process that still has the old options, and does not move if the new options are reverted', async () => {
     const { world, load } = start('back')
     const before = { location: 'dir' }
     const a = await world.open('eu-1', before)
@@ -214,7 +214,7 @@ describe('a move with an unusual history', () => {
     await load.check(next.region)
   })
 
-  it('[MOVE-10] accepts a silent movedFrom only if the location was filled from it', async () => {
+  it('[MOVE-10] accepts an unresponsive movedFrom only if the location was filled from it', async () => {
     const { world, load } = start('silent')
     await world.stop(await world.open('eu-1', { location: 'db-real', shards: 1 }))
     const old = await world.open('eu-2', { location: 'db-rehearsal', shards: 1 })
@@ -230,7 +230,7 @@ describe('a move with an unusual history', () => {
   })
 
   it.each(['set again', 'released'])(
-    '[MOVE-4] names a movedFrom that was removed early, until it is %s',
+    '[MOVE-4] reports that movedFrom was removed while the old location is still kept, until it is %s',
     async (remedy) => {
       const { world, load } = start(remedy)
       const old = await world.open('eu-1', { location: 'dir', erasureInterval: '30s' })
@@ -405,7 +405,7 @@ describe('linked regions', () => {
     expect(totals.filter(({ fullCatchUps }) => fullCatchUps > 0)).toEqual([])
   })
 
-  it('[MOVE-7] wait for a region that is down, and are followed by one that crashes at the switch', async () => {
+  it('[MOVE-7] postpone a split while a region is down, and a region that crashes at the switch completes it later', async () => {
     const { world, load, all, check } = await link('crash')
     load.start(2, 100)
     const ap = { ...all[2]!.options, shards: 4 }

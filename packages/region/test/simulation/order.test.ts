@@ -52,42 +52,45 @@ const open = (seed: string, shards: number, session: object) => {
   return world
 }
 
-describe.each([{}, { maxPerSubject: 9 }, { maxPerSubject: 9, atLimit: 'refuse' }])('with %o', (session) => {
-  it.each(Array.from({ length: runs(5) }, (_, seed) => seed))(
-    '[NET-16] calls that are not awaited take effect in their order, even while shards move (%i)',
-    async (seed) => {
-      const random = new Prng(`order ${seed}`)
-      const { region: single } = await open('single', 1, session).open('single')
-      const world = open(`${seed}`, 4, session)
-      const other = await world.open('other')
-      const { region } = await world.open('caller')
-      for (let round = 0; round < 16; round++) {
-        if (round === 12) void other.region.close()
-        else if (round < 12) await world.after(random.between(0, 100))
-        const steps = burstOf(random, round)
-        let previous: Promise<unknown> = Promise.resolve()
-        const inTurn = steps.map(
-          (step): Step =>
-            (sessions) => {
-              const result = previous.then(() => step(sessions))
-              previous = result.catch(() => {})
-              return result
-            },
-        )
-        const startedAt = world.time.now
-        const [found, expected] = await Promise.all([
-          outcomesOf(region, steps).finally(() =>
-            expect(world.time.now - startedAt, 'a call was not woken').toBeLessThan(2_000),
-          ),
-          outcomesOf(single, inTurn),
-        ])
-        expect(found, steps.join('\n')).toEqual(expected)
-      }
-    },
-  )
-})
+describe.each([{}, { maxPerSubject: 9 }, { maxPerSubject: 9, atLimit: 'refuse' }])(
+  'with the session options %o',
+  (session) => {
+    it.each(Array.from({ length: runs(5) }, (_, seed) => seed))(
+      '[NET-16] calls that are not awaited take effect in call order, even while shards move (seed %i)',
+      async (seed) => {
+        const random = new Prng(`order ${seed}`)
+        const { region: single } = await open('single', 1, session).open('single')
+        const world = open(`${seed}`, 4, session)
+        const other = await world.open('other')
+        const { region } = await world.open('caller')
+        for (let round = 0; round < 16; round++) {
+          if (round === 12) void other.region.close()
+          else if (round < 12) await world.after(random.between(0, 100))
+          const steps = burstOf(random, round)
+          let previous: Promise<unknown> = Promise.resolve()
+          const inTurn = steps.map(
+            (step): Step =>
+              (sessions) => {
+                const result = previous.then(() => step(sessions))
+                previous = result.catch(() => {})
+                return result
+              },
+          )
+          const startedAt = world.time.now
+          const [found, expected] = await Promise.all([
+            outcomesOf(region, steps).finally(() =>
+              expect(world.time.now - startedAt, 'a call was not woken').toBeLessThan(2_000),
+            ),
+            outcomesOf(single, inTurn),
+          ])
+          expect(found, steps.join('\n')).toEqual(expected)
+        }
+      },
+    )
+  },
+)
 
-it('[SUBJ-2] with atLimit refuse, only the first of two concurrent logins succeeds', async () => {
+it("[SUBJ-2] with atLimit: 'refuse', only the first of two concurrent logins succeeds", async () => {
   const { region } = await open('refuse', 4, { maxPerSubject: 1, atLimit: 'refuse' }).open('only')
   const logins = await Promise.allSettled([0, 1].map(() => region.create({}, { subject: 'ada' })))
   expect(logins).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'SUBJECT_LIMIT' } }])

@@ -22,7 +22,7 @@ describe('[GUAR-1] a write that a full disk refuses', () => {
   it.each<[string, (region: Region, id: string) => Promise<unknown>, unknown]>([
     ['get', async (region, id) => (await region.get(id))?.data, { n: 1 }],
     ['list', listed, [{ n: 1 }]],
-  ])('is not shown by %s', async (_, read, before) => {
+  ])('is never visible to a concurrent %s', async (_, read, before) => {
     const { world, owner, id } = await start()
     world.disks[0]!.full.add('journal')
     const [write, seen] = await Promise.allSettled([owner.region.increment(id, '/n'), read(owner.region, id)])
@@ -40,7 +40,7 @@ describe('[GUAR-1] a write that a full disk refuses', () => {
   })
 })
 
-it('[PROC-1] a state that a read has shown survives a kill in the same instant', async () => {
+it('[PROC-1] a session state that a read has returned survives an immediate kill of its process', async () => {
   const { owner, other, id } = await start()
   void owner.region.increment(id, '/n')
   const seen = await owner.region.get(id)

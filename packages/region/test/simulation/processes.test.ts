@@ -5,14 +5,14 @@ import { expectClean, worldSeeds } from '../../../../test/support/simulation/cle
 
 describe('simulated worlds whose regions have several processes', () => {
   it.each(worldSeeds(25))(
-    '[SIM-9] [PROC-1] [PROC-4] [KEEP-1] break no rule, from seed $first on',
+    '[SIM-9] [PROC-1] [PROC-4] [KEEP-1] break no rule of the specification, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(PLANS.processes(seed)))
     },
   )
 
   it.each(worldSeeds(10))(
-    '[PROC-3] [BACKUP-3] either refuse a real directory or find all its sessions, from seed $first on',
+    '[PROC-3] [BACKUP-3] either refuse to open a real directory or find all its sessions, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) {
         const { violations, transcript } = await runDirectories(seed)

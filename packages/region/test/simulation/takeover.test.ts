@@ -37,17 +37,17 @@ const lostAtKill = async <T>(calls: (region: Region, id: string) => Promise<T>, 
   return { answer, id, region: caller.region }
 }
 
-describe('[PROC-6] a write whose answer is lost when its owner dies', () => {
+describe("[PROC-6] a write whose answer is lost when its shard's owner dies", () => {
   it.each<[string, (region: Region, id: string) => Promise<Session<Counted>>]>([
     ['increment', (region, id) => region.increment(id, '/n')],
     ['update', (region, id) => region.update<Counted>(id, (draft) => void draft.n++)],
     ['replace', (region, id) => region.replace(id, { n: 6 }, { base: { n: 5 }, counters: ['/n'] })],
-  ])('is applied once: %s', async (_, write) => {
+  ])('is retried at the next owner and applied exactly once: %s', async (_, write) => {
     const { answer, id, region } = await lostAtKill(write)
     expect([answer.data, (await region.get(id))?.data]).toEqual([{ n: 6 }, { n: 6 }])
   })
 
-  it("does not show an update's function its own change when a third process takes over", async () => {
+  it('does not rerun an update function on its own result when a third process takes over', async () => {
     world = new VirtualProcesses('own change')
     world.failing.add('caller')
     const [owner, { region }] = [await world.open('owner'), await world.open('caller'), await world.open('third')]
@@ -86,7 +86,7 @@ describe('[PROC-6] a write whose answer is lost when its owner dies', () => {
   })
 
   it.each(Array.from({ length: runs(10) }, (_, seed) => seed))(
-    'is applied once, whenever the owners die (%i)',
+    'is applied exactly once, at whatever moment the owners die (seed %i)',
     async (seed) => {
       const random = new Prng(`takeover ${seed}`)
       // Checkpoints drop the journal between the writes.
@@ -155,7 +155,7 @@ describe('while the owner of some shards is paused', () => {
   })
 
   it.each(['resumes', 'dies'])(
-    '[SUBJ-2] the login limit is enforced again when that owner, or the one with the logins, %s',
+    '[SUBJ-2] the login limit is enforced again once that owner resumes or the owner of the logins dies (one %s)',
     async (how) => {
       const { a, b } = await openTwo({ maxPerSubject: 2 })
       b.process.pause()
@@ -169,7 +169,7 @@ describe('while the owner of some shards is paused', () => {
   )
 })
 
-it('[PROC-2] a list fails when it is read after the region has closed', async () => {
+it('[PROC-2] reading a session list fails after the region has closed', async () => {
   const { a } = await openTwo({ maxPerSubject: 2 })
   const faults: unknown[] = []
   a.region.on('fault', (fault) => faults.push(fault))
@@ -179,7 +179,7 @@ it('[PROC-2] a list fails when it is read after the region has closed', async ()
   expect(faults).toEqual([])
 })
 
-it('[PROC-2] a process that cannot open shards leaves them to the others, which back off from handing it any', async () => {
+it('[PROC-2] a process that cannot open shards leaves them to the other processes, which back off from handing it any', async () => {
   world = new VirtualProcesses('failing', { shards: 4 })
   const { region } = await world.open('a')
   const ids = await Promise.all([0, 1, 2, 3].map(async () => (await region.create<Counted>({ n: 0 })).id))

@@ -17,9 +17,12 @@ describe('[PROC-20] the address of a process', () => {
     ['127.0.0.1', ['169.254.172.2', '10.0.2.7'], '10.0.2.7'],
     [undefined, ['169.254.172.2', '10.0.2.7'], '10.0.2.7'],
     ['::1', [], '127.0.0.1'],
-  ])('that reaches its database from %s, among %j, is %s', (source, all, chosen) => {
-    expect(ownAddress(source, interfaces(...all))).toBe(chosen)
-  })
+  ])(
+    'is its source address toward the database, or else a routable interface: %s among %j gives %s',
+    (source, all, chosen) => {
+      expect(ownAddress(source, interfaces(...all))).toBe(chosen)
+    },
+  )
 
   it('comes from the route to the first server that is not a Unix socket', async () => {
     const source = (location: string) => postgresEngine().sourceAddress!(location, systemClock)
@@ -33,9 +36,11 @@ describe('[PROC-20] the address of a process', () => {
     ['10.0.2.7:42', 'ws://10.0.2.7:42'],
     ['[fdaa::3]:42', 'ws://[fdaa::3]:42'],
     ['fdaa::3', 'ws://[fdaa::3]:41'],
-  ])('is advertised as %s', (advertise, url) => expect(advertisedUrl('ws://[::]:41', advertise)).toBe(url))
+  ])('can be overridden by processes.advertise, which defaults to the listening port: %s', (advertise, url) =>
+    expect(advertisedUrl('ws://[::]:41', advertise)).toBe(url),
+  )
 
-  it.each(['', 'ws://a:1', 'a:0', 'a:65536', 'a b'])('is refused if processes.advertise is %j', (text) =>
+  it.each(['', 'ws://a:1', 'a:0', 'a:65536', 'a b'])('is refused if processes.advertise is invalid: %j', (text) =>
     expect(isAdvertised(text)).toBe(false),
   )
 })

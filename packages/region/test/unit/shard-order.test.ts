@@ -8,7 +8,7 @@ const [OLD, NEW] = [{}, {}]
 const touch = (id: unknown): CallPosition => ({ call: new Call('touch', [id]) })
 const get = (id: string) => new Call('get', [id])
 
-it('[NET-16] an unconfirmed owner gets one call for each session at a time, and a confirmed one gets all calls', () => {
+it('[NET-16] an unconfirmed shard owner is sent one call per session at a time, and a confirmed one is sent all calls', () => {
   const order = new ShardOrder()
   const [first, second, third, other] = [touch('a'), touch('a'), touch('a'), touch('b')]
   expect([first, second, third, other].map((call) => order.admit(call, NEW))).toEqual([true, false, false, true])
@@ -17,7 +17,7 @@ it('[NET-16] an unconfirmed owner gets one call for each session at a time, and 
   expect([third, second, third].map((call) => order.admit(call, NEW))).toEqual([false, true, true])
 })
 
-it('[NET-16] calls that the previous owner may refuse are retried before later ones', () => {
+it("[NET-16] calls that a shard's previous owner may refuse are retried before later calls are sent", () => {
   const order = new ShardOrder()
   const [first, invalid, second, late] = [touch('a'), touch(undefined), touch('a'), touch('a')]
   order.confirm(OLD)

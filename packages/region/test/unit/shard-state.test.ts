@@ -28,7 +28,7 @@ const transcript = (events: string): string => {
   return lines.join(', ')
 }
 
-describe('[PROC-4] a shard', () => {
+describe('[PROC-4] the state machine of a shard', () => {
   it.each([
     [
       'is taken and given away',
@@ -53,10 +53,12 @@ describe('[PROC-4] a shard', () => {
       'opening, open, paused, leaving lost, leaving lost',
     ],
     ['can be lost while it leaves', 'take, opened, give, other', 'opening, open, leaving, leaving lost'],
-  ])('%s', (_, events, states) => expect(transcript(events)).toBe(states))
+  ])('passes through the expected states for each sequence of events: the shard %s', (_, events, states) =>
+    expect(transcript(events)).toBe(states),
+  )
 })
 
-describe('[PROC-2] a process', () => {
+describe('[PROC-2] a process that balances shards', () => {
   const [a, b] = ['a', 'b'].map((id): Member => ({ id, address: id }))
   const STATES: Record<string, ShardState<string>> = {
     '.': { name: 'free', since: 0, failure: undefined },
@@ -77,7 +79,7 @@ describe('[PROC-2] a process', () => {
     ['keeps its shards during a switch', 'pppp', {}, [], []],
     ['keeps its shards while they come back', 'aaaa', { wants: 'keep' }, [], []],
     ['gives four shards away at a time when it closes', '.apaaaab', { wants: 'none' }, [], [1, 2, 3, 4]],
-  ])('%s', (_, shards, outlook, take, give) => {
+  ])('decides from the roster which shards to take and to give away: it %s', (_, shards, outlook, take, give) => {
     const owners = [...shards].map((shard) => ({ a, p: a, b })[shard])
     const runners = { members: [a!, b!], owners }
     const states = [...shards].map((shard) => STATES[shard]!)

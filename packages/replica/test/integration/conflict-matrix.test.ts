@@ -163,16 +163,18 @@ const expectEverywhere = async (
 }
 
 describe('concurrent operations of two regions', () => {
-  it('[MATRIX-1] every unordered pair of the fourteen operations has an outcome', () => {
+  it('[MATRIX-1] have a documented outcome for every pair of the fourteen operations', () => {
     expect(PAIRS.length).toBe(105)
     expect(Object.keys(MATRIX)).toEqual(PAIRS.map(([x, y]) => `${x} × ${y}`))
   })
 
-  for (const [x, y] of PAIRS) it(`[MATRIX-1] eu ${DOES[x]} × us ${DOES[y]}: ${outcomeOf(x, y).cell}`, () => run(x, y))
+  for (const [x, y] of PAIRS)
+    it(`[MATRIX-1] give the documented outcome for eu ${DOES[x]} × us ${DOES[y]}: ${outcomeOf(x, y).cell}`, () =>
+      run(x, y))
 })
 
 describe('id rotations and logins across regions', () => {
-  it('[MATRIX-1] the old id opens the session in every region during its grace, and its writes are kept', async () => {
+  it('[MATRIX-1] the old id opens the session in every region during its grace period, and writes under it are kept', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us', 'ap'], { maxClockSkew: '1d', ports: { clock } })
     const { eu, us, all } = regions

@@ -104,7 +104,7 @@ describe('a session that has not replicated yet', () => {
 })
 
 describe('a majority read', () => {
-  it('[QUO-3] never shows a session whose subject a majority has ended, even if only the reading region has that session', async () => {
+  it('[QUO-3] never returns a session whose subject a majority has ended, even if only the reading region has that session', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(THREE, { subjectKey, consistency: { timeout: '5s' }, ports: { clock } })
     const { eu, us, ap } = regions
@@ -141,7 +141,7 @@ describe('a subject near its session limit', () => {
   })
 })
 
-it('[CUT-1] a cutoff causes no extra reads when a later session of its subject is used', async () => {
+it("[CUT-1] a subject's cutoff causes no extra storage reads when a later session of that subject is used", async () => {
   const location = await temporary()
   const before = await open({ location, subjectKey })
   await before.endSubject('ada')

@@ -51,7 +51,7 @@ describe('endAll', () => {
     expect(await eu.endAll()).toBe(0)
   })
 
-  it('[ALL-1] through SojournStore keeps waiting while the session count falls, and times out when it does not', async () => {
+  it('[ALL-1] through SojournStore keeps waiting while the session count falls, and times out when it stops falling', async () => {
     const { replica } = await opened.serve()
     const ids = await Promise.all(Array.from({ length: 100 }, async () => (await replica.create({})).id))
     const clock = manualClock()

@@ -75,7 +75,7 @@ describe('a chain of regions a–b–c without a link a–c', () => {
     }
   })
 
-  test('[CONV-3] loses nothing if the middle restarts while both ends write', async () => {
+  test('[CONV-3] loses no write if the middle region restarts while both ends write', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { ...CHAIN, disk: true })
     const loads = [regions.a, regions.c].map((replica) => load(replica, 8))
     for (let round = 0; round < 3; round++) {
@@ -217,7 +217,7 @@ describe('rings and meshes of regions', () => {
     for (const peer of [b, c]) peer.socket.terminate()
   })
 
-  test('[QUO-5] a scan of a feed is acknowledged only when it is complete', async () => {
+  test('[QUO-5] a peer acknowledges the scan of a feed only when the scan is complete', async () => {
     await using regions = await openRegions(['a'], { each: { a: { peers: { b: null } } } })
     let b = await linkAs(regions.a, 'b')
     const segment = { type: 'segment', epoch: 0, from: 0, through: 9, needs: [], holds: [], items: [] } as const

@@ -44,7 +44,7 @@ afterEach(() => expect(warnings.splice(0)).toEqual([]))
 
 describe('a region refuses an unauthenticated caller that sends', () => {
   const say = (what: string, codes: string | readonly string[], frames: () => (Uint8Array | string)[]) =>
-    test(`[HOST-1] ${what}`, async () => {
+    test(`[HOST-1] malformed or unexpected frames: ${what}`, async () => {
       const remote = await connect(a)
       await expectRefusal(remote, codes, () => {
         for (const frame of frames()) remote.sendBytes(frame)
@@ -268,7 +268,7 @@ describe('a region disconnects a slow caller', () => {
     await until(() => sockets.every(({ destroyed }) => destroyed), 'the connections to be closed')
   })
 
-  test('[HOST-5] beyond limits.maxHandshakes', async () => {
+  test('[HOST-5] when pending handshakes exceed limits.maxHandshakes', async () => {
     const remotes = await Promise.all(Array.from({ length: 12 }, () => connect(a)))
     const turnedAway = () => remotes.filter(({ ended }) => ended?.reason.startsWith('OVERLOADED'))
     await until(() => turnedAway().length >= 8, 'those beyond the limit to be turned away')
@@ -325,7 +325,7 @@ describe('a region that dials refuses a hostile listener', () => {
     ],
     ["a dialer's proof", 'LINK_SECRET', proving('b', 'dialer')],
   ]
-  test.each(answers)('[HOST-1] %s', async (_what, code, answer) => {
+  test.each(answers)('[HOST-1] whatever invalid answer it gives: %s', async (_what, code, answer) => {
     const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
     await until(() => server.address(), 'the hostile listener')
     let dialed = 0

@@ -44,14 +44,16 @@ import { until } from '../../../../test/support/until.js'
 beforeEach(() => openBoth())
 afterEach(closeBoth)
 
-describe('a region is not harmed by an authenticated peer that sends', () => {
+describe('a region keeps its data intact and keeps serving when an authenticated peer sends', () => {
   linkPeerForEach()
 
   test.each(
     MESSAGES.filter(({ type }) => ['greet', 'prove', 'accept', 'hello'].includes(type)).map(
       (message) => [message.type, message] as const,
     ),
-  )('[HOST-7] a second %s', (_type, message) => refused('FRAME_UNEXPECTED', () => peer.send(message)))
+  )('[HOST-7] a second handshake frame of type %s', (_type, message) =>
+    refused('FRAME_UNEXPECTED', () => peer.send(message)),
+  )
 
   test.each(MESSAGES.map((message) => [message.type, message] as const))(
     '[HOST-7] every truncation of a %s frame',
@@ -74,7 +76,8 @@ describe('a region is not harmed by an authenticated peer that sends', () => {
     refused('FRAME_TOO_LARGE', () => peer.sendBytes(randomBytes(MAX_FRAME_BYTES + 1))))
   test('[HOST-7] a list that announces more than the frame holds', () =>
     refused('FRAME_INVALID', () => peer.sendBytes(Buffer.from('0bffffffffffff0f', 'hex'))))
-  test('[HOST-7] a clock that jumps', () => refused('LINK_SKEW', () => peer.beat({ clock: Date.now() + 3_600_000 })))
+  test('[HOST-7] a heartbeat whose clock has jumped an hour ahead', () =>
+    refused('LINK_SKEW', () => peer.beat({ clock: Date.now() + 3_600_000 })))
   test('[HOST-7] a segment that ends before it begins', () =>
     refused('FRAME_INVALID', () => segment([], { from: 9, through: 3 })))
 
@@ -90,7 +93,7 @@ describe('a region is not harmed by an authenticated peer that sends', () => {
       items(record(), changesOf(change({}, (bytes) => bytes.with(20, bytes[20]! ^ 1)))),
     ))
   test.each(['/__xroto__', '/cart/__xroto__', '/a/b/__xroto__'])(
-    '[HOST-7] a record with the key __proto__ in place of __xroto__ in %s',
+    '[HOST-7] a record that contains the key __proto__ (substituted for __xroto__ in %s)',
     (path) =>
       refused('RECORD_INVALID', () => {
         const encoded = Buffer.from(encodeRecord(liveRecord({ document: documentAt(path) })))
@@ -171,7 +174,7 @@ describe('a region is not harmed by an authenticated peer that sends', () => {
       items(changesOf({ bytes: withChecksum(Buffer.concat([Buffer.of(2, 100), randomBytes(100)])), context: [] })),
     ))
 
-  test('[HOST-10] a lease from the far future or an oversized record: only those are skipped, and the link stays up', async () => {
+  test('[HOST-10] an idle deadline from the far future or an oversized record: only those are skipped, and the link stays up', async () => {
     const large = mutate(EMPTY_FOLD, ACTOR, [{ kind: 'set', path: '/by', value: 'x'.repeat(129 * 1024) }])!.fold
     const lease = openLease(60_000, Date.now() + 30 * 86_400_000, ACTOR)
     const before = await a.get(ID)
@@ -210,12 +213,12 @@ describe('a region is not harmed by an authenticated peer that sends', () => {
   }
   const MAX = Number.MAX_SAFE_INTEGER
 
-  test('[HOST-10] a lease with the highest possible stamp', () => {
+  test('[HOST-10] an idle deadline with the highest possible stamp', () => {
     const stamp = { time: Date.now() + 3_600_000, count: MAX, actor: ACTOR }
     const lease = { stamp, idleTimeoutMs: 60_000, deadline: Date.now() + 60_000, horizon: Date.now() + 60_000 }
     return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), lease }, ID)
   })
-  test('[HOST-10] a lease whose idle timeout overflows the deadline', () => {
+  test('[HOST-10] an idle timeout that overflows its deadline', () => {
     const stamp = { time: Date.now(), count: 1, actor: ACTOR }
     const lease = { stamp, idleTimeoutMs: MAX, deadline: Date.now() + 60_000, horizon: Date.now() + 60_000 }
     return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), lease }, ID)
@@ -225,12 +228,12 @@ describe('a region is not harmed by an authenticated peer that sends', () => {
     [1, MAX],
     [MAX, MAX],
     [2 ** 32, 2 ** 32],
-  ])('[HOST-10] a record whose writer is at change %d, operation %d', (seq, maxOp) => {
+  ])('[HOST-10] a record with extreme sequence numbers (change %d, operation %d)', (seq, maxOp) => {
     const id = 'what the hostile peer makes'
     const { document } = liveRecord()
     return refusedOrHarmless(record({ document: { ...document, seen: new Map([[ACTOR, { seq, maxOp }]]) } }), id)
   })
-  test('[HOST-10] a session that outlives every limit', async () => {
+  test('[HOST-10] a session whose deadlines exceed every limit', async () => {
     const limit = { createdAt: Date.now(), deadline: MAX, horizon: MAX }
     const lease = {
       stamp: { time: Date.now(), count: 0, actor: ACTOR },

@@ -31,12 +31,12 @@ import { until } from '../../../../test/support/until.js'
 beforeEach(() => openBoth())
 afterEach(closeBoth)
 
-describe('a region is not harmed by an authenticated peer', () => {
+describe('a region stays correct and keeps serving despite an authenticated peer', () => {
   linkPeerForEach()
 
   describe('that acknowledges writes that it does not have', () => {
     const lie = (how: string, act: (through: number) => Promise<Remote>) =>
-      test(`[HOST-11] ${how}`, async () => {
+      test(`[HOST-11] by closing its link and counting it in no quorum: ${how}`, async () => {
         const { ended } = await act(a.status().head + 1_000)
         expect(ended!.reason).toMatch(/^FRAME_INVALID/)
         // Without c and the liar, no region can acknowledge.
@@ -204,7 +204,7 @@ describe('a region is not harmed by an authenticated peer', () => {
     })
   })
 
-  test('[HOST-13] that answers questions that were never asked', async () => {
+  test('[HOST-13] that answers quorum reads that were never sent', async () => {
     const before = await snapshot()
     for (let request = 0; request < 100; request++)
       peer.send({ type: 'tell', request, what: 'record', record: encodeRecord(liveRecord()) })
@@ -214,7 +214,7 @@ describe('a region is not harmed by an authenticated peer', () => {
     await expectService()
   })
 
-  test('[HOST-13] that sends a malformed answer', async () => {
+  test('[HOST-13] that sends a malformed answer to a quorum read', async () => {
     const before = await snapshot()
     const started = performance.now()
     const read = a.get(ID, { read: 'all', timeout: '60s' })

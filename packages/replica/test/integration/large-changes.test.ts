@@ -42,7 +42,7 @@ describe('[DATA-3] a change that is too large for one replication item', () => {
     ],
   ]
   it.each(CASES)(
-    '%s: it and later writes replicate, and it survives a crash',
+    'replicates, blocks no later write, and survives a crash: %s',
     async (_, limits, data, next, counted) => {
       await using regions = await openRegions(['eu', 'us'], { disk: true, limits })
       const { eu, us } = regions

@@ -105,7 +105,7 @@ describe('[LINK-1] a peer that cannot be reached', () => {
       'LINK_UNREACHABLE',
       async () => `ws://127.0.0.1:${await listening(createTcpServer(() => {}))}`,
     ],
-  ])('%s is reported with reason %s and code %s', async (_, reason, code, serve) => {
+  ])('is reported with the reason and code of the failure: %s gives %s and %s', async (_, reason, code, serve) => {
     const url = await serve()
     const [eu, changes] = await dialing(url)
     await until(() => changes.length >= 2, 'two tries to be reported')

@@ -75,15 +75,18 @@ it.each([
   [['seen', 'a/b'], '/seen/*'],
   [['x'.repeat(25)], '/*'],
   [['a', 'b', 'c', 'd', 'e'], '/a/b/c/d'],
-])('[CONFLICT-2] a conflict at %j is reported with the pointer %s', async (keys, pointer) => {
-  const replica = await open()
-  const emitted = recordConflicts(replica)
-  await overlap(replica, ...keys)
-  expect((await until(() => emitted[0], 'the event')).pointer).toBe(pointer)
-  expect(replica.status().conflicts).toEqual({ [pointer]: 1 })
-})
+])(
+  "[CONFLICT-2] a conflict's pointer hides keys that may be personal data, and has a limited depth: %j gives %s",
+  async (keys, pointer) => {
+    const replica = await open()
+    const emitted = recordConflicts(replica)
+    await overlap(replica, ...keys)
+    expect((await until(() => emitted[0], 'the event')).pointer).toBe(pointer)
+    expect(replica.status().conflicts).toEqual({ [pointer]: 1 })
+  },
+)
 
-it('[CONFLICT-2] the status keeps the most frequent pointers, and a process warns once each for at most 20 pointers', async () => {
+it('[CONFLICT-2] the status keeps the most frequent conflict pointers, and a process warns once each for at most 20 of them', async () => {
   // Other tests of this process have used up its warnings.
   vi.resetModules()
   const { openReplica } = await import('@sojourn/replica')
@@ -100,7 +103,7 @@ it('[CONFLICT-2] the status keeps the most frequent pointers, and a process warn
   expect(texts.join()).not.toContain(' value')
 })
 
-it('[CONFLICT-2] the warning does not recommend `merge` for a field that the region or the call declares', async () => {
+it('[CONFLICT-2] the conflict warning does not recommend `merge` for a field that is already declared in it', async () => {
   vi.resetModules()
   const { openReplica } = await import('@sojourn/replica')
   const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})

@@ -7,7 +7,7 @@ type UserData = { user: { name: string; seen?: string } }
 
 /** A shard may move to another process between the read and the write of a request. */
 describe('the identity of a nested object', () => {
-  it('[DOC-7] is sent along with a call to another process if this process read the object', async () => {
+  it('[DOC-7] accompanies a call to another process as a token, if this process read the object', async () => {
     await using replica = await openReplica({ region: 'eu', location: ':memory:' })
     const { data } = await replica.create<UserData>({ user: { name: 'ada' } })
     const [token] = tokensOf(data)
@@ -15,7 +15,7 @@ describe('the identity of a nested object', () => {
     expect(tokensIn(data, data)).toEqual([['/user', token]])
   })
 
-  it('[DOC-7] is recognized in a write if another process read the object', async () => {
+  it("[DOC-7] is restored from its token, so that another process's edit of a replaced object is dropped", async () => {
     await using replica = await openReplica({ region: 'eu', location: ':memory:' })
     const { id, data } = await replica.create<UserData>({ user: { name: 'ada' } })
     const base = structuredClone(data) as UserData

@@ -25,12 +25,15 @@ it.each([
   [[memorySink({ name: undefined as never })], /events.0.name/],
   [[memorySink({ types: ['endet' as never] })], /did you mean "ended"/],
   [{ retainFor: '7d' }, /erasureInterval/],
-])('[EVENT-8] an invalid `events` option is rejected with its cause (case %#)', async (events, message) => {
-  for (const open of [openReplica, openRegion])
-    await expect(open({ region: 'eu', location: ':memory:', events: events as never })).rejects.toThrow(message)
-})
+])(
+  '[EVENT-8] an invalid `events` option is rejected with a message that names the cause (case %#)',
+  async (events, message) => {
+    for (const open of [openReplica, openRegion])
+      await expect(open({ region: 'eu', location: ':memory:', events: events as never })).rejects.toThrow(message)
+  },
+)
 
-it('[EVENT-9] the start of a replay can be given as a position, a time or a duration', () => {
+it('[EVENT-9] the start of an event replay can be given as a position, a time or a duration', () => {
   const now = Date.UTC(2026, 11, 24, 18)
   const forms = ['1h', '-1h', '1h ago', '2026-12-24T17:00:00.000Z', '2026-12-24 17:00', '2026-12-24T18:00+01:00']
   for (const text of [...forms, '2026-12-24T18:00 01:00', '1798131600', '1798131600000', 'us:1798131600000:0.7.1'])
@@ -59,7 +62,7 @@ it('[EVENT-2] an `ended` event without session details has a different id than o
   ])
 })
 
-it('[EVENT-1] the next owner of a shard delivers its backlog, using one connection for all shards', async () => {
+it('[EVENT-1] the next owner of a shard delivers its pending events, using one sink connection for all shards', async () => {
   const options = { region: 'eu', location: await openDirectory(), shards: 4 }
   const [dead, next] = [memorySink(), memorySink()]
   dead.state = 'down'
@@ -76,33 +79,39 @@ it('[EVENT-1] the next owner of a shard delivers its backlog, using one connecti
 it.each([
   ['until the session is archived', '1000d', 0],
   ['no longer than maxPurgeDelay', '3m', 1],
-] as const)('[EVENT-10] a purge waits for the archive %s', async (_, maxPurgeDelay, purgedUnarchived) => {
-  const obstacle = join(await openDirectory(), 'archive')
-  await writeFile(obstacle, 'a file in place of the directory')
-  const options = {
-    purgeGrace: 1_000,
-    events: { timeout: '20d' as const },
-    archive: { to: `file:${obstacle}`, maxPurgeDelay },
-  }
-  const world = new RegionWorld(calmPlan(['eu'], options))
-  onTestFinished(() => world.kill())
-  world.start()
-  await world.time.advance(1_000)
-  const eu = world.open[0]!.replica!
-  const passing = (condition: () => unknown, what: string) =>
-    until(() => world.time.advance(5_000).then(condition), what)
-  await world.during(eu.create({}, { idleTimeout: '9s' }))
-  await world.time.advance(130_000)
-  expect(eu.status()).toMatchObject({ expired: 1, events: { archive: { purgeDelayMs: expect.closeTo(120_000, -3) } } })
-  if (purgedUnarchived === 0) await rm(obstacle)
-  await passing(() => eu.status().expired === 0, 'the purge')
-  expect(eu.status().events).toMatchObject({
-    archive: { purgedUnarchived },
-    sinks: { archive: { delivered: 1 - purgedUnarchived } },
-  })
-  // The event is still in the journal.
-  if (purgedUnarchived === 1) await rm(obstacle)
-  await passing(() => eu.status().events!.archive!.purgeDelayMs === 0, 'the archive')
-  expect(eu.status().events!.sinks.archive!.delivered).toBe(1)
-  await world.close()
-})
+] as const)(
+  '[EVENT-10] the purge of an ended session waits for the archive %s',
+  async (_, maxPurgeDelay, purgedUnarchived) => {
+    const obstacle = join(await openDirectory(), 'archive')
+    await writeFile(obstacle, 'a file in place of the directory')
+    const options = {
+      purgeGrace: 1_000,
+      events: { timeout: '20d' as const },
+      archive: { to: `file:${obstacle}`, maxPurgeDelay },
+    }
+    const world = new RegionWorld(calmPlan(['eu'], options))
+    onTestFinished(() => world.kill())
+    world.start()
+    await world.time.advance(1_000)
+    const eu = world.open[0]!.replica!
+    const passing = (condition: () => unknown, what: string) =>
+      until(() => world.time.advance(5_000).then(condition), what)
+    await world.during(eu.create({}, { idleTimeout: '9s' }))
+    await world.time.advance(130_000)
+    expect(eu.status()).toMatchObject({
+      expired: 1,
+      events: { archive: { purgeDelayMs: expect.closeTo(120_000, -3) } },
+    })
+    if (purgedUnarchived === 0) await rm(obstacle)
+    await passing(() => eu.status().expired === 0, 'the purge')
+    expect(eu.status().events).toMatchObject({
+      archive: { purgedUnarchived },
+      sinks: { archive: { delivered: 1 - purgedUnarchived } },
+    })
+    // The event is still in the journal.
+    if (purgedUnarchived === 1) await rm(obstacle)
+    await passing(() => eu.status().events!.archive!.purgeDelayMs === 0, 'the archive')
+    expect(eu.status().events!.sinks.archive!.delivered).toBe(1)
+    await world.close()
+  },
+)

@@ -33,10 +33,13 @@ it.each([
   ],
   ['a clock without timers', { clock: { now: () => 0, monotonic: () => 0 } }, 'ports.clock', 'after, soon, endOfTurn'],
   ['a transport without listen()', { transport: { dial() {} } }, 'ports.transport', 'has no function listen'],
-] as const)('%s is rejected with a message that names the missing function', async (_what, ports, option, says) => {
-  const opening = openReplica({ region: 'eu', location: ':memory:', ports: ports as never })
-  await refuses(opening, 'INVALID_OPTION', { option, message: expect.stringContaining(says) })
-})
+] as const)(
+  'an invalid port is rejected with a message that names the missing function: %s',
+  async (_what, ports, option, says) => {
+    const opening = openReplica({ region: 'eu', location: ':memory:', ports: ports as never })
+    await refuses(opening, 'INVALID_OPTION', { option, message: expect.stringContaining(says) })
+  },
+)
 
 it('a replica closes the storage of an invalid engine, so that a valid engine can open it', async () => {
   let closed = 0

@@ -43,7 +43,7 @@ const storeWithSession = async () => {
 }
 
 describe('a session that is changed after each restart of its region', () => {
-  test('does not grow', async () => {
+  test('does not grow by a new actor at each restart', async () => {
     const { location, id } = await storeWithSession()
     await growth(location, id)
     let grown = 0
@@ -65,7 +65,7 @@ describe('a session that is changed after each restart of its region', () => {
   const NOTED_MS = 5_000
 
   test.each([[['eu', 'us'] as const], [['eu', 'us', 'ap'] as const]])(
-    'does not grow when the regions %j restart in turn',
+    'does not grow when linked regions restart one after another: %j',
     async (names) => {
       const clock = steppedClock()
       await using regions = await openRegions<'eu' | 'us' | 'ap'>(names, {

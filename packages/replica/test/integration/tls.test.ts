@@ -59,7 +59,7 @@ describe('[TLS-1] links of embedded replicas', () => {
   it.each([
     ['hide session data from an eavesdropper with mutual TLS', true],
     ['expose session data to an eavesdropper without TLS', false],
-  ])('%s', async (_, secure) => {
+  ])('depend on TLS for privacy: they %s', async (_, secure) => {
     const each = secure ? { eu: { tls: mutual('eu') }, us: { tls: mutual('us') } } : {}
     await using regions = await openRegions(['eu', 'us'], { secure, each })
     const recordings = [regions.proxy('eu', 'us').record(), regions.proxy('us', 'eu').record()]

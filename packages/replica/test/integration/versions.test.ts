@@ -37,12 +37,15 @@ describe('links', () => {
     ['a later version', { max: 9 }, LINK_DIALECT.newest, ['digest', 'options', 'events', 'format', 'split']],
     ['an unknown capability', { capabilities: ['digest', 'flight'] }, LINK_DIALECT.newest, ['digest']],
     ['an older version', OLDER, 1, []],
-  ] as const)('[WIRE-4] negotiate with a peer that offers %s', async (_what, protocolOffer, version, capabilities) => {
-    const peer = await linkAs(a, 'b', {}, protocolOffer)
-    await until(() => a.status().links.b?.state === 'live', 'the link')
-    expect(a.status().links.b).toMatchObject({ version, capabilities })
-    peer.socket.terminate()
-  })
+  ] as const)(
+    '[WIRE-4] agree on the common version and capabilities with a peer that offers %s',
+    async (_what, protocolOffer, version, capabilities) => {
+      const peer = await linkAs(a, 'b', {}, protocolOffer)
+      await until(() => a.status().links.b?.state === 'live', 'the link')
+      expect(a.status().links.b).toMatchObject({ version, capabilities })
+      peer.socket.terminate()
+    },
+  )
 
   it('[WIRE-4] send digests only to peers that support them', async () => {
     for (const [protocolOffer, isSent] of [

@@ -79,7 +79,7 @@ const CALLS: [string, (replica: Replica, session: Named) => Promise<unknown>, un
 
 describe('[CATCH-4] a region that has just started', () => {
   it.each(CALLS)(
-    '%s sees the logins and logouts that happened while the region was down',
+    'sees the logins and logouts that happened while it was down, in the call %s',
     async (_, call, live, ended) => {
       const { world, eu, ada, start, crowd } = await afterStop()
       await crowd()
@@ -91,7 +91,7 @@ describe('[CATCH-4] a region that has just started', () => {
     },
   )
 
-  it('sees an endSubject, a rotation and a taken id that it missed', async () => {
+  it('sees an endSubject, a rotation and a newly used id that it missed while it was down', async () => {
     const { world, eu, ada, start, crowd } = await afterStop()
     await crowd()
     const [bob] = await world.during(Promise.all([eu.create({}, { subject: 'bob' }), eu.create({}, { id: 'taken' })]))

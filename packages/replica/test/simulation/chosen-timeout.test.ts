@@ -30,12 +30,12 @@ const minutesLeftAfter = async (...calls: (readonly [region: string, idleTimeout
   return Math.round((found[0]!.expiresAt - replicas[0]!.now()) / MINUTE)
 }
 
-describe('[EXP-6] a chosen idle timeout', () => {
+describe('[EXP-6] an idle timeout that a call has set', () => {
   it.each([LONG, SHORT])('of %i ms is kept when other regions renew the session later', async (chosen) => {
     expect(await minutesLeftAfter(['eu', chosen], ['us'], ['ap'], ['us', USUAL])).toBe(chosen / MINUTE)
   })
 
-  it('is replaced by a later choice', async () => {
+  it('is replaced by the one that a later call sets', async () => {
     expect(await minutesLeftAfter(['eu', LONG], ['us', SHORT], ['eu'], ['ap'])).toBe(SHORT / MINUTE)
     expect(await minutesLeftAfter(['eu', SHORT], ['us', LONG], ['eu'], ['ap'])).toBe(LONG / MINUTE)
     expect(await minutesLeftAfter(['eu', LONG], ['eu', USUAL], ['us'])).toBe(USUAL / MINUTE)

@@ -80,7 +80,7 @@ describe('[CLOCK-1] a clock that is wrong for a minute', () => {
     ['an hour ahead, with two regions', ['eu', 'us'], HOUR],
     ['an hour behind', ['eu', 'us', 'ap'], -HOUR],
     ['forty years behind', ['eu', 'us', 'ap'], -40 * 365 * 24 * HOUR],
-  ])('%s: loses no session, and the regions converge within seconds', async (_, regions, byMs) => {
+  ])('loses no session, and the regions converge within seconds: %s', async (_, regions, byMs) => {
     const scenario = new Scenario(regions)
     await scenario.begin()
     scenario.step('eu', byMs)

@@ -20,12 +20,12 @@ const formatsOf = ({ all }: Pick<Regions<string>, 'all'>) => all.map((replica) =
 const switched = (regions: Pick<Regions<string>, 'all'>) =>
   until(() => formatsOf(regions).every((format) => format === 5), 'format 5')
 
-describe('[FORMAT-1] regions', () => {
+describe('[FORMAT-1] linked regions', () => {
   it.each([
     ['an earlier version', EARLIER, 'links.maxVersion is 2', '"ap" runs an earlier version'],
     ['maxFormat', HELD, 'maxFormat is 4', '"ap" has a lower maxFormat'],
   ])(
-    'keep the old format while a peer has %s, report why, and switch when it is upgraded',
+    'keep the old storage format while a peer has %s, report why, and switch when it is upgraded',
     async (_, ap, own, theirs) => {
       await using regions = await openRegions(['eu', 'us', 'ap'], { each: { ap } })
       await regions.eu.create({ n: 1 }, { write: 'all', timeout: '5s' })
@@ -39,7 +39,7 @@ describe('[FORMAT-1] regions', () => {
     },
   )
 
-  it('keep the old format while a peer is down, because it may return with an earlier version', async () => {
+  it('keep the old storage format while a peer is down, because it may return with an earlier version', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], { each: { us: HELD } })
     await regions.settled()
     await regions.shut('ap')
@@ -51,7 +51,7 @@ describe('[FORMAT-1] regions', () => {
     expect(formatsOf(regions)).toEqual([4, 4, 4])
   })
 
-  it('keep the old format while an app has yet to add its peers', async () => {
+  it('keep the old storage format while an app has yet to add its peers', async () => {
     await using regions = await openRegions(['eu', 'us'], { each: { us: EARLIER } })
     await regions.us.create({}, { write: 'all', timeout: '5s' })
     const eu = await regions.reopen('eu', { peers: {} })
@@ -62,13 +62,13 @@ describe('[FORMAT-1] regions', () => {
 })
 
 describe('[FORMAT-2] a region', () => {
-  it('switches format when a peer that is linked to all regions has switched', async () => {
+  it('switches to the new storage format when a peer that is linked to all regions has switched', async () => {
     const pairs = [['eu', 'us'] as const, ['us', 'ap'] as const]
     await using regions = await openRegions(['eu', 'us', 'ap'], { pairs })
     await switched(regions)
   })
 
-  it('switches format with an empty store, even though another peer is down', async () => {
+  it('switches to the new storage format if its store is empty, even though another peer is down', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     await switched(regions)
     await regions.eu.create({ n: 1 })
@@ -81,22 +81,25 @@ describe('[FORMAT-2] a region', () => {
   it.each([
     ['an earlier version', EARLIER],
     ['maxFormat', HELD],
-  ])('[FORMAT-3] with %s receives nothing after the switch, and loses nothing', async (_, options) => {
-    await using regions = await openRegions(['eu', 'us'])
-    await switched(regions)
-    const theirs = await regions.eu.create({ from: 'eu' })
-    const disk = await emptyDisk()
-    const us = await regions.reopen('us', { ...options, ...disk })
-    const own = await us.create({ from: 'us' })
-    await until(
-      () => regions.all.every((each) => Object.values(each.status().links)[0]!.lastError?.code === 'LINK_VERSION'),
-      'both sides to name the reason',
-    )
-    expect([await us.get(theirs.id), us.status().format!.current]).toEqual([undefined, 4])
-    await regions.reopen('us', disk)
-    await regions.settled()
-    expect((await regions.eu.get(own.id))?.data).toEqual({ from: 'us' })
-  })
+  ])(
+    '[FORMAT-3] that is held back by %s receives nothing after its peers switch format, and loses no data',
+    async (_, options) => {
+      await using regions = await openRegions(['eu', 'us'])
+      await switched(regions)
+      const theirs = await regions.eu.create({ from: 'eu' })
+      const disk = await emptyDisk()
+      const us = await regions.reopen('us', { ...options, ...disk })
+      const own = await us.create({ from: 'us' })
+      await until(
+        () => regions.all.every((each) => Object.values(each.status().links)[0]!.lastError?.code === 'LINK_VERSION'),
+        'both sides to name the reason',
+      )
+      expect([await us.get(theirs.id), us.status().format!.current]).toEqual([undefined, 4])
+      await regions.reopen('us', disk)
+      await regions.settled()
+      expect((await regions.eu.get(own.id))?.data).toEqual({ from: 'us' })
+    },
+  )
 
   it('does not adopt the format of a new region if that would cut off an older peer', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], { each: { us: EARLIER } })

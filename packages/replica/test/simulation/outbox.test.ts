@@ -27,7 +27,7 @@ const open = async (each: { readonly eu: Options; readonly us?: Options }) => {
   return { world, pass, run, restart, eu, us, status: () => eu().status().events!.sinks.memory! }
 }
 
-it('[EVENT-1] [EVENT-7] a sink gets each transition in order, with the login and only the allowed data', async () => {
+it('[EVENT-1] [EVENT-7] a sink gets each session event in order, with the login and only the allowed data', async () => {
   const [plain, some] = [
     memorySink(),
     memorySink({ name: 'some', types: ['ended'], data: ['/user/name', '/at', '/no'] }),
@@ -95,7 +95,7 @@ it('[EVENT-8] a rejected event reaches the dead-letter sink, even if that is dow
   expect(status()).toMatchObject({ delivered: 1, deadLetters: 1 })
 })
 
-it('[EVENT-1] closing delivers the last events, and a restart repeats none', async () => {
+it('[EVENT-1] closing a region delivers its last events, and a restart repeats none', async () => {
   const sink = memorySink()
   const { eu, run, restart } = await open({ eu: { events: [sink] } })
   await run(eu().create({}))
@@ -194,7 +194,7 @@ it('[EVENT-1] a sink with `records` gets all existing records first, and then ea
   expect(records.map(({ kind }) => kind)).toEqual(['live', 'live', 'live', 'ended'])
 })
 
-it('[EVENT-9] reading from a time starts at the first event of that time', async () => {
+it('[EVENT-9] reading events from a given time starts at the first event of that time', async () => {
   const { eu, run, pass, restart } = await open({ eu: { events: {} } })
   const sessions = []
   for (let n = 0; n < 20; n++) {

@@ -37,7 +37,7 @@ describe('[CLOCK-1] the decision to trust the wall clock', () => {
     ['trusts it if one of two peers disagrees', { peers: [HOUR, 0] }, undefined],
     ['distrusts it if two of three peers disagree', { peers: [HOUR, 0, HOUR] }, around(HOUR)],
     ['trusts it if two of four peers disagree', { peers: [HOUR, 0, HOUR, 0] }, undefined],
-  ])('%s', (_, more, skew) => {
+  ])("depends on the clock's jump and the peers' clocks: it %s", (_, more, skew) => {
     expect(clockSkewOf(view(more))).toEqual(skew)
   })
 })

@@ -82,7 +82,7 @@ describe('[ROT-2] a record that differs between two regions', () => {
       () => Object.assign(ours, { deadline: NOW + 100 }),
     ],
     ['because it has expired locally', 2, () => {}, () => Object.assign(ours, { isDue: true })],
-  ])('%s is not repaired', async (_, theirs, meanwhile, before = () => {}) => {
+  ])('is not repaired if the difference may be temporary: %s', async (_, theirs, meanwhile, before = () => {}) => {
     before()
     expect(await compare(theirs, meanwhile)).toEqual([])
   })

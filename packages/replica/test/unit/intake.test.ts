@@ -66,7 +66,7 @@ const WAYS: Record<string, (intake: Intake, ...records: SessionRecord[]) => Prom
 }
 
 it.each(Object.keys(WAYS))(
-  '[KEEP-1] a crash loses nothing after %s delivers an old and a new state of one session',
+  '[KEEP-1] a crash loses no write after an old and a new state of one session have arrived by %s',
   async (way) => {
     const machine = new Receiver({ seed: 1, appendMs: 1, isRemote: true })
     const { first, held, sent } = recordsAt(machine.now)

@@ -24,7 +24,7 @@ describe('[CATCH-3] a segment of commits', () => {
     ['other `holds`', { holds: [{ feed, through: 1 }] }],
     ['fewer items', { items: items.slice(1) }],
     ['other items', { items: [items[0]!, Uint8Array.of(5)] }],
-  ])('is encoded again if it has %s', (_what, change) => {
+  ])('is encoded again if it differs from the previous segment: %s', (_what, change) => {
     const frames = new LastFrame()
     frames.of(segment)
     const other = { ...segment, ...change }

@@ -43,7 +43,7 @@ const open = (regions: readonly string[], restored: readonly VectorEntry[] = [])
 }
 
 describe('[UNIQ-1] the previous incarnation of a store', () => {
-  test('is confirmed as the latest once every peer has its feed and has had time to persist the new one', () => {
+  test('is confirmed as the latest once every peer has its feed and has had time to persist the new feed', () => {
     const { succession, greeted, pass, settled } = open(['us', 'ap'])
     greeted('us', held(LAST))
     expect(settled('us')).toBe(false)

@@ -279,7 +279,7 @@ describe('[OAUTH-5] a caller of the identity listener', () => {
     expect((await ask(server, '/.well-known/jwks.json', undefined, { headers })).status).toBe(403)
   })
 
-  it("is answered in OAuth's form what is wrong, and nothing that was sent", async () => {
+  it('gets an OAuth error for a malformed request, which repeats nothing that was sent', async () => {
     await using server = await startIdentity()
     const secret = 'marker-of-a-token'
     const form = { 'content-type': 'application/x-www-form-urlencoded' }
@@ -320,12 +320,12 @@ const say = (server: Server, ...parts: readonly string[]): Promise<string> =>
   })
 const statusOf = (answer: string) => Number(/^HTTP\/1\.1 (\d{3})/.exec(answer)?.[1])
 
-describe('[OAUTH-6] what is asked is bounded', () => {
+describe('[OAUTH-6] the identity listener', () => {
   const head = (...headers: string[]) =>
     ['POST /introspect HTTP/1.1', 'Host: x', `Authorization: Bearer ${TOKENS.read}`, ...headers, '', ''].join('\r\n')
   const type = 'Content-Type: application/x-www-form-urlencoded'
 
-  it('in the bytes of a body', async () => {
+  it('refuses a body larger than maxBodyBytes with status 413', async () => {
     await using server = await startIdentity({ 'identity.limits.maxBodyBytes': '100' })
     const answer = await say(server, head(type, 'Content-Length: 101'), `token=${'x'.repeat(95)}`)
     expect([statusOf(answer), /"error":"(\w+)"/.exec(answer)?.[1]]).toEqual([413, 'invalid_request'])
@@ -336,7 +336,7 @@ describe('[OAUTH-6] what is asked is bounded', () => {
     expect((await introspect(server, 'x'.repeat(94))).body).toEqual(INACTIVE)
   })
 
-  it('in time and in connections', async () => {
+  it('times out slow requests, and limits the number of connections', async () => {
     await using server = await startIdentity({
       'identity.limits.maxConnections': '1',
       'identity.limits.maxUnauthenticated': '2',
@@ -357,7 +357,7 @@ describe('[OAUTH-6] what is asked is bounded', () => {
     await until(async () => (await introspect(server, 'x')).status === 200, 'room')
   })
 
-  it('by whether the region has caught up', async () => {
+  it('answers introspection and revocation with 503 until the region has caught up', async () => {
     using keys = keyDirectory()
     const own = identityFlags(keys.write('own.json', jwksOf(OWN_KEY)))
     const peers = { peers: 'us=ws://127.0.0.1:9', readyPeerWait: '1h' }
@@ -372,7 +372,7 @@ describe('[OAUTH-6] what is asked is bounded', () => {
     await server.stop()
   })
 
-  it('and what is no well-formed request gets no further', async () => {
+  it('refuses a malformed request target with status 400, and keeps serving', async () => {
     await using server = await startIdentity()
     const line = (text: string) => say(server, `${text}\r\nHost: x\r\nConnection: close\r\n\r\n`)
     for (const text of ['GET //evil.example/x HTTP/1.1', 'OPTIONS * HTTP/1.1', 'GET http://evil.example/ HTTP/1.1'])

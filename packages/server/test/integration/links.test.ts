@@ -47,7 +47,7 @@ const readyz = async (server: Server) => {
   return { status: response.status, text: await response.text() }
 }
 
-it('[LINK-1] [SRV-4] reports an unreachable peer in the log once a minute, in the metrics, and in `sojourn status`', async () => {
+it('[LINK-1] [SRV-4] a server reports an unreachable peer in the log once a minute, in the metrics, and in `sojourn status`', async () => {
   const refusing = createTcpServer()
   await new Promise<void>((resolve) => refusing.listen(0, '127.0.0.1', resolve))
   const { port } = refusing.address() as { port: number }
@@ -82,7 +82,7 @@ it('[LINK-1] [SRV-4] reports an unreachable peer in the log once a minute, in th
   expect(shown.stdout).toMatch(/eu → ap +down: unknown-host \(getaddrinfo \w+ no-such-host.invalid\)/)
 })
 
-it('[LINK-2] reports options that differ between regions in the log, in the metrics, and in `sojourn status`', async () => {
+it('[LINK-2] a server reports options that differ between regions in the log, in the metrics, and in `sojourn status`', async () => {
   await using servers = await openServers(['eu', 'us'])
   await servers.stop('us')
   await servers.start('us', { flags: { 'session.maxPerSubject': '3' } })

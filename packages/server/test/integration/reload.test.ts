@@ -7,7 +7,7 @@ import { startServer } from '../../../../test/support/regions/servers.js'
 
 afterEach(closeOpened)
 
-it('keeps the previous tokens while the tokens file is briefly empty', async () => {
+it('a server keeps the previous tokens while the tokens file is briefly empty', async () => {
   const directory = await temporary()
   const tokensFile = join(directory, 'tokens')
   const [token, next] = ['an-admin-token-of-the-tests', 'the-next-admin-token-of-the-tests']

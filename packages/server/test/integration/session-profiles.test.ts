@@ -20,7 +20,7 @@ const NIST = [
   { name: 'aal3', idle: 15 * MINUTE, overall: 12 * HOUR },
 ] as const
 
-describe.each(NIST)('[PROF-1] $name', ({ name, idle, overall }) => {
+describe.each(NIST)('[PROF-1] the session profile $name', ({ name, idle, overall }) => {
   const session = { ...PROFILES[name], touchGranularity: 0 }
 
   it('ends an unused session after the idle timeout', async () => {
@@ -67,7 +67,7 @@ describe('[PROF-1] session.profile of a server', () => {
     return loadConfig({ file: undefined, env, flags }).settings.session
   }
 
-  it.each(NIST)('$name sets both timeouts', ({ name, idle, overall }) => {
+  it.each(NIST)('sets both the idle timeout and the maximum lifetime: $name', ({ name, idle, overall }) => {
     expect(load({ profile: name })).toMatchObject({ idleTimeout: idle, maxLifetime: overall })
   })
 
@@ -106,7 +106,7 @@ describe('[PROF-1] session.profile of a server', () => {
   it.each([
     ['idleTimeout', '61m', 'session.idleTimeout (--session-idle-timeout) is 3660000 ms; give at most 1h'],
     ['maxLifetime', '25h', 'session.maxLifetime (--session-max-lifetime) is 90000000 ms; give at most 24h'],
-  ])('rejects a longer %s', (name, value, message) => {
+  ])('rejects a %s that is longer than the profile allows', (name, value, message) => {
     expect(() => load({ profile: 'aal2', [name]: value })).toThrow(message)
   })
 

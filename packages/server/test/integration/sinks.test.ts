@@ -61,7 +61,7 @@ describe('[SINK-4] the settings of sinks', () => {
     ['events: { sinks: ["nats://a.test/s?retention=7"] }', "such as '90d'"],
     ['events: { sinks: [{ url: "kafka://a.test/t", saslPassword: hunter2 }] }', 'a string of 7 characters'],
     ['archive: { keep: 90d }', 'archive.to: is not set'],
-  ])('reject %s', async (yaml, cause) => {
+  ])('are rejected if invalid: %s', async (yaml, cause) => {
     await expect(load(yaml)).rejects.toThrow(cause)
     await expect(load(yaml)).rejects.not.toThrow('hunter2')
   })
@@ -118,7 +118,7 @@ describe('[SINK-5] a server', () => {
     expect(receiver.accepted).toMatchObject([{ id: (await eventsInFile(file))[1]!.id }])
   })
 
-  it('counts sessions that expire before twice their idle timeout', async () => {
+  it('has a metric for sessions that expire before reaching twice their idle timeout in age', async () => {
     const { sessions, metric } = await start()
     const old = await sessions.create({})
     await sessions.create({}, { idleTimeout: '50ms' })

@@ -12,7 +12,7 @@ const linesOf = (level: string, use: (log: ReturnType<typeof openLog>) => void):
   })
 }
 
-it('writes level, region, fields and message, and drops lines below the configured level', () => {
+it('the logger writes level, region, fields and message, and drops lines below the configured level', () => {
   const lines = linesOf('info', (log) => {
     log.debug('not written')
     log.info('stopping')
@@ -25,7 +25,7 @@ it('writes level, region, fields and message, and drops lines below the configur
   expect(linesOf('silent', (log) => log.fatal('not written'))).toEqual([])
 })
 
-it('accepts the call forms of pino, and lets a program change the level', () => {
+it('the logger accepts the call forms of pino, and lets a program change the level', () => {
   const lines = linesOf('info', (log) => {
     log.info('port %d of %s', 7402, 'eu')
     log.info({ n: 1 }, '100% of %j', { a: 1 })
@@ -47,7 +47,7 @@ it('accepts the call forms of pino, and lets a program change the level', () => 
   ])
 })
 
-it('logs an error with its code, stack and cause, even if it is circular', () => {
+it('the logger writes an error with its code, stack and cause, even if it is circular', () => {
   const circular = Object.assign(new Error('outer'), { self: {} })
   circular.self = circular
   const lines = linesOf('info', (log) => {

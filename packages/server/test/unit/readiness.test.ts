@@ -42,7 +42,7 @@ const open = (regions: readonly string[], awaitsAll = false) => {
   return { readiness, links, clock, takenAt, hear, removed, advance: stepped.advance }
 }
 
-it('[ADM-1] waits to catch up with each linked peer once, and ignores later lag', () => {
+it('[ADM-1] readiness waits to catch up with each linked peer once, and ignores later lag', () => {
   const { readiness, links, advance } = open(['us', 'ap'])
   expect(readiness.reasons()).toEqual(['no link to "us" yet', 'no link to "ap" yet'])
   links.us = link('live')
@@ -61,7 +61,7 @@ it('[ADM-1] waits to catch up with each linked peer once, and ignores later lag'
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[ADM-1] waits without a time limit to catch up with a connected peer', () => {
+it('[ADM-1] readiness waits without a time limit to catch up with a connected peer', () => {
   const { readiness, links, advance } = open(['us'])
   links.us = link('live', 1)
   advance(1_000_000)
@@ -70,14 +70,14 @@ it('[ADM-1] waits without a time limit to catch up with a connected peer', () =>
   expect(readiness.isCaughtUp).toBe(true)
 })
 
-it('[ADM-1] waits only for the commits that a peer had when the link came up', () => {
+it('[ADM-1] readiness waits only for the commits that a peer had when the link came up', () => {
   const { hear } = open(['us'])
   expect(hear(link('live', 7, 100))).toEqual(['catching up with "us", 7 commits to come'])
   expect(hear(link('live', 9, 105))).toEqual(['catching up with "us", 2 commits to come'])
   expect(hear(link('live', 9, 107))).toEqual([])
 })
 
-it('[ADM-1] does not wait for commits that a peer has lost', () => {
+it('[ADM-1] readiness does not wait for commits that a peer has lost', () => {
   const { hear } = open(['us'])
   expect(hear(link('live', 50, 100))).toEqual(['catching up with "us", 50 commits to come'])
   // It starts again with an empty store.
@@ -85,7 +85,7 @@ it('[ADM-1] does not wait for commits that a peer has lost', () => {
   expect(hear(link('live', 1, 3))).toEqual([])
 })
 
-it('[ADM-1] is ready without peers, but not while it stops or after its region was removed', () => {
+it('[ADM-1] a server is ready without peers, but not while it stops or after its region was removed', () => {
   const { readiness, removed } = open([])
   expect(readiness.reasons()).toEqual([])
   removed.is = true
@@ -101,7 +101,7 @@ const refused = (code: ErrorCode): LinkStatus => ({
   lastError: { code, reason: code, why: 'because', at: 0 },
 })
 
-it('[ADM-1] is not ready while its clock cannot be trusted, but still accepts clients', () => {
+it('[ADM-1] a server is not ready while its clock cannot be trusted, but still accepts clients', () => {
   const { readiness, clock } = open([])
   Object.assign(clock, { isTrusted: false, offBy: 3_600_000 })
   expect(readiness.reasons()).toEqual(['its clock is ahead by 3600 s: it jumped, or most regions disagree with it'])
@@ -110,7 +110,7 @@ it('[ADM-1] is not ready while its clock cannot be trusted, but still accepts cl
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[ADM-1] is not ready if all of several peers refuse its links, but is ready if one is only unreachable', () => {
+it('[ADM-1] a server is not ready if all of several peers refuse its links, but is ready if one is only unreachable', () => {
   const { readiness, links, advance } = open(['us', 'ap'])
   advance(1_000_000)
   links.us = refused('LINK_SKEW')
@@ -124,7 +124,7 @@ it('[ADM-1] is not ready if all of several peers refuse its links, but is ready 
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[REGION-2] is not ready once every peer is linked with another process of its name, until all accept it', () => {
+it('[REGION-2] a server is not ready once every peer is linked with another process of its region name, until all accept it', () => {
   const { readiness, links, takenAt } = open(['us', 'ap'])
   links.us = link('live', 0)
   links.ap = refused('LINK_REGION_TAKEN')
@@ -141,7 +141,7 @@ it('[REGION-2] is not ready once every peer is linked with another process of it
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[BACKUP-3] a restored replica waits for every peer, even one that is down', () => {
+it('[BACKUP-3] a restored replica is not ready until it has caught up with every peer, even one that is down', () => {
   const { readiness, links, advance } = open(['us', 'ap'], true)
   advance(1_000_000)
   links.us = link('live', 0)
@@ -150,14 +150,14 @@ it('[BACKUP-3] a restored replica waits for every peer, even one that is down', 
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[BACKUP-3] a restored replica without peers waits for the operator, and names the choices', () => {
+it('[BACKUP-3] a restored replica without peers is not ready until the operator decides, and names the choices', () => {
   const { readiness, advance } = open([], true)
   advance(1_000_000)
   expect(readiness.mayOpen).toBe(false)
   expect(readiness.reasons()).toEqual([expect.stringMatching(/sojourn end --all.*restoredDangerouslyServeAtOnce/)])
 })
 
-it('[BACKUP-3] waits for each shard separately, so a busy shard does not hide a stalled one', () => {
+it('[BACKUP-3] readiness waits for each shard separately, so a busy shard does not hide a stalled one', () => {
   const shards = [{ links: { us: link('lagging', 5) } }, { links: { us: link('lagging', 5) } }]
   const readiness = new Readiness({
     clock: steppedClock(),

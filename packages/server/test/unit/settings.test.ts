@@ -174,7 +174,7 @@ describe('[CFG-2] the error for an invalid setting gives its name, its value and
       ['is not valid YAML'],
     ],
   ]
-  it.each(cases)('for %s', (_, given, says) => {
+  it.each(cases)('for each kind of mistake: %s', (_, given, says) => {
     const fault = faultOf(given)
     for (const part of says) expect(fault).toContain(part)
   })
@@ -258,7 +258,9 @@ describe('[CFG-2] the error for an invalid setting gives its name, its value and
     })
   })
 
-  it.each(contradictions)('for %s', (_, yaml, env, says) => expect(faultOf({ yaml, env })).toMatch(says))
+  it.each(contradictions)('for settings that contradict each other: %s', (_, yaml, env, says) =>
+    expect(faultOf({ yaml, env })).toMatch(says),
+  )
 
   it('but not for clients without tokens if dangerouslyAllowAnyone is set', () => {
     const yaml = 'clients: {port: 1, dangerouslyAllowAnyone: true}'

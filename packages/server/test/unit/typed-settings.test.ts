@@ -90,13 +90,13 @@ peers: us=null`
     ['UTF-16', Buffer.from('\ufeffregion: Zürich', 'utf16le')],
     ['UTF-16 without a byte-order mark', Buffer.from('region: Zürich', 'utf16le')],
     ['big-endian UTF-16', Buffer.from('\ufeffregion: Zürich', 'utf16le').swap16()],
-  ])('may be in %s', (_, bytes) => expect(load(bytes).settings.region).toBe('Zürich'))
+  ])('is read correctly in each Unicode encoding: %s', (_, bytes) => expect(load(bytes).settings.region).toBe('Zürich'))
 
   it('may have CRLF or CR line endings', () => {
     for (const end of ['\r\n', '\r']) expect(load(`# shop${end}region: eu${end}`).settings.region).toBe('eu')
   })
 
-  it('is rejected in another encoding only if that changes a value', () => {
+  it('in Latin-1 is rejected if a value has non-ASCII characters, and accepted if only comments do', () => {
     expect(() => load(Buffer.from('region: Zürich', 'latin1'))).toThrow(/not in UTF-8\. Save it as UTF-8/)
     expect(load(Buffer.from('# für Zürich\nregion: eu', 'latin1')).settings.region).toBe('eu')
   })
@@ -125,7 +125,7 @@ peers: us=null`
   })
 })
 
-it('accepts the former name of a setting, unless the current name has a different value', () => {
+it('a server accepts the former name of a setting, unless the current name has a different value', () => {
   const former = { SOJOURN_REGION: 'eu', SOJOURN_CLIENTS_LIMITS_MAX_WALKS: '3' }
   expect(settingsOf(former).clients.limits.maxScans).toBe(3)
   expect(load('region: eu\nclients: { limits: { maxWalks: 4 } }').settings.clients.limits.maxScans).toBe(4)

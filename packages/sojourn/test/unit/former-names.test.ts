@@ -5,7 +5,7 @@ import { toldOf, withFormerMetrics } from '../../../server/src/deprecated.js'
 
 afterEach(() => vi.restoreAllMocks())
 
-describe('[UPGRADE-2] names of the first version', () => {
+describe('[UPGRADE-2] API names from the first version', () => {
   it('still work on a replica, and warn once', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockReturnValue()
     await using replica = await openReplica({
@@ -26,7 +26,7 @@ describe('[UPGRADE-2] names of the first version', () => {
     expect([links.us!.behind, totals.rotten]).toEqual([links.us!.unacked, totals.corrupt])
   })
 
-  it('are exported next to the current metrics', () => {
+  it('of metrics are still exported next to the current names', () => {
     const text =
       '# HELP sojourn_corrupt_records_total Records\n# TYPE sojourn_corrupt_records_total counter\nsojourn_corrupt_records_total{region="eu"} 2\n'
     expect(withFormerMetrics(text)).toBe(
@@ -34,7 +34,7 @@ describe('[UPGRADE-2] names of the first version', () => {
     )
   })
 
-  it('are still used for the regions that were notified', () => {
+  it('are still used in `told`, which reports a notified region as "told"', () => {
     expect(toldOf({ us: 'notified', ap: 'unreachable' })).toEqual({ us: 'told', ap: 'unreachable' })
   })
 })

@@ -32,7 +32,7 @@ describe('[CRYPT-4] an encrypted region', () => {
     expect(numbers.length).toBeGreaterThan(300)
   })
 
-  test('[CRYPT-4] keeps the data key of an append that timed out, and was stored nevertheless', async () => {
+  test('[CRYPT-4] keeps the data key of an append that timed out but was stored anyway', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     let timesOut = false

@@ -115,7 +115,7 @@ describe('a corrupt record', () => {
     expect(corrupt(regions)).toHaveLength(ids.length)
   })
 
-  test('[ROT-1] leaves correct counts after its repair, and nothing once the sessions are gone', async () => {
+  test('[ROT-1] leaves correct session counts after its repair, and no rows once the sessions are gone', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     const ids = await make(regions.a, 20)
     await regions.settled()
@@ -293,7 +293,7 @@ describe('a corrupt journal or store state', () => {
     },
   }
 
-  test.each(Object.entries(damages))('[ROT-3] %s: no session is lost', async (_, damage) => {
+  test.each(Object.entries(damages))('[ROT-3] no session is lost, whatever the damage: %s', async (_, damage) => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true, pairs: [['a', 'b']] })
     const ids = await make(regions.a, 60)
     await regions.settled('a', 'b')

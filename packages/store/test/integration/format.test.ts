@@ -83,7 +83,7 @@ describe('the format of a store', () => {
   })
 })
 
-describe('format 5', () => {
+describe('storage format 5', () => {
   /** With a peer that never answers, a store keeps the format that it has. */
   const formatAt = async (location: string, more = {}) => {
     const replica = await open({ location, peers: { us: null }, secret: 'a secret of the tests', ...more })

@@ -82,7 +82,7 @@ describe('[REGION-2] two processes that run as one region', () => {
     expect(us.status().vector[first.status().replica]).toBe(first.status().head)
   })
 
-  it('swap roles when the first one closes: the second is accepted', async () => {
+  it('resolve their conflict when the first one closes: peers then accept the second', async () => {
     const { us, first, second } = await twins()
     await first.close()
     await until(() => second.status().links.us?.state === 'live', 'the second one')

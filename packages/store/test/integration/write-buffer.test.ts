@@ -27,7 +27,7 @@ test.each([
   { current: 64, rows: 400, max: 40, next: 40 },
   { current: 8, rows: 0, max: 1, next: 1 },
 ])(
-  '[BOUND-5] a write buffer of $current MB with $rows MB of rows and a limit of $max MB is resized to $next MB',
+  '[BOUND-5] the write buffer is resized with the rows, up to its limit: $current MB with $rows MB of rows and a limit of $max MB becomes $next MB',
   (sizes) => {
     expect(nextBufferBytes(sizes.current * MB, sizes.rows * MB, sizes.max * MB)).toBe(sizes.next * MB)
   },

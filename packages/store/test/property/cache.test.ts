@@ -11,7 +11,7 @@ const step = fc.oneof(
   fc.record({ do: fc.constant('delete' as const), key }),
 )
 
-describe('the cache', () => {
+describe('the record cache', () => {
   test('[BOUND-2] stays within its limits, returns the latest value, and counts its entries and bytes', () => {
     fc.assert(
       fc.property(

@@ -52,7 +52,7 @@ const slow = () => {
   return { time, writes, journal, checkpoint, change }
 }
 
-it('[KEEP-1] no automatic checkpoint starts while a requested one is running', async () => {
+it('[KEEP-1] no automatic checkpoint starts while a requested checkpoint is running', async () => {
   const { time, writes, checkpoint, change } = slow()
   change(1)
   await time.advance(4.5 * MINUTE)

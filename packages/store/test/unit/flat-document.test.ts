@@ -70,7 +70,7 @@ describe('a flat document', () => {
       { '/a': [op(2, ADA, OBJECT), op(2, BOB, OBJECT)], '/a/b': [op(3, ADA, 1)], '/a/c': [op(3, BOB, 2)] },
       { a: { b: 1, c: 2 } },
     ],
-  ])('has the same data after conversion: %s', (_, registers, data) => {
+  ])('has the same data after its conversion to a nested document: %s', (_, registers, data) => {
     expect(materialize(recordOf(flat(registers)).document).data).toEqual(data)
   })
 
@@ -90,7 +90,7 @@ describe('a flat document', () => {
     ['a field name that is not a JSON pointer', { cart: [op(1, ADA, 1)] }],
     ['a stored array that is malformed', { '/a': [op(1, ADA, Uint8Array.of(1, 0x7b))] }],
     ['a field nested too deep', { [`/${Array(129).fill('a').join('/')}`]: [op(1, ADA, 1)] }],
-  ])('is refused with %s', (_, registers) => {
+  ])('is refused with STORE_CORRUPT if it has %s', (_, registers) => {
     expect(() => nestedDocument(flat(registers))).toThrow(expect.objectContaining({ code: 'STORE_CORRUPT' }))
   })
 })

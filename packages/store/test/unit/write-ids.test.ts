@@ -34,7 +34,7 @@ describe('[PROC-6] write ids', () => {
     expect(() => ids.has(idOf(999))).toThrow('CONNECTION_LOST')
   })
 
-  it('make unknown retries fail for a minute after a checkpoint that omitted them, also at the next owner', () => {
+  it('that a checkpoint omitted make unknown retries fail for a minute, even at the next shard owner', () => {
     const ids = new WriteIds(clock)
     ids.add(idOf(1), true)
     const doubting = next(next(ids, 7, 9), 12)

@@ -38,7 +38,7 @@ const changed = (data: object, all: Changes): Plain => {
   return next
 }
 
-it('[REC-2] a list of field edits describes the same write as the pruned base and next data', () => {
+it('[REC-2] a list of field edits describes the same write as the pair of base and new data that it replaces', () => {
   let listed = 0
   fc.assert(
     fc.property(changes, changes, key, (earlier, later, assigned) => {
@@ -56,7 +56,7 @@ it('[REC-2] a list of field edits describes the same write as the pruned base an
   expect(listed).toBeGreaterThan(50)
 })
 
-it("[REC-2] the answer to a write equals the server's session, even if the client has missed other writes", async () => {
+it("[REC-2] the session that a client derives from a write's reply equals the server's, even if it has missed other writes", async () => {
   const { replica, url, listener } = await opened.serve({ region: { subjectKey: SECRET } })
   const [client, earlier] = [
     await opened.connect({ url }),

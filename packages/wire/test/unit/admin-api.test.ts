@@ -32,7 +32,7 @@ describe('[ADM-6] the admin API', () => {
     ['members', { call: 'add', region: 'us', url: 'ws://us', admin: 'http://us' }],
     ['members', { call: 'remove', region: 'us' }],
     ['repair', {}],
-  ] as const)('accepts a request to %s with %j', (name, body) => {
+  ] as const)('accepts a valid request: %s with %j', (name, body) => {
     expect(asked(name, body)()).toEqual(body)
   })
 
@@ -75,7 +75,7 @@ describe('[ADM-6] the admin API', () => {
     ['endAll', { subject: id }, 'the body: give no fields but write, reason'],
     ['members', { call: 'add', region: 'us', url: 7 }, 'url: give an address, or null'],
     ['members', { call: 'remove', region: {} }, 'region: give a text'],
-  ] as const)('refuses a request to %s with %j', (name, body, why) => {
+  ] as const)('refuses an invalid request: %s with %j', (name, body, why) => {
     const message = messageOf(asked(name, body))
     expect(message).toBe(`INVALID_OPTION: ${why}`)
     expect(message).not.toContain(id)

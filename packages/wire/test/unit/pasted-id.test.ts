@@ -14,7 +14,7 @@ const setCookie = (id: string, options = {}) =>
   sessionCookie({ keys: ['k'.repeat(32)] }).serialize({ id, expiresAt: Date.now() + 60_000 }, options)
 const pair = (id: string, options = {}) => setCookie(id, options).split(';')[0]!
 
-describe('[CON-9] a pasted text', () => {
+describe('[CON-9] a text pasted into the session search', () => {
   it.each([
     ['an id', MADE, MADE],
     ['an id in quotes and spaces', ` "${MADE}"\n`, MADE],
@@ -26,18 +26,21 @@ describe('[CON-9] a pasted text', () => {
     ['the same, decoded', `s:${signed(CHOSEN)}`, CHOSEN],
     ['a cookie of @fastify/session', `sessionId=${encodeURIComponent(signed(CHOSEN))}`, CHOSEN],
     ['a Cookie header', `Cookie: theme=dark; bad=%; connect.sid=${encodeURIComponent(`s:${signed(MADE)}`)}`, MADE],
-  ])('is recognized as an id if it is %s', (_, text, id) => {
+  ])('is recognized as a session id if it is %s', (_, text, id) => {
     const { form, handles } = readPasted(text)
     expect([form, handles[0]]).toEqual(['id', sessionKey(id)])
   })
 
-  it.each([CHOSEN, `koa.sess=${CHOSEN}; lang=en`])('may be an id if it is %s', (text) => {
-    const { form, handles } = readPasted(text)
-    expect([form, handles[0]]).toEqual(['token', sessionKey(CHOSEN)])
-  })
+  it.each([CHOSEN, `koa.sess=${CHOSEN}; lang=en`])(
+    'is looked up as a possible id if it looks like an app-chosen one: %s',
+    (text) => {
+      const { form, handles } = readPasted(text)
+      expect([form, handles[0]]).toEqual(['token', sessionKey(CHOSEN)])
+    },
+  )
 
   it.each(['ada', '42', 'ada.lovelace.of.london@example.net', 'Ada King, Countess of Lovelace', '100%'])(
-    'is plain text if it is %s',
+    'is treated as plain text, not as an id, if it is %s',
     (text) => expect(readPasted(text)).toEqual({ form: 'text', handles: [sessionKey(text)] }),
   )
 

@@ -14,7 +14,7 @@ import { expect, it } from 'vitest'
 /** In UTF-8, a character takes 1, 2, 3 or (as two UTF-16 code units) 4 bytes. */
 const LONGEST = ['x', 'é', '漢', '🚲'].map((character) => character.repeat(MAX_ID_CHARS / character.length))
 
-it.each(LONGEST)('[OPT-4] the longest id, %.2s…, can be chosen, looked up and sent', (id) => {
+it.each(LONGEST)('[OPT-4] a session id of the maximum length can be chosen, looked up and sent (%.2s…)', (id) => {
   const { takes } = CALL_OPTIONS.CreateOptions.id
   expect(checkId(id)).toBe(id)
   expect(takes(id, 'id', 'create')).toBe(true)
