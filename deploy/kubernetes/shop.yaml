@@ -22,7 +22,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: shop
-          image: sojourn-shop:0.1.0
+          image: sojourn-shop:0.2.0
           env:
             - name: SHOP_REGION
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }

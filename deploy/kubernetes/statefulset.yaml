@@ -43,7 +43,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: sojourn }
       containers:
         - name: server
-          image: sojourn:0.1.0
+          image: sojourn:0.2.0
           command: [sh, /etc/sojourn/config/start.sh]
           env:
             - { name: REPLICAS, value: "3" }
