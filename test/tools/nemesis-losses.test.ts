@@ -1,8 +1,8 @@
 /** What the history checkers require of a write whose region later lost its directory. */
-import { CHECKERS, type History, type Loss, type Operation, type SessionName } from '@sojourn/sim'
+import { CHECKERS, type History, type Loss, type Operation, type TrackedSession } from '@sojourn/sim'
 import { describe, expect, it } from 'vitest'
 
-const SESSION: SessionName = { name: 's1', id: 'an id', ownId: false, base: undefined }
+const SESSION: TrackedSession = { name: 's1', id: 'an id', ownId: false, base: undefined }
 const SEEN = { data: { f0: 'v1', cart: { i1: 1 } }, createdAt: 0, expiresAt: 1_000_000 }
 
 const operation = (more: Partial<Operation>): Operation => ({
@@ -33,7 +33,7 @@ const operation = (more: Partial<Operation>): Operation => ({
   ...more,
 })
 
-const EMPTIED: Loss = { region: 'eu', at: 500, from: Number.NEGATIVE_INFINITY, what: 'empty' }
+const EMPTIED: Loss = { region: 'eu', at: 500, from: Number.NEGATIVE_INFINITY, cause: 'empty' }
 
 /** A history at whose end no region shows the session. */
 const history = (operations: readonly Operation[], loss: Loss): History => ({
@@ -45,7 +45,7 @@ const history = (operations: readonly Operation[], loss: Loss): History => ({
   samples: [],
   changes: [],
   unexpectedErrors: [],
-  settled: ['eu', 'us', 'ap'].map((region) => ({
+  settledStates: ['eu', 'us', 'ap'].map((region) => ({
     region,
     sessions: new Map(),
     unknownKeys: [],
@@ -53,8 +53,8 @@ const history = (operations: readonly Operation[], loss: Loss): History => ({
     diskRows: undefined,
     wall: 2_000,
   })),
-  unsettled: undefined,
-  afterwards: undefined,
+  disagreement: undefined,
+  statesAfterExpiry: undefined,
   bounds: {
     maxPendingCommits: 1,
     maxRecentBytes: 1,
@@ -63,7 +63,7 @@ const history = (operations: readonly Operation[], loss: Loss): History => ({
     maxBufferedBytes: 1,
     maxUncheckpointedBytes: 1,
   },
-  usualDelayMs: 1,
+  maxHealthyDelayMs: 1,
   maxClockErrorMs: 1,
   purgeGraceMs: 10_000,
   maxLifetimeMs: 2_000_000,
@@ -89,11 +89,11 @@ const read = (invokedAt: number) =>
 describe('a region that lost its directory', () => {
   it('[NEM-2] may lose writes that no other region had acknowledged', () => {
     expect(broken([operation({})], EMPTIED)).toEqual([])
-    expect(broken([operation({})], { ...EMPTIED, sparedBefore: 50 })).toEqual([])
+    expect(broken([operation({})], { ...EMPTIED, replicatedBefore: 50 })).toEqual([])
   })
 
   it('[NEM-2] must recover writes that every region had', () => {
-    expect(broken([operation({})], { ...EMPTIED, sparedBefore: 200 })).toEqual(['KEEP-1'])
+    expect(broken([operation({})], { ...EMPTIED, replicatedBefore: 200 })).toEqual(['KEEP-1'])
   })
 
   it('[NEM-2] must not lose writes that a majority acknowledged', () => {
@@ -101,7 +101,7 @@ describe('a region that lost its directory', () => {
   })
 
   it('[NEM-2] need not return recovered writes until it has caught up', () => {
-    const loss = { ...EMPTIED, sparedBefore: 200, wholeAt: 900 }
+    const loss = { ...EMPTIED, replicatedBefore: 200, recoveredAt: 900 }
     expect(broken([operation({}), read(600)], loss)).toEqual(['KEEP-1'])
     expect(broken([operation({}), read(950)], loss)).toEqual(['KEEP-1', 'EXP-1'])
   })

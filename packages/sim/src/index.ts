@@ -10,7 +10,7 @@ export { CHECKERS } from './checkers/index.js'
 export { clientPlanOf } from './clients/swarm.js'
 export { runDirectories } from './directories/world.js'
 export { runEvents } from './events/world.js'
-export { type LoginsResult, runLogins } from './logins/world.js'
+export { runLogins, type StoryResult } from './logins/world.js'
 export { Prng } from './machine/prng.js'
 export { movePlanOf } from './moves/swarm.js'
 export { processPlanOf } from './processes/swarm.js'
@@ -22,13 +22,13 @@ export type {
   FaultWindow,
   FinalState,
   History,
-  IncarnationSeen,
+  IncarnationRecord,
   Loss,
   Observation,
   Operation,
   SessionData,
-  SessionName,
   StateSample,
+  TrackedSession,
   Violation,
 } from './world/history.js'
 export {
@@ -42,6 +42,6 @@ export {
 export type { RunResult } from './world/result.js'
 export { planOf } from './world/swarm.js'
 export { Users } from './world/users.js'
-export { drawWeights, type OperationWeights, USUAL } from './world/workload.js'
+export { DEFAULT_WEIGHTS, drawWeights, type OperationWeights } from './world/workload.js'
 export { boundsOf, LIMITS } from './world/world.js'
 export { BASIC_PLANS, flagOf, PLANS, type WorldKind } from './worlds.js'

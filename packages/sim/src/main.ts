@@ -12,10 +12,10 @@ import { tryMutations } from './bugs/mutants.js'
 import type { FoundWorld } from './bugs/mutations.js'
 import { runPlan } from './run.js'
 import { shrink } from './shrink.js'
-import { addTotals, noTotals, showProgress, showTotals, type Totals } from './totals.js'
+import { addTotals, emptyTotals, formatProgress, formatTotals, type Totals } from './totals.js'
 import type { Plan, Step } from './world/plan.js'
 import type { RunResult } from './world/result.js'
-import { seconds } from './world/trace.js'
+import { formatSeconds } from './world/trace.js'
 import { flagOf, PLANS, STORIES, type StoryKind, type WorldKind } from './worlds.js'
 
 const USAGE = `Runs the real replicas in simulated worlds, and judges what they did.
@@ -81,9 +81,9 @@ const parseCount = (value: string | undefined, name: string, fallback: number): 
 }
 
 /** A worker's report on one world. */
-interface Report {
+interface WorldReport {
   readonly seed: number
-  readonly failed: boolean
+  readonly hasFailed: boolean
   readonly totals: RunResult['totals']
 }
 
@@ -103,24 +103,29 @@ const main = async (): Promise<number> => {
       : replayStory(story, parseCount(values.seed, 'seed', 1))
   const kind: WorldKind = (['clients', 'processes', 'moves'] as const).find((each) => values[each]) ?? 'regions'
   const plan = PLANS[kind]
-  if (values.seed !== undefined) return show(await runPlan(plan(parseCount(values.seed, 'seed', 1))))
+  if (values.seed !== undefined) return printResult(await runPlan(plan(parseCount(values.seed, 'seed', 1))))
   const seeds = values.soak ? Number.POSITIVE_INFINITY : parseCount(values.seeds, 'seeds', 1_000)
   const jobs = Math.min(parseCount(values.jobs, 'jobs', availableParallelism()), seeds)
-  const totals = noTotals()
-  const started = performance.now()
-  const failed = await runAll({ from, seeds, jobs, kind, keepGoing: values['keep-going'] ?? false }, totals, () => {
-    if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${showProgress(totals, performance.now() - started)}`)
-    else if (totals.seeds % 100 === 0) process.stderr.write(`${showProgress(totals, performance.now() - started)}\n`)
-  })
-  const wallMs = performance.now() - started
+  const totals = emptyTotals()
+  const startedAt = performance.now()
+  const failed = await runOnWorkers(
+    { from, seeds, jobs, kind, keepGoing: values['keep-going'] ?? false },
+    totals,
+    () => {
+      if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${formatProgress(totals, performance.now() - startedAt)}`)
+      else if (totals.seeds % 100 === 0)
+        process.stderr.write(`${formatProgress(totals, performance.now() - startedAt)}\n`)
+    },
+  )
+  const wallMs = performance.now() - startedAt
   if (process.stderr.isTTY) process.stderr.write('\n')
-  process.stdout.write(`${values.table ? showTotals(totals, wallMs) : showProgress(totals, wallMs)}\n`)
+  process.stdout.write(`${values.table ? formatTotals(totals, wallMs) : formatProgress(totals, wallMs)}\n`)
   if (failed.length === 0) {
     process.stdout.write('no rule was broken\n')
     return 0
   }
   process.stdout.write(`seeds that broke a rule: ${failed.sort((a, b) => a - b).join(' ')}\n\n`)
-  const shrunken = await explain(plan(failed[0]!), values['no-shrink'] ?? false)
+  const shrunken = await explainFailure(plan(failed[0]!), values['no-shrink'] ?? false)
   if (values.save !== undefined) {
     const stored = { found: '', breaks: shrunken.violations[0]!.rule, bug: [], plan: shrunken.plan }
     writeFileSync(values.save, JSON.stringify(stored satisfies FoundWorld))
@@ -131,17 +136,20 @@ const main = async (): Promise<number> => {
 /** A range of seeds, and how to run it. */
 interface SeedRange {
   readonly from: number
+  /** The number of seeds, beginning with `from`. */
   readonly seeds: number
+  /** The number of worker threads. */
   readonly jobs: number
   readonly kind: WorldKind
+  /** True to continue after the first failure. */
   readonly keepGoing: boolean
 }
 
 /** Runs worlds on several threads, and returns the seeds that failed. */
-const runAll = async (
+const runOnWorkers = async (
   { from, seeds, jobs, kind, keepGoing }: SeedRange,
   totals: Totals,
-  progress: () => void,
+  onProgress: () => void,
 ): Promise<number[]> => {
   const failed: number[] = []
   await new Promise<void>((resolve, reject) => {
@@ -149,19 +157,19 @@ const runAll = async (
       const worker = new Worker(new URL(import.meta.url), {
         workerData: { first: from + job, step: jobs, end: from + seeds, kind },
       })
-      worker.on('message', (report: Report) => {
+      worker.on('message', (report: WorldReport) => {
         addTotals(totals, report)
-        if (report.failed) failed.push(report.seed)
-        progress()
-        if (report.failed && !keepGoing) for (const each of workers) void each.terminate()
+        if (report.hasFailed) failed.push(report.seed)
+        onProgress()
+        if (report.hasFailed && !keepGoing) for (const each of workers) void each.terminate()
       })
       worker.on('error', reject)
       return worker
     })
-    let left = jobs
+    let runningWorkers = jobs
     for (const worker of workers)
       worker.on('exit', () => {
-        if (--left === 0) resolve()
+        if (--runningWorkers === 0) resolve()
       })
   })
   return failed
@@ -177,7 +185,7 @@ const runMutations = async (jobs: number): Promise<number> => {
   return allCaught ? 0 : 1
 }
 
-/** Runs worlds that draw their steps as they go. They are small, so one thread is enough. */
+/** Runs stories: worlds that draw their steps while they run. They are small, so one thread is enough. */
 const playStories = async (kind: StoryKind, from: number, seeds: number): Promise<number> => {
   for (let seed = from; seed < from + seeds; seed++) {
     const { violations } = await STORIES[kind](seed)
@@ -191,7 +199,7 @@ const playStories = async (kind: StoryKind, from: number, seeds: number): Promis
 const replayStory = async (kind: StoryKind, seed: number): Promise<number> => {
   const { violations, transcript } = await STORIES[kind](seed)
   process.stdout.write(`${transcript.join('\n')}\n\n`)
-  process.stdout.write(violations.length === 0 ? 'no rule was broken\n' : `${verdict({ violations })}\n`)
+  process.stdout.write(violations.length === 0 ? 'no rule was broken\n' : `${formatViolations({ violations })}\n`)
   if (violations.length > 0) process.stdout.write(`replay: npm run sim -- --${kind} --seed ${seed}\n`)
   return violations.length === 0 ? 0 : 1
 }
@@ -204,39 +212,40 @@ const replayStored = async (file: string, schedules: number): Promise<number> =>
   let result = await runPlan(plan)
   for (let next = 1; next < schedules && result.violations.length === 0; next++)
     result = await runPlan({ ...plan, seed: plan.seed + next })
-  return show(result)
+  return printResult(result)
 }
 
-const show = (result: RunResult): number => {
+/** Prints the transcript and violations of a run, and returns the exit code. */
+const printResult = (result: RunResult): number => {
   process.stdout.write(`${result.transcript.join('\n')}\n\ntrace ${result.hash}\n`)
-  process.stdout.write(result.violations.length === 0 ? 'no rule was broken\n' : `${verdict(result)}\n`)
+  process.stdout.write(result.violations.length === 0 ? 'no rule was broken\n' : `${formatViolations(result)}\n`)
   return result.violations.length === 0 ? 0 : 1
 }
 
 /** Reruns and shrinks a failing plan, and prints its steps, transcript and violations. */
-const explain = async (plan: Plan, skipShrinking: boolean): Promise<RunResult> => {
+const explainFailure = async (plan: Plan, skipShrinking: boolean): Promise<RunResult> => {
   const { seed } = plan
   const found = await runPlan(plan)
-  process.stdout.write(`seed ${seed}: ${found.plan.faults.join(' ') || 'no faults'}\n${verdict(found)}\n\n`)
-  const progress = (runs: number, steps: number) => {
+  process.stdout.write(`seed ${seed}: ${found.plan.faults.join(' ') || 'no faults'}\n${formatViolations(found)}\n\n`)
+  const onProgress = (runs: number, steps: number) => {
     if (process.stderr.isTTY) process.stderr.write(`\r\x1b[Kshrinking: ${runs} worlds tried, ${steps} steps`)
   }
-  const result = skipShrinking ? found : await shrink(found, { maxRuns: 400, progress })
+  const result = skipShrinking ? found : await shrink(found, { maxRuns: 400, progress: onProgress })
   if (process.stderr.isTTY) process.stderr.write('\r\x1b[K')
   process.stdout.write(`schedule, ${result.plan.steps.length} of ${found.plan.steps.length} steps:\n`)
-  for (const step of result.plan.steps) process.stdout.write(`  ${showStep(step)}\n`)
-  process.stdout.write(`\ntranscript:\n${result.transcript.join('\n')}\n\n${verdict(result)}\n`)
+  for (const step of result.plan.steps) process.stdout.write(`  ${formatStep(step)}\n`)
+  process.stdout.write(`\ntranscript:\n${result.transcript.join('\n')}\n\n${formatViolations(result)}\n`)
   process.stdout.write(`\nreplay the whole of it: npm run sim -- ${flagOf(plan)}--seed ${seed}\n`)
   return result
 }
 
-const verdict = ({ violations }: Pick<RunResult, 'violations'>): string =>
+const formatViolations = ({ violations }: Pick<RunResult, 'violations'>): string =>
   violations
     .slice(0, 5)
     .map(({ rule, what }) => `[${rule}] ${what}`)
     .join('\n') + (violations.length > 5 ? `\nand ${violations.length - 5} more` : '')
 
-const showStep = ({ at, do: what, ...rest }: Step): string => `${seconds(at)} ${what} ${JSON.stringify(rest)}`
+const formatStep = ({ at, do: what, ...rest }: Step): string => `${formatSeconds(at)} ${what} ${JSON.stringify(rest)}`
 
 if (isMainThread) {
   process.exitCode = await main().catch((error: unknown) => {
@@ -251,6 +260,6 @@ if (isMainThread) {
   const { first, step, end, kind } = workerData as { first: number; step: number; end: number; kind: WorldKind }
   for (let seed = first; seed < end; seed += step) {
     const { violations, totals } = await runPlan(PLANS[kind](seed))
-    parentPort!.postMessage({ seed, failed: violations.length > 0, totals } satisfies Report)
+    parentPort!.postMessage({ seed, hasFailed: violations.length > 0, totals } satisfies WorldReport)
   }
 }

@@ -8,13 +8,13 @@ import { ProcessWorld } from './processes/world.js'
 import { RegionWorld } from './regions/world.js'
 import type { FinalState } from './world/history.js'
 import type { Plan } from './world/plan.js'
-import { judge, type RunResult } from './world/result.js'
+import { checkHistory, type RunResult } from './world/result.js'
 import type { World } from './world/world.js'
 
 /** The most one-second rounds that regions may need to converge after all repairs. */
 const MAX_ROUNDS = 90
 
-const worldOf = (plan: Plan): World => {
+const createWorld = (plan: Plan): World => {
   const { processes } = plan
   if (processes === undefined) return new RegionWorld(plan)
   return processes.rollouts ? new MoveWorld(plan, processes) : new ProcessWorld(plan, processes)
@@ -22,7 +22,7 @@ const worldOf = (plan: Plan): World => {
 
 /** Plays the plan and checks its history. An error that the world throws counts as a violation of the rule `crash`. */
 export const runPlan = async (plan: Plan): Promise<RunResult> => {
-  const world = worldOf(plan)
+  const world = createWorld(plan)
   const { time, trace } = world
   trace.report('world', `seed ${plan.seed}: ${world.title}`)
   const { violations, rounds } = await play(world).catch((error: unknown) => ({
@@ -56,22 +56,25 @@ const play = async (world: World): Promise<Pick<RunResult, 'violations'> & { rea
 
   trace.report('world', '=== everything is healed')
   world.healAll()
-  const rounds = await world.agree(MAX_ROUNDS)
-  const unsettled = rounds === undefined ? world.disagreement() : undefined
+  const rounds = await world.waitForAgreement(MAX_ROUNDS)
+  const disagreement = rounds === undefined ? world.describeDisagreement() : undefined
   await world.settle()
-  const settled = await world.states()
-  trace.report('world', unsettled ? `=== no agreement: ${unsettled}` : `=== agreed after ${rounds} rounds`)
+  const settledStates = await world.readStates()
+  trace.report('world', disagreement ? `=== no agreement: ${disagreement}` : `=== agreed after ${rounds} rounds`)
 
-  const expires = unsettled === undefined && (plan.processes?.expires ?? true)
-  const afterwards = expires ? await expireEverything(world) : undefined
-  return { violations: judge(world.history({ settled, unsettled, afterwards })), rounds: rounds ?? MAX_ROUNDS }
+  const expires = disagreement === undefined && (plan.processes?.expires ?? true)
+  const statesAfterExpiry = expires ? await expireEverything(world) : undefined
+  return {
+    violations: checkHistory(world.history({ settledStates, disagreement, statesAfterExpiry })),
+    rounds: rounds ?? MAX_ROUNDS,
+  }
 }
 
 /** Waits until all sessions and tombstones have expired, and returns the state of each region. */
 const expireEverything = async (world: World): Promise<FinalState[]> => {
   // Allows for clock errors and the interval between scans.
-  await world.time.advance(world.keptMs + 30_000)
-  const states = await world.states()
+  await world.time.advance(world.retentionMs + 30_000)
+  const states = await world.readStates()
   await world.close()
-  return states.map((state) => ({ ...state, diskRows: world.rowsOf(state.region) }))
+  return states.map((state) => ({ ...state, diskRows: world.countRows(state.region) }))
 }

@@ -31,43 +31,43 @@ export class ScenarioError extends Error {}
  */
 export const runScenario = async (text: string): Promise<string> => {
   let scenario: Scenario | undefined
-  const out: string[] = []
-  let wasOutput = false
+  const outputLines: string[] = []
+  let followsCommand = false
   for (const [index, line] of text.split('\n').entries()) {
     if (line.startsWith('> ')) {
       const command = line.slice(2).trim()
-      out.push(line)
+      outputLines.push(line)
       try {
         if (command.startsWith('regions ')) scenario = await Scenario.open(command.split(/\s+/).slice(1))
         else if (scenario === undefined) throw new ScenarioError('the first command says which regions there are')
-        else out.push(...(await scenario.run(command)))
+        else outputLines.push(...(await scenario.run(command)))
       } catch (error) {
         if (error instanceof ScenarioError) throw new ScenarioError(`line ${index + 1}: ${error.message}: ${line}`)
         throw error
       }
-      wasOutput = true
+      followsCommand = true
     } else if (line === '' || line.startsWith('#')) {
-      out.push(line)
-      wasOutput = false
-    } else if (!wasOutput)
+      outputLines.push(line)
+      followsCommand = false
+    } else if (!followsCommand)
       throw new ScenarioError(`line ${index + 1}: neither a command, a comment nor output: ${line}`)
   }
-  return out.join('\n')
+  return outputLines.join('\n')
 }
 
 const RELIABLE_WIRE = { latencyMs: 40, jitterMs: 0, bytesPerMs: 10_000, loss: 0, duplication: 0 }
 
 class Scenario {
   readonly #world: RegionWorld
-  readonly #names: readonly string[]
+  readonly #regionNames: readonly string[]
   /** The current id by session name. */
   readonly #ids = new Map<string, string>()
   /** Data that a slow request read, by `region session`. */
-  readonly #read = new Map<string, Data>()
+  readonly #readData = new Map<string, Data>()
 
   private constructor(world: RegionWorld, names: readonly string[]) {
     this.#world = world
-    this.#names = names
+    this.#regionNames = names
   }
 
   static async open(words: readonly string[]): Promise<Scenario> {
@@ -79,15 +79,15 @@ class Scenario {
       consistency: { timeout: '1s' },
       fsync: settings.fsync ?? 'everysec',
     }
-    const each = <T>(value: T) => Object.fromEntries(names.map((name) => [name, value]))
+    const perRegion = <T>(value: T) => Object.fromEntries(names.map((name) => [name, value]))
     const ways = names.flatMap((from) => names.filter((to) => to !== from).map((to) => `${from}>${to}`))
     const plan: Plan = {
       seed: 0,
       regions: names,
-      options: each(options),
+      options: perRegion(options),
       wires: Object.fromEntries(ways.map((way) => [way, RELIABLE_WIRE])),
-      disks: each({ writeMs: 0, syncMs: 0, appendMs: 0 }),
-      clocks: each(0),
+      disks: perRegion({ writeMs: 0, syncMs: 0, appendMs: 0 }),
+      clocks: perRegion(0),
       wildClocks: true,
       faults: [],
       steps: [],
@@ -113,12 +113,12 @@ class Scenario {
       case 'settle':
         return [await this.#settle()]
       case 'show':
-        return Promise.all(this.#names.map((name) => this.#show(name, words[0]!)))
+        return Promise.all(this.#regionNames.map((name) => this.#showSession(name, words[0]!)))
       case 'heal':
         this.#world.network.unblockAll()
         return []
       case 'cut':
-        this.#world.network.cut(waysBetween([words[0]!], words[1] ? [words[1]] : this.#names), true)
+        this.#world.network.cut(waysBetween([words[0]!], words[1] ? [words[1]] : this.#regionNames), true)
         await time.advance(100)
         return []
       case 'one-way':
@@ -133,14 +133,14 @@ class Scenario {
         await time.advance(100)
         return []
       case 'copy':
-        this.#region(words[0]!).machine.disk.copy()
+        this.#region(words[0]!).machine.disk.takeBackup()
         return []
       case 'restore':
         this.#region(words[0]!).machine.disk.restore()
         return []
       case 'disk':
         for (const part of ['journal', 'rows'] as const)
-          this.#region(words[0]!).machine.disk.full[words[1] === 'full' ? 'add' : 'delete'](part)
+          this.#region(words[0]!).machine.disk.fullParts[words[1] === 'full' ? 'add' : 'delete'](part)
         return []
       case 'clock': {
         const ms = parseDuration(words[1]!.slice(1) as Duration, 'clock')
@@ -162,22 +162,22 @@ class Scenario {
 
   #region(name: string): SimulatedRegion {
     const region = this.#world.regions.get(name)
-    if (!region) throw new ScenarioError(`no region is called ${name}; there are ${this.#names.join(', ')}`)
+    if (!region) throw new ScenarioError(`no region is called ${name}; there are ${this.#regionNames.join(', ')}`)
     return region
   }
 
   async #settle(): Promise<string> {
-    const rounds = await this.#world.agree(120)
-    return rounds === undefined ? `no agreement: ${this.#world.disagreement()}` : 'all regions agree'
+    const rounds = await this.#world.waitForAgreement(120)
+    return rounds === undefined ? `no agreement: ${this.#world.describeDisagreement()}` : 'all regions agree'
   }
 
-  async #show(name: string, session: string): Promise<string> {
+  async #showSession(name: string, session: string): Promise<string> {
     const { replica } = this.#region(name)
     if (!replica) return `${name}: down`
-    return `${name}: ${await this.#outcome(replica.get<Data>(this.#id(session)))}`
+    return `${name}: ${await this.#describeOutcome(replica.get<Data>(this.#idOf(session)))}`
   }
 
-  #id(session: string): string {
+  #idOf(session: string): string {
     const id = this.#ids.get(session)
     if (id === undefined) throw new ScenarioError(`no session is called ${session} yet`)
     return id
@@ -187,12 +187,12 @@ class Scenario {
     if (!replica) return 'nobody answers: the region is down'
     const level = /\s*@(\w+)$/.exec(text)
     const rest = level ? text.slice(0, level.index).trim() : text
-    const at = (level?.[1] ?? 'local') as 'local'
-    const work = this.#begin(replica, name, verb, session, rest, at)
-    return this.#outcome(work)
+    const consistency = (level?.[1] ?? 'local') as 'local'
+    const work = this.#startCall(replica, name, verb, session, rest, consistency)
+    return this.#describeOutcome(work)
   }
 
-  async #begin(
+  async #startCall(
     replica: Replica,
     region: string,
     verb: string,
@@ -210,29 +210,29 @@ class Scenario {
         return created
       }
       case 'get':
-        return replica.get(this.#id(session), { read: level })
+        return replica.get(this.#idOf(session), { read: level })
       case 'read': {
-        const found = await replica.get<Data>(this.#id(session))
-        if (found) this.#read.set(`${region} ${session}`, found.data)
+        const found = await replica.get<Data>(this.#idOf(session))
+        if (found) this.#readData.set(`${region} ${session}`, found.data)
         return found
       }
       case 'save': {
-        const base = this.#read.get(`${region} ${session}`)
+        const base = this.#readData.get(`${region} ${session}`)
         if (!base) throw new ScenarioError(`${region} has not read ${session}`)
-        return replica.replace(this.#id(session), withValue(base, pointer, JSON.parse(value)), { ...write, base })
+        return replica.replace(this.#idOf(session), withValue(base, pointer, JSON.parse(value)), { ...write, base })
       }
       case 'set':
-        return replica.update<Data>(this.#id(session), (draft) => withValue(draft, pointer, JSON.parse(value)), write)
+        return replica.update<Data>(this.#idOf(session), (draft) => withValue(draft, pointer, JSON.parse(value)), write)
       case 'remove':
-        return replica.update<Data>(this.#id(session), (draft) => withValue(draft, pointer, undefined), write)
+        return replica.update<Data>(this.#idOf(session), (draft) => withValue(draft, pointer, undefined), write)
       case 'increment':
-        return replica.increment(this.#id(session), pointer, Number(value || 1), write)
+        return replica.increment(this.#idOf(session), pointer, Number(value || 1), write)
       case 'touch':
-        return replica.touch(this.#id(session), write)
+        return replica.touch(this.#idOf(session), write)
       case 'end':
-        return replica.end(this.#id(session), write)
+        return replica.end(this.#idOf(session), write)
       case 'rotate': {
-        const created = await replica.rotate(this.#id(session), write)
+        const created = await replica.rotate(this.#idOf(session), write)
         this.#ids.set(pointer, created.id)
         return created
       }
@@ -241,9 +241,10 @@ class Scenario {
     }
   }
 
-  async #outcome(work: Promise<unknown>): Promise<string> {
+  /** Runs the world until a call has ended, and returns its line of output. */
+  async #describeOutcome(work: Promise<unknown>): Promise<string> {
     try {
-      const value = await this.#world.during(work)
+      const value = await this.#world.runUntilDone(work)
       if (value === undefined) return 'absent'
       if (value === true) return 'ended; it was alive here'
       if (value === false) return 'it was not alive here'

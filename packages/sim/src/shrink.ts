@@ -19,31 +19,35 @@ export interface ShrinkOptions {
  */
 export const shrink = async (failed: RunResult, { maxRuns, progress }: ShrinkOptions): Promise<RunResult> => {
   const rule = failed.violations[0]!.rule
-  let best = failed
+  let smallest = failed
   let runs = 0
-  const attempt = async (plan: Plan): Promise<boolean> => {
+  const keepIfStillFailing = async (plan: Plan): Promise<boolean> => {
     runs++
     progress?.(runs, plan.steps.length)
     const result = await runPlan(plan)
     if (!result.violations.some((violation) => violation.rule === rule)) return false
-    best = result
+    smallest = result
     return true
   }
-  for (let size = Math.ceil(best.plan.steps.length / 2); size >= 1 && runs < maxRuns; size = nextSize(size)) {
-    for (let at = 0; at < best.plan.steps.length && runs < maxRuns; ) {
-      const { steps } = best.plan
-      const remaining: readonly Step[] = [...steps.slice(0, at), ...steps.slice(at + size)]
+  for (
+    let chunkSize = Math.ceil(smallest.plan.steps.length / 2);
+    chunkSize >= 1 && runs < maxRuns;
+    chunkSize = nextChunkSize(chunkSize)
+  ) {
+    for (let at = 0; at < smallest.plan.steps.length && runs < maxRuns; ) {
+      const { steps } = smallest.plan
+      const remaining: readonly Step[] = [...steps.slice(0, at), ...steps.slice(at + chunkSize)]
       if (
         remaining.length === 0 ||
-        !(await attempt({ ...best.plan, steps: remaining, faults: faultsIn(remaining, best.plan) }))
+        !(await keepIfStillFailing({ ...smallest.plan, steps: remaining, faults: faultsIn(remaining, smallest.plan) }))
       )
-        at += size
+        at += chunkSize
     }
   }
-  return best
+  return smallest
 }
 
-const nextSize = (size: number): number => (size === 1 ? 0 : Math.ceil(size / 2))
+const nextChunkSize = (chunkSize: number): number => (chunkSize === 1 ? 0 : Math.ceil(chunkSize / 2))
 
 const faultsIn = (steps: readonly Step[], plan: Plan): Plan['faults'] => {
   const remaining = new Set(steps.flatMap((step) => (step.do === 'fault' ? [step.fault] : [])))

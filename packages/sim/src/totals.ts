@@ -7,12 +7,13 @@ export interface Totals {
   operations: number
   frames: number
   faults: { [fault: string]: number }
-  /** Counts of notable events, by description. */
+  /** Counts of notable events, by description. Despite the name, every kind of world adds its own. */
   clients: { [label: string]: number }
+  /** The most one-second rounds that any run needed to converge after its repairs. */
   maxRounds: number
 }
 
-export const noTotals = (): Totals => ({
+export const emptyTotals = (): Totals => ({
   seeds: 0,
   simulatedMs: 0,
   operations: 0,
@@ -32,28 +33,28 @@ export const addTotals = (sum: Totals, { totals }: Pick<RunResult, 'totals'>): v
   for (const [label, count] of Object.entries(totals.clients)) sum.clients[label] = (sum.clients[label] ?? 0) + count
 }
 
-const thousands = (value: number): string => Math.round(value).toLocaleString('en-US')
+const formatCount = (value: number): string => Math.round(value).toLocaleString('en-US')
 
 /** Formats the totals as one progress line. */
-export const showProgress = (sum: Totals, wallMs: number): string => {
+export const formatProgress = (sum: Totals, wallMs: number): string => {
   const faults = Object.values(sum.faults).reduce((all, count) => all + count, 0)
-  return `${thousands(sum.seeds)} seeds, ${(sum.simulatedMs / 3_600_000).toFixed(1)} h simulated, ${thousands(sum.operations)} operations, ${thousands(faults)} faults, ${thousands(sum.simulatedMs / Math.max(1, wallMs))}× real time`
+  return `${formatCount(sum.seeds)} seeds, ${(sum.simulatedMs / 3_600_000).toFixed(1)} h simulated, ${formatCount(sum.operations)} operations, ${formatCount(faults)} faults, ${formatCount(sum.simulatedMs / Math.max(1, wallMs))}× real time`
 }
 
 /** Formats the totals as a Markdown table. */
-export const showTotals = (sum: Totals, wallMs: number): string =>
+export const formatTotals = (sum: Totals, wallMs: number): string =>
   [
     '| | |',
     '|---|---:|',
-    `| seeds | ${thousands(sum.seeds)} |`,
-    `| simulated hours | ${thousands(sum.simulatedMs / 3_600_000)} |`,
-    `| operations of clients | ${thousands(sum.operations)} |`,
-    ...Object.entries(sum.clients).map(([label, count]) => `| – ${label} | ${thousands(count)} |`),
-    `| frames | ${thousands(sum.frames)} |`,
-    `| faults | ${thousands(Object.values(sum.faults).reduce((all, count) => all + count, 0))} |`,
+    `| seeds | ${formatCount(sum.seeds)} |`,
+    `| simulated hours | ${formatCount(sum.simulatedMs / 3_600_000)} |`,
+    `| operations of clients | ${formatCount(sum.operations)} |`,
+    ...Object.entries(sum.clients).map(([label, count]) => `| – ${label} | ${formatCount(count)} |`),
+    `| frames | ${formatCount(sum.frames)} |`,
+    `| faults | ${formatCount(Object.values(sum.faults).reduce((all, count) => all + count, 0))} |`,
     ...Object.entries(sum.faults)
       .sort(([a], [b]) => (a < b ? -1 : 1))
-      .map(([fault, count]) => `| – ${fault} | ${thousands(count)} |`),
+      .map(([fault, count]) => `| – ${fault} | ${formatCount(count)} |`),
     `| rounds of a second until healed regions agreed, at most | ${sum.maxRounds} |`,
-    `| times faster than real time | ${thousands(sum.simulatedMs / Math.max(1, wallMs))} |`,
+    `| times faster than real time | ${formatCount(sum.simulatedMs / Math.max(1, wallMs))} |`,
   ].join('\n')

@@ -233,6 +233,6 @@ export class Faults {
 
   #lost(region: Region, from: number, what: string): void {
     const { now, losses, watch } = this.#host
-    losses.push({ region: region.name, at: now(), from, sparedBefore: watch.safeAt, what })
+    losses.push({ region: region.name, at: now(), from, replicatedBefore: watch.safeAt, cause: what })
   }
 }

@@ -28,10 +28,10 @@ export type Round = Pick<
   | 'incarnations'
   | 'samples'
   | 'unexpectedErrors'
-  | 'unsettled'
+  | 'disagreement'
   | 'clocksStepped'
 > & {
-  readonly settled: readonly FinalState[] | undefined
+  readonly settledStates: readonly FinalState[] | undefined
   /** Regions with a full disk. */
   readonly filled: ReadonlySet<string>
 }
@@ -40,9 +40,9 @@ export const judge = ({ filled, ...round }: Round): Violation[] => {
   const history: History = {
     ...round,
     changes: [],
-    afterwards: undefined,
+    statesAfterExpiry: undefined,
     bounds: boundsOf(REGIONS.length - 1),
-    usualDelayMs: USUAL_DELAY_MS,
+    maxHealthyDelayMs: USUAL_DELAY_MS,
     maxClockErrorMs: MAX_CLOCK_ERROR_MS,
     purgeGraceMs: PURGE_GRACE_MS,
     maxLifetimeMs: MAX_LIFETIME_MS,

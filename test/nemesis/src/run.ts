@@ -254,8 +254,8 @@ export class Run {
       incarnations: this.#watch.incarnations,
       samples: this.#watch.samples,
       unexpectedErrors: this.#complaints,
-      unsettled: settled.unsettled,
-      settled: settled.states,
+      disagreement: settled.unsettled,
+      settledStates: settled.states,
       clocksStepped: faults.clocksStepped,
       filled: new Set(this.#plan.faults.includes('fill') ? [smallRegionOf(this.#options.seed)] : []),
     })

@@ -1,6 +1,6 @@
 /** Generates the plan of a round from a seed, before anything runs: which faults happen, where and when. */
 import type { Level } from '@sojourn/client'
-import { drawWeights, LIMITS, type OperationWeights, Prng, USUAL } from '@sojourn/sim'
+import { DEFAULT_WEIGHTS, drawWeights, LIMITS, type OperationWeights, Prng } from '@sojourn/sim'
 
 export const REGIONS = ['eu', 'us', 'ap'] as const
 export type RegionName = (typeof REGIONS)[number]
@@ -204,7 +204,7 @@ const bothWays = (ways: readonly string[]): string[] => [
 ]
 
 /** Sessions are created and ended more often than in the simulator. */
-const WEIGHTS: OperationWeights = { ...USUAL, create: 12, end: 5 }
+const WEIGHTS: OperationWeights = { ...DEFAULT_WEIGHTS, create: 12, end: 5 }
 
 const drawUsers = (random: Prng): UserPlan => ({
   settled: random.int(2, 5),

@@ -1,5 +1,5 @@
 /** Polls the status of the regions: the number of their sessions, and their progress on each other's feeds. */
-import type { IncarnationSeen, Loss, StateSample } from '@sojourn/sim'
+import type { IncarnationRecord, Loss, StateSample } from '@sojourn/sim'
 import { newSignal, pause } from './pause.js'
 import type { Region } from './region.js'
 import { TOKENS } from './server.js'
@@ -41,7 +41,7 @@ export class Watch {
   readonly #losses: readonly Loss[]
   #moments: Moment[] = []
   #safeAt = Number.NEGATIVE_INFINITY
-  readonly incarnations: IncarnationSeen[] = []
+  readonly incarnations: IncarnationRecord[] = []
   samples: StateSample[] = []
   readonly #ending = newSignal()
   #running: Promise<void> | undefined
@@ -60,7 +60,7 @@ export class Watch {
 
   /** True if every region has caught up after its losses. */
   get isWhole(): boolean {
-    return this.#losses.every(({ wholeAt }) => wholeAt !== undefined)
+    return this.#losses.every(({ recoveredAt }) => recoveredAt !== undefined)
   }
 
   start(): void {
@@ -125,7 +125,8 @@ export class Watch {
     this.#safeAt = Math.max(this.#safeAt, last.at)
     this.#moments = this.#moments.filter(({ at }) => at > last.at)
     for (const loss of this.#losses)
-      if (loss.wholeAt === undefined && loss.at < last.at) (loss as { wholeAt?: number }).wholeAt = this.#now()
+      if (loss.recoveredAt === undefined && loss.at < last.at)
+        (loss as { recoveredAt?: number }).recoveredAt = this.#now()
   }
 
   /** Returns the reason why the regions do not agree, if there is one. */

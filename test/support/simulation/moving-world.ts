@@ -3,7 +3,7 @@ import { type SharedEngine, type SharedStorage, SojournError } from '@sojourn/co
 import { hostRegion, type Region, type RegionOptions, releaseOldLocation } from '@sojourn/region'
 import { simulatedSockets } from '../../../packages/sim/src/clients/sockets.js'
 import { Disk } from '../../../packages/sim/src/machine/disk.js'
-import { RunningHost } from '../../../packages/sim/src/machine/host.js'
+import { SimulatedProcess } from '../../../packages/sim/src/machine/host.js'
 import { Network } from '../../../packages/sim/src/machine/network.js'
 import { Prng } from '../../../packages/sim/src/machine/prng.js'
 import { MachineClock, WorldTime } from '../../../packages/sim/src/machine/time.js'
@@ -18,7 +18,7 @@ const RECORD_ROW = 'r'
 
 export interface Running {
   readonly name: string
-  readonly host: RunningHost
+  readonly host: SimulatedProcess
   readonly region: Region
   readonly options: Partial<RegionOptions>
   readonly faults: string[]
@@ -26,7 +26,7 @@ export interface Running {
 
 /** An operation that changes a storage. */
 export interface Step {
-  readonly host: RunningHost
+  readonly host: SimulatedProcess
   readonly location: string
   readonly what: string
 }
@@ -42,7 +42,7 @@ export class MovingWorld {
   stepping: (step: Step) => 'refused' | 'lost' | undefined = () => undefined
   freeBytes: number | undefined
   readonly #machines: string[] = []
-  readonly #hosts = [] as RunningHost[]
+  readonly #hosts = [] as SimulatedProcess[]
   #starts = 0
   #isOver = false
   readonly #passing: Promise<void>
@@ -89,7 +89,7 @@ export class MovingWorld {
   async open(name: string, options: Partial<RegionOptions>, isCommand = false): Promise<Running> {
     const { time, network } = this
     this.#wire(name)
-    const host = new RunningHost({ name, time, network, clock: new MachineClock(time, 0) })
+    const host = new SimulatedProcess({ name, time, network, clock: new MachineClock(time, 0) })
     this.#hosts.push(host)
     const { clock } = host
     const direct = network.transport(host)
@@ -133,10 +133,10 @@ export class MovingWorld {
     return this.open(running.name, options)
   }
 
-  kill(host: RunningHost): void {
+  kill(host: SimulatedProcess): void {
     host.kill(true)
     for (const running of this.running) if (running.host === host) this.running.delete(running)
-    for (const place of this.places.values()) if (place instanceof Directory) place.ended(host)
+    for (const place of this.places.values()) if (place instanceof Directory) place.releaseLocksOf(host)
   }
 
   killAll(): void {
@@ -144,15 +144,15 @@ export class MovingWorld {
   }
 
   /** That of the process that was started last. */
-  get lastHost(): RunningHost {
+  get lastHost(): SimulatedProcess {
     return this.#hosts.at(-1)!
   }
 
   /** The number of rows of sessions in a place. */
   recordsIn(location: string): number {
     const place = this.places.get(location)!
-    if (place instanceof SimulatedDatabase) return place.kinds().filter((kind) => kind === RECORD_ROW).length
-    return place.disks.reduce((sum, disk) => sum + (disk.count()[RECORD_ROW] ?? 0), 0)
+    if (place instanceof SimulatedDatabase) return place.rowKinds().filter((kind) => kind === RECORD_ROW).length
+    return place.disks.reduce((sum, disk) => sum + (disk.countRows()[RECORD_ROW] ?? 0), 0)
   }
 
   #create(location: string, shards = 1): Directory | SimulatedDatabase {
@@ -175,15 +175,15 @@ export class MovingWorld {
     return place
   }
 
-  #engine(host: RunningHost): SharedEngine {
+  #engine(host: SimulatedProcess): SharedEngine {
     return {
       connect: async (location, options) => {
         const place = this.places.get(location) ?? this.#create(location, options.shards)
-        const common = { host, hasNotes: true, opened: () => () => {} }
+        const common = { host, hasNotes: true, onShardOpened: () => () => {} }
         const engine =
           place instanceof SimulatedDatabase
             ? databaseEngine({ ...common, database: place, timeoutMs: 1_500 })
-            : directoryEngine({ ...common, directory: place, hasMarks: true })
+            : directoryEngine({ ...common, directory: place, hasStamps: true })
         return this.#watched(await engine.connect(location, options), host, location)
       },
       regionAt: async (location) => (this.places.has(location) ? 'a region' : undefined),
@@ -192,7 +192,7 @@ export class MovingWorld {
   }
 
   /** The same storage, whose changes are steps. */
-  #watched(storage: SharedStorage, host: RunningHost, location: string): SharedStorage {
+  #watched(storage: SharedStorage, host: SimulatedProcess, location: string): SharedStorage {
     const step = async <T>(what: string, make: () => T | Promise<T>): Promise<T> => {
       const fault = this.stepping({ host, location, what })
       if (!host.isAlive() || host.isPaused) await new Promise<void>((resolve) => host.deliver(resolve))

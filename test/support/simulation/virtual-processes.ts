@@ -5,7 +5,7 @@ import { simulatedSockets } from '../../../packages/sim/src/clients/sockets.js'
 import { Disk } from '../../../packages/sim/src/machine/disk.js'
 import { Network } from '../../../packages/sim/src/machine/network.js'
 import { Prng } from '../../../packages/sim/src/machine/prng.js'
-import { Process } from '../../../packages/sim/src/machine/process.js'
+import { ReplicaProcess } from '../../../packages/sim/src/machine/process.js'
 import { MachineClock, WorldTime } from '../../../packages/sim/src/machine/time.js'
 import { StampDisk } from '../../../packages/sim/src/processes/stamp-disk.js'
 
@@ -17,7 +17,7 @@ const refuse = () => Promise.reject(new SojournError('STORE_FAILED', 'too many c
 export interface VirtualProcess {
   readonly name: string
   readonly region: Region
-  readonly process: Process
+  readonly process: ReplicaProcess
 }
 
 export class VirtualProcesses {
@@ -26,7 +26,7 @@ export class VirtualProcesses {
   readonly #network: Network
   /** One for each shard. */
   readonly disks: readonly Disk[]
-  readonly #members = new Map<string, { readonly member: Member; readonly process: Process }>()
+  readonly #members = new Map<string, { readonly member: Member; readonly process: ReplicaProcess }>()
   /** The member that has opened each shard. */
   readonly #owners: (string | undefined)[]
   readonly #options: Partial<RegionOptions>
@@ -72,7 +72,7 @@ export class VirtualProcesses {
     const { time } = this
     const clock = new MachineClock(time, 0)
     const random = this.#random.fork(name)
-    const process = new Process({ name, time, clock, network: this.#network, disk: this.disks[0]! }, random)
+    const process = new ReplicaProcess({ name, time, clock, network: this.#network, disk: this.disks[0]! }, random)
     const { transport } = process.ports
     const sockets: ProcessSockets = {
       listen: simulatedSockets(process, { onSend() {} }),
@@ -89,7 +89,7 @@ export class VirtualProcesses {
     return { name, region, process }
   }
 
-  #engine(process: Process): SharedEngine {
+  #engine(process: ReplicaProcess): SharedEngine {
     return {
       connect: async (location, { member }) => {
         this.#members.set(member.id, { member, process })
@@ -97,7 +97,7 @@ export class VirtualProcesses {
         return {
           shards: this.#owners.length,
           leaseMs: undefined,
-          marks: this.earlier.has(process.machine) ? undefined : this.marks.of(process),
+          marks: this.earlier.has(process.machine) ? undefined : this.marks.filesFor(process),
           renew: async () => ({
             members: [...this.#members.values()].flatMap(({ member }) => (isLive(member.id) ? member : [])),
             owners: this.#owners.map((id) => (isLive(id) ? this.#members.get(id!)!.member : undefined)),
@@ -106,7 +106,7 @@ export class VirtualProcesses {
             if (isLive(this.#owners[shard])) return undefined
             const formerOwner = this.#owners[shard]
             const dead = this.#members.get(formerOwner ?? '')
-            if (dead && shard > 0) this.disks[shard]!.crashed(dead.process)
+            if (dead && shard > 0) this.disks[shard]!.handleCrash(dead.process)
             this.#owners[shard] = member.id
             const storage = await (shard === 0 ? process.ports.storage : this.disks[shard]!.engine(process)).open(
               location,

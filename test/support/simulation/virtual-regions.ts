@@ -1,6 +1,6 @@
 /** Regions in virtual time, without sockets and disks, so that no test depends on the speed of the machine. */
 import { Disk } from '../../../packages/sim/src/machine/disk.js'
-import { RunningHost } from '../../../packages/sim/src/machine/host.js'
+import { SimulatedProcess } from '../../../packages/sim/src/machine/host.js'
 import { Network } from '../../../packages/sim/src/machine/network.js'
 import { Prng } from '../../../packages/sim/src/machine/prng.js'
 import { MachineClock, WorldTime } from '../../../packages/sim/src/machine/time.js'
@@ -46,7 +46,7 @@ export const openRegions = async <const N extends string>(
   return linkRegions(names, options, {
     url: (_from, to) => `ws://${to}:7100`,
     place(name) {
-      const host = new RunningHost({ name, time, network, clock: new MachineClock(time, 0) })
+      const host = new SimulatedProcess({ name, time, network, clock: new MachineClock(time, 0) })
       return {
         location: name,
         listen: { host: name, port: 7_100 },

@@ -7,7 +7,7 @@ import { expect } from 'vitest'
 import { Disk } from '../../../packages/sim/src/machine/disk.js'
 import { Network } from '../../../packages/sim/src/machine/network.js'
 import { Prng } from '../../../packages/sim/src/machine/prng.js'
-import { Process } from '../../../packages/sim/src/machine/process.js'
+import { ReplicaProcess } from '../../../packages/sim/src/machine/process.js'
 import { MachineClock, WorldTime } from '../../../packages/sim/src/machine/time.js'
 
 /** The limit for each operation, in simulated time. */
@@ -27,7 +27,7 @@ export interface StoreMachineOptions {
 export type End = 'close' | 'off' | 'kill' | 'power'
 
 /** Opens a store on an engine, in a process. */
-type OpenStore = (engine: StorageEngine, process: Process) => Promise<RecordStore>
+type OpenStore = (engine: StorageEngine, process: ReplicaProcess) => Promise<RecordStore>
 
 export class StoreMachine {
   readonly time = new WorldTime()
@@ -36,7 +36,7 @@ export class StoreMachine {
   protected readonly random: Prng
   readonly #options: StoreMachineOptions
   readonly #network: Network
-  protected process: Process | undefined
+  protected process: ReplicaProcess | undefined
   #store: RecordStore | undefined
   #processes = 0
   /** The journal of the open storage. */
@@ -89,9 +89,9 @@ export class StoreMachine {
     return outcome?.value
   }
 
-  #newProcess(): Process {
+  #newProcess(): ReplicaProcess {
     const machine = { name: 'a', clock: this.clock, disk: this.disk, time: this.time, network: this.#network }
-    this.process = new Process(machine, this.random.fork(`process ${++this.#processes}`))
+    this.process = new ReplicaProcess(machine, this.random.fork(`process ${++this.#processes}`))
     return this.process
   }
 
@@ -108,7 +108,7 @@ export class StoreMachine {
    */
   protected async opened(open: OpenStore, fuse: number | undefined): Promise<boolean> {
     const process = this.#newProcess()
-    if (fuse !== undefined) process.dieAfter(fuse, () => process.kill(true))
+    if (fuse !== undefined) process.crashAfterCalls(fuse, () => process.kill(true))
     this.unreadable.clear()
     const watched = this.#watched(process.ports.storage)
     const sealed = this.#options.isSealed ? this.#sealed(watched, process) : undefined
@@ -121,7 +121,7 @@ export class StoreMachine {
   }
 
   /** Low limits, so that data keys are recorded and replaced at any time. */
-  #sealed(engine: StorageEngine, { ports }: Process): EncryptedEngine {
+  #sealed(engine: StorageEngine, { ports }: ReplicaProcess): EncryptedEngine {
     const encryption = { keys: this.#ring, active: `key-${this.#ringKeys}` }
     return new EncryptedEngine(engine, { encryption, random: ports.random, reservedUses: 16, maxUses: 64 })
   }
@@ -187,7 +187,7 @@ export class StoreMachine {
   /** Lets the process die at the n-th port call from now on. */
   dieAfter(calls: number): void {
     const process = this.process!
-    process.dieAfter(calls, () => process.kill(true))
+    process.crashAfterCalls(calls, () => process.kill(true))
   }
 
   /** Ends the process, in order or not. Returns how it ended. */
@@ -206,7 +206,7 @@ export class StoreMachine {
     const hasPower = how === 'close' || how === 'kill'
     if (this.isAlive) this.process!.kill(hasPower)
     this.outlived = Math.min(this.outlived, this.synced)
-    if (!hasPower) this.disk.lostPower()
+    if (!hasPower) this.disk.losePower()
     await this.time.advance(1)
     return went
   }

@@ -100,8 +100,8 @@ describe("the demo's ledger of acknowledged writes", () => {
     (_name, actions: readonly ShopAction[], reads, lost) => {
       const ledger = new Ledger()
       for (const [at, action] of actions.entries())
-        ledger.acknowledged({ number: at + 1, session: 1, region: 'eu', action, at })
-      for (const copy of reads) ledger.read('eu', 1, copy, 10)
+        ledger.recordAcknowledgement({ number: at + 1, session: 1, region: 'eu', action, at })
+      for (const copy of reads) ledger.recordRead('eu', 1, copy, 10)
       expect(ledger.lost).toBe(lost)
     },
   )

@@ -27,7 +27,7 @@ const WAITING = 'Stored, but it has not reached every region yet.'
 
 export const whyInSojourn = (ledger: Ledger, write: ShopWrite): string => {
   const verdict = ledger.verdictOn(write)
-  const logout = ledger.logoutOver(write)
+  const logout = ledger.concurrentLogout(write)
   const rival = ledger.concurrentWith(write).find(({ action }) => action !== 'logout')
   if (verdict === 'lost') return 'This write is gone. That is a bug: please report it with the replay command.'
   if (verdict === 'on its way') return `${WAITING} It will, as soon as there is a path.`
@@ -45,7 +45,7 @@ export const whyInBlob = (ledger: Ledger, write: ShopWrite): string => {
     const effect = write.action === 'logout' ? 'in which Ada was still logged in' : `without this ${write.action}`
     return `${writeLabel(fate.lostTo)} came ${duration(fate.lostTo.at - write.at)} later, and replaced the whole session with a copy ${effect}.`
   }
-  if (ledger.logoutOver(write)) return 'A logout won, but only because it came later.'
+  if (ledger.concurrentLogout(write)) return 'A logout won, but only because it came later.'
   if (ledger.verdictOn(write) === 'on its way') return `${WAITING} A newer copy can still replace it.`
   const loser = ledger.lostIn(write.session).find((other) => ledger.fates.get(other)?.lostTo === write)
   return loser ? `It won only by being later, and erased ${writeLabel(loser)}.` : 'No newer copy has erased it.'

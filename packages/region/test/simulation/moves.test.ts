@@ -8,7 +8,7 @@ import { MovingLoad } from '../../../../test/support/simulation/moving-load.js'
 import { MovingWorld, type Running } from '../../../../test/support/simulation/moving-world.js'
 import type { SimulatedDatabase } from '../../../sim/src/processes/database.js'
 import type { Directory } from '../../../sim/src/processes/directory-engine.js'
-import { notesBy } from '../../../sim/src/processes/tables.js'
+import { createNotesApi } from '../../../sim/src/processes/tables.js'
 import { readDeparture, releaseOldLocation, undoMove } from '../../src/moving/move-notes.js'
 
 type Options = Partial<RegionOptions>
@@ -311,7 +311,9 @@ describe('a move to a database that may lose writes', () => {
       await expect(world.open('eu-3', moved)).rejects.toThrow(LOSS)
       world.kill(world.lastHost)
 
-      const directory = { notes: notesBy(async (statement) => statement((world.places.get('dir') as Directory).notes)) }
+      const directory = {
+        notes: createNotesApi(async (statement) => statement((world.places.get('dir') as Directory).notes)),
+      }
       const undo = async () => undoMove(directory, (await readDeparture(directory))!)
       await directory.notes.write('new', `${world.time.now}`)
       expect(await undo()).toBe(true)

@@ -24,7 +24,7 @@ describe('[GUAR-1] a write that a full disk refuses', () => {
     ['list', listed, [{ n: 1 }]],
   ])('is never visible to a concurrent %s', async (_, read, before) => {
     const { world, owner, id } = await start()
-    world.disks[0]!.full.add('journal')
+    world.disks[0]!.fullParts.add('journal')
     const [write, seen] = await Promise.allSettled([owner.region.increment(id, '/n'), read(owner.region, id)])
     expect([write, seen]).toMatchObject([{ reason: { code: 'STORE_FAILED' } }, { value: before }])
   })
@@ -33,7 +33,7 @@ describe('[GUAR-1] a write that a full disk refuses', () => {
     const { world, owner } = await start()
     const { region } = owner
     const id = 'the second session'
-    world.disks[0]!.full.add('journal')
+    world.disks[0]!.fullParts.add('journal')
     const calls = [region.create({}, { id }), region.isLive(sessionKey(id)), region.create({}, { id })]
     const failed = { reason: { code: 'STORE_FAILED' } }
     expect(await Promise.allSettled(calls)).toMatchObject([failed, { value: false }, failed])

@@ -38,14 +38,14 @@ const expectWorking = async (ids: readonly string[]): Promise<void> => {
   const writes = world.programs.flatMap(({ opened }) =>
     opened ? ids.map((id) => opened.increment(id, '/n', 1, { write: 'all', timeout: '4s' })) : [],
   )
-  await world.during(Promise.all(writes))
+  await world.runUntilDone(Promise.all(writes))
 }
 
 const createSome = async (): Promise<string[]> => {
   const ids = ['a', 'b', 'c', 'd'].map((name) => `session ${name}`)
   const { opened } = world.programs[0]!
   await world.time.advance(2_000)
-  await world.during(Promise.all(ids.map((id) => opened!.create({}, { id, write: 'all', timeout: '4s' }))))
+  await world.runUntilDone(Promise.all(ids.map((id) => opened!.create({}, { id, write: 'all', timeout: '4s' }))))
   return ids
 }
 

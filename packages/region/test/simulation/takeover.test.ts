@@ -104,7 +104,7 @@ describe("[PROC-6] a write whose answer is lost when its shard's owner dies", ()
       const counting = Promise.all([...ids, ...ids].map(count))
       for (const { process } of doomed) {
         await world.after(random.between(0, 100))
-        process.dieAfter(random.pick([1, 2, 3, 4, 5, 6]), () => process.kill(true))
+        process.crashAfterCalls(random.pick([1, 2, 3, 4, 5, 6]), () => process.kill(true))
       }
       await world.after(100)
       isOver = true

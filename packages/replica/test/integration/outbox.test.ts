@@ -93,10 +93,10 @@ it.each([
     onTestFinished(() => world.kill())
     world.start()
     await world.time.advance(1_000)
-    const eu = world.open[0]!.replica!
+    const eu = world.openRegions[0]!.replica!
     const passing = (condition: () => unknown, what: string) =>
       until(() => world.time.advance(5_000).then(condition), what)
-    await world.during(eu.create({}, { idleTimeout: '9s' }))
+    await world.runUntilDone(eu.create({}, { idleTimeout: '9s' }))
     await world.time.advance(130_000)
     expect(eu.status()).toMatchObject({
       expired: 1,

@@ -23,7 +23,7 @@ const afterStop = async (names = ['eu', 'us'], wire = {}) => {
   world.start()
   await time.advance(6_000)
   const eu = region('eu').replica!
-  const ada = await world.during(eu.create({ n: 1 }, { subject: 'ada' }))
+  const ada = await world.runUntilDone(eu.create({ n: 1 }, { subject: 'ada' }))
   await time.advance(1_000)
   const stop = async (name: string) => {
     region(name).stop()
@@ -38,11 +38,11 @@ const afterStop = async (names = ['eu', 'us'], wire = {}) => {
   const timed = async <T>(call: Promise<T>): Promise<[T, number]> => {
     const from = time.now
     let until = from
-    const result = await world.during(call.finally(() => (until = time.now)))
+    const result = await world.runUntilDone(call.finally(() => (until = time.now)))
     return [result, until - from]
   }
   const crowd = () =>
-    world.during(Promise.all(Array.from({ length: CROWD }, (_, n) => eu.create({ text: `${n}`.repeat(100) }))))
+    world.runUntilDone(Promise.all(Array.from({ length: CROWD }, (_, n) => eu.create({ text: `${n}`.repeat(100) }))))
   await stop('us')
   return { world, time, network, eu, ada, stop, start, timed, crowd }
 }
@@ -83,10 +83,10 @@ describe('[CATCH-4] a region that has just started', () => {
     async (_, call, live, ended) => {
       const { world, eu, ada, start, crowd } = await afterStop()
       await crowd()
-      const bob = await world.during(eu.create({ n: 2 }, { subject: 'bob' }))
-      await world.during(eu.end(ada.id))
+      const bob = await world.runUntilDone(eu.create({ n: 2 }, { subject: 'bob' }))
+      await world.runUntilDone(eu.end(ada.id))
       const us = await start('us')
-      const outcomes = await world.during(Promise.all([bob, ada].map((session) => outcomeOf(call(us, session)))))
+      const outcomes = await world.runUntilDone(Promise.all([bob, ada].map((session) => outcomeOf(call(us, session)))))
       expect([outcomes, await us.isCaughtUp()]).toEqual([[live, ended], false])
     },
   )
@@ -94,12 +94,14 @@ describe('[CATCH-4] a region that has just started', () => {
   it('sees an endSubject, a rotation and a newly used id that it missed while it was down', async () => {
     const { world, eu, ada, start, crowd } = await afterStop()
     await crowd()
-    const [bob] = await world.during(Promise.all([eu.create({}, { subject: 'bob' }), eu.create({}, { id: 'taken' })]))
-    const cy = await world.during(eu.create({}).then(({ id }) => eu.rotate(id)))
-    await world.during(Promise.all([eu.endSubject('ada'), eu.endSubject('bob')]))
+    const [bob] = await world.runUntilDone(
+      Promise.all([eu.create({}, { subject: 'bob' }), eu.create({}, { id: 'taken' })]),
+    )
+    const cy = await world.runUntilDone(eu.create({}).then(({ id }) => eu.rotate(id)))
+    await world.runUntilDone(Promise.all([eu.endSubject('ada'), eu.endSubject('bob')]))
     const us = await start('us')
     const calls = [us.get(ada.id), us.get(bob.id), us.end(cy.id), us.create({}, { id: 'taken' })]
-    expect(await world.during(Promise.all(calls.map(outcomeOf)))).toEqual([
+    expect(await world.runUntilDone(Promise.all(calls.map(outcomeOf)))).toEqual([
       undefined,
       undefined,
       true,
@@ -111,19 +113,19 @@ describe('[CATCH-4] a region that has just started', () => {
     const { world, ada, start } = await afterStop()
     const us = await start('us')
     const calls = [us.update(ada.id, { n: 2 }), us.get(ada.id), us.end(ada.id), us.get(ada.id)].map(outcomeOf)
-    await world.during(us.close())
+    await world.runUntilDone(us.close())
     expect(await Promise.all(calls)).toEqual([{ n: 2 }, { n: 2 }, true, undefined])
   })
 
   it('lists, counts and ends the sessions that it has missed', async () => {
     const { world, eu, start } = await afterStop()
-    await world.during(eu.create({}, { subject: 'ada' }))
+    await world.runUntilDone(eu.create({}, { subject: 'ada' }))
     const us = await start('us')
     const lists = [us.sessionsOf('ada'), us.sessions()].map(async (list) => (await listOf<unknown>(list)).length)
-    expect(await world.during(Promise.all([...lists, us.count()]))).toEqual([2, 2, 2])
+    expect(await world.runUntilDone(Promise.all([...lists, us.count()]))).toEqual([2, 2, 2])
     const again = await afterStop()
-    await again.world.during(again.eu.create({}))
-    expect(await again.world.during((await again.start('us')).endAll())).toBe(2)
+    await again.world.runUntilDone(again.eu.create({}))
+    expect(await again.world.runUntilDone((await again.start('us')).endAll())).toBe(2)
   })
 
   it('creates a session without waiting', async () => {
@@ -162,7 +164,7 @@ describe('[CATCH-4] a region that has just started', () => {
   it('does not wait for a peer that is down once another one is linked', async () => {
     const { world, eu, ada, start, stop, timed } = await afterStop(['ap', 'eu', 'us'])
     await stop('ap')
-    await world.during(eu.end(ada.id))
+    await world.runUntilDone(eu.end(ada.id))
     const [found, ms] = await timed((await start('us')).get(ada.id))
     expect([found, ms < 1_000]).toEqual([undefined, true])
   })
@@ -170,12 +172,12 @@ describe('[CATCH-4] a region that has just started', () => {
   it('does not rely on a peer that has also just started', async () => {
     const { world, network, eu, ada, start, stop } = await afterStop(['ap', 'eu', 'us'])
     await stop('ap')
-    await world.during(eu.end(ada.id))
+    await world.runUntilDone(eu.end(ada.id))
     const near = { latencyMs: 1, jitterMs: 0, bytesPerMs: 10_000, loss: 0, duplication: 0 }
     network.setWire('ap', 'us', near)
     network.setWire('us', 'ap', near)
     const both = [await start('ap'), await start('us')]
-    expect(await world.during(Promise.all(both.map((each) => each.get(ada.id))))).toEqual([undefined, undefined])
+    expect(await world.runUntilDone(Promise.all(both.map((each) => each.get(ada.id))))).toEqual([undefined, undefined])
   })
 
   it('waits only once for a hanging peer, and queries it again when it recovers', async () => {
@@ -186,18 +188,18 @@ describe('[CATCH-4] a region that has just started', () => {
     network.block('eu', 'us')
     const [, first] = await timed(us.get(ada.id))
     expect([first, us.getNow(ada.id)]).toMatchObject([expect.closeTo(1_000, -2), { id: ada.id }])
-    await world.during(eu.end(ada.id))
+    await world.runUntilDone(eu.end(ada.id))
     network.unblock('eu', 'us')
     await time.advance(5_000, () => us.getNow(ada.id) instanceof Promise)
-    expect([await world.during(us.get(ada.id)), await us.isCaughtUp()]).toEqual([undefined, false])
+    expect([await world.runUntilDone(us.get(ada.id)), await us.isCaughtUp()]).toEqual([undefined, false])
   })
 
   it('rejects calls beyond maxPendingQuorums instead of answering them from stale data', async () => {
     const { world, eu, ada, start } = await afterStop()
-    await world.during(eu.end(ada.id))
+    await world.runUntilDone(eu.end(ada.id))
     const us = await start('us')
     const calls = Array.from({ length: us.limits.maxPendingQuorums + 1 }, () => outcomeOf(us.get(ada.id)))
     const answered = Array(us.limits.maxPendingQuorums).fill(undefined)
-    expect(await world.during(Promise.all(calls))).toEqual([...answered, 'OVERLOADED'])
+    expect(await world.runUntilDone(Promise.all(calls))).toEqual([...answered, 'OVERLOADED'])
   })
 })

@@ -24,7 +24,7 @@ describe('a region that is reached through another one', () => {
     // Steps that do not divide the heartbeat reach every point between two heartbeats.
     for (let count = 0; count < 150; count++) {
       const before = time.now
-      await world.during(us.create({ count }, { write: 'all', timeout: 3 * HEARTBEAT_MS }))
+      await world.runUntilDone(us.create({ count }, { write: 'all', timeout: 3 * HEARTBEAT_MS }))
       took.push(time.now - before)
       await time.advance(7)
     }

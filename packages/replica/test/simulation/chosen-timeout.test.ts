@@ -16,16 +16,16 @@ const minutesLeftAfter = async (...calls: (readonly [region: string, idleTimeout
   world.start()
   await world.time.advance(1_000)
   const replicas = NAMES.map((name) => world.regions.get(name)!.replica!)
-  const { id } = await world.during(replicas[0]!.create({}))
+  const { id } = await world.runUntilDone(replicas[0]!.create({}))
   await world.time.advance(1_000)
   for (const replica of replicas) replica.isolate()
   for (const [region, idleTimeout] of calls) {
     await world.time.advance(1_000)
-    await world.during(replicas[NAMES.indexOf(region)]!.touch(id, { idleTimeout }))
+    await world.runUntilDone(replicas[NAMES.indexOf(region)]!.touch(id, { idleTimeout }))
   }
   for (const replica of replicas) replica.rejoin()
-  expect(await world.agree(10)).toBeDefined()
-  const found = await world.during(Promise.all(replicas.map((replica) => replica.get(id))))
+  expect(await world.waitForAgreement(10)).toBeDefined()
+  const found = await world.runUntilDone(Promise.all(replicas.map((replica) => replica.get(id))))
   expect(new Set(found.map((each) => each?.expiresAt)).size).toBe(1)
   return Math.round((found[0]!.expiresAt - replicas[0]!.now()) / MINUTE)
 }

@@ -43,7 +43,7 @@ class Scenario {
     await this.pass(3_000)
     for (let n = 0; n < SESSIONS; n++) {
       const at = this.at(this.regions[n % this.regions.length]!)
-      this.ids.push((await this.world.during(at.create({ n }))).id)
+      this.ids.push((await this.world.runUntilDone(at.create({ n }))).id)
     }
     await this.pass(5_000)
     for (const region of this.regions) this.at(region).on('fault', (fault) => this.faults.push(fault))
@@ -53,13 +53,13 @@ class Scenario {
   async use(round: number): Promise<void> {
     for (const [n, id] of this.ids.entries()) {
       const at = this.at(this.regions[(n + round) % this.regions.length]!)
-      await this.world.during(at.update(id, { [`turn${round}`]: true }))
+      await this.world.runUntilDone(at.update(id, { [`turn${round}`]: true }))
     }
   }
 
   /** Returns the data of the sessions that a region can read. */
   async shown(region: string): Promise<unknown[]> {
-    const found = await Promise.all(this.ids.map((id) => this.world.during(this.at(region).get(id))))
+    const found = await Promise.all(this.ids.map((id) => this.world.runUntilDone(this.at(region).get(id))))
     return found.flatMap((session) => (session ? [session.data] : []))
   }
 
@@ -68,7 +68,7 @@ class Scenario {
     const shown = await this.shown(first!)
     expect(shown).toHaveLength(this.ids.length)
     for (const other of others) expect(await this.shown(other)).toEqual(shown)
-    expect(this.world.disagreement()).toBeUndefined()
+    expect(this.world.describeDisagreement()).toBeUndefined()
   }
 }
 
@@ -138,7 +138,7 @@ describe('[CLOCK-2] deadlines that an isolated region wrote with a wrong clock',
     scenario.step('eu', 49 * HOUR)
     eu.start()
     await scenario.pass(1_000)
-    const { id } = await scenario.world.during(scenario.at('eu').create({ far: 'ahead' }))
+    const { id } = await scenario.world.runUntilDone(scenario.at('eu').create({ far: 'ahead' }))
     await scenario.pass(20_000)
     scenario.step('eu', -49 * HOUR)
     eu.kill(true)
@@ -156,7 +156,7 @@ describe('[CLOCK-2] deadlines that an isolated region wrote with a wrong clock',
     }
     expect(scenario.faults.map(({ code }) => code)).toContain('ITEM_REFUSED')
 
-    await scenario.world.during(scenario.at('eu').touch(id))
+    await scenario.world.runUntilDone(scenario.at('eu').touch(id))
     await scenario.pass(3_000)
     scenario.ids.push(id)
     await scenario.expectConverged()

@@ -23,7 +23,7 @@ const open = async (each: { readonly eu: Options; readonly us?: Options }) => {
     region.start()
     await pass(2_000)
   }
-  const run = <T>(work: Promise<T>) => world.during(work)
+  const run = <T>(work: Promise<T>) => world.runUntilDone(work)
   return { world, pass, run, restart, eu, us, status: () => eu().status().events!.sinks.memory! }
 }
 

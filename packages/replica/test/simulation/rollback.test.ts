@@ -27,15 +27,15 @@ describe('a region whose disk was rolled back to a snapshot taken between two ru
     const { time, network } = world
     const eu = world.regions.get('eu')!
     const update = (name: string) =>
-      world.during(eu.replica!.update<{ [name: string]: number }>(id, (data) => ({ ...data, [name]: 1 })))
+      world.runUntilDone(eu.replica!.update<{ [name: string]: number }>(id, (data) => ({ ...data, [name]: 1 })))
     for (const region of world.regions.values()) region.start()
     await time.advance(SURE_MS)
-    const { id } = await world.during(eu.replica!.create<{ [name: string]: number }>({ created: 1 }))
+    const { id } = await world.runUntilDone(eu.replica!.create<{ [name: string]: number }>({ created: 1 }))
     await time.advance(SURE_MS)
     eu.stop()
     await time.advance(1_000)
     expect(eu.state).toBe('down')
-    eu.machine.disk.copy()
+    eu.machine.disk.takeBackup()
     eu.start()
     await time.advance(SURE_MS)
 

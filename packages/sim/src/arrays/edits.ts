@@ -10,42 +10,46 @@ type Draft = { list: { id: string; note?: string; count: number }[]; [register: 
 
 const MERGE_OPTION = { merge: ['/list'] }
 /** These edits would replace the whole array unless the call lists it in `merge`. */
-const ONLY_IN_MERGE: readonly ArrayEdit[] = ['splice', 'sort', 'reverse']
+const EDITS_THAT_NEED_MERGE: readonly ArrayEdit[] = ['splice', 'sort', 'reverse']
 
-export const elementsOf = (n: number, length: number): ListElement[] =>
-  Array.from({ length }, (_, index) => ({ id: `e${n}.${index}`, count: 0 }))
+/** Returns `length` elements whose ids contain the step's number, and are therefore unique in the run. */
+export const newElements = (stepNumber: number, length: number): ListElement[] =>
+  Array.from({ length }, (_, index) => ({ id: `e${stepNumber}.${index}`, count: 0 }))
 
 /** Sets `left` and `right` to one value. The varying number of fields between them shifts the operations' ids. */
-const setPair = (draft: Draft, n: number): void => {
-  draft.left = `p${n}`
-  for (let index = 0; index < n % 4; index++) draft[`middle${index}`] = `p${n}`
-  draft.right = `p${n}`
+const setPair = (draft: Draft, stepNumber: number): void => {
+  draft.left = `p${stepNumber}`
+  for (let index = 0; index < stepNumber % 4; index++) draft[`middle${index}`] = `p${stepNumber}`
+  draft.right = `p${stepNumber}`
 }
 
-/** Applies an edit. Only `clear` replaces the array: other assignments use `merge`, or keep one of its objects. */
-const apply = (draft: Draft, edit: ArrayEdit, n: number, isDeclared: boolean): void => {
+/**
+ * Applies an edit. `isDeclared` is true if the call lists the array in `merge`. Only `clear` replaces the array: other
+ * assignments use `merge`, or keep one of its objects.
+ */
+const applyEdit = (draft: Draft, edit: ArrayEdit, stepNumber: number, isDeclared: boolean): void => {
   const { list } = draft
-  const added = elementsOf(n, 1 + (n % 3))
-  const at = (n >> 2) % Math.max(1, list.length)
-  const chosen = list[at]
-  if (edit === 'pair') setPair(draft, n)
+  const added = newElements(stepNumber, 1 + (stepNumber % 3))
+  const position = (stepNumber >> 2) % Math.max(1, list.length)
+  const chosen = list[position]
+  if (edit === 'pair') setPair(draft, stepNumber)
   else if (edit === 'unshift') list.unshift(...added)
-  else if (edit === 'splice') list.splice(at, n % 2, ...added)
+  else if (edit === 'splice') list.splice(position, stepNumber % 2, ...added)
   else if (edit === 'spread' && (isDeclared || list.length > 0)) draft.list = [...list, ...added]
   else if (edit === 'filter' && (isDeclared || list.length > 1)) draft.list = list.filter((each) => each !== chosen)
   else if (edit === 'pop' || edit === 'filter') list.pop()
   else if (edit === 'clear') draft.list = []
   else if (edit === 'sort') list.sort((a, b) => (a.id < b.id ? -1 : 1))
   else if (edit === 'reverse') list.reverse()
-  else if (edit === 'note' && chosen) chosen.note = `m${n}`
+  else if (edit === 'note' && chosen) chosen.note = `m${stepNumber}`
   else if (edit === 'count' && chosen) chosen.count += 1
   else list.push(...added)
 }
 
 /** Applies an edit, and records its effect by comparing the array before and after. */
-const record = (draft: Draft, op: Operation, edit: ArrayEdit, isDeclared: boolean): void => {
+const applyAndRecordEdit = (draft: Draft, op: Operation, edit: ArrayEdit, isDeclared: boolean): void => {
   const before = new Map(draft.list.map((element) => [element.id, { ...element }]))
-  apply(draft, edit, op.n, isDeclared)
+  applyEdit(draft, edit, op.n, isDeclared)
   const after = new Set(draft.list.map(({ id }) => id))
   const changed = draft.list.find(({ id, note, count }) => {
     const old = before.get(id)
@@ -75,18 +79,18 @@ export const editArray = (
   onDraftRead: () => void,
 ): Promise<Session<SessionData>> => {
   const { edit } = op.array!
-  const isDeclared = step.isDeclared === true || ONLY_IN_MERGE.includes(edit)
+  const isDeclared = step.isDeclared === true || EDITS_THAT_NEED_MERGE.includes(edit)
   if (base === undefined)
     return api.update<Draft>(
       id,
       (draft) => {
         onDraftRead()
-        record(draft, op, edit, isDeclared)
+        applyAndRecordEdit(draft, op, edit, isDeclared)
       },
       { ...options, ...(isDeclared && MERGE_OPTION) },
     )
   const next = structuredClone(base) as Draft
-  record(next, op, edit, true)
-  const saving: ReplaceOptions = { ...options, base, ...MERGE_OPTION, counters: ['/list/*/count'] }
-  return api.replace<SessionData>(id, next, saving)
+  applyAndRecordEdit(next, op, edit, true)
+  const replaceOptions: ReplaceOptions = { ...options, base, ...MERGE_OPTION, counters: ['/list/*/count'] }
+  return api.replace<SessionData>(id, next, replaceOptions)
 }

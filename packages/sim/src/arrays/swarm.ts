@@ -15,24 +15,27 @@ import {
 
 /** The first step number of array edits. */
 const FIRST_STEP = 50_001
-/** The slot of the first session that lives through an upgrade. */
+/** The slot of the first session that lives through an upgrade. Steps name their session by a numbered slot. */
 const FIRST_SLOT = 300
 const FIRST_FAILOVER_STEP = 60_001
 const FAILOVER_SLOT = 310
+/** How long the user's first region is cut off in `drawFailover`. */
 const FAILOVER_MS = 6_000
 
+/** Returns the plan with array edits. About 40% of plans stay unchanged. */
 export const withArrays = (plan: Plan): Plan => {
   const random = new Prng(`arrays ${plan.seed}`)
   const calls = plan.steps.filter((step): step is OperationStep => 'slot' in step)
   if (random.chance(0.4) || calls.length === 0) return plan
   // A region that is limited to the old format could not rejoin regions that switched in its absence.
-  const held = random.chance(0.3) && !plan.faults.includes('membership') ? drawHeld(random, plan) : []
-  const upgrades = held.flatMap((region) => drawUpgrades(random, plan, region))
+  const oldFormatRegions =
+    random.chance(0.3) && !plan.faults.includes('membership') ? drawOldFormatRegions(random, plan) : []
+  const upgrades = oldFormatRegions.flatMap((region) => drawUpgrades(random, plan, region))
   const failover = random.chance(0.3) ? drawFailover(random, plan) : []
   const edits = new EditGenerator(random, calls)
   const added = [
-    ...Array.from({ length: random.int(4, 12) }, () => edits.burst(random.pick(calls))).flat(),
-    ...(upgrades.length > 0 ? edits.around(upgrades) : []),
+    ...Array.from({ length: random.int(4, 12) }, () => edits.drawBurst(random.pick(calls))).flat(),
+    ...(upgrades.length > 0 ? edits.drawAroundUpgrades(upgrades) : []),
     ...upgrades,
     ...failover,
   ]
@@ -41,10 +44,12 @@ export const withArrays = (plan: Plan): Plan => {
     ...plan.steps.map((step) => (step.do === 'create' && !step.ownId ? { ...step, elements: step.n % 4 } : step)),
     ...added.filter(({ at }) => at < plan.endsAt),
   ]
-  return { ...plan, held, steps: steps.sort((a, b) => a.at - b.at) }
+  return { ...plan, held: oldFormatRegions, steps: steps.sort((a, b) => a.at - b.at) }
 }
 
-const drawHeld = (random: Prng, { regions }: Plan): string[] => random.shuffled(regions).slice(0, random.int(1, 3))
+/** Picks the regions that start with the old storage format. The plan lists them under `held`. */
+const drawOldFormatRegions = (random: Prng, { regions }: Plan): string[] =>
+  random.shuffled(regions).slice(0, random.int(1, 3))
 
 const drawUpgrades = (random: Prng, { endsAt, processes }: Plan, region: string): UpgradeStep[] => {
   const at = random.between(0.15, 0.4) * endsAt
@@ -81,7 +86,7 @@ class EditGenerator {
   /** The other calls of the plan, whose users, regions and sessions the edits share. */
   readonly #calls: readonly OperationStep[]
   readonly #kinds: readonly ArrayEdit[]
-  #n = FIRST_STEP
+  #nextStepNumber = FIRST_STEP
 
   constructor(random: Prng, calls: readonly OperationStep[]) {
     this.#random = random
@@ -91,40 +96,50 @@ class EditGenerator {
     this.#kinds = ARRAY_EDITS.filter((edit) => !omitted.includes(edit) && random.chance(0.8))
   }
 
-  #step(slot: number, at: number, more: Partial<OperationStep> = {}): OperationStep {
+  #drawEdit(slot: number, at: number, overrides: Partial<OperationStep> = {}): OperationStep {
     const random = this.#random
     const { client, region, app, process, write } = random.pick(this.#calls)
     return {
-      ...{ do: 'array', at, n: this.#n++, slot, client, region, process, ...(app && { app }), ...(write && { write }) },
+      ...{
+        do: 'array',
+        at,
+        n: this.#nextStepNumber++,
+        slot,
+        client,
+        region,
+        process,
+        ...(app && { app }),
+        ...(write && { write }),
+      },
       edit: random.pick(this.#kinds.length > 0 ? this.#kinds : ARRAY_EDITS),
       isSlow: random.chance(0.3),
       isDeclared: random.chance(0.3),
-      ...more,
+      ...overrides,
     }
   }
 
   /** Draws edits of one session by several users, close together in time. Slow requests read the session first. */
-  burst({ slot, at }: Pick<OperationStep, 'slot' | 'at'>): OperationStep[] {
+  drawBurst({ slot, at }: Pick<OperationStep, 'slot' | 'at'>): OperationStep[] {
     const random = this.#random
     const spreadMs = random.pick([2, 50, 2_000])
     return Array.from({ length: random.int(2, 7) }, () =>
-      this.#step(slot, at + 300 + random.between(0, spreadMs)),
+      this.#drawEdit(slot, at + 300 + random.between(0, spreadMs)),
     ).flatMap((step) =>
-      step.isSlow ? [{ ...step, do: 'get', n: this.#n++, at: at + random.between(0, 200) }, step] : [step],
+      step.isSlow ? [{ ...step, do: 'get', n: this.#nextStepNumber++, at: at + random.between(0, 200) }, step] : [step],
     )
   }
 
   /** Draws sessions whose array is written whole before and during the upgrade, and then edited in the new format. */
-  around(upgrades: readonly UpgradeStep[]): OperationStep[] {
+  drawAroundUpgrades(upgrades: readonly UpgradeStep[]): OperationStep[] {
     const random = this.#random
-    const last = Math.max(...upgrades.map(({ at }) => at))
-    const early = { write: 'all', timeoutMs: 2_000, isSlow: false } as const
+    const lastUpgradeAt = Math.max(...upgrades.map(({ at }) => at))
+    const beforeUpgrade = { write: 'all', timeoutMs: 2_000, isSlow: false } as const
     return [FIRST_SLOT, FIRST_SLOT + 1].flatMap((slot) => [
-      this.#step(slot, last - 2_800, { ...early, do: 'create', elements: 2 }),
-      this.#step(slot, last - 2_400, early),
-      ...(slot === FIRST_SLOT ? this.burst({ slot, at: last + random.between(-500, 1_500) }) : []),
-      this.#step(slot, last + 3_000, { do: 'touch' }),
-      ...[7_000, 9_000].flatMap((ms) => this.burst({ slot, at: last + ms })),
+      this.#drawEdit(slot, lastUpgradeAt - 2_800, { ...beforeUpgrade, do: 'create', elements: 2 }),
+      this.#drawEdit(slot, lastUpgradeAt - 2_400, beforeUpgrade),
+      ...(slot === FIRST_SLOT ? this.drawBurst({ slot, at: lastUpgradeAt + random.between(-500, 1_500) }) : []),
+      this.#drawEdit(slot, lastUpgradeAt + 3_000, { do: 'touch' }),
+      ...[7_000, 9_000].flatMap((ms) => this.drawBurst({ slot, at: lastUpgradeAt + ms })),
     ])
   }
 }

@@ -9,90 +9,104 @@ import { AIMED_AT_MOVES, aimedAtMoves } from '../moves/aims.js'
 import { AIMED_AT_STAMPS, aimedAtStamps } from '../processes/stamp-swarm.js'
 import type { FaultStep, OperationKind, OperationStep, Plan, Step } from '../world/plan.js'
 
-const call = (at: number, region: string, kind: OperationKind, more?: Partial<OperationStep>): OperationStep => ({
+/** Builds a call on the one session of these plans. Its time also serves as its step number. */
+const callStep = (
+  at: number,
+  region: string,
+  kind: OperationKind,
+  overrides?: Partial<OperationStep>,
+): OperationStep => ({
   do: kind,
   at,
   n: Math.round(at),
-  client: more?.app ? `${more.app}.u1` : `user of ${region}`,
+  client: overrides?.app ? `${overrides.app}.u1` : `user of ${region}`,
   region,
   slot: 0,
   read: 'local',
   write: 'local',
-  ...more,
+  ...overrides,
 })
 
-const fault = (at: number, region: string, kind: FaultStep['fault'], ms: number, more?: Partial<FaultStep>): Step => ({
+const faultStep = (
+  at: number,
+  region: string,
+  kind: FaultStep['fault'],
+  ms: number,
+  overrides?: Partial<FaultStep>,
+): Step => ({
   do: 'fault',
   at,
   fault: kind,
   region,
   ms,
-  ...more,
+  ...overrides,
 })
 
 /** Cuts a region off from all others for 15 seconds. */
 const isolate = ({ regions }: Plan, region: string): Step =>
-  fault(2_000, region, 'partition', 15_000, { ways: waysBetween([region], regions), reset: true })
+  faultStep(2_000, region, 'partition', 15_000, { ways: waysBetween([region], regions), reset: true })
 
 const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at))
 
-const EVERYWHERE = { write: 'all', timeoutMs: 5_000 } as const
+const WRITE_TO_ALL = { write: 'all', timeoutMs: 5_000 } as const
 
 /** Ends the session while the last region is down, and calls that region right after it has started. */
-const missedEnd = (_: Plan, last: string): Step[] => [
-  fault(2_000, last, 'kill', 3_000),
-  call(3_000, 'ap', 'end'),
-  ...times(60, (at) => call(5_000 + 5 * at, last, at % 2 ? 'add' : 'get')),
+const endWhileRegionIsDown = (_: Plan, lastRegion: string): Step[] => [
+  faultStep(2_000, lastRegion, 'kill', 3_000),
+  callStep(3_000, 'ap', 'end'),
+  ...times(60, (at) => callStep(5_000 + 5 * at, lastRegion, at % 2 ? 'add' : 'get')),
 ]
 
 /** The steps that follow the creation of a session, by the name of the bug. */
-const AIMS: { readonly [bug: string]: (plan: Plan, last: string) => Step[] } = {
-  'serve-before-catching-up': missedEnd,
-  'ask-only-who-is-linked': missedEnd,
-  'count-an-ack-twice': (plan, last) => [
-    isolate(plan, last),
-    ...times(8, (at) => call(3_000 + 200 * at, 'ap', 'add', EVERYWHERE)),
-    call(6_000, last, 'get'),
+const STEPS_BY_BUG: { readonly [bug: string]: (plan: Plan, lastRegion: string) => Step[] } = {
+  'serve-before-catching-up': endWhileRegionIsDown,
+  'ask-only-who-is-linked': endWhileRegionIsDown,
+  'count-an-ack-twice': (plan, lastRegion) => [
+    isolate(plan, lastRegion),
+    ...times(8, (at) => callStep(3_000 + 200 * at, 'ap', 'add', WRITE_TO_ALL)),
+    callStep(6_000, lastRegion, 'get'),
   ],
   // The links of ap stop delivering, and break while its read is waiting.
   'a-silent-region-counts': (plan) => [
-    fault(2_000, 'ap', 'partition', 5_000, { ways: waysBetween(['ap'], plan.regions) }),
-    call(2_010, 'eu', 'end', { write: 'majority', timeoutMs: 5_000 }),
-    call(2_700, 'ap', 'get', { read: 'majority', timeoutMs: 5_000 }),
+    faultStep(2_000, 'ap', 'partition', 5_000, { ways: waysBetween(['ap'], plan.regions) }),
+    callStep(2_010, 'eu', 'end', { write: 'majority', timeoutMs: 5_000 }),
+    callStep(2_700, 'ap', 'get', { read: 'majority', timeoutMs: 5_000 }),
     { ...isolate(plan, 'ap'), at: 2_800 },
   ],
   // eu receives the end from ap but does not relay it, because ap seems to be linked with the last region.
-  'claim-without-needs': (_, last) => [
-    fault(2_000, 'ap', 'one-way', 2_500, { ways: [`ap>${last}`] }),
-    call(2_100, 'ap', 'end'),
-    call(2_500, 'eu', 'end', EVERYWHERE),
-    call(3_500, last, 'get'),
+  'claim-without-needs': (_, lastRegion) => [
+    faultStep(2_000, 'ap', 'one-way', 2_500, { ways: [`ap>${lastRegion}`] }),
+    callStep(2_100, 'ap', 'end'),
+    callStep(2_500, 'eu', 'end', WRITE_TO_ALL),
+    callStep(3_500, lastRegion, 'get'),
   ],
   'drop-the-journal-before-its-rows': (plan) => [
     isolate(plan, 'ap'),
-    ...times(300, (at) => call(2_100 + 50 * at, 'ap', 'add')),
-    ...times(20, (at) => fault(2_500 + 700 * at, 'ap', 'crash-in-call', 100, { amount: 1 + ((plan.seed + at) % 20) })),
+    ...times(300, (at) => callStep(2_100 + 50 * at, 'ap', 'add')),
+    ...times(20, (at) =>
+      faultStep(2_500 + 700 * at, 'ap', 'crash-in-call', 100, { amount: 1 + ((plan.seed + at) % 20) }),
+    ),
   ],
   'believe-the-second-server': ({ clients }) => {
     const app = 'app-1'
     const [first, ...others] = clients!.apps[app]!.regions
     return [
-      ...others.map((region) => fault(2_000, region, 'disk-full', 5_000)),
+      ...others.map((region) => faultStep(2_000, region, 'disk-full', 5_000)),
       { do: 'client-fault', at: 2_500, fault: 'answer-crash', app, region: first!, ms: 8_000, amount: 1, before: true },
-      call(2_501, '', 'end', { app }),
+      callStep(2_501, '', 'end', { app }),
     ]
   },
 }
 
-export const AIMED_BUGS: readonly string[] = [...Object.keys(AIMS), ...AIMED_AT_STAMPS, ...AIMED_AT_MOVES]
+export const AIMED_BUGS: readonly string[] = [...Object.keys(STEPS_BY_BUG), ...AIMED_AT_STAMPS, ...AIMED_AT_MOVES]
 
 /** Replaces the steps of a plan with those that expose a bug. Returns the plan unchanged for other bugs. */
 export const aimedAt = (bug: string, plan: Plan): Plan => {
   if (AIMED_AT_STAMPS.includes(bug)) return aimedAtStamps(bug, plan)
   if (AIMED_AT_MOVES.includes(bug)) return aimedAtMoves(bug, plan)
-  const aimed = AIMS[bug]?.(plan, plan.regions.at(-1)!)
-  if (aimed === undefined) return plan
-  const steps = [call(1_000, 'ap', 'create', EVERYWHERE), ...aimed].sort((a, b) => a.at - b.at)
+  const targetedSteps = STEPS_BY_BUG[bug]?.(plan, plan.regions.at(-1)!)
+  if (targetedSteps === undefined) return plan
+  const steps = [callStep(1_000, 'ap', 'create', WRITE_TO_ALL), ...targetedSteps].sort((a, b) => a.at - b.at)
   return {
     ...plan,
     steps,
@@ -102,7 +116,7 @@ export const aimedAt = (bug: string, plan: Plan): Plan => {
 }
 
 /** The seeds that last exposed the rare bugs, from `npm run sim -- --mutations`. An outdated seed only costs time. */
-const LAST_SEEN: { readonly [bug: string]: number } = {
+const LAST_EXPOSING_SEED: { readonly [bug: string]: number } = {
   'ack-before-commit': 48,
   'change-the-object-in-place': 14,
   'confirm-a-lost-tail': 339,
@@ -125,6 +139,8 @@ const LAST_SEEN: { readonly [bug: string]: number } = {
   'retry-under-a-new-number': 8,
 }
 
-/** Returns the seeds from 1 to `within`, beginning with the one that last exposed the bug. */
-export const seedsFor = (bug: string, within: number): number[] =>
-  times(within, (at) => at + 1).sort((a, b) => Number(b === LAST_SEEN[bug]) - Number(a === LAST_SEEN[bug]))
+/** Returns the seeds from 1 to `maxSeed`, beginning with the one that last exposed the bug. */
+export const seedsFor = (bug: string, maxSeed: number): number[] =>
+  times(maxSeed, (at) => at + 1).sort(
+    (a, b) => Number(b === LAST_EXPOSING_SEED[bug]) - Number(a === LAST_EXPOSING_SEED[bug]),
+  )

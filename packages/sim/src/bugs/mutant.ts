@@ -8,21 +8,21 @@ import type { Violation } from '../world/history.js'
 import { BASIC_PLANS, STORIES, type StoryKind, type WorldKind } from '../worlds.js'
 import { aimedAt, seedsFor } from './aims.js'
 
-const [within = '100', kind] = process.argv.slice(2)
+const [maxSeed = '100', kind] = process.argv.slice(2)
 const bug = process.env.SOJOURN_SIM_MUTATION!
-const play = (seed: number): Promise<{ readonly violations: readonly Violation[] }> =>
+const runSeed = (seed: number): Promise<{ readonly violations: readonly Violation[] }> =>
   STORIES[kind as StoryKind]?.(seed) ?? runPlan(aimedAt(bug, BASIC_PLANS[kind as WorldKind](seed)))
-const report = (found: { seed: number; rule: string; what: string } | undefined) =>
-  process.stdout.write(`${JSON.stringify(found ?? null)}\n`)
+const report = (detection: { seed: number; rule: string; what: string } | undefined) =>
+  process.stdout.write(`${JSON.stringify(detection ?? null)}\n`)
 
-// A bug may also show as an uncaught error, or as a run that throws.
+// A bug may also cause an uncaught error, or make a run throw. Both count as a detection.
 let seed = 1
 process.on('uncaughtException', (error) => {
   report({ seed, rule: 'crash', what: error.message })
   process.exit(0)
 })
-for (seed of seedsFor(bug, Number(within))) {
-  const { violations } = await play(seed).catch((error: unknown) => ({
+for (seed of seedsFor(bug, Number(maxSeed))) {
+  const { violations } = await runSeed(seed).catch((error: unknown) => ({
     violations: [{ rule: 'crash', what: error instanceof Error ? error.message : String(error) }],
   }))
   const [first] = violations

@@ -24,44 +24,51 @@ export const ALL_MUTATIONS: readonly SeededBug[] = [
   ...EVENT_MUTATIONS,
 ]
 
-export interface Caught {
+/** The first violation that a seeded bug caused, and the seed of that run. `what` is the violation's message. */
+export interface Detection {
   readonly seed: number
   readonly rule: string
   readonly what: string
 }
 
 /** Mutations edit compiled code, so the child process runs from `dist`, even if this file runs from source. */
-const compiled = (name: string) => new URL(`../../dist/bugs/${name}`, import.meta.url)
+const compiledUrlOf = (name: string) => new URL(`../../dist/bugs/${name}`, import.meta.url)
 
 /** Runs the product with one bug. Returns the first violation, or undefined if none occurs within the bug's seeds. */
-export const tryMutation = async ({ name, within, worlds = 'regions' }: SeededBug): Promise<Caught | undefined> => {
+export const tryMutation = async ({ name, within, worlds = 'regions' }: SeededBug): Promise<Detection | undefined> => {
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    ['--import', compiled('mutation-loader.js').href, fileURLToPath(compiled('mutant.js')), String(within), worlds],
+    [
+      '--import',
+      compiledUrlOf('mutation-loader.js').href,
+      fileURLToPath(compiledUrlOf('mutant.js')),
+      String(within),
+      worlds,
+    ],
     { env: { ...process.env, SOJOURN_SIM_MUTATION: name }, maxBuffer: 64 * 1024 * 1024 },
   )
-  return (JSON.parse(stdout.trim().split('\n').at(-1)!) as Caught | null) ?? undefined
+  return (JSON.parse(stdout.trim().split('\n').at(-1)!) as Detection | null) ?? undefined
 }
 
 /** Tries all bugs, `jobs` at a time, and returns the results as a Markdown table. */
 export const tryMutations = async (
   jobs: number,
-  progress: (mutation: SeededBug, caught: Caught | undefined) => void,
+  onResult: (mutation: SeededBug, detection: Detection | undefined) => void,
 ): Promise<{ readonly table: string; readonly allCaught: boolean }> => {
   const queue = [...ALL_MUTATIONS]
-  const results = new Map<string, Caught | undefined>()
-  const work = async () => {
+  const results = new Map<string, Detection | undefined>()
+  const drainQueue = async () => {
     for (let next = queue.shift(); next; next = queue.shift()) {
-      const caught = await tryMutation(next)
-      results.set(next.name, caught)
-      progress(next, caught)
+      const detection = await tryMutation(next)
+      results.set(next.name, detection)
+      onResult(next, detection)
     }
   }
-  await Promise.all(Array.from({ length: jobs }, work))
+  await Promise.all(Array.from({ length: jobs }, drainQueue))
   const rows = ALL_MUTATIONS.map(({ name, what, within }) => {
-    const caught = results.get(name)
-    const rule = caught && (caught.rule === 'crash' ? 'an unhandled error' : `\`[${caught.rule}]\``)
-    return `| ${name} | ${what} | ${rule ?? '**nobody**'} | ${caught?.seed ?? '–'} | ${within} |`
+    const detection = results.get(name)
+    const rule = detection && (detection.rule === 'crash' ? 'an unhandled error' : `\`[${detection.rule}]\``)
+    return `| ${name} | ${what} | ${rule ?? '**nobody**'} | ${detection?.seed ?? '–'} | ${within} |`
   })
   return {
     table: ['| bug | what it does | noticed by | at seed | must be within |', '|---|---|---|---:|---:|', ...rows].join(

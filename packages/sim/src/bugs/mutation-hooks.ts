@@ -6,18 +6,18 @@ import type { InitializeHook, LoadHook } from 'node:module'
 import { ALL_MUTATIONS } from './mutants.js'
 import type { SourceEdit } from './mutations.js'
 
-let active: readonly SourceEdit[] = []
+let activeEdits: readonly SourceEdit[] = []
 
 export const initialize: InitializeHook<{ name: string } | { edits: readonly SourceEdit[] }> = (data) => {
   const edits = 'edits' in data ? data.edits : ALL_MUTATIONS.find(({ name }) => name === data.name)?.edits
   if (edits === undefined) throw new Error(`no mutation is called ${'name' in data && data.name}`)
-  active = edits
+  activeEdits = edits
 }
 
 /** Returns the edited source of a module. The file on disk stays unchanged. */
 export const load: LoadHook = async (url, context, next) => {
   const loaded = await next(url, context)
-  const edits = active.filter(({ file }) => url.endsWith(`/packages/${file}`))
+  const edits = activeEdits.filter(({ file }) => url.endsWith(`/packages/${file}`))
   if (edits.length === 0) return loaded
   let source = Buffer.from(loaded.source as Uint8Array).toString('utf8')
   for (const { file, find, replace } of edits) {

@@ -3,7 +3,7 @@
  * unless the simulated faults destroyed all the copies that the write's consistency level required.
  */
 import {
-  faultsOf,
+  dataMismatches,
   isApplied,
   mayBePurged,
   mustRemain,
@@ -13,14 +13,14 @@ import {
 } from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
 
-export const acknowledgedWrites: Checker = function* (history) {
-  for (const { region, sessions, wall } of history.settled ?? [])
+export const checkAcknowledgedWrites: Checker = function* (history) {
+  for (const { region, sessions, wall } of history.settledStates ?? [])
     for (const session of history.sessions) {
-      const seen = sessions.get(session.name)
-      if (seen === undefined) continue
+      const finalSession = sessions.get(session.name)
+      if (finalSession === undefined) continue
       const log = sessionLogOf(history, session)
-      const kept = log.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
-      for (const { kind, what } of faultsOf(log, seen.data, kept, possibleWrites(log)))
+      const requiredWrites = log.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
+      for (const { kind, what } of dataMismatches(log, finalSession.data, requiredWrites, possibleWrites(log)))
         if (kind === 'lost') yield violation('KEEP-1', `in ${region}, at the end, ${what}`)
     }
   yield* missingSessions(history)
@@ -28,25 +28,25 @@ export const acknowledgedWrites: Checker = function* (history) {
 
 /** Reports sessions that are missing although they were created, and can neither have ended nor expired. */
 const missingSessions: Checker = function* (history) {
-  for (const { region, sessions, wall } of history.settled ?? [])
+  for (const { region, sessions, wall } of history.settledStates ?? [])
     for (const session of history.sessions) {
       if (sessions.has(session.name)) continue
       const log = sessionLogOf(history, session)
-      if (log.endsBegun(Number.POSITIVE_INFINITY).length > 0) continue
+      if (log.possibleEnds(Number.POSITIVE_INFINITY).length > 0) continue
       // Processes read by the id that the user has. That id may be invalid after a rotation that was not answered, or
       // that [KEEP-1] allows to be lost.
-      const isUnsure = (op: Operation) => op.outcome === 'crashed' || (isApplied(op) && !mustRemain(history, op))
-      if (history.openings && log.all.some((op) => op.kind === 'rotate' && isUnsure(op))) continue
+      const mayBeLost = (op: Operation) => op.outcome === 'crashed' || (isApplied(op) && !mustRemain(history, op))
+      if (history.openings && log.calls.some((op) => op.kind === 'rotate' && mayBeLost(op))) continue
       // A renewal by a clock that was hours behind may have expired at once.
-      if (log.all.some(({ hadWrongClock }) => hadWrongClock)) continue
-      const proofOfLife = log.all.find(
+      if (log.calls.some(({ hadWrongClock }) => hadWrongClock)) continue
+      const proofOfLife = log.calls.find(
         (op) =>
           op.seen &&
           mustRemain(history, op) &&
           op.kind !== 'get' &&
           wall < op.seen.expiresAt - 2 * history.maxClockErrorMs &&
           // Of concurrent renewals, the one whose clock is ahead wins, and its deadline may be earlier.
-          log.all.every(
+          log.calls.every(
             (other) =>
               !other.seen ||
               other.seen.expiresAt > wall + 2 * history.maxClockErrorMs ||

@@ -6,8 +6,11 @@ import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
 export const adminCalls: Checker = function* ({ adminCalls: history }) {
-  for (const { place, shard, at } of history?.oldKeys ?? [])
-    yield violation('CRYPT-4', `shard ${shard} in ${place} needs the old key at ${at.toFixed(0)} ms, after the rekey`)
+  for (const { storeName, shard, at } of history?.oldKeys ?? [])
+    yield violation(
+      'CRYPT-4',
+      `shard ${shard} in ${storeName} needs the old key at ${at.toFixed(0)} ms, after the rekey`,
+    )
   for (const { process, shard, isAdded, at } of history?.missedPeers ?? [])
     yield violation(
       isAdded ? 'MEM-1' : 'MEM-2',

@@ -29,7 +29,7 @@ const PROTOCOL_ERRORS: ReadonlySet<string> = new Set([
   'TOKEN_REFUSED',
 ])
 
-export const answers: Checker = function* ({ operations, clients }) {
+export const checkAnswers: Checker = function* ({ operations, clients }) {
   if (clients === undefined) return
   const servedByKey = new Map<string, ServedCall[]>()
   for (const servedCall of clients.servedCalls) {
@@ -41,12 +41,12 @@ export const answers: Checker = function* ({ operations, clients }) {
     if (op.code !== undefined && PROTOCOL_ERRORS.has(op.code))
       yield violation('NET-1', `${op.kind} of ${op.app} at ${op.invokedAt.toFixed(0)} ms came to ${op.code}`)
     if (op.seen === undefined || op.isCached) continue
-    const shown = canonicalText(op.seen)
+    const answerText = canonicalText(op.seen)
     const candidates = servedByKey.get(lookupKey(op.region, op.incarnation, op.usedId ?? op.madeId)) ?? []
-    if (!candidates.some((servedCall) => isAnswerTo(servedCall, op) && servedCall.shown === shown))
+    if (!candidates.some((servedCall) => isAnswerTo(servedCall, op) && servedCall.answerText === answerText))
       yield violation(
         'NET-1',
-        `${op.kind} ${op.session.name} of ${op.app} at ${op.invokedAt.toFixed(0)} ms shows ${shown}, which ${op.region} did not answer`,
+        `${op.kind} ${op.session.name} of ${op.app} at ${op.invokedAt.toFixed(0)} ms shows ${answerText}, which ${op.region} did not answer`,
       )
   }
 }
@@ -54,7 +54,7 @@ export const answers: Checker = function* ({ operations, clients }) {
 const lookupKey = (region: string, incarnation: number, id: string | undefined): string =>
   `${region} ${incarnation} ${id}`
 
-/** Returns true if a replica call matches a client call in kind, time and step number. */
+/** Returns true if a replica call matches a client call in kind, time and step number (`n`). */
 const isAnswerTo = ({ kind, n, until }: ServedCall, op: Operation): boolean =>
   REPLICA_CALLS[op.kind]!.includes(kind) &&
   until !== undefined &&

@@ -4,51 +4,70 @@
  * so each observed array can be compared with the recorded edits.
  */
 import { isApplied, isLostBetween, sessionLogOf, violation } from '../world/expectations.js'
-import type { ArrayEffect, Checker, History, ListElement, Operation, SessionName, Violation } from '../world/history.js'
+import type {
+  ArrayEffect,
+  Checker,
+  History,
+  ListElement,
+  Operation,
+  TrackedSession,
+  Violation,
+} from '../world/history.js'
 import { isInNewFormat } from './formats.js'
-import { type ObservedData, viewsOf } from './views.js'
+import { type ObservedData, observedDataIn } from './views.js'
 
 /** The maximum age of near-cache data, milliseconds. */
-const STALE_MS = 4_000
+const MAX_STALE_MS = 4_000
 
-/** An observed array, with the edits that it must (`kept`) and may (`possible`) include. */
-interface ArrayView extends Pick<ObservedData, 'kept' | 'possible'> {
+/** An observed array, with the edits that it must include and those that it may include. */
+interface ArrayView extends Pick<ObservedData, 'requiredWrites' | 'allowedWrites'> {
   readonly list: readonly ListElement[]
 }
 
-export const arrays: Checker = function* (history) {
-  const merging = new Set(history.sessions.filter((session) => alwaysMerges(history, session)))
-  for (const { where, session, data, kept, possible } of viewsOf(history)) {
+export const checkArrays: Checker = function* (history) {
+  const mergingSessions = new Set(history.sessions.filter((session) => alwaysMerges(history, session)))
+  for (const { where, session, data, requiredWrites, allowedWrites } of observedDataIn(history)) {
     const { list } = data
     if (list === undefined) continue
-    const view = { list, possible, kept: kept.filter((op) => isEdit(op) && isInNewFormat(history, op)) }
+    const view = {
+      list,
+      allowedWrites,
+      requiredWrites: requiredWrites.filter((op) => isEdit(op) && isInNewFormat(history, op)),
+    }
     for (const { rule, what } of [
       ...inventedElements(view),
-      ...(merging.has(session) ? mergeFaults(history, view) : []),
+      ...(mergingSessions.has(session) ? mergeViolations(history, view) : []),
     ])
       yield violation(rule, `${where} has [${list.map(({ id }) => id).join(' ')}]: ${what}`)
   }
 }
 
+/** Returns true if the call edits the array. The edit `pair` only sets two fields beside it. */
 const isEdit = ({ kind, array }: Operation): boolean => kind === 'array' && array!.edit !== 'pair'
 
 /**
  * Returns true if no edit can be concurrent with a write of the whole array. Older formats and clients make such
  * writes, and they do not merge.
  */
-const alwaysMerges = (history: History, session: SessionName): boolean => {
-  if (history.clients?.speaksOld) return false
+const alwaysMerges = (history: History, session: TrackedSession): boolean => {
+  if (history.clients?.hasOldProtocol) return false
   const edits = sessionLogOf(history, session).writes.filter((op) => isEdit(op) && op.outcome !== 'absent')
-  const isEverywhere = (whole: Operation, edit: Operation) =>
+  const isReplicatedBefore = (whole: Operation, edit: Operation) =>
     whole.outcome === 'ok' &&
     whole.need === whole.members &&
-    whole.returnedAt! + STALE_MS < (edit.array!.base ?? edit).invokedAt &&
+    whole.returnedAt! + MAX_STALE_MS < (edit.array!.base ?? edit).invokedAt &&
     history.losses.length === 0
-  const [merged, whole] = [true, false].map((isNew) => edits.filter((op) => isInNewFormat(history, op) === isNew))
-  return whole!.length === 0 || (merged!.length > 0 && whole!.every((w) => merged!.every((op) => isEverywhere(w, op))))
+  const [mergingEdits, whole] = [true, false].map((isNew) => edits.filter((op) => isInNewFormat(history, op) === isNew))
+  return (
+    whole!.length === 0 ||
+    (mergingEdits!.length > 0 && whole!.every((w) => mergingEdits!.every((op) => isReplicatedBefore(w, op))))
+  )
 }
 
-/** A draft function may run several times. If the call was answered, the last run counts. */
+/**
+ * Returns the possible effects of an edit. Its draft function may have run several times; if the call was applied, only
+ * the last run counts.
+ */
 const attemptsOf = (op: Operation): readonly ArrayEffect[] => {
   const attempts = op.array?.attempts ?? []
   return isApplied(op) ? attempts.slice(-1) : attempts
@@ -59,26 +78,26 @@ const hasEdited = (op: Operation, edit: string, id: string): boolean =>
   op.array?.edit === edit && attemptsOf(op).some(({ changed }) => changed?.id === id)
 
 /** True if another write may have replaced the element as one value. */
-const isRewritten = ({ possible }: ArrayView, id: string, besides?: Operation): boolean =>
-  possible.some(
-    (op) => op !== besides && attemptsOf(op).some((effect) => effect.changed?.id === id && !effect.isDeclared),
+const mayBeOverwritten = ({ allowedWrites }: ArrayView, id: string, except?: Operation): boolean =>
+  allowedWrites.some(
+    (op) => op !== except && attemptsOf(op).some((effect) => effect.changed?.id === id && !effect.isDeclared),
   )
 
 /** Reports duplicate elements, and elements or values that nobody wrote. These rules hold in every storage format. */
-const inventedElements = function* ({ list, possible }: ArrayView): Iterable<Violation> {
-  const inserted = new Set(possible.flatMap(attemptsOf).flatMap((effect) => effect.inserted))
-  for (const [at, { id, note, count }] of list.entries()) {
-    if (list.findIndex((each) => each.id === id) < at) yield violation('LIST-3', `${id} appears twice`)
+const inventedElements = function* ({ list, allowedWrites }: ArrayView): Iterable<Violation> {
+  const inserted = new Set(allowedWrites.flatMap(attemptsOf).flatMap((effect) => effect.inserted))
+  for (const [position, { id, note, count }] of list.entries()) {
+    if (list.findIndex((each) => each.id === id) < position) yield violation('LIST-3', `${id} appears twice`)
     if (!inserted.has(id)) yield violation('LIST-1', `nobody inserted ${id}`)
-    if (note !== undefined && !possible.some((op) => note === `m${op.n}` && hasEdited(op, 'note', id)))
+    if (note !== undefined && !allowedWrites.some((op) => note === `m${op.n}` && hasEdited(op, 'note', id)))
       yield violation('LIST-3', `nobody gave ${id} the note ${note}`)
-    const maxCount = possible.filter((op) => hasEdited(op, 'count', id)).length
+    const maxCount = allowedWrites.filter((op) => hasEdited(op, 'count', id)).length
     if (!(count <= maxCount)) yield violation('LIST-3', `${id} has the count ${count} after ${maxCount} increments`)
   }
 }
 
 /** Returns true if the region that made a write still held all the data that its caller had read. */
-const hadItsBase = (history: History, op: Operation): boolean => {
+const regionHeldReadData = (history: History, op: Operation): boolean => {
   const base = op.array!.base ?? op
   if (op.foundElsewhere || base.region !== op.region) return false
   if (base === op && op.app === undefined && op.process === undefined) return true
@@ -86,42 +105,49 @@ const hadItsBase = (history: History, op: Operation): boolean => {
 }
 
 /** Reports lost insertions, removed elements that are back, and lost changes of fields. */
-const mergeFaults = function* (history: History, view: ArrayView): Iterable<Violation> {
-  const { list, kept, possible } = view
-  const shown = new Map(list.map((element) => [element.id, element]))
-  const removed = new Set(possible.flatMap(attemptsOf).flatMap((effect) => effect.removed))
-  const withBase = kept.filter((op) => hadItsBase(history, op))
+const mergeViolations = function* (history: History, view: ArrayView): Iterable<Violation> {
+  const { list, requiredWrites, allowedWrites } = view
+  const elementsById = new Map(list.map((element) => [element.id, element]))
+  const removed = new Set(allowedWrites.flatMap(attemptsOf).flatMap((effect) => effect.removed))
+  const editsOnHeldData = requiredWrites.filter((op) => regionHeldReadData(history, op))
   // Replacing the array drops concurrent insertions.
-  const isReplaced = possible.some(({ array }) => array?.edit === 'clear')
-  for (const op of isReplaced ? [] : [...possible.filter(({ kind }) => kind === 'create'), ...kept])
+  const isReplaced = allowedWrites.some(({ array }) => array?.edit === 'clear')
+  for (const op of isReplaced ? [] : [...allowedWrites.filter(({ kind }) => kind === 'create'), ...requiredWrites])
     for (const id of attemptsOf(op)[0]!.inserted)
-      if (!shown.has(id) && !removed.has(id)) yield violation('LIST-1', `${id} is missing, which nobody removed`)
-  for (const op of withBase) {
+      if (!elementsById.has(id) && !removed.has(id)) yield violation('LIST-1', `${id} is missing, which nobody removed`)
+  for (const op of editsOnHeldData) {
     const { removed: removedIds, changed } = attemptsOf(op)[0]!
     for (const id of removedIds)
-      if (shown.has(id)) yield violation('LIST-2', `${id} is back, which step ${op.n} removed`)
-    const current = changed && shown.get(changed.id)
-    if (current && op.array!.edit === 'note' && current.note === changed.note && !isRewritten(view, current.id, op))
+      if (elementsById.has(id)) yield violation('LIST-2', `${id} is back, which step ${op.n} removed`)
+    const current = changed && elementsById.get(changed.id)
+    if (
+      current &&
+      op.array!.edit === 'note' &&
+      current.note === changed.note &&
+      !mayBeOverwritten(view, current.id, op)
+    )
       yield violation('LIST-3', `${current.id} lacks the note of step ${op.n}`)
   }
   for (const { id, count } of list) {
     // A draft assigns the number, which may replace concurrent increments.
-    if (possible.some((op) => hasEdited(op, 'count', id) && !op.array!.base) || isRewritten(view, id)) continue
-    const minCount = withBase.filter((op) => hasEdited(op, 'count', id)).length
+    if (allowedWrites.some((op) => hasEdited(op, 'count', id) && !op.array!.base) || mayBeOverwritten(view, id))
+      continue
+    const minCount = editsOnHeldData.filter((op) => hasEdited(op, 'count', id)).length
     if (count < minCount) yield violation('LIST-3', `${id} has the count ${count} after ${minCount} increments`)
   }
-  if (!possible.some(({ array }) => array?.edit === 'sort' || array?.edit === 'reverse')) yield* orderFaults(view)
+  if (!allowedWrites.some(({ array }) => array?.edit === 'sort' || array?.edit === 'reverse'))
+    yield* orderViolations(view)
 }
 
 /**
  * Checks that the elements of one write keep their order, and that only a writer that read them inserts between them.
  */
-const orderFaults = function* ({ list, possible }: ArrayView): Iterable<Violation> {
-  const effects = possible.flatMap(attemptsOf)
+const orderViolations = function* ({ list, allowedWrites }: ArrayView): Iterable<Violation> {
+  const effects = allowedWrites.flatMap(attemptsOf)
   const ids = list.map(({ id }) => id)
   for (const { inserted } of effects) {
-    const positions = inserted.map((id) => ids.indexOf(id)).filter((at) => at >= 0)
-    if (positions.some((at, index) => at < (positions[index - 1] ?? 0)))
+    const positions = inserted.map((id) => ids.indexOf(id)).filter((position) => position >= 0)
+    if (positions.some((position, index) => position < (positions[index - 1] ?? 0)))
       yield violation('LIST-1', `${inserted.join(' ')} have changed their order`)
     const hasRead = (id: string) =>
       effects.some((effect) => effect.inserted.includes(id) && effect.read.some((each) => inserted.includes(each)))

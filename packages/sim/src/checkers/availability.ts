@@ -15,11 +15,11 @@ const STALL_MS = 500
 const MAX_DELAYS = 8
 
 /** Only calls that need at most a majority, and whose timeout is long enough, are checked. */
-export const availability: Checker = function* (history) {
-  const { operations, usualDelayMs } = history
+export const checkAvailability: Checker = function* (history) {
+  const { operations, maxHealthyDelayMs } = history
   for (const op of operations) {
     if (op.code !== 'QUORUM_UNMET' || op.need > Math.floor(op.members / 2) + 1) continue
-    if (op.timeoutMs < STALL_MS + MAX_DELAYS * usualDelayMs) continue
+    if (op.timeoutMs < STALL_MS + MAX_DELAYS * maxHealthyDelayMs) continue
     const healthy = healthyRegionsFor(op, history)
     if (healthy.length >= op.need)
       yield violation(
@@ -35,24 +35,28 @@ const healthyRegionsFor = (op: Operation, { faultWindows, incarnations }: Histor
   const recentFaults = faultWindows.filter(
     (faultWindow) => faultWindow.from <= until && faultWindow.until + RECOVERY_MS >= op.invokedAt,
   )
-  const open = incarnations.filter(({ at }) => at + RECOVERY_MS < op.invokedAt).map(({ region }) => region)
-  const candidates = [...new Set(open)].filter(
+  const longRunningRegions = incarnations
+    .filter(({ at }) => at + RECOVERY_MS < op.invokedAt)
+    .map(({ region }) => region)
+  const candidates = [...new Set(longRunningRegions)].filter(
     (region) => !recentFaults.some((faultWindow) => faultWindow.region === region),
   )
   if (!candidates.includes(op.region)) return []
-  let best: readonly string[] = []
+  let largest: readonly string[] = []
   for (const set of subsets(candidates))
     if (
       set.includes(op.region) &&
-      set.length > best.length &&
+      set.length > largest.length &&
       !recentFaults.some((faultWindow) => isBetween(faultWindow, set))
     )
-      best = set
-  return best
+      largest = set
+  return largest
 }
 
+/** Returns all subsets of a list. */
 const subsets = (all: readonly string[]): string[][] =>
   Array.from({ length: 2 ** all.length }, (_, bits) => all.filter((_, index) => (bits >> index) & 1))
 
+/** Returns true if the fault affects a network direction between two regions of the set. */
 const isBetween = ({ ways }: FaultWindow, set: readonly string[]): boolean =>
   ways.some((way) => way.split('>').every((end) => set.includes(end)))

@@ -5,7 +5,7 @@
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-export const boundedness: Checker = function* ({ samples, settled, bounds, clocksStepped }) {
+export const checkBoundedness: Checker = function* ({ samples, settledStates, bounds, clocksStepped }) {
   for (const sample of samples) {
     const measured = [
       ['pending commits', sample.pendingCommits, bounds.maxPendingCommits],
@@ -18,11 +18,11 @@ export const boundedness: Checker = function* ({ samples, settled, bounds, clock
     for (const [label, value, bound] of measured)
       if (value > bound)
         yield violation('BOUND-2', `${sample.region} at ${sample.at} ms: ${value} ${label}, ${bound} are allowed`)
-    for (const [label, [value, bound]] of Object.entries(sample.kept ?? {}))
+    for (const [label, [value, bound]] of Object.entries(sample.memoryUse ?? {}))
       if (value > bound)
         yield violation('BUDGET-1', `${sample.region} at ${sample.at} ms: ${value} ${label}, ${bound} are allowed`)
   }
-  for (const { region, status, sessions } of settled ?? []) {
+  for (const { region, status, sessions } of settledStates ?? []) {
     if (status.pending > 0) yield violation('BOUND-2', `${region} is at rest and ${status.pending} calls wait`)
     if (!clocksStepped && Math.abs(status.sessions - sessions.size) > 1)
       yield violation('BOUND-2', `${region} counts ${status.sessions} sessions and lists ${sessions.size}`)

@@ -17,6 +17,7 @@ interface ModelSession {
 /** The modelled sessions, by number. An entry is undefined if the session has ended, or its creation was refused. */
 type Model = readonly (ModelSession | undefined)[]
 
+/** The reply to a call that found no session. `was` says whether the session existed. */
 const ABSENT: BatchReply = { was: false }
 
 /**
@@ -25,44 +26,45 @@ const ABSENT: BatchReply = { was: false }
  */
 const applyCall = (model: Model, call: BatchCall, at: number): [Model, BatchReply] => {
   if (call.do === 'endSubject') return [model.map((each) => (each?.isLogin ? undefined : each)), { was: true }]
-  const put = (next: ModelSession | undefined, reply: BatchReply = { data: next!.data }): [Model, BatchReply] => [
-    Object.assign([...model], { [call.session]: next }),
-    reply,
-  ]
-  if (call.do === 'create') return put({ data: {}, isLogin: false, hasNewId: false })
-  if (call.do === 'login') return put({ data: {}, isLogin: true, hasNewId: false })
-  const held = model[call.session]
-  if (held === undefined || held.hasNewId) return [model, ABSENT]
-  const { data } = held
+  const withSession = (
+    next: ModelSession | undefined,
+    reply: BatchReply = { data: next!.data },
+  ): [Model, BatchReply] => [Object.assign([...model], { [call.session]: next }), reply]
+  if (call.do === 'create') return withSession({ data: {}, isLogin: false, hasNewId: false })
+  if (call.do === 'login') return withSession({ data: {}, isLogin: true, hasNewId: false })
+  const current = model[call.session]
+  if (current === undefined || current.hasNewId) return [model, ABSENT]
+  const { data } = current
   switch (call.do) {
     case 'update':
-      return put({ ...held, data: { ...data, [call.field]: `${at}` } })
+      return withSession({ ...current, data: { ...data, [call.field]: `${at}` } })
     case 'increment':
-      return put({ ...held, data: { ...data, n: (data.n ?? 0) + 1 } })
+      return withSession({ ...current, data: { ...data, n: (data.n ?? 0) + 1 } })
     case 'elevate':
-      return put({ data, isLogin: true, hasNewId: true })
+      return withSession({ data, isLogin: true, hasNewId: true })
     case 'end':
-      return put(undefined, { was: true })
+      return withSession(undefined, { was: true })
     default:
       return [model, { data }]
   }
 }
 
 /** Returns the answer that a read of the session would get from the model. */
-const shownIn = (model: Model, session: number): BatchReply => (model[session] ? { data: model[session].data } : ABSENT)
+const expectedRead = (model: Model, session: number): BatchReply =>
+  model[session] ? { data: model[session].data } : ABSENT
 
 /** Describes the first answer that no sequential caller would get. */
-const firstMismatch = (batch: Batch, options: OptionsHistory, mayRepeat: boolean): string | undefined => {
-  const { step, replies, afterwards } = batch
+const firstMismatch = (batch: Batch, options: OptionsHistory, mayBeRetried: boolean): string | undefined => {
+  const { step, replies, finalReads } = batch
   const limit = (options.refusesLogins && options.maxPerSubject) || Number.POSITIVE_INFINITY
   // Calls on different sessions do not wait for each other, so with too many logins, any of them may be refused.
-  const hasTooMany = step.calls.filter((call) => call.do === 'login' || call.do === 'elevate').length > limit
+  const hasTooManyLogins = step.calls.filter((call) => call.do === 'login' || call.do === 'elevate').length > limit
   const steps: [Model, BatchReply][] = []
   for (const [at, call] of step.calls.entries()) {
     const model = steps.at(-1)?.[0] ?? []
-    steps.push(hasTooMany && 'code' in replies[at]! ? [model, replies[at]] : applyCall(model, call, at))
+    steps.push(hasTooManyLogins && 'code' in replies[at]! ? [model, replies[at]] : applyCall(model, call, at))
   }
-  const differs = (description: string, reply: BatchReply, allowed: readonly BatchReply[]) =>
+  const describeMismatch = (description: string, reply: BatchReply, allowed: readonly BatchReply[]) =>
     allowed.some((each) => isDeepStrictEqual(each, reply))
       ? []
       : `${description} came to ${JSON.stringify(reply)}, not ${JSON.stringify(allowed[0])}`
@@ -70,19 +72,19 @@ const firstMismatch = (batch: Batch, options: OptionsHistory, mayRepeat: boolean
     const [, expected] = steps[at]!
     if (call.do === 'endSubject') return []
     // [PROC-6] An end that is retried at the shard's next owner finds the session already ended.
-    if (call.do === 'end' && mayRepeat) return differs(`call ${at} (end)`, replies[at]!, [expected, ABSENT])
+    if (call.do === 'end' && mayBeRetried) return describeMismatch(`call ${at} (end)`, replies[at]!, [expected, ABSENT])
     // The session in an answer may include later writes, and a read may also reflect a later end.
-    const later = steps
+    const laterReads = steps
       .slice(at + 1)
-      .map(([model]) => (model[call.session]?.hasNewId ? ABSENT : shownIn(model, call.session)))
-    const allowed = 'data' in expected ? later.filter((each) => 'data' in each || call.do === 'get') : []
-    return differs(`call ${at} (${call.do})`, replies[at]!, [expected, ...allowed])
+      .map(([model]) => (model[call.session]?.hasNewId ? ABSENT : expectedRead(model, call.session)))
+    const allowed = 'data' in expected ? laterReads.filter((each) => 'data' in each || call.do === 'get') : []
+    return describeMismatch(`call ${at} (${call.do})`, replies[at]!, [expected, ...allowed])
   })
-  const [last] = steps.at(-1)!
-  if (last.filter((each) => each?.isLogin).length > limit) return `more than ${limit} logins were accepted`
+  const [finalModel] = steps.at(-1)!
+  if (finalModel.filter((each) => each?.isLogin).length > limit) return `more than ${limit} logins were accepted`
   return [
     ...callMismatches,
-    ...afterwards.flatMap((reply, at) => differs(`session ${at}`, reply, [shownIn(last, at)])),
+    ...finalReads.flatMap((reply, at) => describeMismatch(`session ${at}`, reply, [expectedRead(finalModel, at)])),
   ][0]
 }
 
@@ -93,12 +95,12 @@ const MAX_BATCH_MS = 30_000
  * Returns false if a call failed, because it may then have applied at any time, or if the storage lost writes
  * meanwhile.
  */
-const isCheckable = ({ losses }: History, { step, from, until, replies, afterwards }: Batch): boolean =>
+const isCheckable = ({ losses }: History, { step, from, until, replies, finalReads }: Batch): boolean =>
   until - from < MAX_BATCH_MS &&
-  [...replies, ...afterwards].every((reply) => !('code' in reply) || reply.code === 'SUBJECT_LIMIT') &&
+  [...replies, ...finalReads].every((reply) => !('code' in reply) || reply.code === 'SUBJECT_LIMIT') &&
   !losses.some((loss) => loss.region === step.region && loss.at >= from && loss.from <= until)
 
-export const callOrder: Checker = function* (history) {
+export const checkCallOrder: Checker = function* (history) {
   for (const batch of history.options?.batches ?? []) {
     const { step, from, until } = batch
     if (step.isCrowd || !isCheckable(history, batch)) continue

@@ -7,36 +7,38 @@ import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 import { showData } from '../world/users.js'
 
-export const convergence: Checker = function* ({ settled, unsettled, operations, unexpectedErrors }) {
+export const checkConvergence: Checker = function* ({ settledStates, disagreement, operations, unexpectedErrors }) {
   for (const description of unexpectedErrors) yield violation('CONV-5', `unexpected: ${description}`)
-  if (unsettled !== undefined) yield violation('CONV-5', `the healed regions do not agree: ${unsettled}`)
-  const [first, ...others] = settled ?? []
+  if (disagreement !== undefined) yield violation('CONV-5', `the healed regions do not agree: ${disagreement}`)
+  const [first, ...others] = settledStates ?? []
   if (first === undefined) return
   for (const other of others) {
     for (const name of new Set([...first.sessions.keys(), ...other.sessions.keys()])) {
-      const [mine, theirs] = [first.sessions.get(name), other.sessions.get(name)]
-      if (isDeepStrictEqual(mine, theirs)) continue
+      const [inFirst, inOther] = [first.sessions.get(name), other.sessions.get(name)]
+      if (isDeepStrictEqual(inFirst, inOther)) continue
       // Clocks differ a little, so a session at its deadline may be visible in one region only.
-      const expiresAt = (mine ?? theirs)!.expiresAt
-      if ((mine === undefined) !== (theirs === undefined) && isBetween(expiresAt, first.wall, other.wall)) continue
-      const show = (seen: typeof mine) => (seen ? `${showData(seen.data)} until ${seen.expiresAt}` : 'nothing')
+      const expiresAt = (inFirst ?? inOther)!.expiresAt
+      if ((inFirst === undefined) !== (inOther === undefined) && isRoughlyBetween(expiresAt, first.wall, other.wall))
+        continue
+      const show = (seen: typeof inFirst) => (seen ? `${showData(seen.data)} until ${seen.expiresAt}` : 'nothing')
       yield violation(
         'CONV-5',
-        `${name} differs: ${first.region} holds ${show(mine)}, ${other.region} holds ${show(theirs)}`,
+        `${name} differs: ${first.region} holds ${show(inFirst)}, ${other.region} holds ${show(inOther)}`,
       )
     }
   }
   // If a creation or rotation was never answered, its session may exist although no user knows its id.
-  const unanswered = operations.filter(
+  const unansweredCount = operations.filter(
     ({ kind, outcome }) => (kind === 'create' || kind === 'rotate') && outcome !== 'ok' && outcome !== 'absent',
   ).length
-  for (const { region, unknownKeys } of settled ?? [])
-    if (unknownKeys.length > unanswered)
+  for (const { region, unknownKeys } of settledStates ?? [])
+    if (unknownKeys.length > unansweredCount)
       yield violation(
         'CONV-5',
-        `${region} holds ${unknownKeys.length} sessions that nobody made, ${unanswered} can be explained`,
+        `${region} holds ${unknownKeys.length} sessions that nobody made, ${unansweredCount} can be explained`,
       )
 }
 
-const isBetween = (at: number, a: number, b: number): boolean =>
+/** Returns true if `at` lies between `a` and `b`, given in either order, with a tolerance of one second. */
+const isRoughlyBetween = (at: number, a: number, b: number): boolean =>
   at >= Math.min(a, b) - 1_000 && at <= Math.max(a, b) + 1_000

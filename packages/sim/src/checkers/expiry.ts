@@ -12,7 +12,7 @@ import {
 } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-export const expiry: Checker = function* (history) {
+export const checkExpiry: Checker = function* (history) {
   for (const { op, seen } of answersWithData(history)) {
     if (seen.expiresAt <= op.wallLow)
       yield violation(
@@ -25,7 +25,7 @@ export const expiry: Checker = function* (history) {
         `${op.session.name} would live past its limit: until ${seen.expiresAt}, made at ${seen.createdAt}`,
       )
   }
-  for (const { region, sessions, wall } of history.settled ?? [])
+  for (const { region, sessions, wall } of history.settledStates ?? [])
     for (const [name, seen] of sessions)
       if (seen.expiresAt <= wall - 1_000) yield violation('EXP-1', `${name} is listed in ${region} past its deadline`)
   yield* expiredEarly(history)
@@ -37,16 +37,16 @@ const expiredEarly: Checker = function* (history) {
   for (const session of history.sessions) {
     const log = sessionLogOf(history, session)
     // A renewal by a clock that was hours behind may have expired at once.
-    if (log.all.some(({ hadWrongClock }) => hadWrongClock)) continue
-    for (const op of log.all) {
+    if (log.calls.some(({ hadWrongClock }) => hadWrongClock)) continue
+    for (const op of log.calls) {
       if (op.outcome !== 'absent' || op.kind === 'create' || op.kind === 'end') continue
-      if (log.endsBegun(op.returnedAt!, op.usedId).length > 0) continue
+      if (log.possibleEnds(op.returnedAt!, op.usedId).length > 0) continue
       const observer = observerOf(op)
       // The rotation that created this id may not have arrived.
       const rotation = log.rotationThatCreated(op.usedId)
       const isRotationInQuorum = op.kind === 'get' && rotation && isSeenByQuorum(history, observer, rotation)
       if (rotation && !isRotationInQuorum && !isSeenLocally(history, observer, rotation)) continue
-      const known = log.all.filter(
+      const visibleWrites = log.calls.filter(
         (other) =>
           // A read does not propagate its result to other regions, so it proves nothing about them.
           other.seen &&
@@ -54,15 +54,15 @@ const expiredEarly: Checker = function* (history) {
           (isSeenLocally(history, observer, other) || (op.kind === 'get' && isSeenByQuorum(history, observer, other))),
       )
       // Of two renewals, the later timestamp sets the deadline, and a clock that is behind gives an earlier timestamp.
-      const earliestKnown = Math.min(...known.map(({ seen }) => seen!.expiresAt))
-      const latestKnown = known.reduce((max, { seen }) => Math.max(max, seen!.expiresAt), 0)
-      const others = log.all.filter(
-        (other) => other.seen && other.invokedAt <= op.returnedAt! && !known.includes(other),
+      const earliestVisibleDeadline = Math.min(...visibleWrites.map(({ seen }) => seen!.expiresAt))
+      const latestVisibleDeadline = visibleWrites.reduce((max, { seen }) => Math.max(max, seen!.expiresAt), 0)
+      const others = log.calls.filter(
+        (other) => other.seen && other.invokedAt <= op.returnedAt! && !visibleWrites.includes(other),
       )
-      const lowerBound = Math.min(latestKnown, ...others.map(({ seen }) => seen!.expiresAt))
+      const lowerBound = Math.min(latestVisibleDeadline, ...others.map(({ seen }) => seen!.expiresAt))
       // Of two creations under one id, the stricter limit applies, which a region may not have received yet.
-      const deadline = session.ownId ? lowerBound : Math.max(earliestKnown, lowerBound)
-      if (known.length > 0 && op.wallHigh < deadline - 2 * maxClockErrorMs)
+      const deadline = session.ownId ? lowerBound : Math.max(earliestVisibleDeadline, lowerBound)
+      if (visibleWrites.length > 0 && op.wallHigh < deadline - 2 * maxClockErrorMs)
         yield violation(
           'EXP-1',
           `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms does not find ${session.name}, which had ${deadline - op.wallHigh} ms to live there`,

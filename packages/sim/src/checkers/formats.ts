@@ -6,15 +6,19 @@ import { violation } from '../world/expectations.js'
 import type { Checker, History, Operation } from '../world/history.js'
 
 export const formats: Checker = function* ({ samples, formats }) {
-  const early = samples.find(({ at, format }) => format === 5 && at < (formats?.heldUntil ?? 0))
-  if (early) yield violation('FORMAT-1', `${early.region} has format 5 at ${early.at} ms, while a region holds it back`)
+  const prematureSample = samples.find(({ at, format }) => format === 5 && at < (formats?.oldFormatUntil ?? 0))
+  if (prematureSample)
+    yield violation(
+      'FORMAT-1',
+      `${prematureSample.region} has format 5 at ${prematureSample.at} ms, while a region holds it back`,
+    )
 }
 
 /**
  * Returns true if all stores had the new format during a call. A store that loses data may return to the old format.
  */
 export const isInNewFormat = ({ formats, losses }: History, { invokedAt, returnedAt }: Operation): boolean => {
-  const seenAt = formats?.allNewAt.findLast((at) => at < invokedAt)
+  const seenAt = formats?.newFormatSampleTimes.findLast((at) => at < invokedAt)
   const until = returnedAt ?? Number.POSITIVE_INFINITY
   return seenAt !== undefined && !losses.some(({ at, key }) => key === undefined && at >= seenAt && at <= until)
 }

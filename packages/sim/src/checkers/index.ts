@@ -3,59 +3,59 @@
  * and yields each violation.
  */
 import type { Checker } from '../world/history.js'
-import { accounts } from './accounts.js'
-import { acknowledgedWrites } from './acknowledged-writes.js'
+import { checkAccounts } from './accounts.js'
+import { checkAcknowledgedWrites } from './acknowledged-writes.js'
 import { adminCalls } from './admin-calls.js'
-import { answers } from './answers.js'
-import { arrays } from './arrays.js'
-import { availability } from './availability.js'
-import { boundedness } from './boundedness.js'
-import { callOrder } from './call-order.js'
-import { clientsServed } from './clients.js'
-import { convergence } from './convergence.js'
-import { expiry } from './expiry.js'
+import { checkAnswers } from './answers.js'
+import { checkArrays } from './arrays.js'
+import { checkAvailability } from './availability.js'
+import { checkBoundedness } from './boundedness.js'
+import { checkCallOrder } from './call-order.js'
+import { checkClients } from './clients.js'
+import { checkConvergence } from './convergence.js'
+import { checkExpiry } from './expiry.js'
 import { formats } from './formats.js'
-import { laterWrites } from './later-writes.js'
-import { majorityReads } from './majority-reads.js'
-import { merges } from './merges.js'
-import { moves } from './moves.js'
-import { nearCache } from './near-cache.js'
-import { nothingLeft } from './nothing-left.js'
-import { objects } from './objects.js'
-import { processes } from './processes.js'
-import { regionOptions } from './region-options.js'
-import { resurrection } from './resurrection.js'
-import { retries } from './retries.js'
-import { sessionGuarantees } from './session-guarantees.js'
-import { starts } from './starts.js'
-import { uniqueness } from './uniqueness.js'
+import { checkLaterWrites } from './later-writes.js'
+import { checkMajorityReads } from './majority-reads.js'
+import { checkMerges } from './merges.js'
+import { checkMoves } from './moves.js'
+import { checkNearCache } from './near-cache.js'
+import { checkNothingLeft } from './nothing-left.js'
+import { checkObjects } from './objects.js'
+import { checkProcesses } from './processes.js'
+import { checkRegionOptions } from './region-options.js'
+import { checkResurrection } from './resurrection.js'
+import { checkRetries } from './retries.js'
+import { checkSessionGuarantees } from './session-guarantees.js'
+import { checkStarts } from './starts.js'
+import { checkUniqueness } from './uniqueness.js'
 
 /** The checkers share no code with the product, so that a bug cannot hide in both. */
 export const CHECKERS: readonly Checker[] = [
   adminCalls,
-  convergence,
-  acknowledgedWrites,
-  resurrection,
-  expiry,
-  majorityReads,
-  availability,
-  starts,
-  merges,
-  objects,
-  arrays,
-  laterWrites,
+  checkConvergence,
+  checkAcknowledgedWrites,
+  checkResurrection,
+  checkExpiry,
+  checkMajorityReads,
+  checkAvailability,
+  checkStarts,
+  checkMerges,
+  checkObjects,
+  checkArrays,
+  checkLaterWrites,
   formats,
-  sessionGuarantees,
-  uniqueness,
-  processes,
-  moves,
-  accounts,
-  callOrder,
-  regionOptions,
-  boundedness,
-  retries,
-  answers,
-  nearCache,
-  clientsServed,
-  nothingLeft,
+  checkSessionGuarantees,
+  checkUniqueness,
+  checkProcesses,
+  checkMoves,
+  checkAccounts,
+  checkCallOrder,
+  checkRegionOptions,
+  checkBoundedness,
+  checkRetries,
+  checkAnswers,
+  checkNearCache,
+  checkClients,
+  checkNothingLeft,
 ]

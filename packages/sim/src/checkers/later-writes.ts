@@ -5,23 +5,25 @@
 import { isApplied, sessionLogOf, violation } from '../world/expectations.js'
 import type { Checker, History, Operation } from '../world/history.js'
 import { isInNewFormat } from './formats.js'
-import { viewsOf } from './views.js'
+import { observedDataIn } from './views.js'
 
 /** A margin for the hybrid logical clock, which may run ahead of the wall clock. */
 const LOGICAL_CLOCK_MARGIN_MS = 100
 
-export const laterWrites: Checker = function* (history) {
-  const isNew = (op: Operation) => isInNewFormat(history, op)
-  for (const { where, session, data, kept, possible } of viewsOf(history)) {
-    if (data.left !== data.right && possible.every((op) => op.array?.edit !== 'pair' || isNew(op)))
+export const checkLaterWrites: Checker = function* (history) {
+  const usesNewFormat = (op: Operation) => isInNewFormat(history, op)
+  for (const { where, session, data, requiredWrites, allowedWrites } of observedDataIn(history)) {
+    if (data.left !== data.right && allowedWrites.every((op) => op.array?.edit !== 'pair' || usesNewFormat(op)))
       yield violation('LATER-1', `${where} has left ${data.left} and right ${data.right}, which every write sets alike`)
-    if (sessionLogOf(history, session).all.some(({ hadWrongClock }) => hadWrongClock)) continue
-    for (const shown of possible.filter((op) => op.field && data[op.field] === op.value && isApplied(op))) {
-      const later = kept.find((op) => op.field === shown.field && isLater(history, op, shown) && isNew(op))
+    if (sessionLogOf(history, session).calls.some(({ hadWrongClock }) => hadWrongClock)) continue
+    for (const visibleWrite of allowedWrites.filter((op) => op.field && data[op.field] === op.value && isApplied(op))) {
+      const later = requiredWrites.find(
+        (op) => op.field === visibleWrite.field && isLater(history, op, visibleWrite) && usesNewFormat(op),
+      )
       if (later)
         yield violation(
           'LATER-1',
-          `${where} has ${shown.field} ${shown.value} of ${shown.returnedAt!.toFixed(0)} ms, not ${later.value} of ${later.invokedAt.toFixed(0)} ms`,
+          `${where} has ${visibleWrite.field} ${visibleWrite.value} of ${visibleWrite.returnedAt!.toFixed(0)} ms, not ${later.value} of ${later.invokedAt.toFixed(0)} ms`,
         )
     }
   }

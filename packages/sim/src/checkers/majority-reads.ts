@@ -5,7 +5,7 @@
 import { answersWithData, isSeenByQuorum, missingWrites, violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-export const majorityReads: Checker = function* (history) {
+export const checkMajorityReads: Checker = function* (history) {
   for (const answer of answersWithData(history)) {
     const { op } = answer
     // Local reads are checked, too: they overlap with a write that all regions hold.

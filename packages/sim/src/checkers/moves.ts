@@ -1,6 +1,7 @@
 /**
  * Checks moves and splits of regions. A region runs in only one location at a time [MOVE-3], and leaves no sessions in
- * the old one [MOVE-4]. Without faults, a move neither fails calls [MOVE-2] nor interrupts links for long [MOVE-7].
+ * the old one [MOVE-4]. Without faults, a move neither fails calls [MOVE-2] nor interrupts links for long [MOVE-7]. A
+ * split increases a region's shard count. A store holds the shards of one location, and each split creates a new store.
  */
 
 import type { LocationUse, MovesHistory } from '../moves/history.js'
@@ -16,39 +17,42 @@ const TRANSIENT_ERRORS = ['STORE_FAILED', 'STORE_FENCED', 'UNAVAILABLE']
 const REFUSALS = ['STORE_MOVED', 'INVALID_OPTION']
 
 /** A move that never completes is reported by the convergence checker instead. */
-export const moves: Checker = function* (history) {
+export const checkMoves: Checker = function* (history) {
   if (history.moves === undefined) return
-  const { runs, entries } = history.moves
-  for (const undos of new Set(runs.map((run) => run.undos))) {
-    const isInSamePeriod = (use: LocationUse) => use.undos === undos
-    yield* usesOfOldLocations(runs.filter(isInSamePeriod), entries.filter(isInSamePeriod))
+  const { replicaOpenings, lastAppends } = history.moves
+  for (const undos of new Set(replicaOpenings.map((run) => run.undoCount))) {
+    const isInSamePeriod = (use: LocationUse) => use.undoCount === undos
+    yield* usesOfOldLocations(replicaOpenings.filter(isInSamePeriod), lastAppends.filter(isInSamePeriod))
   }
-  yield* wrongStarts(history.moves)
-  for (const [region, rows] of Object.entries(history.unsettled ? {} : history.moves.leftBehind))
+  yield* unexplainedStarts(history.moves)
+  for (const [region, rows] of Object.entries(history.disagreement ? {} : history.moves.leftoverRows))
     if (rows > 0) yield violation('MOVE-4', `${region} has left ${rows} rows of sessions in its earlier places`)
-  if (history.moves.isCalm) yield* disturbances(history, history.moves)
+  if (history.moves.isCalm) yield* serviceInterruptions(history, history.moves)
 }
 
 /** Once a replica has run in a new location, no earlier one may open a replica or accept an entry, until an undo. */
 const usesOfOldLocations = function* (runs: readonly LocationUse[], entries: readonly LocationUse[]) {
-  const arrivals = runs.filter((run, at) => runs.findIndex(({ place }) => place === run.place) === at)
+  const firstRunPerStore = runs.filter(
+    (run, at) => runs.findIndex(({ storeName }) => storeName === run.storeName) === at,
+  )
   for (const [uses, what] of [
     [runs, 'ran'],
     [entries, 'wrote to'],
   ] as const)
-    for (const { region, place, shard, incarnation, from } of uses) {
-      const own = arrivals.findIndex((each) => each.place === place)
-      const next = own < 0 ? undefined : arrivals.slice(own + 1).find((each) => each.region === region)
-      if (next && from > next.until)
+    for (const { region, storeName, shard, incarnation, from } of uses) {
+      const storeIndex = firstRunPerStore.findIndex((each) => each.storeName === storeName)
+      const successor =
+        storeIndex < 0 ? undefined : firstRunPerStore.slice(storeIndex + 1).find((each) => each.region === region)
+      if (successor && from > successor.until)
         yield violation(
           'MOVE-3',
-          `process ${incarnation} ${what} shard ${shard} in ${place} at ${from.toFixed(0)} ms, and ${region} has run in ${next.place} since ${next.until.toFixed(0)} ms`,
+          `process ${incarnation} ${what} shard ${shard} in ${storeName} at ${from.toFixed(0)} ms, and ${region} has run in ${successor.storeName} since ${successor.until.toFixed(0)} ms`,
         )
     }
 }
 
 /** Reports processes that failed to start without a reason, or that started with outdated options. */
-const wrongStarts = function* ({ starts, isCalm }: MovesHistory) {
+const unexplainedStarts = function* ({ starts, isCalm }: MovesHistory) {
   for (const { process, at, kind, error } of starts) {
     const when = `${process} at ${at.toFixed(0)} ms`
     const allowed = [
@@ -63,7 +67,7 @@ const wrongStarts = function* ({ starts, isCalm }: MovesHistory) {
 }
 
 /** Checks that, without faults, calls that need no other region succeed in time, and links pause only briefly. */
-const disturbances = function* ({ operations, options }: History, { accountCalls, linkPause }: MovesHistory) {
+const serviceInterruptions = function* ({ operations, options }: History, { accountCalls, linkPause }: MovesHistory) {
   const calls = [
     ...operations.flatMap((op) =>
       op.need > 1 ? [] : { ...op, from: op.invokedAt, until: op.returnedAt, code: failureOf(op) },

@@ -5,14 +5,14 @@
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-export const nothingLeft: Checker = function* ({ afterwards }) {
-  for (const { region, sessions, status, diskRows } of afterwards ?? []) {
+export const checkNothingLeft: Checker = function* ({ statesAfterExpiry }) {
+  for (const { region, sessions, status, diskRows } of statesAfterExpiry ?? []) {
     if (sessions.size > 0) yield violation('EXP-4', `${region} still shows ${[...sessions.keys()].join(', ')}`)
-    const left = {
+    const leftovers = {
       ...status,
       'rows of records': diskRows?.r ?? 0,
     }
-    for (const [label, count] of Object.entries(left))
+    for (const [label, count] of Object.entries(leftovers))
       if (count > 0) yield violation('EXP-4', `${region} is left with ${count} ${label}`)
   }
 }

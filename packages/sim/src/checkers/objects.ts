@@ -6,17 +6,17 @@
 import { answersWithData, violation } from '../world/expectations.js'
 import type { Checker, SessionData, Violation } from '../world/history.js'
 
-export const objects: Checker = function* (history) {
+export const checkObjects: Checker = function* (history) {
   // Older protocol versions cannot mark an object as new.
-  if (history.clients?.speaksOld) return
+  if (history.clients?.hasOldProtocol) return
   for (const { op, seen } of answersWithData(history))
-    yield* faultsIn(seen.data, `${op.kind} in ${op.region}: ${op.session.name}`)
-  for (const { region, sessions } of history.settled ?? [])
-    for (const [name, { data }] of sessions) yield* faultsIn(data, `in ${region}, at the end, ${name}`)
+    yield* mixedUserViolations(seen.data, `${op.kind} in ${op.region}: ${op.session.name}`)
+  for (const { region, sessions } of history.settledStates ?? [])
+    for (const [name, { data }] of sessions) yield* mixedUserViolations(data, `in ${region}, at the end, ${name}`)
 }
 
 /** Reports a field of `user` that belongs to another user. `seen` is set by an edit, all others by an assignment. */
-const faultsIn = function* ({ user }: SessionData, where: string): Iterable<Violation> {
+const mixedUserViolations = function* ({ user }: SessionData, where: string): Iterable<Violation> {
   const foreignField = Object.entries(user ?? {}).find(([, value]) => value !== user!.name)
   if (foreignField === undefined) return
   const [field] = foreignField

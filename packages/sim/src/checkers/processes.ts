@@ -10,27 +10,27 @@ import {
   sessionLogOf,
   violation,
 } from '../world/expectations.js'
-import type { Checker, History, Observation, Operation, SessionName, ShardOpening } from '../world/history.js'
+import type { Checker, History, Observation, Operation, ShardOpening, TrackedSession } from '../world/history.js'
 
-export const processes: Checker = function* (history) {
+export const checkProcesses: Checker = function* (history) {
   if (history.openings === undefined) return
-  yield* formerOwners(history.openings)
+  yield* writesOfFormerOwners(history.openings)
   const answers = answersWithData(history)
   for (const session of history.sessions) {
     const sessionAnswers = answers.filter(({ op }) => op.session === session)
-    yield* olderAnswers(history, session, sessionAnswers)
+    yield* staleAnswers(history, session, sessionAnswers)
     yield* unseenUpdates(history, session)
   }
 }
 
-/** After another process has opened a shard, no write of the former owner may be accepted. */
-const formerOwners = function* (openings: readonly ShardOpening[]) {
-  const last = new Map<string, ShardOpening>()
+/** Reports writes that a shard accepted from its former owner after another process had opened it. */
+const writesOfFormerOwners = function* (openings: readonly ShardOpening[]) {
+  const lastOpenings = new Map<string, ShardOpening>()
   for (const opening of openings) {
-    const { place, shard, incarnation, at } = opening
-    const name = `shard ${shard} of ${place}`
-    const former = last.get(name)
-    last.set(name, opening)
+    const { storeName, shard, incarnation, at } = opening
+    const name = `shard ${shard} of ${storeName}`
+    const former = lastOpenings.get(name)
+    lastOpenings.set(name, opening)
     if (former?.lastWriteAt !== undefined && former.lastWriteAt > at)
       yield violation(
         'PROC-4',
@@ -45,8 +45,8 @@ interface Answer {
   readonly seen: Observation
 }
 
-/** Of two updates in a region, the later one must have read the value of the earlier one. */
-const unseenUpdates = function* (history: History, session: SessionName) {
+/** Reports two updates in one region that both replaced the same value: the later one did not see the earlier one. */
+const unseenUpdates = function* (history: History, session: TrackedSession) {
   const readers = new Map<string, Operation>()
   for (const op of sessionLogOf(history, session).writes) {
     if (op.kind !== 'set' || !isApplied(op) || op.found === undefined) continue
@@ -61,20 +61,22 @@ const unseenUpdates = function* (history: History, session: SessionName) {
   }
 }
 
-/** A later call in the same region must show everything that an answered call has shown. */
-const olderAnswers = function* (history: History, session: SessionName, answers: readonly Answer[]) {
+/** Reports calls that lack data which an earlier answer of the same region had already shown. */
+const staleAnswers = function* (history: History, session: TrackedSession, answers: readonly Answer[]) {
   const log = sessionLogOf(history, session)
-  for (const op of log.all) {
+  for (const op of log.calls) {
     if (op.returnedAt === undefined || (op.seen === undefined && op.outcome !== 'absent')) continue
-    const before = answers.filter(
+    const earlierAnswers = answers.filter(
       ({ op: other }) =>
         other.region === op.region &&
         other.returnedAt! < op.invokedAt &&
         !mayBePurged(history, other, op.wallHigh) &&
         !isLostBetween(history, other, op),
     )
-    for (const answer of before) {
-      const description = op.seen ? lacking(log, answer, op, op.seen) : missing(history, log, answer, op)
+    for (const answer of earlierAnswers) {
+      const description = op.seen
+        ? describeMissingData(log, answer, op, op.seen)
+        : describeMissingSession(history, log, answer, op)
       if (description === undefined) continue
       yield violation(
         'PROC-1',
@@ -88,27 +90,38 @@ const olderAnswers = function* (history: History, session: SessionName, answers:
 type SessionLog = ReturnType<typeof sessionLogOf>
 
 /** Describes data of an earlier answer that a later answer lacks, if any. */
-const lacking = (log: SessionLog, { seen }: Answer, op: Operation, { data }: Observation): string | undefined => {
+const describeMissingData = (
+  log: SessionLog,
+  { seen }: Answer,
+  op: Operation,
+  { data }: Observation,
+): string | undefined => {
   const { n = 0, cart = {} } = seen.data
   if ((data.n ?? 0) < n) return `n is ${data.n ?? 0}, not ${n}`
-  const dropped = new Set(log.all.filter(({ kind }) => kind === 'drop').map(({ found }) => found))
+  const dropped = new Set(log.calls.filter(({ kind }) => kind === 'drop').map(({ found }) => found))
   const item = Object.keys(cart).find((name) => !(name in (data.cart ?? {})) && !dropped.has(name))
   if (item !== undefined) return `the cart of ${op.session.name} lacks ${item}`
   for (const field of ['f0', 'f1', 'f2'] as const) {
     const writer = log.writes.find(({ value, kind }) => value === seen.data[field] && kind !== 'add')
-    if (writer && log.replacedBy([writer], field).has(data[field])) return `${field} is ${String(data[field])} again`
+    if (writer && log.valuesReplacedBy([writer], field).has(data[field]))
+      return `${field} is ${String(data[field])} again`
   }
   return undefined
 }
 
 /** Describes a session that a later call did not find, unless it may have ended or expired. */
-const missing = (history: History, log: SessionLog, { op, seen }: Answer, later: Operation): string | undefined => {
+const describeMissingSession = (
+  history: History,
+  log: SessionLog,
+  { op, seen }: Answer,
+  later: Operation,
+): string | undefined => {
   const mayHaveEnded =
     // Of two creations under one id, the stricter limit applies.
     later.session.ownId ||
     later.kind === 'end' ||
     later.usedId !== op.usedId ||
-    log.endsBegun(later.returnedAt!, later.usedId).length > 0 ||
+    log.possibleEnds(later.returnedAt!, later.usedId).length > 0 ||
     later.wallHigh >= seen.expiresAt - 2 * history.maxClockErrorMs
   return mayHaveEnded ? undefined : `${later.session.name} is missing`
 }

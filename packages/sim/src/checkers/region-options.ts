@@ -8,18 +8,20 @@ import { violation } from '../world/expectations.js'
 import type { Checker, History } from '../world/history.js'
 import { keyOf } from '../world/users.js'
 
-export const regionOptions: Checker = function* (history) {
+export const checkRegionOptions: Checker = function* (history) {
   if (history.options === undefined) return
   yield* exceededLimits(history)
   yield* missingEvents(history)
   yield* nonOwnersWithShards(history)
-  yield* restoredEnds(history)
+  yield* sessionsRevivedByRestore(history)
 }
 
-/** After the regions have settled, the shared subject must not have more sessions than `maxPerSubject`. */
-const exceededLimits = function* ({ options, unsettled }: History) {
-  const { maxPerSubject = Number.POSITIVE_INFINITY, sharedSubject } = options!
-  for (const [region, { length }] of Object.entries(unsettled ? {} : sharedSubject))
+/**
+ * Reports regions in which, after settling, the subject that all batches share has more than `maxPerSubject` sessions.
+ */
+const exceededLimits = function* ({ options, disagreement }: History) {
+  const { maxPerSubject = Number.POSITIVE_INFINITY, sharedSubjectHandles } = options!
+  for (const [region, { length }] of Object.entries(disagreement ? {} : sharedSubjectHandles))
     if (length > maxPerSubject)
       yield violation('SUBJ-2', `a subject has ${length} sessions in ${region}, and ${maxPerSubject} are allowed`)
 }
@@ -28,8 +30,8 @@ const exceededLimits = function* ({ options, unsettled }: History) {
  * Creations and ends must reach their region's sink, unless the region lost data or a non-owner without the sink ran a
  * shard.
  */
-const missingEvents = function* ({ options, operations, openings, losses, unsettled }: History) {
-  for (const [region, events] of Object.entries((!unsettled && options!.events) || {})) {
+const missingEvents = function* ({ options, operations, openings, losses, disagreement }: History) {
+  for (const [region, events] of Object.entries((!disagreement && options!.events) || {})) {
     if (losses.some((loss) => loss.region === region)) continue
     if (openings!.some((opening) => opening.region === region && isNonOwner(opening.role))) continue
     for (const op of operations) {
@@ -48,20 +50,22 @@ const missingEvents = function* ({ options, operations, openings, losses, unsett
  * A non-owner may run a shard only while no app is available. Apps are available before the first fault and at the end,
  * but a script may keep a shard that it took over.
  */
-const nonOwnersWithShards = function* ({ openings, faultWindows, unsettled }: History) {
-  const last = new Map(openings!.map((opening) => [`${opening.region} ${opening.shard}`, opening]))
+const nonOwnersWithShards = function* ({ openings, faultWindows, disagreement }: History) {
+  const lastOpenings = new Map(openings!.map((opening) => [`${opening.region} ${opening.shard}`, opening]))
   for (const opening of openings!.filter(({ role }) => isNonOwner(role))) {
     const { region, shard, role, at } = opening
     const isBeforeFaults = !faultWindows.some((faultWindow) => faultWindow.region === region && faultWindow.from <= at)
-    const stays = role === 'command' && !unsettled && last.get(`${region} ${shard}`) === opening
-    if (isBeforeFaults || stays)
+    const keepsShard = role === 'command' && !disagreement && lastOpenings.get(`${region} ${shard}`) === opening
+    if (isBeforeFaults || keepsShard)
       yield violation('GUEST-1', `a ${role} runs shard ${shard} of ${region} beside an app, from ${at.toFixed(0)} ms`)
   }
 }
 
-/** A restored region must not return a session whose end the other region holds. */
-const restoredEnds = function* ({ losses, operations }: History) {
-  for (const { region, at } of losses.filter(({ what }) => what === 'restore')) {
+/**
+ * Reports sessions that a restored region returns although all regions had acknowledged their end before the restore.
+ */
+const sessionsRevivedByRestore = function* ({ losses, operations }: History) {
+  for (const { region, at } of losses.filter(({ cause }) => cause === 'restore')) {
     if (losses.some((loss) => loss.region !== region)) continue
     const ends = operations.filter(
       (op) => op.kind === 'end' && op.outcome === 'ok' && op.wasAlive && op.need === op.members && op.returnedAt! < at,

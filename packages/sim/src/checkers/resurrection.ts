@@ -13,14 +13,14 @@ import {
 } from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
 
-export const resurrection: Checker = function* (history) {
+export const checkResurrection: Checker = function* (history) {
   for (const session of history.sessions) {
     const log = sessionLogOf(history, session)
-    for (const op of log.all) {
-      if (!showsLive(op)) continue
+    for (const op of log.calls) {
+      if (!foundLiveSession(op)) continue
       const observer = observerOf(op)
       const end = log
-        .endsKept(Number.POSITIVE_INFINITY, op.usedId)
+        .certainEnds(Number.POSITIVE_INFINITY, op.usedId)
         .find(
           (candidate) =>
             isSeenLocally(history, observer, candidate) ||
@@ -32,8 +32,8 @@ export const resurrection: Checker = function* (history) {
           `${op.kind} by ${op.client} in ${op.region} at ${op.invokedAt.toFixed(0)} ms shows ${session.name}, which ${end.kind} had ended in ${end.region} at ${end.returnedAt!.toFixed(0)} ms`,
         )
     }
-    const ends = log.endsKept(Number.POSITIVE_INFINITY)
-    for (const { region, sessions } of history.settled ?? []) {
+    const ends = log.certainEnds(Number.POSITIVE_INFINITY)
+    for (const { region, sessions } of history.settledStates ?? []) {
       const end = sessions.has(session.name) ? ends.find((op) => mustRemain(history, op)) : undefined
       if (end)
         yield violation(
@@ -41,11 +41,11 @@ export const resurrection: Checker = function* (history) {
           `${session.name} shows in ${region} at the end; it was ended in ${end.region} by ${end.kind}`,
         )
     }
-    const wasCreated = session.base !== undefined || log.all.some(({ kind }) => kind === 'create')
-    const liveCall = log.all.find((op) => op.kind !== 'create' && showsLive(op))
+    const wasCreated = session.base !== undefined || log.calls.some(({ kind }) => kind === 'create')
+    const liveCall = log.calls.find((op) => op.kind !== 'create' && foundLiveSession(op))
     if (!wasCreated && liveCall) yield violation('END-1', `${liveCall.kind} in ${liveCall.region} made ${session.name}`)
   }
 }
 
 /** Returns true if the call found an existing, live session. */
-const showsLive = (op: Operation): boolean => op.seen !== undefined && isApplied(op) && op.kind !== 'create'
+const foundLiveSession = (op: Operation): boolean => op.seen !== undefined && isApplied(op) && op.kind !== 'create'

@@ -14,23 +14,23 @@ const MAX_ANSWER_MS = 1_500
 /** How long a fault may still delay answers after it has ended. */
 const RECOVERY_MS = 15_000
 
-export const retries: Checker = function* (history) {
+export const checkRetries: Checker = function* (history) {
   const { operations, clients } = history
   if (clients === undefined) return
-  const byNumber = new Map<number, ServedCall[]>()
+  const servedByStep = new Map<number, ServedCall[]>()
   for (const servedCall of clients.servedCalls) {
     if (servedCall.n === undefined || servedCall.kind === 'get') continue
-    byNumber.set(servedCall.n, [...(byNumber.get(servedCall.n) ?? []), servedCall])
+    servedByStep.set(servedCall.n, [...(servedByStep.get(servedCall.n) ?? []), servedCall])
   }
   for (const op of operations) {
     if (op.app === undefined) continue
     if (IDENTIFIABLE_WRITES.has(op.kind)) {
-      const servedCalls = byNumber.get(op.n) ?? []
-      yield* faultsOf(op, servedCalls)
+      const servedCalls = servedByStep.get(op.n) ?? []
+      yield* writeViolations(op, servedCalls)
       yield* neverAnswered(history, op, servedCalls[0])
       yield* neverSent(history, op)
       yield* forgottenAnswer(history, op, servedCalls[0])
-    } else if (op.kind === 'end') yield* faultsOfEnd(op, operations, clients.servedCalls)
+    } else if (op.kind === 'end') yield* endViolations(op, operations, clients.servedCalls)
   }
 }
 
@@ -41,7 +41,7 @@ const describeServed = (servedCalls: readonly ServedCall[]): string =>
   servedCalls.map(({ region, incarnation, from }) => `${region} (${incarnation}) at ${from.toFixed(0)} ms`).join(', ')
 
 /** A write must reach a replica at most once, and the client's outcome must match the replica's. */
-const faultsOf = function* (op: Operation, servedCalls: readonly ServedCall[]) {
+const writeViolations = function* (op: Operation, servedCalls: readonly ServedCall[]) {
   const applied = servedCalls.filter(({ outcome }) => outcome === 'ok')
   if (servedCalls.length > 1)
     yield violation('NET-3', `${describeCall(op)} was carried out again: ${describeServed(servedCalls)}`)
@@ -58,16 +58,22 @@ const faultsOf = function* (op: Operation, servedCalls: readonly ServedCall[]) {
     yield violation('NET-2', `${describeCall(op)} came to ${op.outcome} in ${op.region}, which did not do it`)
 }
 
-/** Ends do not identify their step, so only sessions that nobody else ended are checked. */
-const faultsOfEnd = function* (op: Operation, operations: readonly Operation[], servedCalls: readonly ServedCall[]) {
+/**
+ * Reports an `end` that the client reported as refused although a server applied it. An `end` carries no step number,
+ * so only sessions with a single `end` call are checked.
+ */
+const endViolations = function* (op: Operation, operations: readonly Operation[], servedCalls: readonly ServedCall[]) {
   if (op.outcome !== 'refused') return
-  const isOnly = operations.every((other) => other === op || other.kind !== 'end' || other.session !== op.session)
+  const isOnlyEnd = operations.every((other) => other === op || other.kind !== 'end' || other.session !== op.session)
   const applied = servedCalls.filter(({ kind, id, outcome }) => kind === 'end' && id === op.usedId && outcome === 'ok')
-  if (isOnly && applied.length > 0)
+  if (isOnlyEnd && applied.length > 0)
     yield violation('NET-2', `${describeCall(op)} came to ${op.code}, and was done: ${describeServed(applied)}`)
 }
 
-/** A server with a large enough reply cache keeps its answers, so a client that reconnects must get them. */
+/**
+ * Reports a write that failed with `CONNECTION_LOST` although the client had reconnected to the server that applied it,
+ * and that server's reply cache was large enough to keep the answer.
+ */
 const forgottenAnswer = function* ({ clients }: History, op: Operation, applied: ServedCall | undefined) {
   if (op.code !== 'CONNECTION_LOST' || applied === undefined || !clients!.withFullReplyCache.includes(applied.region))
     return
@@ -87,7 +93,7 @@ const forgottenAnswer = function* ({ clients }: History, op: Operation, applied:
     )
 }
 
-/** A client may report a write as possibly applied only if it had a connection to send it on. */
+/** Reports a write that the client called possibly applied, although it never had a connection to send it on. */
 const neverSent = function* ({ clients }: History, op: Operation) {
   if (op.outcome !== 'crashed' || op.code === undefined) return
   const wasConnected = clients!.connections.some(
@@ -96,7 +102,9 @@ const neverSent = function* ({ clients }: History, op: Operation) {
   if (!wasConnected) yield violation('NET-2', `${describeCall(op)} came to ${op.code}, and there was no server to ask`)
 }
 
-/** A call that was applied must not time out if its client has been connected to that server since. */
+/**
+ * Reports a write that was applied and still timed out, although its client had a healthy connection to that server.
+ */
 const neverAnswered = function* ({ clients, faultWindows }: History, op: Operation, applied: ServedCall | undefined) {
   if (op.code !== 'TIMEOUT' || applied?.until === undefined) return
   const until = op.returnedAt!

@@ -12,7 +12,7 @@ import {
 } from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
 
-export const sessionGuarantees: Checker = function* (history) {
+export const checkSessionGuarantees: Checker = function* (history) {
   for (const answer of answersWithData(history)) {
     const { kind, client, region, invokedAt } = answer.op
     for (const description of missingWrites(history, answer, isSeenLocally))
@@ -23,22 +23,22 @@ export const sessionGuarantees: Checker = function* (history) {
 
 /** Reports a counter that decreases between two reads in one process. */
 const nonMonotonicReads: Checker = function* (history) {
-  const last = new Map<string, Operation>()
+  const lastAnswers = new Map<string, Operation>()
   const inOrder = answersWithData(history).sort((a, b) => a.op.returnedAt! - b.op.returnedAt!)
   for (const { op, seen } of inOrder) {
     const processAndSession = `${op.region} ${op.incarnation} ${op.session.name}`
-    const before = last.get(processAndSession)
-    last.set(processAndSession, op)
+    const previous = lastAnswers.get(processAndSession)
+    lastAnswers.set(processAndSession, op)
     // Near caches receive writes later, and overlapping calls have no order.
     if (op.isCached) continue
-    if (!before?.seen || before.returnedAt! >= (op.asOf ?? op.invokedAt)) continue
+    if (!previous?.seen || previous.returnedAt! >= (op.asOf ?? op.invokedAt)) continue
     // A purge or a data loss explains older data. A database can lose writes while its processes keep running.
-    if (mayBePurged(history, before, op.wallHigh) || isLostBetween(history, before, op)) continue
-    const [earlierCount, laterCount] = [before.seen.data.n ?? 0, seen.data.n ?? 0]
+    if (mayBePurged(history, previous, op.wallHigh) || isLostBetween(history, previous, op)) continue
+    const [earlierCount, laterCount] = [previous.seen.data.n ?? 0, seen.data.n ?? 0]
     if (laterCount < earlierCount)
       yield violation(
         'GUAR-1',
-        `${op.session.name} in ${op.region}: n was ${earlierCount} at ${before.returnedAt!.toFixed(0)} ms, and is ${laterCount} for ${op.client} at ${op.returnedAt!.toFixed(0)} ms`,
+        `${op.session.name} in ${op.region}: n was ${earlierCount} at ${previous.returnedAt!.toFixed(0)} ms, and is ${laterCount} for ${op.client} at ${op.returnedAt!.toFixed(0)} ms`,
       )
   }
 }

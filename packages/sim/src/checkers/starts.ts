@@ -14,15 +14,15 @@ const MAX_DELAY_MS = 100
 const STARTUP_WINDOW_MS = 10_000
 
 /** Only a start or takeover without other faults around it is checked. */
-export const starts: Checker = function* (history) {
-  if (history.moves || history.usualDelayMs > MAX_DELAY_MS) return
+export const checkStarts: Checker = function* (history) {
+  if (history.moves || history.maxHealthyDelayMs > MAX_DELAY_MS) return
   for (const op of history.operations) {
     if (op.kind === 'create' || op.isCached || (op.seen === undefined && op.outcome !== 'absent')) continue
-    const start = startBefore(history, op)
-    if (op.invokedAt > start + STARTUP_WINDOW_MS || !hasNoOtherFaults(history, op, start)) continue
-    const description = missedBy(history, op, start)
+    const startedAt = lastStartTime(history, op)
+    if (op.invokedAt > startedAt + STARTUP_WINDOW_MS || !hasNoOtherFaults(history, op, startedAt)) continue
+    const description = describeMissedWrite(history, op, startedAt)
     if (description) {
-      const since = `${(op.invokedAt - start).toFixed(0)} ms after its start`
+      const since = `${(op.invokedAt - startedAt).toFixed(0)} ms after its start`
       yield violation(
         'CATCH-4',
         `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms, ${since}: ${description}`,
@@ -32,36 +32,36 @@ export const starts: Checker = function* (history) {
 }
 
 /** Returns the time at which the region last opened the session's store or shard. */
-const startBefore = ({ incarnations, openings }: History, { region, invokedAt, session }: Operation): number => {
-  const shards = 1 + Math.max(0, ...(openings ?? []).map(({ shard }) => shard))
-  const shard = Math.floor((Number.parseInt(keyOf(session.id ?? '').slice(0, 2), 16) * shards) / 256)
-  const all = openings?.filter((each) => each.shard === shard) ?? incarnations
-  return all.findLast((each) => each.region === region && each.at <= invokedAt)?.at ?? Number.NEGATIVE_INFINITY
+const lastStartTime = ({ incarnations, openings }: History, { region, invokedAt, session }: Operation): number => {
+  const shardCount = 1 + Math.max(0, ...(openings ?? []).map(({ shard }) => shard))
+  const shard = Math.floor((Number.parseInt(keyOf(session.id ?? '').slice(0, 2), 16) * shardCount) / 256)
+  const candidates = openings?.filter((each) => each.shard === shard) ?? incarnations
+  return candidates.findLast((each) => each.region === region && each.at <= invokedAt)?.at ?? Number.NEGATIVE_INFINITY
 }
 
 /** True if the only recent fault was the stop before this start. */
-const hasNoOtherFaults = ({ faultWindows }: History, op: Operation, start: number): boolean =>
+const hasNoOtherFaults = ({ faultWindows }: History, op: Operation, startedAt: number): boolean =>
   faultWindows.every(
     ({ region, from, until, isStop }) =>
-      from > op.returnedAt! || until + RECOVERY_MS < start || (region === op.region && isStop && from <= start),
+      from > op.returnedAt! || until + RECOVERY_MS < startedAt || (region === op.region && isStop && from <= startedAt),
   )
 
 /** Describes an earlier write or end of another region that the call's answer does not reflect, if any. */
-const missedBy = (history: History, op: Operation, start: number): string | undefined => {
+const describeMissedWrite = (history: History, op: Operation, startedAt: number): string | undefined => {
   const isEarlier = (other: Operation) =>
-    other.region !== op.region && isApplied(other) && other.returnedAt! < start && mustRemain(history, other)
+    other.region !== op.region && isApplied(other) && other.returnedAt! < startedAt && mustRemain(history, other)
   const log = sessionLogOf(history, op.session)
   if (op.seen === undefined) {
-    const creation = log.all.find((other) => other.madeId === op.usedId && isEarlier(other))
+    const creation = log.calls.find((other) => other.madeId === op.usedId && isEarlier(other))
     const mayHaveEnded =
       op.kind === 'end' ||
       op.session.ownId ||
-      log.endsBegun(op.returnedAt!, op.usedId).length > 0 ||
-      log.all.some(({ hadWrongClock }) => hadWrongClock) ||
+      log.possibleEnds(op.returnedAt!, op.usedId).length > 0 ||
+      log.calls.some(({ hadWrongClock }) => hadWrongClock) ||
       op.wallHigh >= (creation?.seen?.expiresAt ?? 0) - 2 * history.maxClockErrorMs
     return mayHaveEnded ? undefined : `${op.session.name} is missing, which ${creation!.region} had made`
   }
-  const end = log.endsKept(start, op.usedId).find(isEarlier)
+  const end = log.certainEnds(startedAt, op.usedId).find(isEarlier)
   if (end && isApplied(op)) return `${op.session.name} shows, which ${end.kind} had ended in ${end.region}`
   if (op.kind === 'rotate') return undefined
   const [firstMissing] = missingWrites(history, { op, seen: op.seen }, (_history, _observer, write) => isEarlier(write))

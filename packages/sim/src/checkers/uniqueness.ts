@@ -9,13 +9,14 @@ import { decodeChange } from '@automerge/automerge'
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-export const uniqueness: Checker = function* ({ changes, incarnations, samples }) {
+export const checkUniqueness: Checker = function* ({ changes, incarnations, samples }) {
   const hashes = new Map<string, string>()
   for (const bytes of changes) {
     const { actor, seq, hash } = decodeChange(bytes)
     const name = `${actor} ${seq}`
-    const known = hashes.get(name)
-    if (known !== undefined && known !== hash) yield violation('UNIQ-1', `actor ${actor} numbered two changes ${seq}`)
+    const knownHash = hashes.get(name)
+    if (knownHash !== undefined && knownHash !== hash)
+      yield violation('UNIQ-1', `actor ${actor} numbered two changes ${seq}`)
     hashes.set(name, hash!)
   }
   const owners = new Map<string, string>()
@@ -29,12 +30,12 @@ export const uniqueness: Checker = function* ({ changes, incarnations, samples }
     if (head < (heads.get(feed) ?? 0)) yield violation('UNIQ-1', `the feed of ${region} ran backwards, to ${head}`)
     heads.set(feed, head)
   }
-  const last = new Map<string, { at: number; head: number }[]>()
-  for (const { at, feed, head } of samples) last.set(feed, [...(last.get(feed) ?? []), { at, head }])
+  const samplesByFeed = new Map<string, { at: number; head: number }[]>()
+  for (const { at, feed, head } of samples) samplesByFeed.set(feed, [...(samplesByFeed.get(feed) ?? []), { at, head }])
   for (const { at, region, vector } of samples)
-    for (const [feed, through] of Object.entries(vector)) {
-      const owner = last.get(feed)?.find((sample) => sample.at === at)
-      if (owner && through > owner.head)
-        yield violation('UNIQ-1', `${region} claims ${through} commits of a feed that has ${owner.head}`)
+    for (const [feed, reportedHead] of Object.entries(vector)) {
+      const owner = samplesByFeed.get(feed)?.find((sample) => sample.at === at)
+      if (owner && reportedHead > owner.head)
+        yield violation('UNIQ-1', `${region} claims ${reportedHead} commits of a feed that has ${owner.head}`)
     }
 }

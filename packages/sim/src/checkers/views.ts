@@ -12,36 +12,36 @@ import {
   possibleWrites,
   sessionLogOf,
 } from '../world/expectations.js'
-import type { History, Operation, SessionData, SessionName } from '../world/history.js'
+import type { History, Operation, SessionData, TrackedSession } from '../world/history.js'
 
 export interface ObservedData {
   /** Names the session, region and time, for the message of a violation. */
   readonly where: string
-  readonly session: SessionName
+  readonly session: TrackedSession
   readonly data: SessionData
   /** Writes that the data must include, unless later ones replaced them. */
-  readonly kept: readonly Operation[]
+  readonly requiredWrites: readonly Operation[]
   /** Writes that the data may include. */
-  readonly possible: readonly Operation[]
+  readonly allowedWrites: readonly Operation[]
 }
 
-export const viewsOf = function* (history: History): Iterable<ObservedData> {
+export const observedDataIn = function* (history: History): Iterable<ObservedData> {
   for (const { op, seen } of answersWithData(history)) {
     const { session } = op
     const [log, observer] = [sessionLogOf(history, session), observerOf(op)]
     const isSeen = (write: Operation) =>
       isSeenLocally(history, observer, write) || (op.kind === 'get' && isSeenByQuorum(history, observer, write))
-    const kept = log.writes.filter((write) => isSeen(write) && !mayBePurged(history, write, observer.wall))
+    const requiredWrites = log.writes.filter((write) => isSeen(write) && !mayBePurged(history, write, observer.wall))
     const where = `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms: ${session.name}`
-    yield { where, session, data: seen.data, kept, possible: possibleWrites(log, op.returnedAt) }
+    yield { where, session, data: seen.data, requiredWrites, allowedWrites: possibleWrites(log, op.returnedAt) }
   }
-  for (const { region, sessions, wall } of history.settled ?? [])
+  for (const { region, sessions, wall } of history.settledStates ?? [])
     for (const session of history.sessions) {
       const data = sessions.get(session.name)?.data
       if (data === undefined) continue
       const log = sessionLogOf(history, session)
-      const kept = log.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
-      const possible = possibleWrites(log)
-      yield { where: `in ${region}, at the end, ${session.name}`, session, data, kept, possible }
+      const requiredWrites = log.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
+      const allowedWrites = possibleWrites(log)
+      yield { where: `in ${region}, at the end, ${session.name}`, session, data, requiredWrites, allowedWrites }
     }
 }

@@ -3,33 +3,34 @@
  * each answer, so that checkers can match the answer with the server that gave it.
  */
 import { type Client, type ClientOptions, connect, type LinkChange } from '@sojourn/client'
-import { type HostMachine, RunningHost } from '../machine/host.js'
-import type { Dialed } from '../machine/network.js'
+import { type HostMachine, SimulatedProcess } from '../machine/host.js'
+import type { DialedConnection } from '../machine/network.js'
 import type { Prng } from '../machine/prng.js'
-import type { Process } from '../machine/process.js'
+import type { ReplicaProcess } from '../machine/process.js'
 import type { AnsweringServer, CallTarget } from '../world/calls.js'
 import { type AppPlan, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
 import { CLIENT_PORT } from './listener.js'
 
+/** The services that an app needs from the simulated run around it. */
 export interface AppHost {
   readonly random: Prng
   /** Numbers the connections of all apps. */
   readonly nextConnection: () => number
   /** Returns the number of regions that a running replica knows, including its own. */
-  readonly membersOf: (region: string) => number
+  readonly memberCountOf: (region: string) => number
   /** The current wall clock of each region. */
-  readonly walls: () => ReadonlyMap<string, number>
+  readonly wallClocks: () => ReadonlyMap<string, number>
   /** True if wall clocks step or drift strongly in this run. */
-  readonly clocksStep: boolean
-  readonly linked: (app: App, change: LinkChange) => void
+  readonly hasClockFaults: boolean
+  readonly onLinkChange: (app: App, change: LinkChange) => void
   /** Called when a process of the app has ended, for any reason. */
-  readonly gone: (app: App) => void
+  readonly onExit: (app: App) => void
 }
 
-/** A connection, from the time it is dialed. */
+/** A connection of the app's client, with a number that is unique in the run. */
 interface NumberedConnection {
   readonly number: number
-  readonly dialed: Dialed
+  readonly dialed: DialedConnection
 }
 
 /** The delay before an app retries after it found no server. */
@@ -44,8 +45,9 @@ export class App {
   readonly plan: AppPlan
   readonly machine: HostMachine
   readonly #host: AppHost
-  #process: RunningHost | undefined
+  #process: SimulatedProcess | undefined
   #client: Client | undefined
+  /** Counts the starts of the app's process. */
   #incarnation = 0
   /** The last connection to each address. */
   #connections = new Map<string, NumberedConnection>()
@@ -54,7 +56,8 @@ export class App {
   /** The total duration of past pauses, in simulated milliseconds. `#pausedAt` is the start of the current one. */
   #pausedMs = 0
   #pausedAt: number | undefined
-  #repeated = 0
+  /** The calls that the clients of earlier processes retried. */
+  #retriedCalls = 0
 
   constructor(machine: HostMachine, plan: AppPlan, host: AppHost) {
     this.name = machine.name
@@ -72,55 +75,55 @@ export class App {
     return this.#client
   }
 
-  get process(): RunningHost | undefined {
+  get process(): SimulatedProcess | undefined {
     return this.#process
   }
 
   /** The maximum age of near-cache data, in simulated milliseconds. */
   get maxStaleMs(): number {
     const { nearCache } = this.plan.options
-    return typeof nearCache === 'object' ? this.machine.clock.toWorld(nearCache.maxStale as number) : 0
+    return typeof nearCache === 'object' ? this.machine.clock.toSimulatedMs(nearCache.maxStale as number) : 0
   }
 
   /**
    * The largest error of the client's estimate of server time. It syncs on pings, and uses its own clock in between.
    */
   get #clockSlackMs(): number {
-    return this.#host.clocksStep ? this.maxStaleMs + 2 * MAX_CLOCK_ERROR_MS : this.maxStaleMs * 0.03 + 5
+    return this.#host.hasClockFaults ? this.maxStaleMs + 2 * MAX_CLOCK_ERROR_MS : this.maxStaleMs * 0.03 + 5
   }
 
   start(): void {
     if (this.#process) return
-    const process = new RunningHost(this.machine)
+    const process = new SimulatedProcess(this.machine)
     this.#process = process
     this.#connect(process, this.#host.random.fork(`${this.name}.${++this.#incarnation}`))
   }
 
-  #connect(process: RunningHost, random: Prng): void {
+  #connect(process: SimulatedProcess, random: Prng): void {
     const options: ClientOptions = {
       ...this.plan.options,
       urls: this.plan.regions.map(urlOf),
-      linkChanged: (change) => process.isAlive() && this.#host.linked(this, change),
+      linkChanged: (change) => process.isAlive() && this.#host.onLinkChange(this, change),
       ports: {
         clock: process.clock,
         random,
         dial: (url, handler, { connectTimeoutMs }) => {
-          const noteFrame = (connection: NumberedConnection) => {
+          const recordFrame = (connection: NumberedConnection) => {
             this.#lastFrame = { connection, eventCount: this.machine.time.eventCount }
           }
           const { opened, drained, closed } = handler
-          const tracking = {
+          const trackingHandler = {
             opened,
             drained,
             closed,
             received: (frame: Uint8Array) => {
-              noteFrame(connection)
+              recordFrame(connection)
               handler.received(frame)
             },
           }
           const connection = {
             number: this.#host.nextConnection(),
-            dialed: this.machine.network.dial(process, url, tracking, connectTimeoutMs),
+            dialed: this.machine.network.dial(process, url, trackingHandler, connectTimeoutMs),
           }
           this.#connections.set(url, connection)
           return connection.dialed
@@ -137,31 +140,31 @@ export class App {
     )
   }
 
-  /** The server that answers in the current event, if any. */
-  #answerer(): AnsweringServer | undefined {
+  /** Returns the server whose frame is being handled in the current event, if any. */
+  #answeringServer(): AnsweringServer | undefined {
     const lastFrame = this.#lastFrame
     return lastFrame?.eventCount === this.machine.time.eventCount ? this.#serverOf(lastFrame.connection) : undefined
   }
 
   /** The server to which the client is connected. */
-  #current(): AnsweringServer | undefined {
+  #connectedServer(): AnsweringServer | undefined {
     const url = this.#client?.status().url
     const connection = url === undefined ? undefined : this.#connections.get(url)
     return connection && this.#serverOf(connection)
   }
 
   #serverOf({ number, dialed }: NumberedConnection): AnsweringServer | undefined {
-    const far = dialed.far as Process | undefined
+    const far = dialed.remote as ReplicaProcess | undefined
     if (far === undefined) return undefined
     const { machine: region, incarnation } = far
-    return { region, incarnation, connection: number, members: this.#host.membersOf(region) }
+    return { region, incarnation, connection: number, members: this.#host.memberCountOf(region) }
   }
 
   /** Returns the target for users' calls through this app; undefined while it has no client. */
   callTarget(members: number): CallTarget | undefined {
     const [client, process] = [this.#client, this.#process]
     if (client === undefined || process === undefined) return undefined
-    const { walls } = this.#host
+    const { wallClocks } = this.#host
     return {
       region: '',
       incarnation: 0,
@@ -171,27 +174,28 @@ export class App {
       isSameProcess: () => process.isAlive(),
       client: {
         app: this.name,
-        answerer: () => this.#answerer(),
-        current: () => this.#current(),
-        hits: () => client.status().nearCache?.hits ?? 0,
-        walls,
+        answeringServer: () => this.#answeringServer(),
+        connectedServer: () => this.#connectedServer(),
+        cacheHits: () => client.status().nearCache?.hits ?? 0,
+        wallClocks,
         maxStaleMs: this.maxStaleMs,
         clockSlackMs: this.#clockSlackMs,
-        timeLimitMs: (timeoutMs) => this.machine.clock.toWorld(client.answersWithinMs + timeoutMs),
+        timeLimitMs: (timeoutMs) => this.machine.clock.toSimulatedMs(client.answersWithinMs + timeoutMs),
         pausedMs: () => this.pausedMs,
       },
     }
   }
 
-  /** The number of calls that its clients retried after a lost connection. */
-  get repeated(): number {
-    return this.#repeated + (this.#client?.status().totals.repeated ?? 0)
+  /** The number of calls that the app's clients have retried after a lost connection. */
+  get retriedCalls(): number {
+    return this.#retriedCalls + (this.#client?.status().totals.repeated ?? 0)
   }
 
   get pausedMs(): number {
     return this.#pausedMs + (this.#pausedAt === undefined ? 0 : this.machine.time.now - this.#pausedAt)
   }
 
+  /** Suspends the process, as SIGSTOP does. Returns false if there is nothing to pause. */
   pause(): boolean {
     if (!this.#process || this.#process.isPaused) return false
     this.#pausedAt = this.machine.time.now
@@ -212,12 +216,12 @@ export class App {
     if (process === undefined) return
     this.#pausedMs = this.pausedMs
     this.#pausedAt = undefined
-    this.#repeated = this.repeated
+    this.#retriedCalls = this.retriedCalls
     process.kill(true)
     this.#process = undefined
     this.#client = undefined
     this.#connections = new Map()
-    this.#host.gone(this)
+    this.#host.onExit(this)
   }
 
   /** Closes the client, then ends the process. */

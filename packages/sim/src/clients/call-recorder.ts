@@ -8,12 +8,15 @@ import { canonicalText } from '../world/canonical-text.js'
 import type { ServedCall } from '../world/history.js'
 
 export interface CallRecorderOptions {
+  /** The replica to which calls are forwarded. */
   readonly sessions: SessionApi
   readonly region: string
+  /** The number of the server's current start. */
   readonly incarnation: number
   readonly now: () => number
   readonly isAlive: () => boolean
-  readonly seen: (servedCall: ServedCall) => void
+  /** Called when a call begins. The record is completed in place when the call ends. */
+  readonly onCall: (servedCall: ServedCall) => void
 }
 
 export class CallRecorder extends SessionCalls {
@@ -30,7 +33,7 @@ export class CallRecorder extends SessionCalls {
 
   async #record(call: Call): Promise<unknown> {
     const { name: kind, args } = call
-    const { sessions, region, incarnation, now, isAlive, seen } = this.#options
+    const { sessions, region, incarnation, now, isAlive, onCall } = this.#options
     const servedCall: ServedCall = {
       region,
       incarnation,
@@ -40,16 +43,16 @@ export class CallRecorder extends SessionCalls {
       from: now(),
       until: undefined,
       outcome: 'pending',
-      shown: undefined,
+      answerText: undefined,
     }
-    seen(servedCall)
+    onCall(servedCall)
     try {
       const result = await call.on(sessions)
       if (!isAlive()) return result
       servedCall.until = now()
       servedCall.outcome = result === undefined || result === false ? 'absent' : 'ok'
       if (isSession(result)) {
-        servedCall.shown = canonicalText(result)
+        servedCall.answerText = canonicalText(result)
         servedCall.id ??= result.id
       }
       return result
@@ -61,7 +64,7 @@ export class CallRecorder extends SessionCalls {
         if (error.mayHaveApplied) servedCall.outcome = 'ok'
         const session = error.session as Session<object> | undefined
         if (session) {
-          servedCall.shown = canonicalText(session)
+          servedCall.answerText = canonicalText(session)
           servedCall.id ??= session.id
         }
       }
@@ -82,11 +85,13 @@ const idIn = (name: CallName, args: readonly unknown[]): string | undefined => {
 /** Returns the number of the plan's step that made a write. An increment carries it as its amount. */
 const stepNumberIn = (name: CallName, args: readonly unknown[]): number | undefined => {
   if (name === 'increment') return args[2] as number | undefined
-  return name === 'create' || name === 'replace' ? stepIn(args[name === 'create' ? 0 : 1] as object) : undefined
+  return name === 'create' || name === 'replace'
+    ? stepNumberInData(args[name === 'create' ? 0 : 1] as object)
+    : undefined
 }
 
 /** Finds the step that wrote this data: every value contains the number of its step. */
-const stepIn = (data: object): number | undefined => {
+const stepNumberInData = (data: object): number | undefined => {
   const { f0, f1, f2, cart } = data as { readonly [name: string]: unknown }
   const values = [f0, f1, f2, ...Object.keys((cart as object | undefined) ?? {})]
   for (const value of values) {

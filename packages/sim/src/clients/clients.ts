@@ -6,15 +6,15 @@ import type { LinkChange } from '@sojourn/client'
 import type { Replica } from '@sojourn/replica'
 import type { ClientsStatus } from '@sojourn/server'
 import { endsOf } from '../machine/network.js'
-import type { Process } from '../machine/process.js'
+import type { ReplicaProcess } from '../machine/process.js'
 import { MachineClock } from '../machine/time.js'
 import type { SimulatedRegion } from '../regions/region.js'
 import type { CallTarget } from '../world/calls.js'
 import type {
   AppState,
   ClientHistory,
-  CommitsSeen,
-  ConnectionSeen,
+  CommitRecord,
+  ConnectionRecord,
   ListenerState,
   ServedCall,
 } from '../world/history.js'
@@ -49,14 +49,15 @@ export class Clients {
   readonly #regions: ReadonlyMap<string, SimulatedRegion>
   readonly #plan: ClientsPlan
   readonly #servedCalls: ServedCall[] = []
-  readonly #commits: CommitsSeen[] = []
+  readonly #commits: CommitRecord[] = []
   readonly #protocolErrors: string[] = []
-  readonly #connectionLog: ConnectionSeen[] = []
+  readonly #connectionLog: ConnectionRecord[] = []
   readonly #listeners: RegionListener[] = []
+  /** True if no fault of the plan drops or duplicates frames. */
   readonly #hasReliableFrames: boolean
-  #connections = 0
-  #settled: readonly AppState[] = []
-  #left: readonly ListenerState[] = []
+  #connectionCount = 0
+  #settledApps: readonly AppState[] = []
+  #leftovers: readonly ListenerState[] = []
 
   constructor(world: World, clients: ClientsPlan, regions: ReadonlyMap<string, SimulatedRegion>) {
     this.#world = world
@@ -72,21 +73,21 @@ export class Clients {
     for (const [way, wire] of Object.entries(clients.wires)) network.setWire(...endsOf(way), wire)
     for (const [name, app] of Object.entries(clients.apps)) {
       const clock = new MachineClock(time, app.clock)
-      clock.drift(1 + app.drift)
+      clock.setRate(1 + app.drift)
       const instance = new App({ name, clock, time, network }, app, {
         random: random.fork('apps'),
-        nextConnection: () => ++this.#connections,
-        membersOf: (region) => regions.get(region)!.members.length,
-        walls: () => new Map([...regions].map(([region, { machine }]) => [region, machine.clock.wall])),
-        clocksStep: plan.faults.some((fault) => CLOCK_FAULTS.has(fault)),
-        linked: ({ name: appName }, { state, region, url, why = '' }) => {
-          trace.report(appName, `${state} ${region ?? url} ${why}`)
+        nextConnection: () => ++this.#connectionCount,
+        memberCountOf: (region) => regions.get(region)!.members.length,
+        wallClocks: () => new Map([...regions].map(([region, { machine }]) => [region, machine.clock.wall])),
+        hasClockFaults: plan.faults.some((fault) => CLOCK_FAULTS.has(fault)),
+        onLinkChange: ({ name: appName }, { state, region, url, why: reason = '' }) => {
+          trace.report(appName, `${state} ${region ?? url} ${reason}`)
           this.#recordLinkChange(appName, state, region)
-          if (state !== 'up') this.noteProtocolError(`${appName} and ${region ?? url}`, why)
+          if (state !== 'up') this.recordProtocolError(`${appName} and ${region ?? url}`, reason)
         },
-        gone: ({ name: appName }) => {
+        onExit: ({ name: appName }) => {
           this.#recordDisconnect(appName)
-          users.appGone(appName)
+          users.onAppExit(appName)
         },
       })
       this.apps.set(name, instance)
@@ -96,9 +97,9 @@ export class Clients {
 
   #recordLinkChange(app: string, state: LinkChange['state'], region = ''): void {
     if (state === 'refused') return
-    const open = this.#connectionLog.findLast((connection) => connection.app === app)
+    const lastConnection = this.#connectionLog.findLast((connection) => connection.app === app)
     // If a new connection replaces an old one, the old one goes down last.
-    if (state === 'down' && open?.region !== region) return
+    if (state === 'down' && lastConnection?.region !== region) return
     this.#recordDisconnect(app)
     const incarnation = this.#regions.get(region)!.incarnation
     if (state === 'up')
@@ -106,17 +107,17 @@ export class Clients {
   }
 
   #recordDisconnect(app: string): void {
-    const open = this.#connectionLog.findLast((connection) => connection.app === app)
-    if (open) open.until ??= this.#world.time.now
+    const lastConnection = this.#connectionLog.findLast((connection) => connection.app === app)
+    if (lastConnection) lastConnection.until ??= this.#world.time.now
   }
 
   /** Records that one side closed a connection with a protocol error. */
-  noteProtocolError(between: string, why: string): void {
-    if (this.#hasReliableFrames && PROTOCOL_ERROR.test(why)) this.#protocolErrors.push(`${between}: ${why}`)
+  recordProtocolError(parties: string, reason: string): void {
+    if (this.#hasReliableFrames && PROTOCOL_ERROR.test(reason)) this.#protocolErrors.push(`${parties}: ${reason}`)
   }
 
   /** Called when a region's replica is open; clients can connect once it is ready. */
-  openListener(region: SimulatedRegion, replica: Replica, process: Process): RegionListener {
+  openListener(region: SimulatedRegion, replica: Replica, process: ReplicaProcess): RegionListener {
     const { time, random, trace, unexpectedErrors } = this.#world
     const { name } = region
     const { incarnation } = process
@@ -131,9 +132,9 @@ export class Clients {
       random: random.fork('clients').fork(`door ${name}.${incarnation}`),
       now: () => time.now,
       sendHook: { onSend: (isSent) => process.isAlive() && this.faults.onSend(name, isSent) },
-      served: (servedCall) => this.#servedCalls.push(servedCall),
-      opened: () => trace.report(name, 'lets clients in'),
-      reportError: (what) => unexpectedErrors.push(what),
+      onCall: (servedCall) => this.#servedCalls.push(servedCall),
+      onOpen: () => trace.report(name, 'lets clients in'),
+      reportError: (message) => unexpectedErrors.push(message),
     })
     this.#listeners.push(listener)
     return listener
@@ -160,7 +161,7 @@ export class Clients {
   async settle(): Promise<void> {
     const { time, users } = this.#world
     await time.advance(SETTLE_MS)
-    this.#settled = this.#statesNow()
+    this.#settledApps = this.#appStates()
     for (let pass = 0; pass < 2; pass++) {
       for (const app of this.apps.keys())
         for (const session of users.sessions)
@@ -171,7 +172,7 @@ export class Clients {
     await time.advance(1_000)
   }
 
-  #statesNow(): AppState[] {
+  #appStates(): AppState[] {
     return [...this.apps].map(([app, { client, plan }]) => {
       const status = client?.status()
       const [nearest] = plan.regions
@@ -187,29 +188,29 @@ export class Clients {
 
   /** Records the memory that servers still use after all clients have been gone long enough. */
   recordLeftovers(): void {
-    this.#left = [...this.#regions.values()].flatMap(({ name, listener }) => {
+    this.#leftovers = [...this.#regions.values()].flatMap(({ name, listener }) => {
       const status = listener?.status
       if (status === undefined) return []
       const { connections, inFlight, remembered, watched, kept } = status
-      return [{ region: name, left: { connections, inFlight, remembered, watched, ...kept } }]
+      return [{ region: name, usage: { connections, inFlight, remembered, watched, ...kept } }]
     })
   }
 
   /** Counts of the events that these runs are meant to exercise. */
-  get counts(): { readonly [what: string]: number } {
+  get counts(): { readonly [message: string]: number } {
     const appCalls = this.#world.users.operations.filter(({ app }) => app !== undefined)
-    const failed = (reason: string) => appCalls.filter(({ code }) => code === reason).length
+    const countFailures = (reason: string) => appCalls.filter(({ code }) => code === reason).length
     const statuses = this.#listeners.flatMap(({ status }) => status ?? [])
     const sum = (countOf: (status: ClientsStatus) => number) =>
       statuses.reduce((all, status) => all + countOf(status), 0)
     return {
       'calls through clients': appCalls.length,
       'answers of near caches': appCalls.filter(({ isCached }) => isCached).length,
-      'calls that came to TIMEOUT': failed('TIMEOUT'),
-      'calls that came to CONNECTION_LOST': failed('CONNECTION_LOST'),
-      'calls that came to OVERLOADED': failed('OVERLOADED'),
+      'calls that came to TIMEOUT': countFailures('TIMEOUT'),
+      'calls that came to CONNECTION_LOST': countFailures('CONNECTION_LOST'),
+      'calls that came to OVERLOADED': countFailures('OVERLOADED'),
       'connections of clients': this.#connectionLog.length,
-      'calls asked again': [...this.apps.values()].reduce((all, { repeated }) => all + repeated, 0),
+      'calls asked again': [...this.apps.values()].reduce((all, { retriedCalls }) => all + retriedCalls, 0),
       'writes answered from memory': sum(({ totals }) => totals.answeredFromMemory),
       'changes sent to near caches': sum(({ totals }) => totals.invalidations),
       'times that a budget was full': sum(({ exceeded }) =>
@@ -225,10 +226,10 @@ export class Clients {
       faultWindows: this.faults.faultWindows,
       commits: this.#commits,
       maxStaleMs: Object.fromEntries([...this.apps].map(([name, { maxStaleMs }]) => [name, maxStaleMs])),
-      settled: this.#settled,
-      left: this.#left,
+      settledApps: this.#settledApps,
+      leftovers: this.#leftovers,
       protocolErrors: this.#protocolErrors,
-      speaksOld: this.#plan.speaksOld,
+      hasOldProtocol: this.#plan.speaksOld,
       withFullReplyCache: Object.entries(this.#plan.doors).flatMap(([region, { limits }]) =>
         REPLY_CACHE_LIMITS.every((name) => limits[name] === undefined) ? region : [],
       ),

@@ -16,9 +16,9 @@ const RESTART_MS = 1_000
 
 /** A pending crash of a server: the number of answers until it, and whether it comes before the last one is sent. */
 interface PendingCrash {
-  left: number
-  readonly before: boolean
-  readonly ms: number
+  answersLeft: number
+  readonly isBeforeSend: boolean
+  readonly downMs: number
 }
 
 export class ClientFaults {
@@ -64,27 +64,27 @@ export class ClientFaults {
         network.reset(app.name, region)
         return true
       case 'app-slow':
-        this.#wires.worsen(waysOf(step), ms, (wire) => ({ ...wire, bytesPerMs: amount }))
+        this.#wires.degrade(waysOf(step), ms, (wire) => ({ ...wire, bytesPerMs: amount }))
         return true
       case 'app-spike':
-        this.#wires.worsen(waysOf(step), ms, (wire) => ({ ...wire, latencyMs: wire.latencyMs + amount }))
+        this.#wires.degrade(waysOf(step), ms, (wire) => ({ ...wire, latencyMs: wire.latencyMs + amount }))
         return true
       case 'app-duplication':
-        this.#wires.worsen(waysOf(step), ms, (wire) => ({ ...wire, duplication: amount }))
+        this.#wires.degrade(waysOf(step), ms, (wire) => ({ ...wire, duplication: amount }))
         return true
       case 'app-pause':
         if (!app.pause()) return false
-        this.#repairs.later(ms, () => app.resume())
+        this.#repairs.scheduleRepair(ms, () => app.resume())
         return true
       case 'app-kill':
       case 'app-close':
         if (!app.isRunning) return false
         if (fault === 'app-kill') app.kill()
         else app.close()
-        this.#repairs.later(ms + 200, () => app.start())
+        this.#repairs.scheduleRepair(ms + 200, () => app.start())
         return true
       case 'answer-crash':
-        this.#pendingCrashes.set(region, { left: amount, before: step.before ?? false, ms })
+        this.#pendingCrashes.set(region, { answersLeft: amount, isBeforeSend: step.before ?? false, downMs: ms })
         return true
       default:
         return fault satisfies never
@@ -94,19 +94,19 @@ export class ClientFaults {
   /** Counts down to a pending crash. Called before and after a region sends a frame to a client. */
   onSend(region: string, isSent: boolean): void {
     const crash = this.#pendingCrashes.get(region)
-    if (crash === undefined || crash.before === isSent || --crash.left > 0) return
+    if (crash === undefined || crash.isBeforeSend === isSent || --crash.answersLeft > 0) return
     this.#pendingCrashes.delete(region)
     this.#world.trace.report(region, `*** dies ${isSent ? 'after' : 'before'} an answer`)
     const server = this.#regions.get(region)!
     server.kill(true)
     const { now } = this.#world.time
-    this.#world.faults.faultWindows.push({ region, ways: [], from: now, until: now + crash.ms })
-    this.#repairs.later(crash.ms, () => server.start())
+    this.#world.faults.faultWindows.push({ region, ways: [], from: now, until: now + crash.downMs })
+    this.#repairs.scheduleRepair(crash.downMs, () => server.start())
   }
 
   /** Repairs everything and stops further faults. Call it after the network has unblocked all directions. */
   healAll(): void {
-    this.#repairs.all()
+    this.#repairs.repairAll()
     this.#pendingCrashes.clear()
     for (const app of this.#apps.values()) app.resume()
     const startAll = () => {

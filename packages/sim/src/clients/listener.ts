@@ -12,7 +12,7 @@ import {
   Readiness,
 } from '@sojourn/server'
 import type { Prng } from '../machine/prng.js'
-import type { Process } from '../machine/process.js'
+import type { ReplicaProcess } from '../machine/process.js'
 import type { ServedCall } from '../world/history.js'
 import type { ListenerPlan } from '../world/plan.js'
 import { CallRecorder } from './call-recorder.js'
@@ -21,14 +21,16 @@ import { type SendHook, simulatedSockets } from './sockets.js'
 export interface RegionListenerOptions {
   readonly region: string
   readonly replica: Replica
-  readonly process: Process
+  readonly process: ReplicaProcess
   readonly plan: ListenerPlan
   readonly random: Prng
   /** Milliseconds since the start of the world. */
   readonly now: () => number
   readonly sendHook: SendHook
-  readonly served: (servedCall: ServedCall) => void
-  readonly opened: () => void
+  /** Called for each call that the server makes on its replica for a client. */
+  readonly onCall: (servedCall: ServedCall) => void
+  /** Called when the listener begins to accept clients. */
+  readonly onOpen: () => void
   readonly reportError: (message: string) => void
 }
 
@@ -36,10 +38,10 @@ export const CLIENT_PORT = 7_200
 
 /** How long to wait for peers, and how often to poll for readiness, as in `sojourn serve`. */
 const PEER_WAIT_MS = 5_000
-const READY_STEP_MS = 50
+const READY_POLL_MS = 50
 
 /** Every client gets this identity, which may read and write. */
-const APPS: Bearer = { name: 'apps', scope: 'write' }
+const APP_IDENTITY: Bearer = { name: 'apps', scope: 'write' }
 
 export class RegionListener {
   readonly #options: RegionListenerOptions
@@ -63,11 +65,11 @@ export class RegionListener {
   #openWhenReady(): void {
     if (this.#isClosing) return
     if (this.#readiness.mayOpen) void this.#open()
-    else this.#options.process.clock.after(READY_STEP_MS, () => this.#openWhenReady())
+    else this.#options.process.clock.after(READY_POLL_MS, () => this.#openWhenReady())
   }
 
   async #open(): Promise<void> {
-    const { region, replica, process, plan, random, now, sendHook, served, opened, reportError } = this.#options
+    const { region, replica, process, plan, random, now, sendHook, onCall, onOpen, reportError } = this.#options
     const { incarnation } = process
     const listener = await listenForClients({
       replica,
@@ -77,9 +79,9 @@ export class RegionListener {
         incarnation,
         now,
         isAlive: () => process.isAlive(),
-        seen: served,
+        onCall,
       }),
-      tokens: { check: () => APPS },
+      tokens: { check: () => APP_IDENTITY },
       listen: { host: region, port: CLIENT_PORT },
       limits: plan.limits,
       ...(plan.maxVersion !== undefined && { maxVersion: plan.maxVersion }),
@@ -90,7 +92,7 @@ export class RegionListener {
     })
     this.#listener = listener
     if (this.#isClosing) await listener.close()
-    else opened()
+    else onOpen()
   }
 
   /** Stops accepting clients, and answers open calls for up to the plan's `drainMs`. */
@@ -104,16 +106,16 @@ export class RegionListener {
   }
 
   /** The memory that the server uses for clients, with its limits. */
-  get kept(): { readonly [message: string]: readonly [value: number, bound: number] } | undefined {
+  get memoryUse(): { readonly [message: string]: readonly [value: number, bound: number] } | undefined {
     const status = this.status
     if (status === undefined) return undefined
     const { kept, connections, unauthenticated, remembered, watched } = status
     const limits = { ...DEFAULT_CLIENT_LIMITS, ...this.#options.plan.limits }
-    const clients = limits.maxConnections + limits.maxAwayClients
+    const maxClients = limits.maxConnections + limits.maxAwayClients
     return {
       connections: [connections, limits.maxConnections],
       handshakes: [unauthenticated.connections, limits.maxHandshakes],
-      'remembered answers': [remembered, clients * limits.maxRemembered],
+      'remembered answers': [remembered, maxClients * limits.maxRemembered],
       'watched sessions': [watched, limits.maxConnections * limits.maxWatched],
       'bytes of remembered answers': [kept.replies, limits.maxRememberedBytesInAll],
       'bytes of requests': [kept.requests, limits.maxInFlightBytesInAll],

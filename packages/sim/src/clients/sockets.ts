@@ -6,13 +6,13 @@ import type { Clock, Connection, ConnectionHandler, Transport } from '@sojourn/c
 import type { SocketConnection, SocketHandler } from '@sojourn/net'
 import type { ListenForSockets } from '@sojourn/server'
 
-/** Counts the answers of a process, and may kill it at one of them. */
+/** Observes the frames that a server sends, so that a fault can kill it at one of them. */
 export interface SendHook {
   /** Called before and after a frame is sent to a client. */
   readonly onSend: (isSent: boolean) => void
 }
 
-/** A process that listens. */
+/** The parts of a simulated process that a listener needs. */
 export interface ListeningProcess {
   readonly clock: Clock
   readonly ports: { readonly transport: Transport }
@@ -63,7 +63,7 @@ class SimulatedSocket implements SocketConnection {
   readonly #onSend: SendHook['onSend']
   #handler: SocketHandler | undefined
   /** Frames that arrived during a pause; undefined otherwise. */
-  #held: Uint8Array[] | undefined
+  #pausedFrames: Uint8Array[] | undefined
 
   constructor(process: ListeningProcess, connection: Connection, onSend: SendHook['onSend']) {
     this.#process = process
@@ -86,18 +86,18 @@ class SimulatedSocket implements SocketConnection {
   }
 
   pause(): void {
-    this.#held ??= []
+    this.#pausedFrames ??= []
   }
 
   resume(): void {
-    const held = this.#held ?? []
-    this.#held = undefined
+    const frames = this.#pausedFrames ?? []
+    this.#pausedFrames = undefined
     // Each frame is delivered in its own tick, as by a real socket.
-    for (const frame of held) this.#process.clock.soon(() => this.#received(frame))
+    for (const frame of frames) this.#process.clock.soon(() => this.#receive(frame))
   }
 
-  #received(frame: Uint8Array): void {
-    if (this.#held) this.#held.push(frame)
+  #receive(frame: Uint8Array): void {
+    if (this.#pausedFrames) this.#pausedFrames.push(frame)
     else this.#handler?.received(frame)
   }
 
@@ -111,15 +111,15 @@ class SimulatedSocket implements SocketConnection {
     this.#connection.close('')
   }
 
-  attach(handler: SocketHandler, ended: () => void): ConnectionHandler {
+  attach(handler: SocketHandler, onClose: () => void): ConnectionHandler {
     this.#handler = handler
     return {
       opened() {},
-      received: (frame) => this.#received(frame),
+      received: (frame) => this.#receive(frame),
       drained: () => handler.drained(),
       closed: (reason, code) => {
         this.#handler = undefined
-        ended()
+        onClose()
         handler.closed(reason, code)
       },
     }

@@ -37,15 +37,15 @@ export const clientPlanOf = (seed: number): Plan => {
   const random = new Prng(`clients ${seed}`)
   const base = withOldLinks(random, regionPlanOf(seed))
   const names = ['app-1', 'app-2', 'app-3', 'app-4'].slice(0, random.int(1, 4))
-  const oldClients = random.chance(0.15)
-  const oldServers = random.chance(0.15)
-  const apps = Object.fromEntries(names.map((name) => [name, drawApp(random, base.regions, oldClients)]))
-  const doors = Object.fromEntries(base.regions.map((name) => [name, drawListener(random, oldServers)]))
+  const hasOldClients = random.chance(0.15)
+  const hasOldServers = random.chance(0.15)
+  const apps = Object.fromEntries(names.map((name) => [name, drawApp(random, base.regions, hasOldClients)]))
+  const listeners = Object.fromEntries(base.regions.map((name) => [name, drawListener(random, hasOldServers)]))
   const clients: ClientsPlan = {
     apps,
-    doors,
+    doors: listeners,
     wires: drawWires(random, names, base.regions),
-    speaksOld: oldClients || oldServers,
+    speaksOld: hasOldClients || hasOldServers,
   }
   const faults = drawFaults(random, base, apps)
   const operations = drawOperations(random, base, names, faults)
@@ -146,13 +146,13 @@ const drawWires = (random: Prng, apps: readonly string[], regions: readonly stri
 const drawFaults = (random: Prng, { regions, endsAt }: Plan, apps: ClientsPlan['apps']): ClientFaultStep[] => {
   if (random.chance(0.08)) return []
   const density = random.pick([0.3, 0.6])
-  const out: ClientFaultStep[] = []
+  const drawnSteps: ClientFaultStep[] = []
   for (const fault of CLIENT_FAULTS) {
     if (!random.chance(density)) continue
     const count = random.int(1, 5)
     for (let i = 0; i < count; i++) {
       const app = random.pick(Object.keys(apps))
-      out.push({
+      drawnSteps.push({
         do: 'client-fault',
         at: random.between(500, endsAt),
         fault,
@@ -163,15 +163,15 @@ const drawFaults = (random: Prng, { regions, endsAt }: Plan, apps: ClientsPlan['
         ways: random.pick(['to', 'from', 'both']),
         reset: random.chance(0.5),
         before: random.chance(0.5),
-        amount: amountOf(random, fault),
+        amount: drawAmount(random, fault),
       })
     }
   }
-  return out
+  return drawnSteps
 }
 
 /** Draws the `amount` of a fault: bytes per millisecond, a delay, a probability, or a number of answers. */
-const amountOf = (random: Prng, fault: ClientFaultKind): number => {
+const drawAmount = (random: Prng, fault: ClientFaultKind): number => {
   switch (fault) {
     case 'app-slow':
       return random.pick([0.2, 2])
@@ -205,12 +205,14 @@ const LEAD_MS = 250
 /** Calls of one app, or of all, at about the same time. */
 interface Burst {
   readonly at: number
+  /** The calls are spread over this time, starting at `at`. */
   readonly spreadMs: number
-  /** Default: any app. */
+  /** The app that makes all calls; undefined to draw one for each call. */
   readonly app: string | undefined
+  /** The slot (numbered session) of all calls; undefined to draw one for each call. */
   readonly slot: number | undefined
   /** True if the burst consists mostly of reads, which exercise near caches. */
-  readonly reads: boolean
+  readonly isMostlyReads: boolean
 }
 
 /** Calls come in bursts, mostly just before a fault, which is when retries and caches can fail. */
@@ -224,21 +226,21 @@ const drawOperations = (
   const levels = drawLevels(random)
   const slots = random.pick([1, 2, 6])
   const count = random.int(80, 260)
-  const size = random.pick([6, 15, 30])
-  const out: OperationStep[] = []
-  let burst: Burst = { at: 400, spreadMs: 0, app: undefined, slot: undefined, reads: false }
+  const burstSize = random.pick([6, 15, 30])
+  const drawnSteps: OperationStep[] = []
+  let burst: Burst = { at: 400, spreadMs: 0, app: undefined, slot: undefined, isMostlyReads: false }
   for (let i = 0; i < count; i++) {
-    const isFirst = i >= slots && i % size === 0
-    if (isFirst) burst = drawBurst(random, plan, apps, slots, faults)
+    const startsBurst = i >= slots && i % burstSize === 0
+    if (startsBurst) burst = drawBurst(random, plan, apps, slots, faults)
     // Each burst creates a session, because those of the previous burst have mostly expired.
-    const isCreation = i < slots || (isFirst && random.chance(0.95))
-    const kind = isCreation ? 'create' : burst.reads && random.chance(0.7) ? 'get' : random.weighted(weights)
+    const isCreation = i < slots || (startsBurst && random.chance(0.95))
+    const kind = isCreation ? 'create' : burst.isMostlyReads && random.chance(0.7) ? 'get' : random.weighted(weights)
     const app = burst.app ?? random.pick(apps)
     const slot = i < slots ? i : (burst.slot ?? random.int(0, slots - 1))
-    const at = Math.min(plan.endsAt, isFirst ? burst.at - LEAD_MS : burst.at + random.between(0, burst.spreadMs))
-    out.push(drawOperation(random, { kind, at, n: FIRST_STEP + i, app, slot, levels }))
+    const at = Math.min(plan.endsAt, startsBurst ? burst.at - LEAD_MS : burst.at + random.between(0, burst.spreadMs))
+    drawnSteps.push(drawOperation(random, { kind, at, n: FIRST_STEP + i, app, slot, levels }))
   }
-  return out
+  return drawnSteps
 }
 
 const drawBurst = (
@@ -251,21 +253,22 @@ const drawBurst = (
   const spreadMs = random.pick([3, 30, 300, 3_000])
   const slot = random.chance(0.9) ? random.int(0, slots - 1) : undefined
   const onlyApp = random.chance(0.5) ? random.pick(apps) : undefined
-  const reads = random.chance(0.4)
-  const others = steps.filter(({ do: kind }) => kind === 'fault')
+  const isMostlyReads = random.chance(0.4)
+  const regionFaults = steps.filter(({ do: kind }) => kind === 'fault')
   // Starts the burst so that the fault falls within it.
   const before = (at: number) => Math.max(400 + LEAD_MS, at - random.between(0, spreadMs))
   if (faults.length > 0 && random.chance(0.6)) {
     const { at, app } = random.pick(faults)
-    return { at: before(at), spreadMs, slot, reads, app: random.chance(0.8) ? app : onlyApp }
+    return { at: before(at), spreadMs, slot, isMostlyReads, app: random.chance(0.8) ? app : onlyApp }
   }
-  if (others.length > 0 && random.chance(0.5)) {
-    return { at: before(random.pick(others).at), spreadMs, slot, reads, app: onlyApp }
+  if (regionFaults.length > 0 && random.chance(0.5)) {
+    return { at: before(random.pick(regionFaults).at), spreadMs, slot, isMostlyReads, app: onlyApp }
   }
-  return { at: random.between(400 + LEAD_MS, endsAt), spreadMs, slot, reads, app: onlyApp }
+  return { at: random.between(400 + LEAD_MS, endsAt), spreadMs, slot, isMostlyReads, app: onlyApp }
 }
 
-interface Drawn {
+/** The parts of a call that are fixed before `drawOperation` draws the rest. `n` is the step number. */
+interface OperationDraft {
   readonly kind: OperationKind
   readonly at: number
   readonly n: number
@@ -274,7 +277,7 @@ interface Drawn {
   readonly levels: { readonly [level in Level & string]?: number }
 }
 
-const drawOperation = (random: Prng, { kind, at, n, app, slot, levels }: Drawn): OperationStep => ({
+const drawOperation = (random: Prng, { kind, at, n, app, slot, levels }: OperationDraft): OperationStep => ({
   do: kind,
   at,
   n,
@@ -304,24 +307,33 @@ const drawSilences = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps'])
   if (!random.chance(0.25)) return []
   const names = Object.keys(apps)
   const readers = names.filter((name) => apps[name]!.options.nearCache !== false)
-  const out: Step[] = []
+  const drawnSteps: Step[] = []
   for (let episode = 0; episode < 4 && readers.length > 0 && names.length > 1; episode++) {
     const app = random.pick(readers)
     const other = random.pick(names.filter((name) => name !== app))
     const at = random.between(2_000, endsAt)
-    const call = (by: string, kind: OperationKind, when: number): void => {
-      const n = FIRST_SILENCE_STEP + out.length + 100 * episode
-      const drawn = { kind, at: Math.min(endsAt, when), n, app: by, slot: 0, levels: { local: 1 } }
-      out.push(drawOperation(random, drawn))
+    const call = (caller: string, kind: OperationKind, when: number): void => {
+      const n = FIRST_SILENCE_STEP + drawnSteps.length + 100 * episode
+      const drawn = { kind, at: Math.min(endsAt, when), n, app: caller, slot: 0, levels: { local: 1 } }
+      drawnSteps.push(drawOperation(random, drawn))
     }
     call(app, 'create', at - 700)
     for (const before of [200, 100]) call(app, 'get', at - before)
     const [region] = apps[app]!.regions
-    out.push({ do: 'client-fault', at, fault: 'app-cut', app, region: region!, ms: 8_000, ways: 'from', amount: 0 })
+    drawnSteps.push({
+      do: 'client-fault',
+      at,
+      fault: 'app-cut',
+      app,
+      region: region!,
+      ms: 8_000,
+      ways: 'from',
+      amount: 0,
+    })
     for (let write = 0; write < 3; write++) call(other, 'set', at + random.between(50, 400))
     for (let read = 0; read < 12; read++) call(app, 'get', at + random.between(400, 6_000))
   }
-  return out
+  return drawnSteps
 }
 
 /** The first step number of the calls in `drawFailbacks`. */
@@ -333,22 +345,22 @@ const FIRST_FAILBACK_STEP = 30_001
  */
 const drawFailbacks = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps']): Step[] => {
   if (!random.chance(0.4)) return []
-  const out: Step[] = []
+  const drawnSteps: Step[] = []
   for (const [app, { regions }] of Object.entries(apps)) {
     const start = random.between(500, Math.max(500, endsAt - 8_000))
     const at = (ms: number) => Math.min(endsAt, start + ms)
     const call = (kind: OperationKind, ms: number) => {
-      const n = FIRST_FAILBACK_STEP + out.length
-      out.push(drawOperation(random, { kind, at: at(ms), n, app, slot: 0, levels: { local: 1 } }))
+      const n = FIRST_FAILBACK_STEP + drawnSteps.length
+      drawnSteps.push(drawOperation(random, { kind, at: at(ms), n, app, slot: 0, levels: { local: 1 } }))
     }
     const fault = { do: 'client-fault', app, region: regions[0]!, ms: 2_000, ways: 'both', reset: true } as const
-    out.push({ ...fault, fault: 'app-cut', at: at(0) })
+    drawnSteps.push({ ...fault, fault: 'app-cut', at: at(0) })
     call('create', 1_500)
     for (let ms = 1_750; ms < 6_000; ms += 250) call('get', ms)
     call('create', 6_000)
     call('end', 6_500)
-    out.push({ ...fault, fault: 'app-close', at: at(6_500.2), ms: 100 })
+    drawnSteps.push({ ...fault, fault: 'app-close', at: at(6_500.2), ms: 100 })
     for (const ms of [7_200, 7_600]) call('get', ms)
   }
-  return out
+  return drawnSteps
 }

@@ -18,27 +18,27 @@ import {
 } from '@sojourn/region'
 import { openReplica, type Replica } from '@sojourn/replica'
 import { dataPathsIn } from '@sojourn/server/parts'
-import type { LoginsResult } from '../logins/world.js'
+import type { StoryResult } from '../logins/world.js'
 import { Prng } from '../machine/prng.js'
 import type { Violation } from '../world/history.js'
 
 const STEPS = 10
-const SPLIT_MS = 120_000
-const BASE = { region: 'eu', fsync: 'never' } as const
-const REGION = { ...BASE, expectEmpty: true }
+const SPLIT_TIMEOUT_MS = 120_000
+const COMMON_OPTIONS = { region: 'eu', fsync: 'never' } as const
+const OWNER_OPTIONS = { ...COMMON_OPTIONS, expectEmpty: true }
 
 /** The ways to open the directory. Each receives the path that a user would give it. */
-const WAYS = {
-  replica: (location: string) => openReplica({ ...BASE, location }),
-  app: (location: string, shards?: number) => openRegion({ ...REGION, location, shards }),
-  command: (location: string) => visitRegion({ ...BASE, location }),
+const OPENERS = {
+  replica: (location: string) => openReplica({ ...COMMON_OPTIONS, location }),
+  app: (location: string, shards?: number) => openRegion({ ...OWNER_OPTIONS, location, shards }),
+  command: (location: string) => visitRegion({ ...COMMON_OPTIONS, location }),
   server: (data: string, shards?: number) =>
-    hostRegion({ ...REGION, location: dataPathsIn(data).store, shards }, { awaitsRestored: true }),
+    hostRegion({ ...OWNER_OPTIONS, location: dataPathsIn(data).store, shards }, { awaitsRestored: true }),
 }
-type Way = keyof typeof WAYS
+type OpenerKind = keyof typeof OPENERS
 
 /** Runs the test for a seed, and returns its violations and transcript. */
-export const runDirectories = async (seed: number): Promise<LoginsResult> => {
+export const runDirectories = async (seed: number): Promise<StoryResult> => {
   const root = mkdtempSync(join(tmpdir(), 'sojourn-world-'))
   const world = new DirectoryWorld(new Prng(`directories ${seed}`), root)
   try {
@@ -60,8 +60,9 @@ class DirectoryWorld {
   #backup: { readonly rows: (readonly Row[])[]; readonly ids: ReadonlySet<string>; readonly shards: number } | undefined
   /** The paths that lead to the sessions. The first is the data directory. */
   #paths: readonly string[] = ['data']
-  #restores = 0
-  #isBehind = false
+  #restoreCount = 0
+  /** True from a restore until a server has applied the ends that the backup lacks. */
+  #needsCatchUp = false
 
   constructor(random: Prng, root: string) {
     this.#random = random
@@ -73,12 +74,12 @@ class DirectoryWorld {
     const random = this.#random
     const first = random.pick(['app', 'server'] as const)
     await this.#mustOpen(first)
-    if (first === 'server') this.#moveTo('data')
+    if (first === 'server') this.#usePathsOf('data')
     for (let step = 0; step < STEPS && this.violations.length === 0; step++)
       if (this.#backup && random.chance(0.2)) await this.#restore()
       else
-        await this.#open(
-          random.pick(Object.keys(WAYS) as Way[]),
+        await this.#tryOpen(
+          random.pick(Object.keys(OPENERS) as OpenerKind[]),
           random.pick(this.#paths),
           random.pick([undefined, 1, 2]),
         )
@@ -87,30 +88,30 @@ class DirectoryWorld {
   }
 
   /** Switches to the paths of a server's data directory, including a symbolic link to its store. */
-  #moveTo(data: string): void {
+  #usePathsOf(data: string): void {
     symlinkSync(join(this.#root, data, 'store'), join(this.#root, `${data}-link`))
     this.#paths = [data, `${data}/store`, `${data}-link`]
   }
 
-  async #mustOpen(way: Way): Promise<void> {
-    if (!(await this.#open(way, this.#paths[0]!, this.#shards)))
-      this.violations.push({ rule: 'PROC-3', what: `the directory is refused to its ${way}` })
+  async #mustOpen(opener: OpenerKind): Promise<void> {
+    if (!(await this.#tryOpen(opener, this.#paths[0]!, this.#shards)))
+      this.violations.push({ rule: 'PROC-3', what: `the directory is refused to its ${opener}` })
   }
 
   /** Opens, checks and uses the directory. Returns false if the opening was refused. */
-  async #open(way: Way, path: string, shards: number | undefined): Promise<boolean> {
-    const description = `${way} on ${path}${shards ? ` with ${shards} shards` : ''}`
-    const opened = await WAYS[way](join(this.#root, path), shards).catch((error: unknown) => {
+  async #tryOpen(opener: OpenerKind, path: string, shards: number | undefined): Promise<boolean> {
+    const description = `${opener} on ${path}${shards ? ` with ${shards} shards` : ''}`
+    const opened = await OPENERS[opener](join(this.#root, path), shards).catch((error: unknown) => {
       if (!isSojournError(error)) throw error
       this.transcript.push(`${description}: ${error.code}`)
     })
     if (!opened) return false
     this.transcript.push(`${description}: open`)
     try {
-      if (way === 'server') await this.#catchUp(opened as Region)
+      if (opener === 'server') await this.#catchUp(opened as Region)
       if ('replicas' in opened) await this.#awaitSplit(opened)
-      await this.#check(opened, description)
-      await this.#use(opened)
+      await this.#checkSessions(opened, description)
+      await this.#writeAndMaybeBackUp(opened)
     } finally {
       await opened.close()
     }
@@ -122,7 +123,7 @@ class DirectoryWorld {
     if (!(await isRestored(region.storage))) return
     for (const [id, isLive] of this.#sessions) if (!isLive) await region.end(id)
     await forgetRestored(region.storage)
-    this.#isBehind = false
+    this.#needsCatchUp = false
   }
 
   /** Waits for a split to finish. A restored region is split only after it has caught up. */
@@ -130,7 +131,9 @@ class DirectoryWorld {
     if (region.move && region.move.state !== 'done')
       await new Promise<void>((resolve, reject) => {
         // Holds the timer, because a split in the background does not keep the process alive.
-        const timeout = systemClock.after(SPLIT_MS, () => reject(new Error(`the split is still ${region.move?.state}`)))
+        const timeout = systemClock.after(SPLIT_TIMEOUT_MS, () =>
+          reject(new Error(`the split is still ${region.move?.state}`)),
+        )
         timeout.hold()
         region.on('move', ({ state }) => {
           if (state !== 'done') return
@@ -141,10 +144,10 @@ class DirectoryWorld {
     this.#shards = region.status().shards.length
   }
 
-  async #check(opened: Region | Replica, description: string): Promise<void> {
+  async #checkSessions(opened: Region | Replica, description: string): Promise<void> {
     for (const [id, isLive] of this.#sessions) {
       if (((await opened.get(id)) !== undefined) === isLive) continue
-      const rule = this.#isBehind && !isLive ? 'BACKUP-3' : 'PROC-3'
+      const rule = this.#needsCatchUp && !isLive ? 'BACKUP-3' : 'PROC-3'
       this.violations.push({
         rule,
         what: `${description} ${isLive ? 'lacks a session' : 'shows a session that has ended'}`,
@@ -153,7 +156,7 @@ class DirectoryWorld {
     }
   }
 
-  async #use(opened: Region | Replica): Promise<void> {
+  async #writeAndMaybeBackUp(opened: Region | Replica): Promise<void> {
     const [ending, staying] = [await opened.create({}), await opened.create({})]
     this.#sessions.set(ending.id, false).set(staying.id, true)
     if (this.#random.chance(0.5)) {
@@ -168,7 +171,7 @@ class DirectoryWorld {
   /** Fills a new data directory as `sojourn restore` does. */
   async #restore(): Promise<void> {
     const { rows, ids, shards } = this.#backup!
-    const data = `restored-${++this.#restores}`
+    const data = `restored-${++this.#restoreCount}`
     mkdirSync(join(this.#root, data))
     const { store, restored } = dataPathsIn(join(this.#root, data))
     const chunks = async function* () {
@@ -179,8 +182,8 @@ class DirectoryWorld {
     await fillRegion(store, chunks(), { ...copy, around: (engine) => engine })
     writeFileSync(restored!, '{"takenAt":0}')
     for (const id of this.#sessions.keys()) if (!ids.has(id)) this.#sessions.delete(id)
-    this.#moveTo(data)
-    this.#isBehind = true
+    this.#usePathsOf(data)
+    this.#needsCatchUp = true
     this.transcript.push(`the backup is restored into ${data}, with ${this.#shards} shards`)
   }
 }

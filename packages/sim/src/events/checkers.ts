@@ -7,16 +7,21 @@
 import type { Violation } from '../world/history.js'
 
 /** The sink that all regions share. Each region also has a sink under its own name, which receives all that it sees. */
-export const SHARED = 'shared'
+export const SHARED_SINK = 'shared'
 
-export interface Received {
+/** An event as a sink received it. */
+export interface ReceivedEvent {
   readonly sink: string
+  /** The region that delivered the event. */
   readonly region: string
+  /** The wall clock of that region at the delivery. */
   readonly at: number
   /** The event's id, without the suffix of a partial end. */
   readonly id: string
+  /** True for an `ended` event that lacks the session's details, as its id's suffix announces. */
   readonly isPartial: boolean
   readonly kind: string
+  /** The public identifier of the session. */
   readonly handle: string
   readonly data: {
     readonly expiresAt?: string
@@ -38,9 +43,10 @@ export interface TransitionAttempt {
 
 export interface EventHistory {
   readonly attempts: readonly TransitionAttempt[]
-  readonly received: readonly Received[]
+  readonly received: readonly ReceivedEvent[]
   /** The one region that may have lost its data. */
   readonly victim: string | undefined
+  /** True if the run had no faults, so that no event may be repeated. */
   readonly isCalm: boolean
   /** The sessions that were live after all repairs, with their deadlines. */
   readonly survivors: ReadonlyMap<string, number>
@@ -57,10 +63,11 @@ const groupBy = <T>(items: readonly T[], nameOf: (item: T) => string): Map<strin
   return groups
 }
 
-const transition = ({ kind, handle }: TransitionAttempt | Received): string => `${kind} of ${handle}`
-const countDistinct = (events: readonly Received[] = []): number => new Set(events.map(({ id }) => id)).size
-const sharedIn = ({ received }: EventHistory): Received[] => received.filter(({ sink }) => sink === SHARED)
-const deadlineOf = ({ data }: Received): number => Date.parse(data.expiresAt ?? '')
+const transitionOf = ({ kind, handle }: TransitionAttempt | ReceivedEvent): string => `${kind} of ${handle}`
+const countDistinct = (events: readonly ReceivedEvent[] = []): number => new Set(events.map(({ id }) => id)).size
+const sharedSinkEvents = ({ received }: EventHistory): ReceivedEvent[] =>
+  received.filter(({ sink }) => sink === SHARED_SINK)
+const deadlineOf = ({ data }: ReceivedEvent): number => Date.parse(data.expiresAt ?? '')
 
 /** Groups the events by session, region and sink, without the region that may have lost data. */
 const streamsOf = ({ received, victim }: EventHistory) =>
@@ -71,9 +78,11 @@ const streamsOf = ({ received, victim }: EventHistory) =>
 
 /** [EVENT-1] Every acknowledged transition reaches the shared sink, and an update does so with its data. */
 const atLeastOnce = function* (history: EventHistory): Iterable<Violation> {
-  const delivered = groupBy(sharedIn(history), transition)
-  const safe = history.attempts.filter(({ isAcknowledged, region }) => isAcknowledged && region !== history.victim)
-  for (const [name, calls] of groupBy(safe, transition)) {
+  const delivered = groupBy(sharedSinkEvents(history), transitionOf)
+  const durableAttempts = history.attempts.filter(
+    ({ isAcknowledged, region }) => isAcknowledged && region !== history.victim,
+  )
+  for (const [name, calls] of groupBy(durableAttempts, transitionOf)) {
     const count = countDistinct(delivered.get(name))
     if (count < calls.length)
       yield { rule: 'EVENT-1', what: `${name}: ${calls.length} were acknowledged, ${count} delivered` }
@@ -85,9 +94,9 @@ const atLeastOnce = function* (history: EventHistory): Iterable<Violation> {
 
 /** [EVENT-2] [EVENT-7] Every event has a cause, comes no earlier than it, and carries only the allowed data. */
 const nothingInvented = function* ({ attempts, received }: EventHistory): Iterable<Violation> {
-  const calls = groupBy(attempts, transition)
+  const calls = groupBy(attempts, transitionOf)
   const unanswered = attempts.filter(({ handle }) => handle === undefined).map(({ step }) => step)
-  for (const [name, events] of groupBy(received, transition)) {
+  for (const [name, events] of groupBy(received, transitionOf)) {
     const { kind, data } = events[0]!
     const callCount = calls.get(name)?.length ?? Number(unanswered.includes(data.session?.step as number))
     if ((CAUSED_BY_CALLS.includes(kind) || kind === 'gap') && countDistinct(events) > callCount)
@@ -95,11 +104,11 @@ const nothingInvented = function* ({ attempts, received }: EventHistory): Iterab
   }
   for (const event of received) {
     if (event.kind === 'expired' && event.at < deadlineOf(event))
-      yield { rule: 'EVENT-2', what: `${transition(event)} came early` }
+      yield { rule: 'EVENT-2', what: `${transitionOf(event)} came early` }
     if (event.isPartial !== (event.kind === 'ended' && event.data.expiresAt === undefined))
-      yield { rule: 'EVENT-2', what: `${transition(event)} has an id that misstates whether it has details` }
+      yield { rule: 'EVENT-2', what: `${transitionOf(event)} has an id that misstates whether it has details` }
     if (event.data.session?.secret !== undefined)
-      yield { rule: 'EVENT-7', what: `${transition(event)} has data that is not allowed` }
+      yield { rule: 'EVENT-7', what: `${transitionOf(event)} has data that is not allowed` }
   }
 }
 
@@ -113,8 +122,8 @@ const endedIsFinal = function* (history: EventHistory): Iterable<Violation> {
 }
 
 /** [EVENT-4] Every transition that any region saw reaches the shared sink, and without faults only once. */
-const takenOver = function* (history: EventHistory): Iterable<Violation> {
-  const shared = sharedIn(history)
+const deliveredDespiteSilence = function* (history: EventHistory): Iterable<Violation> {
+  const shared = sharedSinkEvents(history)
   const ids = new Set(shared.map(({ id }) => id))
   // A region that first saw a session in a catch-up has its state instead of its transitions.
   const summarized = new Set(shared.filter(({ kind }) => kind === 'state').map(({ handle }) => handle))
@@ -122,36 +131,38 @@ const takenOver = function* (history: EventHistory): Iterable<Violation> {
     const { id, kind, region, handle } = event
     if (region === history.victim || !CAUSED_BY_CALLS.includes(kind) || ids.has(id)) continue
     if (kind === 'created' || kind === 'ended' || !summarized.has(handle))
-      yield { rule: 'EVENT-4', what: `${region} has ${transition(event)}, but no region delivered it` }
+      yield { rule: 'EVENT-4', what: `${region} has ${transitionOf(event)}, but no region delivered it` }
   }
   const repeats = [...groupBy(shared, ({ id }) => id).values()].filter(
     ([first, second]) => second && first!.kind !== 'ended',
   )
   if (history.isCalm && repeats.length > 0)
-    yield { rule: 'EVENT-4', what: `${transition(repeats[0]![0]!)} came twice without a fault` }
+    yield { rule: 'EVENT-4', what: `${transitionOf(repeats[0]![0]!)} came twice without a fault` }
 }
 
 /**
  * [EVENT-5] Every session ends with an `ended` or `expired` event, and one that lives on after an expiry is revived.
  */
-const expiries = function* (history: EventHistory): Iterable<Violation> {
-  const delivered = groupBy(sharedIn(history), transition)
+const expiriesAreReported = function* (history: EventHistory): Iterable<Violation> {
+  const delivered = groupBy(sharedSinkEvents(history), transitionOf)
   for (const [name, events] of streamsOf(history)) {
     const { handle } = events[0]!
     const deadline = history.survivors.get(handle)
-    const known = deadline ?? Math.max(...events.map(deadlineOf).filter(Number.isFinite))
+    const lastDeadline = deadline ?? Math.max(...events.map(deadlineOf).filter(Number.isFinite))
     if (
       !delivered.has(`ended of ${handle}`) &&
-      !delivered.get(`expired of ${handle}`)?.some((each) => deadlineOf(each) >= known - GRANULARITY_MS)
+      !delivered.get(`expired of ${handle}`)?.some((each) => deadlineOf(each) >= lastDeadline - GRANULARITY_MS)
     )
       yield { rule: 'EVENT-5', what: `${name}: the session is over, but no event says so` }
-    const early = events.findLast((each) => each.kind === 'expired' && deadlineOf(each) < (deadline ?? 0))
-    const isRevival = (each: Received) => each.kind === 'revived' || each.data.state === 'live'
-    if (early && !events.some((each) => isRevival(each) && deadlineOf(each) > deadlineOf(early)))
+    const prematureExpiry = events.findLast((each) => each.kind === 'expired' && deadlineOf(each) < (deadline ?? 0))
+    const isRevival = (each: ReceivedEvent) => each.kind === 'revived' || each.data.state === 'live'
+    if (prematureExpiry && !events.some((each) => isRevival(each) && deadlineOf(each) > deadlineOf(prematureExpiry)))
       yield { rule: 'EVENT-5', what: `${name}: it expired and lived on, but was not revived` }
   }
 }
 
 /** Runs all checks of events, and returns their violations. */
-export const judgeEvents = (history: EventHistory): Violation[] =>
-  [atLeastOnce, nothingInvented, endedIsFinal, takenOver, expiries].flatMap((check) => [...check(history)])
+export const checkEvents = (history: EventHistory): Violation[] =>
+  [atLeastOnce, nothingInvented, endedIsFinal, deliveredDespiteSilence, expiriesAreReported].flatMap((check) => [
+    ...check(history),
+  ])

@@ -6,12 +6,12 @@
 import { type Clock, type CloudEvent, type EventSink, eventKind, PARTIAL_SUFFIX } from '@sojourn/core/internal'
 import { isSojournError, type Replica } from '@sojourn/replica'
 import { planOfLogins, REGIONS } from '../logins/plan.js'
-import type { LoginsResult } from '../logins/world.js'
+import type { StoryResult } from '../logins/world.js'
 import { waysBetween } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { RegionWorld } from '../regions/world.js'
 import type { FaultKind, PlannedOptions } from '../world/plan.js'
-import { judgeEvents, type Received, SHARED, type TransitionAttempt } from './checkers.js'
+import { checkEvents, type ReceivedEvent, SHARED_SINK, type TransitionAttempt } from './checkers.js'
 
 const STEPS = 120
 const IDLE_MS = 25_000
@@ -20,12 +20,12 @@ const CALLS = ['created', 'created', 'updated', 'updated', 'updated', 'elevated'
 /** Repeated entries, here and in `CALLS`, are drawn more often. */
 const FAULTS = ['kill', 'crash-in-call', 'restart', 'pause', 'disk-full', 'cut', 'cut', 'heal', 'sink', 'sink'] as const
 /** Faults that lose data. Only the victim suffers them. */
-const LOSSES = ['power', 'wipe', 'restore', 'gone', 'removed'] as const
+const DATA_LOSS_FAULTS = ['power', 'wipe', 'restore', 'gone', 'removed'] as const
 
 const hasRepaired = (replica: Replica): boolean => Object.values(replica.status().totals.repaired).some(Boolean)
 
 /** Runs the world of a seed, and returns its violations and transcript. */
-export const runEvents = (seed: number): Promise<LoginsResult> => new EventWorld(seed).play()
+export const runEvents = (seed: number): Promise<StoryResult> => new EventWorld(seed).play()
 
 class EventWorld {
   readonly #random: Prng
@@ -33,10 +33,10 @@ class EventWorld {
   readonly #isCalm: boolean
   readonly #victim: string | undefined
   /** True if the victim loses nothing until the end, and then stops answering. */
-  readonly #fallsSilent: boolean
+  readonly #victimFallsSilent: boolean
   readonly #sessions: { id: string; readonly handle: string }[] = []
   readonly #attempts: TransitionAttempt[] = []
-  readonly #received: Received[] = []
+  readonly #received: ReceivedEvent[] = []
   /** The time until which each region cannot reach the shared sink. */
   readonly #sinkDownUntil = new Map<string, number>()
   #isHealed = false
@@ -46,7 +46,7 @@ class EventWorld {
     this.#random = random
     this.#isCalm = seed % 8 === 0
     this.#victim = seed % 4 === 0 ? undefined : random.pick(REGIONS)
-    this.#fallsSilent = seed % 8 === 1
+    this.#victimFallsSilent = seed % 8 === 1
     const disk = { writeMs: 1, syncMs: 2, appendMs: random.pick([0, 2]) }
     this.#world = new RegionWorld({
       ...planOfLogins(seed, random),
@@ -57,7 +57,7 @@ class EventWorld {
 
   #optionsOf(region: string): PlannedOptions {
     const random = this.#random
-    const sinks = () => [SHARED, region].map((name) => this.#sink(name, region))
+    const sinks = () => [SHARED_SINK, region].map((name) => this.#createSink(name, region))
     const maxBatchEvents = random.pick([1, 3, 100])
     return {
       purgeGrace: random.pick([5_000, 60_000]),
@@ -71,12 +71,12 @@ class EventWorld {
     }
   }
 
-  #sink(name: string, region: string): EventSink {
+  #createSink(name: string, region: string): EventSink {
     const { time, regions } = this.#world
     let clock: Clock
     const send = async (events: readonly CloudEvent[]) => {
       await new Promise<void>((resolve) => clock.after(this.#random.pick([1, 20, 200]), resolve))
-      if (name === SHARED && time.now < (this.#sinkDownUntil.get(region) ?? 0)) throw new Error('the sink is down')
+      if (name === SHARED_SINK && time.now < (this.#sinkDownUntil.get(region) ?? 0)) throw new Error('the sink is down')
       const behavior =
         this.#isCalm || this.#isHealed ? 'takes' : this.#random.pick([...Array(18).fill('takes'), 'half', 'hangs'])
       for (const event of behavior === 'half' ? events.slice(0, events.length / 2) : events) {
@@ -96,28 +96,28 @@ class EventWorld {
     return { name, data: ['/step'], open, send, close: async () => {} }
   }
 
-  async play(): Promise<LoginsResult> {
+  async play(): Promise<StoryResult> {
     const world = this.#world
     world.start()
     await world.time.advance(3_000)
     for (let step = 0; step < STEPS; step++) {
       const region = this.#random.pick([...world.members])
       if (!this.#isCalm && this.#random.chance(0.2)) this.#injectFault(region)
-      else world.regions.get(region)!.call(() => void this.#call(region, step))
+      else world.regions.get(region)!.call(() => void this.#attemptTransition(region, step))
       await world.time.advance(this.#random.pick([2, 5, 50, 400, 3_000]))
     }
     const survivors = await this.#heal()
-    if (this.#fallsSilent) await this.#silenceVictim()
+    if (this.#victimFallsSilent) await this.#silenceVictim()
     // A region that has lost its peers distrusts its clock for a minute.
     await world.time.advance(IDLE_MS + TAKEOVER_MS + 70_000)
     // A record that arrives by repair counts as the receiver's own, so its event is repeated (ADR 30).
-    const isCalm = this.#isCalm && world.open.every(({ replica }) => !hasRepaired(replica!))
+    const isCalm = this.#isCalm && world.openRegions.every(({ replica }) => !hasRepaired(replica!))
     const history = { attempts: this.#attempts, received: this.#received, victim: this.#victim, isCalm }
     // Ignores starts that failed on a full disk: it may have space again by the time that the failure is reported.
     const unexpectedErrors = world.unexpectedErrors
-      .filter((what) => !/cannot open: .*no space left/.test(what))
-      .map((what) => ({ rule: 'crash', what }))
-    const violations = [...unexpectedErrors, ...judgeEvents({ ...history, survivors })]
+      .filter((message) => !/cannot open: .*no space left/.test(message))
+      .map((message) => ({ rule: 'crash', what: message }))
+    const violations = [...unexpectedErrors, ...checkEvents({ ...history, survivors })]
     world.kill()
     return { seed: world.plan.seed, violations, transcript: world.trace.lines }
   }
@@ -128,7 +128,7 @@ class EventWorld {
   async #silenceVictim(): Promise<void> {
     const { regions, members, time, trace } = this.#world
     const victim = regions.get(this.#victim!)!
-    victim.call(() => void this.#call(this.#victim!, STEPS, 'created'))
+    victim.call(() => void this.#attemptTransition(this.#victim!, STEPS, 'created'))
     await time.advance(2_000)
     members.delete(this.#victim!)
     victim.kill(false)
@@ -142,18 +142,21 @@ class EventWorld {
     this.#sinkDownUntil.clear()
     world.network.unblockAll()
     world.healAll()
-    if ((await world.agree(90, 4)) === undefined) world.unexpectedErrors.push(`no agreement: ${world.disagreement()}`)
+    if ((await world.waitForAgreement(90, 4)) === undefined)
+      world.unexpectedErrors.push(`no agreement: ${world.describeDisagreement()}`)
     const survivors = new Map<string, number>()
-    const list = async () => {
-      for await (const { key, expiresAt } of world.open[0]!.replica!.sessions()) survivors.set(key, expiresAt)
+    const collectSurvivors = async () => {
+      for await (const { key, expiresAt } of world.openRegions[0]!.replica!.sessions()) survivors.set(key, expiresAt)
     }
-    await world.during(list())
+    await world.runUntilDone(collectSurvivors())
     return survivors
   }
 
   #injectFault(region: string): void {
     const { network, time, trace, faults, members, regions } = this.#world
-    const fault = this.#random.pick(region === this.#victim && !this.#fallsSilent ? [...FAULTS, ...LOSSES] : FAULTS)
+    const fault = this.#random.pick(
+      region === this.#victim && !this.#victimFallsSilent ? [...FAULTS, ...DATA_LOSS_FAULTS] : FAULTS,
+    )
     const ms = this.#random.pick([100, 2_000, 15_000])
     if (fault === 'cut') network.cut(waysBetween([region], this.#random.pick([REGIONS, REGIONS.slice(1)])), true)
     else if (fault === 'heal') network.unblockAll()
@@ -161,7 +164,7 @@ class EventWorld {
     else if (fault === 'gone' || fault === 'removed') {
       members.delete(region)
       regions.get(region)!.kill(false)
-      if (fault === 'removed') for (const other of regions.values()) other.changeMembers()
+      if (fault === 'removed') for (const other of regions.values()) other.syncMembers()
     } else {
       faults.inject({
         do: 'fault',
@@ -176,11 +179,11 @@ class EventWorld {
     trace.report(region, `*** ${fault}`)
   }
 
-  async #call(region: string, step: number, wanted?: string): Promise<void> {
+  async #attemptTransition(region: string, step: number, forcedKind?: string): Promise<void> {
     const { regions, trace } = this.#world
     const { replica } = regions.get(region)!
     if (replica === undefined) return
-    const kind = wanted ?? (this.#sessions.length === 0 ? 'created' : this.#random.pick(CALLS))
+    const kind = forcedKind ?? (this.#sessions.length === 0 ? 'created' : this.#random.pick(CALLS))
     const session = kind === 'created' ? undefined : this.#random.pick(this.#sessions.slice(-8))
     const attempt: TransitionAttempt = { kind, region, handle: session?.handle, step, isAcknowledged: false }
     this.#attempts.push(attempt)

@@ -8,16 +8,16 @@ import type { Plan } from '../world/plan.js'
 
 export const REGIONS = ['ap', 'eu', 'us'] as const
 const IDLE_MS = 600_000
-const LIFE_MS = 3_600_000
+const MAX_LIFETIME_MS = 3_600_000
 
-const each = <T>(value: T) => Object.fromEntries(REGIONS.map((name) => [name, value]))
+const perRegion = <T>(value: T) => Object.fromEntries(REGIONS.map((name) => [name, value]))
 
 export const planOfLogins = (seed: number, random: Prng): Plan => {
   const ways = REGIONS.flatMap((from) => REGIONS.filter((to) => to !== from).map((to) => `${from}>${to}`))
   const maxPerSubject = random.pick([undefined, 2, 3])
   const options = {
     purgeGrace: 60_000,
-    session: { idleTimeout: IDLE_MS, maxLifetime: LIFE_MS, ...(maxPerSubject && { maxPerSubject }) },
+    session: { idleTimeout: IDLE_MS, maxLifetime: MAX_LIFETIME_MS, ...(maxPerSubject && { maxPerSubject }) },
     links: { heartbeat: 1_000, timeout: 3_000, maxReconnectDelay: 1_000 },
     consistency: { timeout: 500 },
     fsync: 'always' as const,
@@ -26,12 +26,12 @@ export const planOfLogins = (seed: number, random: Prng): Plan => {
   return {
     seed,
     regions: [...REGIONS],
-    options: each(options),
+    options: perRegion(options),
     wires: Object.fromEntries(
       ways.map((way) => [way, { latencyMs: 20, jitterMs: 10, bytesPerMs: 10_000, loss: 0, duplication: 0.01 }]),
     ),
-    disks: each({ writeMs: 1, syncMs: 2, appendMs: 0 }),
-    clocks: each(0),
+    disks: perRegion({ writeMs: 1, syncMs: 2, appendMs: 0 }),
+    clocks: perRegion(0),
     faults: [],
     steps: [],
     endsAt: 0,

@@ -22,23 +22,25 @@ interface KnownId {
   readonly id: string
   readonly session: KnownSession
   /** The time from which the id must be invalid in regions that have its successor; infinite if it has none. */
-  deadFrom: number
+  invalidFrom: number
   /** The region that superseded the id, where it is invalid at once. */
-  deadIn: string | undefined
+  supersededIn: string | undefined
 }
 
+/** The model of one session, from which the expected answers follow. */
 interface KnownSession {
   readonly handle: string
   readonly ids: KnownId[]
   /** The last login, by true time. */
   login: { readonly subject: string; readonly region: string; readonly at: number } | undefined
   /** True after logins that may or may not have been applied, or that were concurrent. */
-  isUnsure: boolean
-  ended: boolean
+  hasUncertainLogin: boolean
+  hasEnded: boolean
   /** True after an `end` in a region that did not have the session, which may therefore still exist elsewhere. */
   mayHaveEnded: boolean
 }
 
+/** A call that ended all earlier logins of a subject, except the sessions with the handles in `except`. */
 interface Cutoff {
   readonly subject: string
   readonly at: number
@@ -46,15 +48,15 @@ interface Cutoff {
   readonly except: readonly string[]
 }
 
-/** The result of a world that draws its steps while it runs. */
-export interface LoginsResult {
+/** The result of a story: a world that draws its steps while it runs, and so has no plan to store. */
+export interface StoryResult {
   readonly seed: number
   readonly violations: readonly Violation[]
   readonly transcript: readonly string[]
 }
 
 /** Runs the world of a seed, and returns its violations and transcript. */
-export const runLogins = async (seed: number): Promise<LoginsResult> => {
+export const runLogins = async (seed: number): Promise<StoryResult> => {
   const random = new Prng(`logins ${seed}`)
   const world = new LoginWorld(planOfLogins(seed, random), random)
   await world.play()
@@ -84,7 +86,7 @@ class LoginWorld {
     this.transcript.push(`${(this.#now / 1_000).toFixed(3).padStart(9)} ${what}`)
   }
 
-  #violate(rule: string, what: string): void {
+  #reportViolation(rule: string, what: string): void {
     this.#log(`!!! [${rule}] ${what}`)
     this.violations.push({ rule, what })
   }
@@ -97,7 +99,7 @@ class LoginWorld {
     for (const region of this.#world.regions.values()) region.start()
     await this.#world.time.advance(3_000)
     for (let step = 0; step < STEPS; step++) {
-      await this.#step()
+      await this.#takeRandomStep()
       // Calls never share a millisecond, because equal stamps would have no order.
       await this.#world.time.advance(this.#random.pick([2, 5, 50, 400, 3_000]))
     }
@@ -108,29 +110,29 @@ class LoginWorld {
   async #settle(): Promise<void> {
     this.#world.network.unblockAll()
     for (const region of this.#world.regions.values()) if (!region.replica) region.start()
-    if ((await this.#world.agree(60, 14)) === undefined)
-      this.#violate('CONV-5', `the healed regions do not agree: ${this.#world.disagreement()}`)
+    if ((await this.#world.waitForAgreement(60, 14)) === undefined)
+      this.#reportViolation('CONV-5', `the healed regions do not agree: ${this.#world.describeDisagreement()}`)
   }
 
-  async #step(): Promise<void> {
+  async #takeRandomStep(): Promise<void> {
     const region = this.#random.pick([...REGIONS])
     const replica = this.#replica(region)
     const what = this.#random.pick([
       ...['create', 'create', 'login', 'login', 'login', 'rotate', 'rotate', 'rotate', 'look', 'look', 'look'],
       ...['endSubject', 'endOthers', 'end', 'list', 'cut', 'heal', 'kill'],
     ])
-    if (what === 'cut') this.#cut(region)
+    if (what === 'cut') this.#isolate(region)
     else if (what === 'heal') this.#world.network.unblockAll()
-    else if (what === 'kill') this.#kill(region)
+    else if (what === 'kill') this.#killAndRestart(region)
     else if (replica) await this.#call(what, region, replica)
   }
 
-  #cut(region: string): void {
+  #isolate(region: string): void {
     this.#world.network.cut(waysBetween([region], REGIONS), true)
     this.#log(`${region} is cut off`)
   }
 
-  #kill(region: string): void {
+  #killAndRestart(region: string): void {
     const machine = this.#world.regions.get(region)!
     if (machine.replica) machine.kill(true)
     machine.start()
@@ -140,18 +142,18 @@ class LoginWorld {
   /** Makes a call, and reports an error that the faults do not explain. */
   async #call(what: string, region: string, replica: Replica): Promise<void> {
     try {
-      await this.#world.during(this.#perform(what, region, replica))
+      await this.#world.runUntilDone(this.#perform(what, region, replica))
     } catch (error) {
       if (!isSojournError(error)) throw error
       this.#log(`${region} ${what}: ${error.code}`)
       if (!['SESSION_NOT_FOUND', 'SUBJECT_LIMIT', 'REPLICA_CLOSED', 'STORE_FAILED'].includes(error.code))
-        this.#violate('SUBJ-1', `${what} in ${region} came to ${error.message}`)
+        this.#reportViolation('SUBJ-1', `${what} in ${region} came to ${error.message}`)
     }
   }
 
   async #perform(what: string, region: string, replica: Replica): Promise<void> {
     const subject = this.#random.pick([...SUBJECTS])
-    const known = this.#pick()
+    const knownId = this.#pickKnownId()
     if (what === 'create') {
       const login = this.#random.chance(0.5) ? subject : undefined
       this.#recordSession(
@@ -160,97 +162,103 @@ class LoginWorld {
         login,
         this.#now,
       )
-    } else if (what === 'list') await this.#list(region, replica, subject)
+    } else if (what === 'list') await this.#checkListedAreLive(region, replica, subject)
     else if (what === 'endSubject') await this.#endSubject(region, replica, subject)
-    else if (known === undefined) return
-    else if (what === 'login') await this.#login(region, replica, known, subject)
-    else if (what === 'rotate') await this.#rotate(region, replica, known)
-    else if (what === 'endOthers') await this.#endOthers(region, replica, known)
+    else if (knownId === undefined) return
+    else if (what === 'login') await this.#login(region, replica, knownId, subject)
+    else if (what === 'rotate') await this.#rotate(region, replica, knownId)
+    else if (what === 'endOthers') await this.#endOthers(region, replica, knownId)
     else if (what === 'end') {
-      const ended = await replica.end(known.id)
-      this.#log(`${region} end ${known.session.handle.slice(0, 6)}: ${ended}`)
-      if (ended) known.session.ended = true
-      else known.session.mayHaveEnded = true
-    } else await this.#checkRead(region, replica, known)
+      const ended = await replica.end(knownId.id)
+      this.#log(`${region} end ${knownId.session.handle.slice(0, 6)}: ${ended}`)
+      if (ended) knownId.session.hasEnded = true
+      else knownId.session.mayHaveEnded = true
+    } else await this.#checkRead(region, replica, knownId)
   }
 
-  #pick(): KnownId | undefined {
+  #pickKnownId(): KnownId | undefined {
     const ids = this.#sessions.flatMap((session) => session.ids)
     return ids.length === 0 ? undefined : this.#random.pick(ids)
   }
 
   #recordSession(region: string, { id, handle }: Session, subject: string | undefined, at: number): KnownSession {
-    if (handle !== keyOf(id)) this.#violate('CRED-1', `the handle of a session is not the key of its id`)
+    if (handle !== keyOf(id)) this.#reportViolation('CRED-1', `the handle of a session is not the key of its id`)
     const session: KnownSession = {
       handle,
       ids: [],
       login: subject === undefined ? undefined : { subject, region, at },
-      isUnsure: false,
-      ended: false,
+      hasUncertainLogin: false,
+      hasEnded: false,
       mayHaveEnded: false,
     }
-    session.ids.push({ id, session, deadFrom: Number.POSITIVE_INFINITY, deadIn: undefined })
+    session.ids.push({ id, session, invalidFrom: Number.POSITIVE_INFINITY, supersededIn: undefined })
     this.#sessions.push(session)
     this.#log(`${region} create ${handle.slice(0, 6)}${subject ? ` for ${subject}` : ''}`)
     return session
   }
 
-  async #login(region: string, replica: Replica, known: KnownId, subject: string): Promise<void> {
-    const { session } = known
+  async #login(region: string, replica: Replica, knownId: KnownId, subject: string): Promise<void> {
+    const { session } = knownId
     const at = this.#now
-    session.isUnsure = true
-    const result = await replica.elevate(known.id, { subject, device: region })
+    session.hasUncertainLogin = true
+    const result = await replica.elevate(knownId.id, { subject, device: region })
     this.#log(`${region} login of ${subject} in ${session.handle.slice(0, 6)} gives ${result.handle.slice(0, 6)}`)
     if (result.handle !== session.handle) {
-      session.ended = true
+      session.hasEnded = true
       this.#recordSession(region, result, subject, at)
       return
     }
     // Of concurrent logins in two regions, one wins. The result is certain only if this region had seen all earlier
     // ones.
-    session.isUnsure = session.login !== undefined || this.#hasOtherLogins(session)
+    session.hasUncertainLogin = session.login !== undefined || this.#hasSupersededId(session)
     session.login = { subject, region, at }
     for (const old of session.ids) this.#supersede(old, region, at)
-    session.ids.push({ id: result.id, session, deadFrom: Number.POSITIVE_INFINITY, deadIn: undefined })
+    session.ids.push({ id: result.id, session, invalidFrom: Number.POSITIVE_INFINITY, supersededIn: undefined })
   }
 
   /** Returns true if some id of the session was superseded, which this region may not have seen. */
-  #hasOtherLogins({ ids }: KnownSession): boolean {
-    return ids.some(({ deadIn }) => deadIn !== undefined)
+  #hasSupersededId({ ids }: KnownSession): boolean {
+    return ids.some(({ supersededIn }) => supersededIn !== undefined)
   }
 
   #supersede(old: KnownId, region: string, at: number): void {
-    if (at >= old.deadFrom) return
-    old.deadFrom = at
-    old.deadIn = region
+    if (at >= old.invalidFrom) return
+    old.invalidFrom = at
+    old.supersededIn = region
   }
 
-  async #rotate(region: string, replica: Replica, known: KnownId): Promise<void> {
-    const { session } = known
+  async #rotate(region: string, replica: Replica, knownId: KnownId): Promise<void> {
+    const { session } = knownId
     const graceMs = this.#random.pick([0, 0, 1_000, 20_000])
     // A login that has not reached this region yet would win over the rotation.
-    if (known.deadFrom <= this.#now) session.isUnsure = true
-    const result = await replica.rotate(known.id, { grace: graceMs })
+    if (knownId.invalidFrom <= this.#now) session.hasUncertainLogin = true
+    const result = await replica.rotate(knownId.id, { grace: graceMs })
     this.#log(`${region} rotate ${session.handle.slice(0, 6)}, grace ${graceMs} ms`)
-    if (result.handle !== session.handle) this.#violate('CRED-1', `a rotation in ${region} changed the handle`)
-    this.#supersede(known, region, this.#now + graceMs)
-    session.ids.push({ id: result.id, session, deadFrom: Number.POSITIVE_INFINITY, deadIn: undefined })
+    if (result.handle !== session.handle) this.#reportViolation('CRED-1', `a rotation in ${region} changed the handle`)
+    this.#supersede(knownId, region, this.#now + graceMs)
+    session.ids.push({ id: result.id, session, invalidFrom: Number.POSITIVE_INFINITY, supersededIn: undefined })
   }
 
-  async #checkRead(region: string, replica: Replica, known: KnownId): Promise<void> {
-    const { session } = known
-    const began = this.#now
-    const found = await replica.get(known.id)
+  async #checkRead(region: string, replica: Replica, knownId: KnownId): Promise<void> {
+    const { session } = knownId
+    const startedAt = this.#now
+    const found = await replica.get(knownId.id)
     this.#log(`${region} get ${session.handle.slice(0, 6)}: ${found ? 'shown' : 'absent'}`)
     if (!found) return
-    if (known.deadFrom < began && known.deadIn === region)
-      this.#violate('CRED-1', `${region} shows ${session.handle} under an id that was superseded there`)
+    if (knownId.invalidFrom < startedAt && knownId.supersededIn === region)
+      this.#reportViolation('CRED-1', `${region} shows ${session.handle} under an id that was superseded there`)
     const cutoff = this.#cutoffOf(session)
-    if (cutoff?.region === region && cutoff.at < began && !session.isUnsure && found.subject === cutoff.subject)
-      this.#violate('CUT-1', `${region} shows ${session.handle}, which it had cut off`)
-    const [locator, secret] = known.id.split('.')
-    for (const wrong of [`${locator}.${'A'.repeat(22)}`, locator!, `${locator}.${secret!.slice(0, 21)}`])
-      if (await replica.get(wrong)) this.#violate('CRED-1', `${region} shows ${session.handle} under a wrong id`)
+    if (
+      cutoff?.region === region &&
+      cutoff.at < startedAt &&
+      !session.hasUncertainLogin &&
+      found.subject === cutoff.subject
+    )
+      this.#reportViolation('CUT-1', `${region} shows ${session.handle}, which it had cut off`)
+    const [locator, secret] = knownId.id.split('.')
+    for (const forgedId of [`${locator}.${'A'.repeat(22)}`, locator!, `${locator}.${secret!.slice(0, 21)}`])
+      if (await replica.get(forgedId))
+        this.#reportViolation('CRED-1', `${region} shows ${session.handle} under a wrong id`)
   }
 
   /** Returns a cutoff that certainly ends the session, because its login was earlier. */
@@ -267,35 +275,35 @@ class LoginWorld {
     const except = this.#random.chance(0.3) ? listed.slice(0, 1).map(({ handle }) => handle) : []
     const receipt = await replica.endSubject(subject, { except, reason: 'revoked' })
     this.#log(`${region} endSubject ${subject}, ${except.length} exceptions: ${JSON.stringify(receipt)}`)
-    if (receipt.regions[region] !== 'held') this.#violate('CUT-1', `${region} does not hold its own cutoff`)
+    if (receipt.regions[region] !== 'held') this.#reportViolation('CUT-1', `${region} does not hold its own cutoff`)
     this.#cutoffs.push({ subject, at, region, except })
-    const left = await collect(replica.sessionsOf(subject))
-    if (left.some(({ handle }) => listed.some((one) => one.handle === handle) && !except.includes(handle)))
-      this.#violate('CUT-1', `${region} lists a session of ${subject} after it ended them`)
+    const remaining = await collect(replica.sessionsOf(subject))
+    if (remaining.some(({ handle }) => listed.some((one) => one.handle === handle) && !except.includes(handle)))
+      this.#reportViolation('CUT-1', `${region} lists a session of ${subject} after it ended them`)
   }
 
-  async #endOthers(region: string, replica: Replica, known: KnownId): Promise<void> {
-    const { session } = known
+  async #endOthers(region: string, replica: Replica, knownId: KnownId): Promise<void> {
+    const { session } = knownId
     const at = this.#now
-    const subject = (await replica.get(known.id))?.subject
+    const subject = (await replica.get(knownId.id))?.subject
     if (subject === undefined) return
-    const receipt = await replica.endOthers(known.id, { reason: 'revoked' })
+    const receipt = await replica.endOthers(knownId.id, { reason: 'revoked' })
     this.#log(`${region} endOthers of ${session.handle.slice(0, 6)}: ${JSON.stringify(receipt)}`)
     this.#cutoffs.push({ subject, at, region, except: [session.handle] })
-    const isSure = !session.isUnsure && !session.mayHaveEnded && !this.#mayBeReused(session)
+    const isSure = !session.hasUncertainLogin && !session.mayHaveEnded && !this.#mayBeReused(session)
     const isDisplaced = this.#mayBeDisplaced(region, session)
     const mayHaveEnded =
-      known.deadFrom <= this.#now || session.ended || !isSure || isDisplaced || this.#cutoffOf(session)
-    if (!mayHaveEnded && !(await replica.get(known.id)))
-      this.#violate('CUT-1', `${region} ended the session that ended the others`)
+      knownId.invalidFrom <= this.#now || session.hasEnded || !isSure || isDisplaced || this.#cutoffOf(session)
+    if (!mayHaveEnded && !(await replica.get(knownId.id)))
+      this.#reportViolation('CUT-1', `${region} ended the session that ended the others`)
   }
 
-  async #list(region: string, replica: Replica, subject: string): Promise<void> {
+  async #checkListedAreLive(region: string, replica: Replica, subject: string): Promise<void> {
     const listed = await collect(replica.sessionsOf(subject))
     this.#log(`${region} lists ${listed.length} sessions of ${subject}`)
     for (const { handle } of listed)
       if (!(await replica.isLive(handle)))
-        this.#violate('SUBJ-1', `${region} lists ${handle}, which does not live there`)
+        this.#reportViolation('SUBJ-1', `${region} lists ${handle}, which does not live there`)
   }
 
   // Checks the state after all regions have settled.
@@ -310,38 +318,50 @@ class LoginWorld {
     }
   }
 
-  async #checkListing(region: string, replica: Replica, subject: string, first: Map<string, string>): Promise<void> {
-    const listed = await this.#world.during(collect(replica.sessionsOf(subject)))
-    const shown = listed.map(({ handle, device }) => `${handle} ${device ?? ''}`).join('\n')
-    const other = first.get(subject)
-    if (other === undefined) first.set(subject, shown)
-    else if (other !== shown) this.#violate('CUT-2', `${region} lists other sessions of ${subject} than ${REGIONS[0]}`)
+  async #checkListing(
+    region: string,
+    replica: Replica,
+    subject: string,
+    firstListings: Map<string, string>,
+  ): Promise<void> {
+    const listed = await this.#world.runUntilDone(collect(replica.sessionsOf(subject)))
+    const listing = listed.map(({ handle, device }) => `${handle} ${device ?? ''}`).join('\n')
+    const other = firstListings.get(subject)
+    if (other === undefined) firstListings.set(subject, listing)
+    else if (other !== listing)
+      this.#reportViolation('CUT-2', `${region} lists other sessions of ${subject} than ${REGIONS[0]}`)
     const { maxPerSubject } = this.#plan.options[region]!.session!
     if (maxPerSubject !== undefined && listed.length > maxPerSubject)
-      this.#violate('SUBJ-2', `${subject} has ${listed.length} sessions in ${region}`)
+      this.#reportViolation('SUBJ-2', `${subject} has ${listed.length} sessions in ${region}`)
     // Finds the subject's visible sessions by reading all records.
     const scanned = new Set<string>()
     for (const { ids } of this.#sessions)
       for (const { id } of ids) {
-        const found = await this.#world.during(replica.get(id))
+        const found = await this.#world.runUntilDone(replica.get(id))
         if (found?.subject === subject) scanned.add(found.handle)
       }
     const handles = new Set(listed.map(({ handle }) => handle))
     for (const handle of scanned)
-      if (!handles.has(handle)) this.#violate('SUBJ-1', `${region} does not list ${handle} of ${subject}`)
+      if (!handles.has(handle)) this.#reportViolation('SUBJ-1', `${region} does not list ${handle} of ${subject}`)
   }
 
   async #checkSession(region: string, replica: Replica, session: KnownSession, now: number): Promise<void> {
     const { handle, ids } = session
     const cutoff = this.#cutoffOf(session)
-    for (const known of ids) {
-      const found = await this.#world.during(replica.get(known.id))
+    for (const knownId of ids) {
+      const found = await this.#world.runUntilDone(replica.get(knownId.id))
       if (!found) continue
-      if (known.deadFrom < now && !session.isUnsure)
-        this.#violate('CRED-2', `${region} shows ${handle} under an id that was superseded in ${known.deadIn}`)
-      if (session.ended) this.#violate('END-1', `${region} shows ${handle}, which was ended`)
-      if (cutoff && !session.isUnsure)
-        this.#violate('CUT-1', `${region} shows ${handle} of ${cutoff.subject}, which ${cutoff.region} had cut off`)
+      if (knownId.invalidFrom < now && !session.hasUncertainLogin)
+        this.#reportViolation(
+          'CRED-2',
+          `${region} shows ${handle} under an id that was superseded in ${knownId.supersededIn}`,
+        )
+      if (session.hasEnded) this.#reportViolation('END-1', `${region} shows ${handle}, which was ended`)
+      if (cutoff && !session.hasUncertainLogin)
+        this.#reportViolation(
+          'CUT-1',
+          `${region} shows ${handle} of ${cutoff.subject}, which ${cutoff.region} had cut off`,
+        )
     }
     await this.#checkSurvival(region, replica, session, cutoff)
   }
@@ -352,14 +372,14 @@ class LoginWorld {
   }
 
   /** True if there is no later login of the same subject. */
-  #isLast({ login }: KnownSession): boolean {
+  #isLatestLogin({ login }: KnownSession): boolean {
     return this.#sessions.every((other) => other.login?.subject !== login!.subject || other.login.at <= login!.at)
   }
 
   /** True if the session may have been ended by `maxPerSubject`, which ends the oldest logins first. */
   #mayBeDisplaced(region: string, session: KnownSession): boolean {
     const { maxPerSubject } = this.#plan.options[region]!.session!
-    return maxPerSubject !== undefined && session.login !== undefined && !this.#isLast(session)
+    return maxPerSubject !== undefined && session.login !== undefined && !this.#isLatestLogin(session)
   }
 
   /** Checks that a session still exists, unless something may have ended it or its state is uncertain. */
@@ -372,21 +392,21 @@ class LoginWorld {
     const { login, ids, handle } = session
     const isDisplaced = this.#mayBeDisplaced(region, session)
     if (
-      session.ended ||
+      session.hasEnded ||
       session.mayHaveEnded ||
-      session.isUnsure ||
+      session.hasUncertainLogin ||
       isDisplaced ||
       this.#mayBeReused(session) ||
       cutoff
     )
       return
-    const later = this.#cutoffs.some(
+    const hasSimultaneousCutoff = this.#cutoffs.some(
       ({ subject, at, except }) => login?.subject === subject && at === login.at && !except.includes(handle),
     )
-    if (later) return
-    for (const { id, deadFrom } of ids)
-      if (deadFrom === Number.POSITIVE_INFINITY && !(await this.#world.during(replica.get(id))))
-        this.#violate('KEEP-1', `${region} does not show ${handle}, which nobody ended`)
+    if (hasSimultaneousCutoff) return
+    for (const { id, invalidFrom } of ids)
+      if (invalidFrom === Number.POSITIVE_INFINITY && !(await this.#world.runUntilDone(replica.get(id))))
+        this.#reportViolation('KEEP-1', `${region} does not show ${handle}, which nobody ended`)
   }
 }
 

@@ -11,12 +11,13 @@ import type { WorldTime } from './time.js'
 type RowMap = Map<string, Uint8Array>
 
 /** A batch of rows that a power failure may undo. */
-interface Unsynced {
+interface UnsyncedBatch {
   readonly writes: readonly RowWrite[]
   readonly at: number
 }
 
-interface Appended {
+/** A journal entry, with the time of its append. `bytes` is undefined once a fault has corrupted it. */
+interface StoredEntry {
   bytes: Uint8Array | undefined
   readonly at: number
 }
@@ -60,22 +61,23 @@ export class Disk {
   #previousValues = new Map<string, Uint8Array | undefined>()
   /** The synced rows. A power failure keeps these, plus a random number of the later batches. */
   #durableRows: RowMap = new Map()
-  #unsynced: Unsynced[] = []
-  /** The first entry has the number `#dropped + 1`. */
-  #journal: Appended[] = []
-  #dropped = 0
+  #unsynced: UnsyncedBatch[] = []
+  /** The first entry has the number `#droppedEntries + 1`. */
+  #journal: StoredEntry[] = []
+  #droppedEntries = 0
   /** A power failure keeps the journal up to this entry. */
   #durableThrough = 0
   /** Writes in progress, oldest first. If the process dies, each may be applied or not. */
   #inFlight: { readonly apply: () => void }[] = []
-  #readyAt = 0
+  /** The time at which the last queued operation completes. */
+  #idleAt = 0
   #lockedBy: Endpoint | undefined
-  /** The owner that was fenced by {@link intrude}. Its next append must be refused. */
+  /** The owner that was fenced by {@link fenceOwner}. Its next append must be refused. */
   #fencedOwner: Endpoint | undefined
-  #backup: Readonly<{ rows: RowMap; journal: Appended[]; dropped: number; at: number }> | undefined
+  #backup: Readonly<{ rows: RowMap; journal: StoredEntry[]; dropped: number; at: number }> | undefined
   readonly speed: DiskSpeed
   /** The parts that refuse writes. */
-  readonly full = new Set<DiskPart>()
+  readonly fullParts = new Set<DiskPart>()
   /** True if opening takes the store over from its owner, as in a shared database. Otherwise, it is refused. */
   isShared = false
   /** Writes wait until this time, as on a disk that hangs. */
@@ -88,6 +90,7 @@ export class Disk {
     this.speed = speed
   }
 
+  /** Returns the storage engine through which one process uses this disk. */
   engine(host: Endpoint): StorageEngine {
     return {
       open: async (location) => {
@@ -111,7 +114,7 @@ export class Disk {
   }
 
   get #head(): number {
-    return this.#dropped + this.#journal.length
+    return this.#droppedEntries + this.#journal.length
   }
 
   #journalOf(host: Endpoint): Journal {
@@ -135,9 +138,12 @@ export class Disk {
       drop: (through) =>
         this.#enqueue(host, 'journal', 0, () => {
           // Drops whole segments, as files do, so some entries stay.
-          const whole = Math.max(0, Math.min(through, this.#durableThrough) - this.#dropped - this.#random.int(0, 3))
-          this.#journal.splice(0, whole)
-          this.#dropped += whole
+          const dropCount = Math.max(
+            0,
+            Math.min(through, this.#durableThrough) - this.#droppedEntries - this.#random.int(0, 3),
+          )
+          this.#journal.splice(0, dropCount)
+          this.#droppedEntries += dropCount
         }),
     }
   }
@@ -154,7 +160,7 @@ export class Disk {
     const isIdle = this.#inFlight.length === 0 && this.stalledUntil <= this.#time.now
     if (this.speed.appendMs > 0 || !isIdle || !host.isAlive())
       return this.#enqueue(host, 'journal', this.#random.exponential(Math.max(this.speed.appendMs, 0.01)), apply)
-    if (this.full.has('journal')) throw this.#diskFullError()
+    if (this.fullParts.has('journal')) throw this.#diskFullError()
     apply()
     return undefined
   }
@@ -165,16 +171,16 @@ export class Disk {
   }
 
   /** Queues an operation behind the earlier ones, and applies it after `takesMs`. */
-  #enqueue(host: Endpoint, part: DiskPart, takesMs: number, apply: () => void): Promise<void> {
+  #enqueue(host: Endpoint, part: DiskPart, durationMs: number, apply: () => void): Promise<void> {
     if (!host.isAlive()) return new Promise(() => {})
     this.#inFlight.push({ apply })
-    this.#readyAt = Math.max(this.#readyAt, this.#time.now, this.stalledUntil) + takesMs
+    this.#idleAt = Math.max(this.#idleAt, this.#time.now, this.stalledUntil) + durationMs
     return new Promise((resolve, reject) => {
-      this.#time.schedule(this.#readyAt - this.#time.now, () => {
+      this.#time.schedule(this.#idleAt - this.#time.now, () => {
         if (!host.isAlive()) return
         this.#inFlight.shift()
         try {
-          if (this.full.has(part)) throw this.#diskFullError()
+          if (this.fullParts.has(part)) throw this.#diskFullError()
           apply()
           host.deliver(resolve)
         } catch (error) {
@@ -186,7 +192,7 @@ export class Disk {
 
   async *#read(host: Endpoint, after: number): AsyncIterable<readonly JournalEntry[]> {
     const entries = this.#journal
-      .map(({ bytes }, index) => ({ number: this.#dropped + index + 1, bytes }))
+      .map(({ bytes }, index) => ({ number: this.#droppedEntries + index + 1, bytes }))
       .filter(({ number }) => number > after)
     while (entries.length > 0) {
       yield entries.splice(0, this.#random.int(1, 16))
@@ -204,8 +210,8 @@ export class Disk {
       write: (writes, sync) => {
         const kept = [...writes]
         const { writeMs, syncMs } = this.speed
-        const takes = this.#random.exponential(writeMs) + (sync ? this.#random.exponential(syncMs) : 0)
-        return this.#enqueue(host, 'rows', takes, () => {
+        const durationMs = this.#random.exponential(writeMs) + (sync ? this.#random.exponential(syncMs) : 0)
+        return this.#enqueue(host, 'rows', durationMs, () => {
           if (this.#lockedBy !== host || this.#fencedOwner === host)
             throw new SojournError('STORE_FENCED', 'another owner')
           this.#applyBatch(kept)
@@ -249,10 +255,10 @@ export class Disk {
   }
 
   /** Handles the death of a process: applies a random prefix of its writes in progress, and releases its lock. */
-  crashed(host: Endpoint): void {
+  handleCrash(host: Endpoint): void {
     if (this.#lockedBy !== host) return
     for (const { apply } of this.#inFlight) {
-      if (this.full.size > 0 || this.#random.chance(0.5)) break
+      if (this.fullParts.size > 0 || this.#random.chance(0.5)) break
       try {
         apply()
       } catch {
@@ -261,18 +267,18 @@ export class Disk {
     }
     this.#lockedBy = undefined
     this.#inFlight = []
-    this.#readyAt = this.#time.now
+    this.#idleAt = this.#time.now
   }
 
-  /** Simulates a power failure, which loses a random suffix of the unsynced writes. Call {@link crashed} first. */
-  lostPower(): LostFrom {
+  /** Simulates a power failure, which loses a random suffix of the unsynced writes. Call {@link handleCrash} first. */
+  losePower(): LostFrom {
     const kept = this.#random.int(0, this.#unsynced.length)
     for (const { writes } of this.#unsynced.slice(0, kept)) applyTo(this.#durableRows, writes)
     this.#unsynced = []
     this.#rows = new Map(this.#durableRows)
     this.#previousValues.clear()
-    const through = this.#random.int(Math.max(this.#durableThrough, this.#dropped), this.#head)
-    const [lost] = this.#journal.splice(through - this.#dropped)
+    const through = this.#random.int(Math.max(this.#durableThrough, this.#droppedEntries), this.#head)
+    const [lost] = this.#journal.splice(through - this.#droppedEntries)
     this.#durableThrough = through
     return lost?.at
   }
@@ -280,62 +286,62 @@ export class Disk {
   /** Erases the disk. */
   wipe(): LostFrom {
     const wasEmpty = this.#rows.size === 0 && this.#journal.length === 0
-    this.#set(new Map(), [], 0)
+    this.#setContents(new Map(), [], 0)
     return wasEmpty ? undefined : Number.NEGATIVE_INFINITY
   }
 
-  #set(rows: RowMap, journal: Appended[], dropped: number): void {
+  #setContents(rows: RowMap, journal: StoredEntry[], dropped: number): void {
     this.#rows = new Map(rows)
     this.#durableRows = new Map(rows)
     this.#unsynced = []
     this.#previousValues.clear()
     this.#journal = journal.map((entry) => ({ ...entry }))
-    this.#dropped = dropped
+    this.#droppedEntries = dropped
     this.#durableThrough = this.#head
   }
 
   /** Saves a backup of this disk, or of another, for {@link restore}. */
-  copy(source: Disk = this): void {
+  takeBackup(source: Disk = this): void {
     const [rows, journal] = [new Map(source.#rows), source.#journal.map((entry) => ({ ...entry }))]
-    this.#backup = { rows, journal, dropped: source.#dropped, at: this.#time.now }
+    this.#backup = { rows, journal, dropped: source.#droppedEntries, at: this.#time.now }
   }
 
   /** Replaces the contents with the backup. */
   restore(): LostFrom {
     if (this.#backup === undefined) return undefined
     const { rows, journal, dropped, at } = this.#backup
-    this.#set(rows, journal, dropped)
+    this.#setContents(rows, journal, dropped)
     return at
   }
 
   /** Appends an entry as another owner of the journal would, which fences the current owner. */
-  intrude(): void {
+  fenceOwner(): void {
     this.#fencedOwner = this.#lockedBy
     this.#journal.push({ bytes: EMPTY_ENTRY, at: this.#time.now })
   }
 
   /** Flips a bit in the row of a record, and returns its key. */
-  rotRow(): string | undefined {
+  corruptRow(): string | undefined {
     const key = this.#pickRow([...this.#rows.keys()])
     const value = key && this.#rows.get(key)!
     if (!value || value.length === 0) return undefined
-    this.#replace(key, this.#flipped(value))
+    this.#overwriteRow(key, this.#withFlippedBit(value))
     return key.slice(2)
   }
 
   /** Restores an older value or a deleted row of a record, and returns its key. */
-  bringBack(): string | undefined {
+  revertRow(): string | undefined {
     const changed = [...this.#previousValues].filter(
       ([key, value]) => value !== undefined && this.#rows.get(key) !== value,
     )
     const key = this.#pickRow(changed.map(([name]) => name))
     if (key === undefined) return undefined
-    this.#replace(key, this.#previousValues.get(key)!)
+    this.#overwriteRow(key, this.#previousValues.get(key)!)
     return key.slice(2)
   }
 
-  /** Replaces a value in all copies, so that no earlier write restores it. */
-  #replace(key: string, value: Uint8Array): void {
+  /** Replaces a row's value in the current and the synced rows, and drops unsynced writes that could restore it. */
+  #overwriteRow(key: string, value: Uint8Array): void {
     this.#rows.set(key, value)
     this.#durableRows.set(key, value)
     this.#unsynced = this.#unsynced.map(({ writes, at }) => ({
@@ -344,13 +350,14 @@ export class Disk {
     }))
   }
 
+  /** Picks a random row of a session record. Their keys begin with `r`, which is 72 in hexadecimal. */
   #pickRow(keys: readonly string[]): string | undefined {
     const records = keys.filter((key) => key.startsWith('72')).sort()
     return records.length === 0 ? undefined : this.#random.pick(records)
   }
 
   /** Damages a journal entry. Returns the time from which writes may be lost. */
-  rotEntry(): LostFrom {
+  corruptEntry(): LostFrom {
     if (this.#journal.length === 0) return undefined
     const entry = this.#random.pick(this.#journal)
     entry.bytes = undefined
@@ -358,15 +365,17 @@ export class Disk {
   }
 
   /** Damages the row with the store's state. Returns false if there is none. */
-  rotState(): boolean {
+  corruptState(): boolean {
     const value = this.#rows.get(STATE_ROW)
     if (value === undefined) return false
-    this.#replace(STATE_ROW, this.#flipped(value))
+    this.#overwriteRow(STATE_ROW, this.#withFlippedBit(value))
     return true
   }
 
-  /** Copies the value, because readers keep the original; `slice` of a Buffer would not copy. */
-  #flipped(value: Uint8Array): Uint8Array {
+  /**
+   * Returns a copy with one random bit flipped. Readers keep the original, and `slice` of a Buffer would not copy it.
+   */
+  #withFlippedBit(value: Uint8Array): Uint8Array {
     const copy = new Uint8Array(value)
     const bit = this.#random.int(0, copy.length * 8 - 1)
     copy[bit >> 3]! ^= 1 << (bit & 7)
@@ -374,9 +383,9 @@ export class Disk {
   }
 
   /** Loses the end of the journal, even if synced. Returns the time from which writes may be lost. */
-  tear(): LostFrom {
-    const through = this.#random.int(this.#dropped, this.#head)
-    const [lost] = this.#journal.splice(through - this.#dropped)
+  truncateJournal(): LostFrom {
+    const through = this.#random.int(this.#droppedEntries, this.#head)
+    const [lost] = this.#journal.splice(through - this.#droppedEntries)
     this.#durableThrough = Math.min(this.#durableThrough, through)
     return lost?.at
   }
@@ -386,13 +395,13 @@ export class Disk {
   }
 
   /** Counts the rows by the first byte of their key. */
-  count(): { readonly [kind: string]: number } {
-    const out: Record<string, number> = {}
+  countRows(): { readonly [kind: string]: number } {
+    const counts: Record<string, number> = {}
     for (const key of this.#rows.keys()) {
       const kind = String.fromCharCode(Number.parseInt(key.slice(0, 2), 16))
-      out[kind] = (out[kind] ?? 0) + 1
+      counts[kind] = (counts[kind] ?? 0) + 1
     }
-    return out
+    return counts
   }
 }
 

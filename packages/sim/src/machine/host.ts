@@ -20,13 +20,14 @@ const MIN_TIMER_MS = 0.001
 /** Thrown on purpose by an app's event listener. The process survives it, as with an `uncaughtException` handler. */
 export class ListenerError extends Error {}
 
-export class RunningHost implements Endpoint {
+export class SimulatedProcess implements Endpoint {
+  /** The name of the machine on which the process runs. */
   readonly machine: string
   readonly clock: Clock
   readonly #hostMachine: HostMachine
-  #alive = true
+  #isAlive = true
   #hasPower = true
-  #paused = false
+  #isPaused = false
   /** Events that arrived during a pause. */
   #backlog: (() => void)[] = []
 
@@ -38,27 +39,27 @@ export class RunningHost implements Endpoint {
       now: () => clock.wall,
       monotonic: () => clock.monotonic,
       after: (delayMs, callback) =>
-        time.schedule(Math.max(clock.toWorld(delayMs), MIN_TIMER_MS), () => this.deliver(callback)),
+        time.schedule(Math.max(clock.toSimulatedMs(delayMs), MIN_TIMER_MS), () => this.deliver(callback)),
       soon: (callback) => void time.schedule(0, () => this.deliver(callback)),
       endOfTurn: (callback) => void time.schedule(0, () => this.deliver(callback)),
     }
   }
 
   isAlive(): boolean {
-    return this.#alive
+    return this.#isAlive
   }
 
-  isOn(): boolean {
+  hasPower(): boolean {
     return this.#hasPower
   }
 
   get isPaused(): boolean {
-    return this.#paused
+    return this.#isPaused
   }
 
   deliver(run: () => void): void {
-    if (!this.#alive) return
-    if (this.#paused) this.#backlog.push(run)
+    if (!this.#isAlive) return
+    if (this.#isPaused) this.#backlog.push(run)
     else
       try {
         run()
@@ -69,11 +70,11 @@ export class RunningHost implements Endpoint {
 
   /** Suspends the process while time goes on, as SIGSTOP does. */
   pause(): void {
-    this.#paused = true
+    this.#isPaused = true
   }
 
   resume(): void {
-    this.#paused = false
+    this.#isPaused = false
     const backlog = this.#backlog
     this.#backlog = []
     // Each event runs in its own tick, as in a real event loop.
@@ -82,8 +83,8 @@ export class RunningHost implements Endpoint {
 
   /** Ends the process, as SIGKILL does. If the machine has no power, its connections are not closed. */
   kill(hasPower: boolean): void {
-    this.#alive = false
+    this.#isAlive = false
     this.#hasPower = hasPower
-    this.#hostMachine.network.died(this)
+    this.#hostMachine.network.closeSocketsOf(this)
   }
 }

@@ -26,7 +26,7 @@ export interface Endpoint {
   /** Frames for a dead process cause a reset, unless its machine has no power. */
   isAlive(): boolean
   /** A machine without power does not answer. */
-  isOn(): boolean
+  hasPower(): boolean
   /** Runs an event in the process: later if it is paused, never if it is dead. */
   deliver(run: () => void): void
 }
@@ -43,9 +43,11 @@ export interface NetworkTotals {
 interface Side {
   readonly host: Endpoint
   handler: ConnectionHandler | undefined
-  buffered: number
-  /** When the last sent byte leaves this side. `arrivesAt` is when the last sent frame reaches the other. */
+  /** The bytes that were sent, and have not yet left this side. */
+  bufferedBytes: number
+  /** When the last sent byte leaves this side. */
   departedAt: number
+  /** When the last sent frame reaches the other side. */
   arrivesAt: number
   /**
    * The frames in transit, in order. A queue is needed because rounding may swap the times of two frames that are due
@@ -53,24 +55,25 @@ interface Side {
    */
   readonly inTransit: Uint8Array[]
   /** True once the owner has closed this side, or was notified of the close. */
-  closed: boolean
+  isClosed: boolean
   /** True once a frame was dropped after a reset. All later frames are dropped, too. */
   isCut: boolean
 }
 
-interface Pair {
+/** Both ends of a connection: first the dialer, then the acceptor. */
+interface SidePair {
   readonly sides: readonly [Side, Side]
   state: 'dialing' | 'open' | 'gone'
-  lossy: boolean
+  hasLostFrame: boolean
 }
 
 /** A dialed connection, with the process at its other end once there is one. */
-export interface Dialed extends Connection {
-  readonly far: Endpoint | undefined
+export interface DialedConnection extends Connection {
+  readonly remote: Endpoint | undefined
 }
 
 /** Observes all frames, for the trace and for checkers. */
-export type Tap = (from: string, to: string, frame: Uint8Array) => void
+export type FrameObserver = (from: string, to: string, frame: Uint8Array) => void
 
 /**
  * Machines and their wires. Each connection keeps its frames in order, as TCP does, but separate connections are
@@ -80,22 +83,23 @@ export class Network {
   readonly #time: WorldTime
   readonly #random: Prng
   readonly #wires = new Map<string, Wire>()
-  readonly #blocked = new Map<string, number>()
+  /** For each blocked direction, the number of faults that currently block it. */
+  readonly #blockCounts = new Map<string, number>()
   /** Events that wait for a direction to be unblocked, in order. */
-  readonly #held = new Map<string, (() => void)[]>()
+  readonly #heldEvents = new Map<string, (() => void)[]>()
   /** The listeners, keyed by `machine:port`. */
   readonly #listeners = new Map<string, { host: Endpoint; accept: (connection: Connection) => ConnectionHandler }>()
-  readonly #pairs = new Set<Pair>()
-  readonly #tap: Tap
+  readonly #pairs = new Set<SidePair>()
+  readonly #onFrame: FrameObserver
   readonly #isOrderly: boolean
   readonly totals: NetworkTotals = { frames: 0, bytes: 0, lost: 0, duplicated: 0, reset: 0 }
 
   /** @param isOrderly true if a reset connection still delivers the frames before the first lost one, as TCP does */
-  constructor(time: WorldTime, random: Prng, tap: Tap, isOrderly = false) {
+  constructor(time: WorldTime, random: Prng, onFrame: FrameObserver, isOrderly = false) {
     this.#isOrderly = isOrderly
     this.#time = time
     this.#random = random
-    this.#tap = tap
+    this.#onFrame = onFrame
   }
 
   setWire(from: string, to: string, wire: Wire): void {
@@ -109,13 +113,13 @@ export class Network {
   /** Blocks one direction. Each call needs its own {@link unblock}. */
   block(from: string, to: string): void {
     const way = `${from}>${to}`
-    this.#blocked.set(way, (this.#blocked.get(way) ?? 0) + 1)
+    this.#blockCounts.set(way, (this.#blockCounts.get(way) ?? 0) + 1)
   }
 
   unblock(from: string, to: string): void {
     const way = `${from}>${to}`
-    const left = (this.#blocked.get(way) ?? 0) - 1
-    if (left > 0) this.#blocked.set(way, left)
+    const remainingBlocks = (this.#blockCounts.get(way) ?? 0) - 1
+    if (remainingBlocks > 0) this.#blockCounts.set(way, remainingBlocks)
     else this.#release(way)
   }
 
@@ -129,13 +133,13 @@ export class Network {
   }
 
   unblockAll(): void {
-    for (const way of [...this.#blocked.keys()]) this.#release(way)
+    for (const way of [...this.#blockCounts.keys()]) this.#release(way)
   }
 
   #release(way: string): void {
-    this.#blocked.delete(way)
-    const held = this.#held.get(way) ?? []
-    this.#held.delete(way)
+    this.#blockCounts.delete(way)
+    const held = this.#heldEvents.get(way) ?? []
+    this.#heldEvents.delete(way)
     for (const run of held) run()
   }
 
@@ -149,10 +153,10 @@ export class Network {
 
   /** Resets connections that have lost a frame, because TCP would not wait for its retransmission that long. */
   resetLossy(): void {
-    for (const pair of [...this.#pairs]) if (pair.lossy) this.#reset(pair, 'the connection was reset')
+    for (const pair of [...this.#pairs]) if (pair.hasLostFrame) this.#reset(pair, 'the connection was reset')
   }
 
-  #reset(pair: Pair, reason: string): void {
+  #reset(pair: SidePair, reason: string): void {
     if (pair.state === 'gone') return
     pair.state = 'gone'
     this.#pairs.delete(pair)
@@ -163,21 +167,21 @@ export class Network {
   #notifyClosed(side: Side, delayMs: number, reason: string, code?: ErrorCode): void {
     this.#time.schedule(delayMs, () =>
       side.host.deliver(() => {
-        if (side.closed) return
-        side.closed = true
+        if (side.isClosed) return
+        side.isClosed = true
         side.handler?.closed(reason, code)
       }),
     )
   }
 
   /** Closes the sockets of a dead process, if its machine still has power. */
-  died(host: Endpoint): void {
+  closeSocketsOf(host: Endpoint): void {
     for (const [name, listener] of this.#listeners) if (listener.host === host) this.#listeners.delete(name)
     for (const pair of [...this.#pairs]) {
       const sideIndex = pair.sides.findIndex((side) => side.host === host)
       if (sideIndex < 0) continue
-      pair.sides[sideIndex]!.closed = true
-      if (host.isOn()) this.#fin(pair, sideIndex, 'the process is gone')
+      pair.sides[sideIndex]!.isClosed = true
+      if (host.hasPower()) this.#sendFin(pair, sideIndex, 'the process is gone')
     }
   }
 
@@ -198,13 +202,13 @@ export class Network {
   }
 
   /** Delivers an event to another machine after a delay, or when the direction is unblocked. */
-  #travel(from: string, to: string, delayMs: number, arrive: () => void): void {
+  #transmit(from: string, to: string, delayMs: number, arrive: () => void): void {
     const way = `${from}>${to}`
     this.#time.schedule(delayMs, () => {
-      if (!this.#blocked.has(way)) return arrive()
-      const held = this.#held.get(way) ?? []
+      if (!this.#blockCounts.has(way)) return arrive()
+      const held = this.#heldEvents.get(way) ?? []
       held.push(arrive)
-      this.#held.set(way, held)
+      this.#heldEvents.set(way, held)
     })
   }
 
@@ -218,43 +222,43 @@ export class Network {
   }
 
   /** Delivers a message outside any connection, such as a database statement. Such messages may overtake each other. */
-  carry(from: string, to: string, arrive: () => void): void {
-    this.#travel(from, to, this.#latency(from, to), arrive)
+  sendDatagram(from: string, to: string, arrive: () => void): void {
+    this.#transmit(from, to, this.#latency(from, to), arrive)
   }
 
   /**
    * Opens a connection.
    * @param url names the target machine and port
    */
-  dial(near: Endpoint, url: string, handler: ConnectionHandler, connectTimeoutMs: number): Dialed {
+  dial(local: Endpoint, url: string, handler: ConnectionHandler, connectTimeoutMs: number): DialedConnection {
     const { hostname: target, host: address, pathname, search } = new URL(url)
-    const dialer: Side = newSide(near, handler)
+    const dialer: Side = newSide(local, handler)
     const connectTimer = this.#time.schedule(connectTimeoutMs, () =>
       this.#notifyClosed(dialer, 0, 'no answer', 'LINK_TIMEOUT'),
     )
     const answer = (run: () => void) => {
       connectTimer.cancel()
-      near.deliver(run)
+      local.deliver(run)
     }
-    let pair: Pair | undefined
-    this.#travel(near.machine, target, this.#latency(near.machine, target), () => {
+    let pair: SidePair | undefined
+    this.#transmit(local.machine, target, this.#latency(local.machine, target), () => {
       const listener = this.#listeners.get(address)
       if (!listener?.host.isAlive()) {
         const refuse = () => answer(() => this.#notifyClosed(dialer, 0, 'connection refused'))
-        this.#travel(target, near.machine, this.#latency(target, near.machine), refuse)
+        this.#transmit(target, local.machine, this.#latency(target, local.machine), refuse)
         return
       }
       listener.host.deliver(() => {
-        const far = newSide(listener.host, undefined)
-        const opened: Pair = { sides: [dialer, far], state: 'dialing', lossy: false }
-        pair = opened
-        this.#pairs.add(opened)
-        opened.state = 'open'
-        const accepted = Object.assign(this.#connection(opened, 1), { url: pathname + search })
-        far.handler = listener.accept(accepted)
-        this.#travel(target, near.machine, this.#latency(target, near.machine), () =>
+        const remote = newSide(listener.host, undefined)
+        const newPair: SidePair = { sides: [dialer, remote], state: 'dialing', hasLostFrame: false }
+        pair = newPair
+        this.#pairs.add(newPair)
+        newPair.state = 'open'
+        const accepted = Object.assign(this.#connection(newPair, 1), { url: pathname + search })
+        remote.handler = listener.accept(accepted)
+        this.#transmit(target, local.machine, this.#latency(target, local.machine), () =>
           answer(() => {
-            if (dialer.closed) this.#fin(opened, 0, 'given up')
+            if (dialer.isClosed) this.#sendFin(newPair, 0, 'given up')
             else handler.opened()
           }),
         )
@@ -262,12 +266,12 @@ export class Network {
     })
     const connection = (): Connection | undefined => pair && this.#connection(pair, 0)
     return {
-      get far() {
+      get remote() {
         return pair?.sides[1].host
       },
       send: (frame) => connection()?.send(frame),
       get bufferedBytes() {
-        return dialer.buffered
+        return dialer.bufferedBytes
       },
       close: (reason) => {
         connectTimer.cancel()
@@ -277,78 +281,78 @@ export class Network {
     }
   }
 
-  #connection(pair: Pair, sideIndex: 0 | 1): Connection {
-    const near = pair.sides[sideIndex]
+  #connection(pair: SidePair, sideIndex: 0 | 1): Connection {
+    const local = pair.sides[sideIndex]
     return {
       send: (frame) => {
-        if (!near.closed && near.host.isAlive()) this.#send(pair, sideIndex, new Uint8Array(frame))
+        if (!local.isClosed && local.host.isAlive()) this.#send(pair, sideIndex, new Uint8Array(frame))
       },
       get bufferedBytes() {
-        return near.buffered
+        return local.bufferedBytes
       },
       close: (reason) => {
-        if (near.closed) return
-        this.#fin(pair, sideIndex, reason)
-        this.#notifyClosed(near, 1, reason)
+        if (local.isClosed) return
+        this.#sendFin(pair, sideIndex, reason)
+        this.#notifyClosed(local, 1, reason)
       },
     }
   }
 
-  #send(pair: Pair, sideIndex: number, frame: Uint8Array): void {
-    const [near, far] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
-    const [from, to] = [near.host.machine, far.host.machine]
+  #send(pair: SidePair, sideIndex: number, frame: Uint8Array): void {
+    const [local, remote] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
+    const [from, to] = [local.host.machine, remote.host.machine]
     const { bytesPerMs, loss, duplication } = this.wire(from, to)
     const { now } = this.#time
-    near.buffered += frame.length
-    near.departedAt = Math.max(near.departedAt, now) + frame.length / bytesPerMs
-    near.arrivesAt = Math.max(near.arrivesAt, near.departedAt + this.#latency(from, to))
+    local.bufferedBytes += frame.length
+    local.departedAt = Math.max(local.departedAt, now) + frame.length / bytesPerMs
+    local.arrivesAt = Math.max(local.arrivesAt, local.departedAt + this.#latency(from, to))
     this.totals.frames++
     this.totals.bytes += frame.length
-    this.#tap(from, to, frame)
-    this.#time.schedule(near.departedAt - now, () => {
-      near.buffered -= frame.length
-      if (near.buffered === 0) near.host.deliver(() => !near.closed && near.handler?.drained())
+    this.#onFrame(from, to, frame)
+    this.#time.schedule(local.departedAt - now, () => {
+      local.bufferedBytes -= frame.length
+      if (local.bufferedBytes === 0) local.host.deliver(() => !local.isClosed && local.handler?.drained())
     })
     const isLost = loss > 0 && this.#random.chance(loss)
     const copies = isLost ? 0 : duplication > 0 && this.#random.chance(duplication) ? 2 : 1
     if (isLost) {
       this.totals.lost++
-      pair.lossy = true
+      pair.hasLostFrame = true
     }
     if (copies === 2) this.totals.duplicated++
     for (let copy = 0; copy < copies; copy++) {
-      near.inTransit.push(frame)
-      this.#travel(from, to, near.arrivesAt - now, () => this.#arrive(pair, sideIndex, near.inTransit.shift()!))
+      local.inTransit.push(frame)
+      this.#transmit(from, to, local.arrivesAt - now, () => this.#arrive(pair, sideIndex, local.inTransit.shift()!))
     }
   }
 
-  #arrive(pair: Pair, sideIndex: number, frame: Uint8Array): void {
-    const [near, far] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
+  #arrive(pair: SidePair, sideIndex: number, frame: Uint8Array): void {
+    const [local, remote] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
     // After a reset, each frame in transit is dropped with a probability of one half.
     if (pair.state === 'gone' && this.#random.chance(0.5)) {
-      near.isCut = this.#isOrderly
+      local.isCut = this.#isOrderly
       return
     }
-    if (near.isCut) return
-    if (!far.host.isAlive()) {
-      if (far.host.isOn())
-        this.#notifyClosed(near, this.#latency(far.host.machine, near.host.machine), 'reset by the peer')
+    if (local.isCut) return
+    if (!remote.host.isAlive()) {
+      if (remote.host.hasPower())
+        this.#notifyClosed(local, this.#latency(remote.host.machine, local.host.machine), 'reset by the peer')
       return
     }
-    far.host.deliver(() => {
-      if (!far.closed) far.handler?.received(frame)
+    remote.host.deliver(() => {
+      if (!remote.isClosed) remote.handler?.received(frame)
     })
   }
 
   /** Closes one side, like a TCP FIN. The other side is notified after all earlier frames have arrived. */
-  #fin(pair: Pair, sideIndex: number, reason: string): void {
-    const [near, far] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
-    const [from, to] = [near.host.machine, far.host.machine]
+  #sendFin(pair: SidePair, sideIndex: number, reason: string): void {
+    const [local, remote] = [pair.sides[sideIndex]!, pair.sides[1 - sideIndex]!]
+    const [from, to] = [local.host.machine, remote.host.machine]
     const { now } = this.#time
-    near.arrivesAt = Math.max(near.arrivesAt, near.departedAt, now) + 0.01
-    this.#travel(from, to, near.arrivesAt - now + this.wire(from, to).latencyMs, () => {
+    local.arrivesAt = Math.max(local.arrivesAt, local.departedAt, now) + 0.01
+    this.#transmit(from, to, local.arrivesAt - now + this.wire(from, to).latencyMs, () => {
       this.#pairs.delete(pair)
-      this.#notifyClosed(far, 0, reason)
+      this.#notifyClosed(remote, 0, reason)
     })
   }
 }
@@ -363,10 +367,10 @@ export const waysBetween = (some: readonly string[], others: readonly string[]):
 const newSide = (host: Endpoint, handler: ConnectionHandler | undefined): Side => ({
   host,
   handler,
-  buffered: 0,
+  bufferedBytes: 0,
   departedAt: 0,
   arrivesAt: 0,
   inTransit: [],
-  closed: false,
+  isClosed: false,
   isCut: false,
 })

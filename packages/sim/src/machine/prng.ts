@@ -62,21 +62,21 @@ export class Prng implements Random {
   /** Picks one of the names, with a probability proportional to its weight. */
   weighted<K extends string>(weights: { readonly [name in K]?: number }): K {
     const entries = Object.entries(weights) as [K, number][]
-    let left = this.fraction() * entries.reduce((sum, [, weight]) => sum + weight, 0)
+    let remainingWeight = this.fraction() * entries.reduce((sum, [, weight]) => sum + weight, 0)
     for (const [name, weight] of entries) {
-      left -= weight
-      if (left < 0) return name
+      remainingWeight -= weight
+      if (remainingWeight < 0) return name
     }
     return entries.at(-1)![0]
   }
 
   shuffled<T>(list: readonly T[]): T[] {
-    const out = [...list]
-    for (let i = out.length - 1; i > 0; i--) {
+    const shuffled = [...list]
+    for (let i = shuffled.length - 1; i > 0; i--) {
       const j = this.int(0, i)
-      ;[out[i], out[j]] = [out[j]!, out[i]!]
+      ;[shuffled[i], shuffled[j]] = [shuffled[j]!, shuffled[i]!]
     }
-    return out
+    return shuffled
   }
 
   bytes(count: number): Uint8Array {

@@ -5,7 +5,7 @@
  */
 import type { Clock, Journal, Random, StorageEngine, Transport } from '@sojourn/core/internal'
 import type { Disk } from './disk.js'
-import { type HostMachine, RunningHost } from './host.js'
+import { type HostMachine, SimulatedProcess } from './host.js'
 import type { Prng } from './prng.js'
 
 /** The machine of a region's process. */
@@ -13,7 +13,7 @@ export interface Machine extends HostMachine {
   readonly disk: Disk
 }
 
-export class Process extends RunningHost {
+export class ReplicaProcess extends SimulatedProcess {
   /** Counts the starts of the region's process, from 1. */
   readonly incarnation: number
   readonly #machine: Machine
@@ -43,26 +43,26 @@ export class Process extends RunningHost {
             place,
             close: () => storage.close(),
             journal: Object.create(journal, {
-              append: { value: this.#counted(journal.append) },
-              sync: { value: this.#counted(journal.sync) },
-              drop: { value: this.#counted(journal.drop) },
+              append: { value: this.#withCallCount(journal.append) },
+              sync: { value: this.#withCallCount(journal.sync) },
+              drop: { value: this.#withCallCount(journal.drop) },
             }) as Journal,
-            rows: { ...rows, write: this.#counted(rows.write) },
+            rows: { ...rows, write: this.#withCallCount(rows.write) },
           }
         },
       },
       transport: {
         ...transport,
-        dial: (url, handler, options) => this.#countingSends(transport.dial(url, handler, options)),
+        dial: (url, handler, options) => this.#withSendCount(transport.dial(url, handler, options)),
         listen: (at, accept, options) =>
-          transport.listen(at, (connection) => accept(this.#countingSends(connection)), options),
+          transport.listen(at, (connection) => accept(this.#withSendCount(connection)), options),
       },
     }
   }
 
-  #countingSends<C extends { send(frame: Uint8Array): void; readonly bufferedBytes: number; close(why: string): void }>(
-    connection: C,
-  ): C {
+  #withSendCount<
+    C extends { send(frame: Uint8Array): void; readonly bufferedBytes: number; close(reason: string): void },
+  >(connection: C): C {
     const send = (frame: Uint8Array) => {
       connection.send(frame)
       this.#countCall()
@@ -70,11 +70,12 @@ export class Process extends RunningHost {
     return Object.defineProperties({} as C, {
       send: { value: send },
       bufferedBytes: { get: () => connection.bufferedBytes },
-      close: { value: (why: string) => connection.close(why) },
+      close: { value: (reason: string) => connection.close(reason) },
     })
   }
 
-  #counted<A extends unknown[], R>(call: (...args: A) => R): (...args: A) => R {
+  /** Wraps a port's method so that each call counts toward a pending crash. */
+  #withCallCount<A extends unknown[], R>(call: (...args: A) => R): (...args: A) => R {
     return (...args) => {
       const result = call(...args)
       this.#countCall()
@@ -83,11 +84,11 @@ export class Process extends RunningHost {
   }
 
   /** Schedules `crash` for the n-th port call that writes or sends, so that it can fall between any two awaits. */
-  dieAfter(calls: number, crash: () => void): void {
+  crashAfterCalls(calls: number, crash: () => void): void {
     this.#crashCountdown = { calls, crash }
   }
 
-  /** Cancels {@link dieAfter}. */
+  /** Cancels {@link crashAfterCalls}. */
   cancelCrash(): void {
     this.#crashCountdown = undefined
   }
@@ -101,6 +102,6 @@ export class Process extends RunningHost {
 
   override kill(hasPower: boolean): void {
     super.kill(hasPower)
-    this.#machine.disk.crashed(this)
+    this.#machine.disk.handleCrash(this)
   }
 }

@@ -5,19 +5,19 @@
 import { isSojournError, type SessionApi } from '@sojourn/core/internal'
 import type { CallTarget } from '../world/calls.js'
 import type { World } from '../world/world.js'
-import type { HostMachine, RunningHost } from './host.js'
+import type { HostMachine, SimulatedProcess } from './host.js'
 
 /** The delay before a program that failed to open tries again, as under a supervisor. */
-export const REOPEN_MS = 1_000
-const UPGRADE_MS = 200
+export const REOPEN_DELAY_MS = 1_000
+const UPGRADE_DELAY_MS = 200
 
 /** The API that a program opens. */
-interface Opened extends SessionApi {
+interface OpenedApi extends SessionApi {
   on(event: 'fault', listener: (fault: { readonly code: string; readonly message: string }) => void): unknown
   close(): Promise<void>
 }
 
-export abstract class Program<P extends RunningHost, T extends Opened> {
+export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
   readonly region: string
   readonly hostMachine: HostMachine
   protected readonly world: World
@@ -34,12 +34,14 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   }
 
   /** The fault codes that injected faults can explain. Any other code is reported as a bug. */
-  protected abstract readonly expected: ReadonlySet<string>
+  protected abstract readonly expectedFaultCodes: ReadonlySet<string>
   /** Creates the process for the given start number. */
-  protected abstract launch(incarnation: number): P
+  protected abstract createProcess(incarnation: number): P
   protected abstract open(process: P): Promise<T>
-  protected abstract hasOpened(opened: T, process: P): void
-  protected abstract hasEnded(process: P): void
+  /** Called when the replica or region has opened, and accepts calls. */
+  protected abstract onOpened(opened: T, process: P): void
+  /** Called when the process has ended, for any reason. */
+  protected abstract onExit(process: P): void
   /** The regions that the process knows, including its own. */
   abstract readonly members: readonly string[]
   /** The lowest and the highest wall clock of the region. */
@@ -47,29 +49,31 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   /** The number of the process in its region, if that has several. */
   protected readonly number: number | undefined
 
+  /** Returns the number of the next start. Each start of a program is called an incarnation. */
   protected nextIncarnation(): number {
     return this.#incarnation + 1
   }
 
-  /** True if the program may fail to open. */
-  protected get mayFail(): boolean {
+  /** True if injected faults can currently explain a failure to open. */
+  protected get mayFailToOpen(): boolean {
     return true
   }
 
   /** The option that keeps the old storage format, until {@link upgrade} is called. */
-  protected get hold(): { readonly maxFormat?: number } {
+  protected get formatLimit(): { readonly maxFormat?: number } {
     return !this.#isUpgraded && this.world.plan.held?.includes(this.region) ? { maxFormat: 4 } : {}
   }
 
-  /** Restarts the program without its {@link hold}, unless it is down. */
+  /** Restarts the program without its {@link formatLimit}, unless it is down. */
   upgrade(): void {
     this.#isUpgraded = true
     this.report('*** upgrade')
     if (this.state === 'down' || this.state === 'closing') return
     this.stop()
-    this.startOnceDown(UPGRADE_MS)
+    this.startOnceDown(UPGRADE_DELAY_MS)
   }
 
+  /** Starts the program as soon as it has finished closing. Checks every `pauseMs`. */
   protected startOnceDown(pauseMs: number): void {
     this.hostMachine.time.schedule(pauseMs, () =>
       this.state === 'closing' ? this.startOnceDown(pauseMs) : this.start(),
@@ -110,7 +114,7 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
   start(): void {
     if (this.#running) return
     this.#incarnation = this.nextIncarnation()
-    const process = this.launch(this.#incarnation)
+    const process = this.createProcess(this.#incarnation)
     this.#running = process
     this.open(process).then(
       (opened) => {
@@ -119,9 +123,9 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
         opened.on('fault', ({ code, message }) => {
           if (!process.isAlive()) return
           this.report(`fault ${code}: ${message}`)
-          if (!this.expected.has(code)) this.#reportError(`${code}: ${message}`)
+          if (!this.expectedFaultCodes.has(code)) this.#reportError(`${code}: ${message}`)
         })
-        this.hasOpened(opened, process)
+        this.onOpened(opened, process)
       },
       (error: unknown) => {
         if (this.#running !== process) return
@@ -129,8 +133,8 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
         const message = `cannot open: ${error instanceof Error ? error.message : String(error)}`
         this.report(message)
         // Another owner may take the store while it opens. A supervisor starts the program again.
-        if (!this.mayFail && !isSojournError(error, 'STORE_FENCED')) this.#reportError(message)
-        this.hostMachine.time.schedule(REOPEN_MS, () => this.start())
+        if (!this.mayFailToOpen && !isSojournError(error, 'STORE_FENCED')) this.#reportError(message)
+        this.hostMachine.time.schedule(REOPEN_DELAY_MS, () => this.start())
       },
     )
   }
@@ -197,8 +201,8 @@ export abstract class Program<P extends RunningHost, T extends Opened> {
     this.#running = undefined
     this.#opened = undefined
     this.#isClosing = false
-    this.hasEnded(process)
+    this.onExit(process)
     this.report('down')
-    this.world.users.gone(this.region, this.#incarnation)
+    this.world.users.onProcessExit(this.region, this.#incarnation)
   }
 }

@@ -22,7 +22,7 @@ const EPOCH_MS = Date.UTC(2030, 0, 1)
 export class WorldTime {
   /** Milliseconds since the start of the world. */
   #now = 0
-  #order = 0
+  #nextOrder = 0
   #eventCount = 0
   /** A binary heap with the next event on top. */
   readonly #heap: ScheduledEvent[] = []
@@ -41,8 +41,9 @@ export class WorldTime {
     return EPOCH_MS + this.#now
   }
 
+  /** Schedules an event after `delayMs` of simulated time. */
   schedule(delayMs: number, run: () => void): Timer {
-    const event: ScheduledEvent = { at: this.#now + Math.max(0, delayMs), order: this.#order++, run }
+    const event: ScheduledEvent = { at: this.#now + Math.max(0, delayMs), order: this.#nextOrder++, run }
     this.#push(event)
     return {
       cancel: () => {
@@ -54,13 +55,14 @@ export class WorldTime {
     }
   }
 
-  pass(ms: number): Promise<void> {
+  /** Resolves after `ms` of simulated time. Somebody else must call {@link advance} meanwhile. */
+  sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.schedule(ms, resolve))
   }
 
   /** Polls a condition until it holds or `maxMs` have passed. */
   async until(condition: () => boolean, maxMs = Number.POSITIVE_INFINITY): Promise<void> {
-    for (let waitedMs = 0; waitedMs < maxMs && !condition(); waitedMs += POLL_MS) await this.pass(POLL_MS)
+    for (let waitedMs = 0; waitedMs < maxMs && !condition(); waitedMs += POLL_MS) await this.sleep(POLL_MS)
   }
 
   /**
@@ -144,44 +146,44 @@ const isBefore = (a: ScheduledEvent, b: ScheduledEvent): boolean => a.at < b.at 
 export class MachineClock {
   readonly #time: WorldTime
   /** The monotonic clock and the simulated time at the last change of the rate. */
-  #base = 0
-  #since: number
+  #monotonicAtRateChange = 0
+  #rateChangedAt: number
   #rate = 1
   /** The difference between wall clock and monotonic clock. */
-  #offset: number
+  #wallOffsetMs: number
 
   constructor(time: WorldTime, offsetMs: number) {
     this.#time = time
-    this.#since = time.now
-    this.#offset = time.wall + offsetMs
+    this.#rateChangedAt = time.now
+    this.#wallOffsetMs = time.wall + offsetMs
   }
 
   get monotonic(): number {
-    return this.#base + (this.#time.now - this.#since) * this.#rate
+    return this.#monotonicAtRateChange + (this.#time.now - this.#rateChangedAt) * this.#rate
   }
 
   get wall(): number {
-    return Math.floor(this.#offset + this.monotonic)
+    return Math.floor(this.#wallOffsetMs + this.monotonic)
   }
 
   /** The difference between wall clock and true time. */
-  get error(): number {
+  get errorMs(): number {
     return this.wall - this.#time.wall
   }
 
   step(byMs: number): void {
-    this.#offset += byMs
+    this.#wallOffsetMs += byMs
   }
 
   /** Sets the speed of this clock relative to simulated time. */
-  drift(rate: number): void {
-    this.#base = this.monotonic
-    this.#since = this.#time.now
+  setRate(rate: number): void {
+    this.#monotonicAtRateChange = this.monotonic
+    this.#rateChangedAt = this.#time.now
     this.#rate = rate
   }
 
   /** Converts a duration on this clock to simulated time. */
-  toWorld(delayMs: number): number {
+  toSimulatedMs(delayMs: number): number {
     return delayMs / this.#rate
   }
 }

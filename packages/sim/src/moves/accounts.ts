@@ -7,14 +7,14 @@ import { isSojournError, type Session, type SessionApi } from '@sojourn/core/int
 import type { CallTarget } from '../world/calls.js'
 import type { World } from '../world/world.js'
 import type { AccountCall, Device } from './history.js'
-import { ACCOUNT_MS, type AccountStep } from './plan.js'
+import { ACCOUNT_LIFETIME_MS, type AccountStep } from './plan.js'
 
 type CounterSession = Session<{ n: number }>
 
 /** The state that a browser keeps: its session, and the position of its last write. */
 interface Cookie {
   readonly device: Device
-  written: string | undefined
+  position: string | undefined
   /** The counter's value at that position. */
   count: number
 }
@@ -22,21 +22,22 @@ interface Cookie {
 export class Accounts {
   readonly calls: AccountCall[] = []
   readonly #world: World
-  readonly #wallHigh: () => number
+  readonly #highestWallClock: () => number
   /** The last login of each subject on each device. */
   readonly #cookies = new Map<string, Cookie>()
 
   /** @param wallHigh returns the highest wall clock of all regions */
   constructor(world: World, wallHigh: () => number) {
     this.#world = world
-    this.#wallHigh = wallHigh
+    this.#highestWallClock = wallHigh
   }
 
   /** The subject and device of every login, for the final reads. */
-  get reads(): Pick<AccountStep, 'subject' | 'device'>[] {
+  get loggedInDevices(): Pick<AccountStep, 'subject' | 'device'>[] {
     return [...this.#cookies.keys()].map((name) => JSON.parse(name))
   }
 
+  /** Makes the call of a step, records its answer, and updates the device's cookie. */
   async perform(step: AccountStep, { api, wall }: CallTarget): Promise<void> {
     const { time, trace, unexpectedErrors } = this.#world
     const name = JSON.stringify({ subject: step.subject, device: step.device })
@@ -44,7 +45,7 @@ export class Accounts {
     const cookie = hasSession ? this.#cookies.get(name) : undefined
     if (hasSession && cookie === undefined) return
     const call: AccountCall = {
-      ...{ step, device: cookie?.device, wanted: cookie?.count, from: time.now, wallLow: wall[0] },
+      ...{ step, device: cookie?.device, minCount: cookie?.count, from: time.now, wallLow: wall[0] },
       ...{ until: undefined, code: undefined, count: undefined },
     }
     this.calls.push(call)
@@ -57,14 +58,14 @@ export class Accounts {
     const description = `user ${step.subject} ${step.call}${step.call === 'cutoff' ? '' : ` on device ${step.device}`}`
     trace.report(step.region, `${description} → ${call.code ?? call.count ?? (hasSession ? 'absent' : 'ok')}`)
     if (!session || step.call === 'read') return
-    const kept = { written: session.written, count: session.data.n }
-    if (cookie) Object.assign(cookie, kept)
-    else this.#cookies.set(name, { ...kept, device: this.#deviceOf(call, session) })
+    const lastWrite = { position: session.written, count: session.data.n }
+    if (cookie) Object.assign(cookie, lastWrite)
+    else this.#cookies.set(name, { ...lastWrite, device: this.#deviceOf(call, session) })
   }
 
   #deviceOf({ step: { subject, device, region }, from, until }: AccountCall, { id }: CounterSession): Device {
     const name = `device ${device} of user ${subject}`
-    return { name, subject, id, region, from, until: until!, wallHigh: this.#wallHigh() }
+    return { name, subject, id, region, from, until: until!, wallHigh: this.#highestWallClock() }
   }
 }
 
@@ -77,11 +78,11 @@ const makeCall = async (
   const subject = `user ${step.subject}`
   switch (step.call) {
     case 'login':
-      return api.create({ n: 0 }, { subject, write, idleTimeout: ACCOUNT_MS })
+      return api.create({ n: 0 }, { subject, write, idleTimeout: ACCOUNT_LIFETIME_MS })
     case 'count':
       return api.increment(cookie!.device.id, '/n', 1, { write })
     case 'read':
-      return api.get(cookie!.device.id, { read: 'local', after: cookie!.written })
+      return api.get(cookie!.device.id, { read: 'local', after: cookie!.position })
     default:
       return void (await api.endSubject(subject, { write }))
   }

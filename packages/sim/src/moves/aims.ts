@@ -7,42 +7,48 @@ import type { ProcessFaultStep } from '../processes/plan.js'
 import type { Plan, Step } from '../world/plan.js'
 import type { AccountStep, LocationPlan, MovePhase } from './plan.js'
 
-interface Aim {
-  /** The start of each region's rollout. */
+/** A move or split, with the steps that expose one seeded bug. */
+interface TargetedMove {
+  /** The time at which each region's rollout (rolling restart with new options) begins. */
   readonly starts: { readonly [region: string]: number }
+  /** The number of shards before the move. */
   readonly shards: number
+  /** The location and the number of shards after the move. */
   readonly placement: LocationPlan
   readonly steps: readonly Step[]
 }
 
 const PROCESSES = [0, 1, 2]
 
-const account = (at: number, call: AccountStep['call'], region: string, device = 0): AccountStep => ({
+const accountStep = (at: number, call: AccountStep['call'], region: string, device = 0): AccountStep => ({
   ...{ do: 'account', at, call, region, subject: 0, device, write: 'local' },
   process: device % PROCESSES.length,
 })
 
-/** Injects a fault into region ap at a phase of its move, and makes calls after it. */
+/**
+ * Builds a step that injects a fault into region ap at a phase of its move, and makes calls after it. Stored plans call
+ * such a step an `ambush`, and its phase a `moment`.
+ */
 const faultAtPhase = (
-  moment: MovePhase,
+  phase: MovePhase,
   fault: ProcessFaultStep['fault'],
   ms: number,
   calls: readonly Step[],
 ): Step => ({
-  ...{ do: 'ambush', at: 0, region: 'ap', moment, skips: 0 },
+  ...{ do: 'ambush', at: 0, region: 'ap', moment: phase, skips: 0 },
   steps: [{ do: 'process-fault', at: 0, fault, region: 'ap', process: undefined, ms, reset: false }, ...calls],
 })
 
 const DEVICES = [0, 1, 2, 3, 4, 5, 6, 7, 8]
 
-const AIMS: { readonly [bug: string]: Aim } = {
+const MOVES_BY_BUG: { readonly [bug: string]: TargetedMove } = {
   // The logins reach ap after its split. The cutoff reaches eu after eu's split, because the link breaks first.
   'cut-off-one-successor': {
     ...{ starts: { ap: 3_000, eu: 1_000 }, shards: 1, placement: { shards: 4, location: 0 } },
     steps: [
       faultAtPhase('copy', 'regions-apart', 4_500, [
-        ...DEVICES.map((device) => account(0, 'login', 'eu', device)),
-        account(100, 'cutoff', 'ap'),
+        ...DEVICES.map((device) => accountStep(0, 'login', 'eu', device)),
+        accountStep(100, 'cutoff', 'ap'),
       ]),
     ],
   },
@@ -50,35 +56,37 @@ const AIMS: { readonly [bug: string]: Aim } = {
   'stay-without-the-note': {
     ...{ starts: { ap: 2_000 }, shards: 4, placement: { shards: 4, location: 1, movedFrom: 0 } },
     steps: [
-      ...DEVICES.map((device) => account(1_500, 'login', 'ap', device)),
+      ...DEVICES.map((device) => accountStep(1_500, 'login', 'ap', device)),
       faultAtPhase(
         'decide',
         'process-pause',
         4_000,
-        DEVICES.map((device) => account(3_995, 'count', 'ap', device)),
+        DEVICES.map((device) => accountStep(3_995, 'count', 'ap', device)),
       ),
     ],
   },
 }
 
-export const AIMED_AT_MOVES = Object.keys(AIMS)
+export const AIMED_AT_MOVES = Object.keys(MOVES_BY_BUG)
 
 /** Returns the plan for a bug. Only the seed and the options of the given plan are kept. */
 export const aimedAtMoves = (bug: string, { seed, options }: Plan): Plan => {
-  const { starts, shards, placement, steps } = AIMS[bug]!
+  const { starts, shards, placement, steps } = MOVES_BY_BUG[bug]!
   const regions = Object.keys(starts)
-  const each = <T>(make: (region: string) => T) => Object.fromEntries(regions.map((name) => [name, make(name)]))
+  const perRegion = <T>(make: (region: string) => T) => Object.fromEntries(regions.map((name) => [name, make(name)]))
   const wire = { latencyMs: 2, jitterMs: 1, bytesPerMs: 10_000, loss: 0, duplication: 0 }
   const processes = PROCESSES.map(() => ({ clock: 0, drift: 0, hasMarks: true }))
   return {
     ...{ seed, regions, steps, faults: [], endsAt: 10_000, wires: { 'ap>eu': wire, 'eu>ap': wire } },
-    options: each(() => options.ap!),
-    disks: each(() => ({ writeMs: 5, syncMs: 10, appendMs: 0 })),
-    clocks: each(() => 0),
+    options: perRegion(() => options.ap!),
+    disks: perRegion(() => ({ writeMs: 5, syncMs: 10, appendMs: 0 })),
+    clocks: perRegion(() => 0),
     processes: {
       ...{ shards, leaseMs: 3_000, nearMs: 0.1, hasNotes: true, expires: false },
-      sites: each(() => ({ storage: 'directory', later: ['directory'], processes, statementMs: 0, lagMs: 0 })),
-      rollouts: each((name) => [{ at: starts[name]!, kind: 'forward', placement, processes: PROCESSES, pauseMs: 20 }]),
+      sites: perRegion(() => ({ storage: 'directory', later: ['directory'], processes, statementMs: 0, lagMs: 0 })),
+      rollouts: perRegion((name) => [
+        { at: starts[name]!, kind: 'forward', placement, processes: PROCESSES, pauseMs: 20 },
+      ]),
     },
   }
 }

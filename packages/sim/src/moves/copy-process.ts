@@ -9,16 +9,16 @@ import { splitLocation } from '../processes/tables.js'
 import type { World } from '../world/world.js'
 import type { LocationPlan } from './plan.js'
 
-/** It needs its own port, because it shares the machine of the region's first process. */
+/** The copy needs its own port, because it shares the machine of the region's first process. */
 const PORT = 7_301
 
 export class CopyProcess extends RegionProcess {
-  #isDismissed = false
+  #isStoppedForGood = false
 
   constructor(site: Site, world: World, { shards, location, movedFrom }: LocationPlan) {
     super(0, 'app', site.processes[0]!.hostMachine, world, site)
-    // It has no sinks, unlike the processes that a copied database still lists.
-    for (const code of ['STORE_MOVED', 'INVALID_OPTION', 'OPTIONS_DIFFER']) this.expected.add(code)
+    // The copy has no sinks, so its options differ from those of the processes that a copied database still lists.
+    for (const code of ['STORE_MOVED', 'INVALID_OPTION', 'OPTIONS_DIFFER']) this.expectedFaultCodes.add(code)
     const engineOf = (number: number) => ({
       ...site.locations[number]!.engineFor(this.running!, false, () => () => {}),
       splitLocation,
@@ -45,11 +45,11 @@ export class CopyProcess extends RegionProcess {
   }
 
   override start(): void {
-    if (!this.#isDismissed) super.start()
+    if (!this.#isStoppedForGood) super.start()
   }
 
-  dismiss(): void {
-    this.#isDismissed = true
+  stopForGood(): void {
+    this.#isStoppedForGood = true
     this.kill()
   }
 }

@@ -4,21 +4,24 @@
  */
 import type { AccountStep, Rollout } from './plan.js'
 
-/** Records that a replica opened in a store (`place`), or that the store accepted a journal entry. */
+/** Records that a replica opened in a store, or that the store accepted a journal entry. */
 export interface LocationUse {
   readonly region: string
-  readonly place: string
+  /** The name of a location, or of a split within it. */
+  readonly storeName: string
   readonly shard: number
+  /** Identifies the process. It grows with each start. */
   readonly incarnation: number
   /** How many moves of the region the operator had undone by then. */
-  readonly undos: number
+  readonly undoCount: number
   /** When the process requested the shard, or sent the entry. */
   readonly from: number
+  /** When the replica had opened, or the entry was accepted. */
   readonly until: number
 }
 
 /** Records that a process opened its region, or failed to. */
-export interface Start {
+export interface ProcessStart {
   readonly process: string
   readonly at: number
   /** The kind of the rollout that supplied its options; `outdated` if another rollout has begun since. */
@@ -26,7 +29,7 @@ export interface Start {
   readonly error: { readonly code: string; readonly message: string } | undefined
 }
 
-/** A user's login on one device. */
+/** A user's login on one device. `from` and `until` are the start and the end of the login call. */
 export interface Device {
   readonly name: string
   readonly subject: number
@@ -38,12 +41,13 @@ export interface Device {
   readonly wallHigh: number
 }
 
+/** A call of a user with an account, and its result. */
 export interface AccountCall {
   readonly step: AccountStep
   /** Undefined for a login and a cutoff. */
   readonly device: Device | undefined
   /** For `read`: the counter's value at the position that the read passed. */
-  readonly wanted: number | undefined
+  readonly minCount: number | undefined
   readonly from: number
   /** The lowest wall clock of the region when the call began. */
   readonly wallLow: number
@@ -56,15 +60,15 @@ export interface AccountCall {
 }
 
 export interface MovesHistory {
-  readonly runs: readonly LocationUse[]
-  /** The last entry of each opening of a shard. */
-  readonly entries: readonly LocationUse[]
-  readonly starts: readonly Start[]
+  readonly replicaOpenings: readonly LocationUse[]
+  /** The last accepted journal entry of each opening of a shard. */
+  readonly lastAppends: readonly LocationUse[]
+  readonly starts: readonly ProcessStart[]
   readonly accountCalls: readonly AccountCall[]
   /** Reads from this time on were made after all regions had settled. */
   readonly settledAt: number
   /** The number of session rows that remain at the end in each region's former stores. */
-  readonly leftBehind: { readonly [region: string]: number }
+  readonly leftoverRows: { readonly [region: string]: number }
   /** True if there was no fault, and no process was left with outdated options. */
   readonly isCalm: boolean
   /** The longest time for which a range of keys had no link between two regions. Measured only without faults. */

@@ -9,14 +9,15 @@ import type { MovesHistory } from './history.js'
 
 const POLL_MS = 250
 /** The number of key ranges. No simulated region has more shards than this. */
-const RANGES = 16
+const KEY_RANGES = 16
 
 export class LinkPauses {
+  /** The longest pause so far, with a description of its link. */
   longest: MovesHistory['linkPause'] = { ms: 0, what: '' }
   readonly #sites: readonly Site[]
   readonly #time: WorldTime
   /** When each range was last seen with a link, by range and pair of regions. */
-  readonly #linkedAt = new Map<string, number>()
+  readonly #lastLinkedAt = new Map<string, number>()
 
   constructor(sites: readonly Site[], time: WorldTime) {
     this.#sites = sites
@@ -28,12 +29,12 @@ export class LinkPauses {
     const { now } = this.#time
     for (const site of this.#sites)
       for (const { shard, process, replica } of site.shards) {
-        const ranges = RANGES / process.opened!.roster.owners.length
+        const rangesPerShard = KEY_RANGES / process.opened!.roster.owners.length
         for (const [peer, { state }] of Object.entries(replica.links))
-          for (let range = shard * ranges; state !== 'down' && range < (shard + 1) * ranges; range++)
-            this.#linkedAt.set(`range ${range} from ${site.name} to ${peer}`, now)
+          for (let range = shard * rangesPerShard; state !== 'down' && range < (shard + 1) * rangesPerShard; range++)
+            this.#lastLinkedAt.set(`range ${range} from ${site.name} to ${peer}`, now)
       }
-    for (const [link, at] of this.#linkedAt)
+    for (const [link, at] of this.#lastLinkedAt)
       if (now - at > this.longest.ms) this.longest = { ms: now - at, what: `${link}, from ${at.toFixed(0)} ms` }
     this.#time.schedule(POLL_MS, () => isOver() || this.watch(isOver))
   }

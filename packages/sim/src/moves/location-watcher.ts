@@ -5,7 +5,7 @@
  */
 import type { OpenedStorage, RowWrite, SharedEngine, SharedStorage } from '@sojourn/core/internal'
 import type { ShardHost } from '@sojourn/replica'
-import type { RunningHost } from '../machine/host.js'
+import type { SimulatedProcess } from '../machine/host.js'
 import type { Prng } from '../machine/prng.js'
 import type { Location } from '../processes/location.js'
 import type { RegionProcess } from '../processes/region-process.js'
@@ -16,7 +16,7 @@ import type { LocationUse } from './history.js'
 import type { MovePhase } from './plan.js'
 
 /** The average time to read or write a note, during which a process may die, in milliseconds. */
-const NOTE_MS = 0.3
+const NOTE_DELAY_MS = 0.3
 
 /** The phase that writing each note marks. A note is a small named text that a store keeps beside its shards. */
 const PHASE_BY_NOTE: { readonly [note: string]: MovePhase } = {
@@ -33,58 +33,65 @@ const phaseOfNote = (name: string, text: string): MovePhase | undefined =>
 interface StoreConnection {
   readonly process: RegionProcess
   readonly incarnation: number
-  readonly running: RunningHost
+  readonly running: SimulatedProcess
   readonly location: Location
-  readonly place: string
+  readonly storeName: string
   /** When the process last requested each shard. */
-  readonly askedAt: Map<number, number>
+  readonly requestedAt: Map<number, number>
 }
 
 export class LocationWatcher {
-  readonly runs: LocationUse[] = []
+  readonly replicaOpenings: LocationUse[] = []
   /** The last accepted journal entry of each opened shard. */
-  readonly entries = new Map<OpenedStorage, LocationUse>()
+  readonly lastAppends = new Map<OpenedStorage, LocationUse>()
   readonly #site: Site
   readonly #world: World
   readonly #random: Prng
-  readonly #reached: (phase: MovePhase, process: RegionProcess) => void
+  readonly #onPhase: (phase: MovePhase, process: RegionProcess) => void
   readonly #connections = new WeakMap<SharedStorage, StoreConnection>()
   /** Processes that have completed a new shard. Their next synced write to the old store is its move marker. */
-  readonly #marking = new WeakSet<RunningHost>()
-  #undos = 0
+  readonly #dueToWriteMarker = new WeakSet<SimulatedProcess>()
+  #undoCount = 0
 
-  constructor(site: Site, world: World, reached: (phase: MovePhase, process: RegionProcess) => void) {
+  constructor(site: Site, world: World, onPhase: (phase: MovePhase, process: RegionProcess) => void) {
     this.#site = site
     this.#world = world
     this.#random = world.random.fork(`places ${site.name}`)
-    this.#reached = reached
+    this.#onPhase = onPhase
   }
 
   /** Returns the observed engine of a location, with support for splits, for a process that is starting. */
-  engineFor(process: RegionProcess, number: number): SharedEngine {
+  engineFor(process: RegionProcess, locationIndex: number): SharedEngine {
     const { incarnation } = process
     const running = process.running!
-    const engine = this.#site.engineFor(running, process, number)
-    const location = this.#site.locations[number]!
+    const engine = this.#site.engineFor(running, process, locationIndex)
+    const location = this.#site.locations[locationIndex]!
     return {
       ...engine,
       splitLocation,
-      connect: async (place, options) => {
+      connect: async (storeName, options) => {
         await this.#delay(running)
-        const storage = await engine.connect(place, options)
-        return this.#watched(storage, { process, incarnation, running, location, place, askedAt: new Map() })
+        const storage = await engine.connect(storeName, options)
+        return this.#watchStorage(storage, {
+          process,
+          incarnation,
+          running,
+          location,
+          storeName,
+          requestedAt: new Map(),
+        })
       },
     }
   }
 
   /** Writes the notes that `sojourn move undo` writes. The target must have been emptied, and no process may run. */
   undoMove(target: Location): void {
-    const { usedPlaces, locations } = this.#site
-    if (target.has(usedPlaces.at(-1)!)) usedPlaces.pop()
-    this.#undos++
-    const place = usedPlaces.at(-1)!
-    const location = locations.find((each) => each.has(place))!
-    location.changeNotes(place, (notes) => {
+    const { usedStores, locations } = this.#site
+    if (target.containsStore(usedStores.at(-1)!)) usedStores.pop()
+    this.#undoCount++
+    const storeName = usedStores.at(-1)!
+    const location = locations.find((each) => each.containsStore(storeName))!
+    location.changeNotes(storeName, (notes) => {
       for (const name of notes.keys()) if (name.startsWith('outcome-')) notes.set(name, 'stayed')
       notes.delete('moved')
     })
@@ -93,98 +100,110 @@ export class LocationWatcher {
   /** Records each replica that opens. It is passed to `hostRegion`. */
   readonly shardHost = (shard: number, storage: SharedStorage): ShardHost => {
     const connection = this.#connections.get(storage)!
-    const from = connection.askedAt.get(shard)!
+    const from = connection.requestedAt.get(shard)!
     const opened = () => {
-      const { usedPlaces } = this.#site
-      this.runs.push(this.#useOf(connection, shard, from))
-      if (usedPlaces.includes(connection.place)) return
-      usedPlaces.push(connection.place)
-      connection.process.report(`the region runs in ${connection.place}`)
-      this.#reached('run', connection.process)
+      const { usedStores } = this.#site
+      this.replicaOpenings.push(this.#useOf(connection, shard, from))
+      if (usedStores.includes(connection.storeName)) return
+      usedStores.push(connection.storeName)
+      connection.process.report(`the region runs in ${connection.storeName}`)
+      this.#onPhase('run', connection.process)
     }
     return { opened, missed() {} }
   }
 
-  #useOf({ place, incarnation }: StoreConnection, shard: number, from: number): LocationUse {
-    return { region: this.#site.name, undos: this.#undos, place, shard, incarnation, from, until: this.#world.time.now }
+  #useOf({ storeName, incarnation }: StoreConnection, shard: number, from: number): LocationUse {
+    return {
+      region: this.#site.name,
+      undoCount: this.#undoCount,
+      storeName,
+      shard,
+      incarnation,
+      from,
+      until: this.#world.time.now,
+    }
   }
 
   /** Waits for a short random time. Never resolves in a process that has died. */
-  #delay({ clock }: RunningHost): Promise<void> {
-    return new Promise((resolve) => clock.after(this.#random.exponential(NOTE_MS), resolve))
+  #delay({ clock }: SimulatedProcess): Promise<void> {
+    return new Promise((resolve) => clock.after(this.#random.exponential(NOTE_DELAY_MS), resolve))
   }
 
-  #watched(storage: SharedStorage, connection: StoreConnection): SharedStorage {
+  #watchStorage(storage: SharedStorage, connection: StoreConnection): SharedStorage {
     const { shards, leaseMs, marks } = storage
     const watched: SharedStorage = {
-      ...{ shards, leaseMs, marks, notes: this.#notesOf(storage.notes!, connection) },
+      ...{ shards, leaseMs, marks, notes: this.#watchNotes(storage.notes!, connection) },
       renew: () => storage.renew(),
       close: () => storage.close(),
       open: async (shard) => {
         await this.#delay(connection.running)
-        connection.askedAt.set(shard, this.#world.time.now)
+        connection.requestedAt.set(shard, this.#world.time.now)
         const opening = await storage.open(shard)
-        return opening && this.#watchedShard(opening, shard, connection)
+        return opening && this.#watchShard(opening, shard, connection)
       },
     }
     this.#connections.set(watched, connection)
     return watched
   }
 
-  #notesOf(notes: NonNullable<SharedStorage['notes']>, connection: StoreConnection): SharedStorage['notes'] {
-    const { running, location, place } = connection
+  #watchNotes(notes: NonNullable<SharedStorage['notes']>, connection: StoreConnection): SharedStorage['notes'] {
+    const { running, location, storeName } = connection
     return {
       read: (name) => this.#delay(running).then(() => notes.read(name)),
       write: async (name, text) => {
         await this.#delay(running)
-        if (text !== undefined) location.checkSpace()
+        if (text !== undefined) location.assertNotFull()
         await notes.write(name, text)
       },
       claim: (name, text) =>
-        this.#during(phaseOfNote(name, text), connection, async () => {
+        this.#reportPhaseAround(phaseOfNote(name, text), connection, async () => {
           await this.#delay(running)
-          if (!location.directories.get(place)?.notes.has(name)) location.checkSpace()
+          if (!location.directories.get(storeName)?.notes.has(name)) location.assertNotFull()
           return notes.claim!(name, text)
         }),
     }
   }
 
-  #watchedShard(opening: OpenedStorage, shard: number, connection: StoreConnection): OpenedStorage {
-    const { journal, rows, place, isReleased, formerOwner } = opening
+  #watchShard(opening: OpenedStorage, shard: number, connection: StoreConnection): OpenedStorage {
+    const { journal, rows, place: storeName, isReleased, formerOwner } = opening
     const append = (after: number, bytes: Uint8Array) => {
       const from = this.#world.time.now
-      const accepted = () => void this.entries.set(opening, this.#useOf(connection, shard, from))
-      return journal.append(after, bytes)?.then(accepted) ?? accepted()
+      const recordAppend = () => void this.lastAppends.set(opening, this.#useOf(connection, shard, from))
+      return journal.append(after, bytes)?.then(recordAppend) ?? recordAppend()
     }
     const write: typeof rows.write = (writes, sync) =>
-      this.#during(this.#phaseOfRows(connection, writes, sync), connection, () => rows.write(writes, sync))
+      this.#reportPhaseAround(this.#phaseOfRows(connection, writes, sync), connection, () => rows.write(writes, sync))
     return {
-      ...{ place, formerOwner, ...(isReleased && { isReleased }) },
+      ...{ place: storeName, formerOwner, ...(isReleased && { isReleased }) },
       journal: Object.create(journal, { append: { value: append } }),
       rows: { ...rows, write },
       close: () => opening.close(),
     }
   }
 
-  #phaseOfRows({ place, running }: StoreConnection, writes: readonly RowWrite[], sync: boolean): MovePhase | undefined {
-    const { usedPlaces } = this.#site
-    if (place === usedPlaces.at(-1)) return sync && this.#marking.delete(running) ? 'mark' : undefined
-    if (usedPlaces.includes(place)) return 'erase'
+  #phaseOfRows(
+    { storeName, running }: StoreConnection,
+    writes: readonly RowWrite[],
+    sync: boolean,
+  ): MovePhase | undefined {
+    const { usedStores } = this.#site
+    if (storeName === usedStores.at(-1)) return sync && this.#dueToWriteMarker.delete(running) ? 'mark' : undefined
+    if (usedStores.includes(storeName)) return 'erase'
     if (!sync || writes.length <= 1) return 'copy'
-    this.#marking.add(running)
+    this.#dueToWriteMarker.add(running)
     return 'finish'
   }
 
   /** Reports a phase both before and after an operation. */
-  #during<T>(
+  #reportPhaseAround<T>(
     phase: MovePhase | undefined,
     { process, running }: StoreConnection,
     operate: () => Promise<T>,
   ): Promise<T> {
     if (phase === undefined) return operate()
-    this.#reached(phase, process)
+    this.#onPhase(phase, process)
     return operate().then(async (result) => {
-      this.#reached(phase, process)
+      this.#onPhase(phase, process)
       await this.#delay(running)
       return result
     })

@@ -16,20 +16,20 @@ export const withMishap = (plan: Plan): Plan => {
   if (random.chance(0.3) || processes.options?.encryption === 'ring') return plan
   const choices = Object.entries(processes.rollouts!).flatMap(([region, rollouts]) =>
     rollouts.flatMap((rollout, at) =>
-      kindsFor(processes.sites[region]!, rollouts, at).map((kind) => ({ region, rollout, kind })),
+      possibleMishaps(processes.sites[region]!, rollouts, at).map((kind) => ({ region, rollout, kind })),
     ),
   )
   if (choices.length === 0) return plan
   const { region, rollout, kind } = random.pick(choices)
   const site = processes.sites[region]!
   const mishap = { kind, afterMs: random.pick([0, 50, 1_000, 3_000]), maxKept: random.pick([0, 30, 1_000_000]) }
-  const spare = kind === 'rehearsed' || kind === 'rival' ? [storageOf(site, rollout.placement.movedFrom!)] : []
+  const spareLocations = kind === 'rehearsed' || kind === 'rival' ? [storageOf(site, rollout.placement.movedFrom!)] : []
   const rollouts = processes.rollouts![region]!.map((each) => (each === rollout ? { ...each, mishap } : each))
   return {
     ...plan,
     processes: {
       ...processes,
-      sites: { ...processes.sites, [region]: { ...site, later: [...site.later!, ...spare] } },
+      sites: { ...processes.sites, [region]: { ...site, later: [...site.later!, ...spareLocations] } },
       rollouts: { ...processes.rollouts, [region]: rollouts },
     },
   }
@@ -38,11 +38,11 @@ export const withMishap = (plan: Plan): Plan => {
 const storageOf = ({ storage, later }: SitePlan, location: number) => [storage, ...later!][location]!
 
 /** Returns the mishaps that are possible in a rollout, which must be the first one to name its location. */
-const kindsFor = (site: SitePlan, rollouts: readonly Rollout[], at: number): Mishap['kind'][] => {
+const possibleMishaps = (site: SitePlan, rollouts: readonly Rollout[], at: number): Mishap['kind'][] => {
   const { kind, placement, processes } = rollouts[at]!
   const { location, movedFrom } = placement
-  const isFirst = rollouts.findIndex((each) => each.placement.location === location) === at
-  if (kind !== 'forward' || movedFrom === undefined || !isFirst) return []
+  const isFirstUse = rollouts.findIndex((each) => each.placement.location === location) === at
+  if (kind !== 'forward' || movedFrom === undefined || !isFirstUse) return []
   const isApp = (number: number) => !isNonOwner(site.processes[number]!.role)
   const isPossible: { readonly [kind in Mishap['kind']]: boolean } = {
     seeded: storageOf(site, location) === storageOf(site, movedFrom),

@@ -24,11 +24,11 @@ export class Mishaps {
   readonly #watcher: LocationWatcher
   readonly #restart: Restart
   /** Resolves the current wait for a phase of the move. */
-  #reached: ((phase: MovePhase) => void) | undefined
+  #phaseListener: ((phase: MovePhase) => void) | undefined
   /** True once a process has refused the target since its standby began to lag. */
-  #isRefused = false
+  #isTargetRefused = false
   /** True from when the standby begins to lag until the region has recovered from the failover. */
-  isLagging = false
+  isStandbyLagging = false
 
   constructor(site: Site, world: World, watcher: LocationWatcher, restart: Restart) {
     this.#site = site
@@ -37,25 +37,26 @@ export class Mishaps {
     this.#restart = restart
   }
 
-  reached(phase: MovePhase): void {
-    this.#reached?.(phase)
+  /** Called whenever the region's move reaches a phase. */
+  onPhase(phase: MovePhase): void {
+    this.#phaseListener?.(phase)
   }
 
   /** Called with each fault that a process reports, and each error of a start. */
-  noteError({ code }: { readonly code: string }): void {
-    if (code === 'STORE_CORRUPT' || code === 'INVALID_OPTION') this.#isRefused = true
+  recordError({ code }: { readonly code: string }): void {
+    if (code === 'STORE_CORRUPT' || code === 'INVALID_OPTION') this.#isTargetRefused = true
   }
 
   /**
    * Performs a rollout together with its mishap.
-   * @param roll restarts all processes with the options of the rollout
+   * @param restartAll restarts all processes with the options of the rollout
    */
-  async around(rollout: Rollout, roll: (rollout: Rollout) => Promise<void>): Promise<void> {
+  async runWithMishap(rollout: Rollout, restartAll: (rollout: Rollout) => Promise<void>): Promise<void> {
     const { kind } = rollout.mishap!
     this.#report(`mishap: ${kind}`)
-    if (kind === 'failover') return this.#failOver(rollout, roll)
+    if (kind === 'failover') return this.#failOver(rollout, restartAll)
     await (kind === 'rival' ? this.#startRival(rollout) : this.#tryOutdatedTarget(rollout))
-    await roll(rollout)
+    await restartAll(rollout)
   }
 
   /**
@@ -63,31 +64,31 @@ export class Mishaps {
    */
   async #tryOutdatedTarget(rollout: Rollout): Promise<void> {
     const { time } = this.#world
-    const { locations, usedPlaces } = this.#site
+    const { locations, usedStores } = this.#site
     const { placement, mishap } = rollout
     const target = locations[placement.location]!
     if (mishap!.kind === 'seeded') target.copyFrom(locations[placement.movedFrom!]!)
     else await this.#withCopyProcess(rollout, (copy) => time.until(() => copy.hasMoved))
-    await time.pass(mishap!.afterMs)
-    const first = this.#site.processes[rollout.processes[0]!]!
-    await this.#restart(first, { ...rollout, kind: 'spoilt' })
-    await time.pass(TRIAL_MS)
-    if (target.has(usedPlaces.at(-1)!)) return
+    await time.sleep(mishap!.afterMs)
+    const firstProcess = this.#site.processes[rollout.processes[0]!]!
+    await this.#restart(firstProcess, { ...rollout, kind: 'spoilt' })
+    await time.sleep(TRIAL_MS)
+    if (target.containsStore(usedStores.at(-1)!)) return
     this.#report('the target is emptied')
-    first.kill()
-    target.empty()
-    await this.#restart(first, rollout)
+    firstProcess.kill()
+    target.erase()
+    await this.#restart(firstProcess, rollout)
   }
 
   /** While the move waits for the other processes, starts one that moves a copy of the old store to the same target. */
   async #startRival(rollout: Rollout): Promise<void> {
     const { time } = this.#world
     const { placement, mishap, processes } = rollout
-    const [first, target] = [this.#site.processes[processes[0]!]!, this.#site.locations[placement.location]!]
-    await this.#restart(first, rollout)
+    const [firstProcess, target] = [this.#site.processes[processes[0]!]!, this.#site.locations[placement.location]!]
+    await this.#restart(firstProcess, rollout)
     // The real region must have reserved the target, or the copy would be the first to request it.
     if (!target.notesIn(target.name)?.has('arrival')) return
-    await this.#withCopyProcess(rollout, () => time.pass(TRIAL_MS), mishap!.afterMs)
+    await this.#withCopyProcess(rollout, () => time.sleep(TRIAL_MS), mishap!.afterMs)
   }
 
   /** Copies the old store to the spare (last) location, and runs a process that moves it from there to the target. */
@@ -98,58 +99,58 @@ export class Mishaps {
   ): Promise<void> {
     const { locations } = this.#site
     locations.at(-1)!.copyFrom(locations[placement.movedFrom!]!)
-    await this.#world.time.pass(afterMs)
+    await this.#world.time.sleep(afterMs)
     const copy = new CopyProcess(this.#site, this.#world, { ...placement, movedFrom: locations.length - 1 })
     this.#site.copyProcesses.push(copy)
     copy.start()
     await use(copy)
-    copy.dismiss()
+    copy.stopForGood()
   }
 
   /**
    * Stops the target's standby when the copying begins, and promotes it after the switch with only some later writes.
    */
-  async #failOver(rollout: Rollout, roll: (rollout: Rollout) => Promise<void>): Promise<void> {
+  async #failOver(rollout: Rollout, restartAll: (rollout: Rollout) => Promise<void>): Promise<void> {
     const { time } = this.#world
     const { name, locations, processes, openings } = this.#site
     const { placement, mishap } = rollout
     const target = locations[placement.location]!
     const database = target.database!
-    const rolling = roll({ ...rollout, kind: 'spoilt' })
-    await this.#nextPhase('copy', 'finish')
+    const restarting = restartAll({ ...rollout, kind: 'spoilt' })
+    await this.#waitForPhase('copy', 'finish')
     database.lagMs = Number.POSITIVE_INFINITY
-    this.#isRefused = false
-    this.isLagging = true
-    await this.#nextPhase('depart', 'arrive')
+    this.#isTargetRefused = false
+    this.isStandbyLagging = true
+    await this.#waitForPhase('depart', 'arrive')
     const switchedAt = time.now
-    await time.pass(mishap!.afterMs)
+    await time.sleep(mishap!.afterMs)
     this.#report('the standby of the target takes over')
     const [failedAt, lostFrom] = [time.now, database.failOver(FAILOVER_MS, mishap!.maxKept)]
     database.lagMs = 0
-    this.#world.lost(name, lostFrom && Math.max(lostFrom, switchedAt), 'failover')
+    this.#world.recordLoss(name, lostFrom && Math.max(lostFrom, switchedAt), 'failover')
     this.#world.faults.faultWindows.push({ region: name, ways: [], from: failedAt, until: failedAt + FAILOVER_MS })
     const isReopened = (shard: number) =>
-      openings.some((each) => each.place === target.name && each.shard === shard && each.at > failedAt)
+      openings.some((each) => each.storeName === target.name && each.shard === shard && each.at > failedAt)
     const isServingAgain = () => {
       const running = new Set(this.#site.shards.map(({ shard }) => shard).filter(isReopened))
       return running.size === placement.shards
     }
-    await rolling
-    await time.until(() => this.#isRefused || isServingAgain())
-    if (this.#isRefused) {
+    await restarting
+    await time.until(() => this.#isTargetRefused || isServingAgain())
+    if (this.#isTargetRefused) {
       this.#report('the move is undone, and the target is emptied')
       for (const process of processes) process.kill()
-      target.empty()
+      target.erase()
       this.#watcher.undoMove(target)
-      this.#world.lost(name, switchedAt, 'failover')
+      this.#world.recordLoss(name, switchedAt, 'failover')
     }
-    this.isLagging = false
-    await roll(rollout)
+    this.isStandbyLagging = false
+    await restartAll(rollout)
   }
 
-  #nextPhase(...phases: MovePhase[]): Promise<void> {
+  #waitForPhase(...phases: MovePhase[]): Promise<void> {
     return new Promise((resolve) => {
-      this.#reached = (phase) => phases.includes(phase) && resolve()
+      this.#phaseListener = (phase) => phases.includes(phase) && resolve()
     })
   }
 

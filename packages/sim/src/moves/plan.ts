@@ -17,6 +17,7 @@ export interface LocationPlan {
 export interface Rollout {
   /** The earliest start, milliseconds. */
   readonly at: number
+  /** The options that the restarted processes receive. */
   readonly placement: LocationPlan
   /** The numbers of the processes, in the order of their restarts. */
   readonly processes: readonly number[]
@@ -65,7 +66,7 @@ export const MOVE_PHASES = [
 export type MovePhase = (typeof MOVE_PHASES)[number]
 
 /** How long the sessions of accounts live, in milliseconds. */
-export const ACCOUNT_MS = 120_000
+export const ACCOUNT_LIFETIME_MS = 120_000
 
 /**
  * A call of a user with several devices. `count` increments a counter, and `read` passes the position of that write.
@@ -76,6 +77,7 @@ export interface AccountStep {
   readonly call: 'login' | 'count' | 'read' | 'cutoff'
   readonly region: string
   readonly process: number
+  /** The number of the user. `device` numbers that user's devices. */
   readonly subject: number
   readonly device: number
   readonly write: Level

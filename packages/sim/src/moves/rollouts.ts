@@ -11,7 +11,7 @@ export const STAGE_MS = 9_000
 export const FIRST_STAGE_MS = 2_000
 
 /** Possible sequences of shard counts. Where a count repeats, regions only change their location. */
-const SHARDS = [
+const SHARD_SEQUENCES = [
   [1, 1],
   [1, 2],
   [1, 4],
@@ -26,7 +26,7 @@ const SHARDS = [
   [1, 4, 16],
 ]
 
-export const drawShards = (random: Prng): readonly number[] => random.pick(SHARDS)
+export const drawShards = (random: Prng): readonly number[] => random.pick(SHARD_SEQUENCES)
 
 /** Draws the successive placements of one region. Linked regions have equal shard counts, but move independently. */
 export const drawPlacements = (random: Prng, shards: readonly number[]): LocationPlan[] => {
@@ -37,28 +37,33 @@ export const drawPlacements = (random: Prng, shards: readonly number[]): Locatio
     const moved = { shards: count, location: last.location + 1, movedFrom: last.location }
     if (!isSplit) placements.push({ ...moved, keepsShards: random.chance(0.5) })
     else if (random.chance(0.4)) placements.push(moved)
-    else placements.push({ ...(random.chance(0.5) ? last : withoutOrigin(last)), shards: count, keepsShards: false })
+    else placements.push({ ...(random.chance(0.5) ? last : withoutMovedFrom(last)), shards: count, keepsShards: false })
   }
   return placements
 }
 
 /** Returns the options without `movedFrom`, as they are after a move is done. */
-const withoutOrigin = ({ shards, location }: LocationPlan): LocationPlan => ({ shards, location })
+const withoutMovedFrom = ({ shards, location }: LocationPlan): LocationPlan => ({ shards, location })
 
 /**
  * Draws the rollouts for a sequence of placements.
  * @param count the number of processes
  */
 export const drawRollouts = (random: Prng, placements: readonly LocationPlan[], count: number): Rollout[] => {
-  const all = Array.from({ length: count }, (_, process) => process)
+  const allProcesses = Array.from({ length: count }, (_, process) => process)
   const pauseMs = random.pick([0, 20, 300])
-  const rollout = (at: number, kind: Rollout['kind'], placement: LocationPlan, processes = random.shuffled(all)) => ({
+  const rollout = (
+    at: number,
+    kind: Rollout['kind'],
+    placement: LocationPlan,
+    processes = random.shuffled(allProcesses),
+  ) => ({
     ...{ at, kind, placement, processes, pauseMs },
   })
   const rollouts = placements.slice(1).flatMap((next, stage) => {
     const [last, at] = [placements[stage]!, FIRST_STAGE_MS + stage * STAGE_MS + random.between(0, 2_000)]
     if (random.chance(0.75)) return rollout(at, 'forward', next)
-    const trialProcesses = random.shuffled(all).slice(0, random.int(1, count))
+    const trialProcesses = random.shuffled(allProcesses).slice(0, random.int(1, count))
     // The trial may be a different split than the final one.
     const isOtherSplit = next.location === last.location && next.shards > 2 * last.shards && random.chance(0.5)
     return [
@@ -67,12 +72,12 @@ export const drawRollouts = (random: Prng, placements: readonly LocationPlan[], 
       rollout(at + random.pick([0, 3_000]), 'forward', next),
     ]
   })
-  const [end, staleProcesses] = [placements.at(-1)!, [random.pick(all)]]
-  const former = withoutOrigin(random.pick(placements.slice(0, -1)))
-  const last = random.chance(0.7) ? withoutOrigin(end) : end
+  const [finalPlacement, staleProcesses] = [placements.at(-1)!, [random.pick(allProcesses)]]
+  const former = withoutMovedFrom(random.pick(placements.slice(0, -1)))
+  const last = random.chance(0.7) ? withoutMovedFrom(finalPlacement) : finalPlacement
   return [
     ...rollouts,
     rollout(0, 'stale', former, staleProcesses),
-    rollout(0, 'forward', last, [...new Set([...staleProcesses, ...all])]),
+    rollout(0, 'forward', last, [...new Set([...staleProcesses, ...allProcesses])]),
   ]
 }

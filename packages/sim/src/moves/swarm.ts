@@ -9,8 +9,8 @@ import { withOptions } from '../processes/option-swarm.js'
 import type { ProcessesPlan, ProcessFaultKind, ProcessFaultStep, SitePlan } from '../processes/plan.js'
 import type { OperationStep, Plan, Step, TriggeredStep } from '../world/plan.js'
 import { regionPlanOf } from '../world/swarm.js'
-import { drawLevels, drawWeights, USUAL } from '../world/workload.js'
-import { ACCOUNT_MS, type AccountStep, type LocationPlan, MOVE_PHASES, type MovePhase } from './plan.js'
+import { DEFAULT_WEIGHTS, drawLevels, drawWeights } from '../world/workload.js'
+import { ACCOUNT_LIFETIME_MS, type AccountStep, type LocationPlan, MOVE_PHASES, type MovePhase } from './plan.js'
 import { drawPlacements, drawRollouts, drawShards, FIRST_STAGE_MS, STAGE_MS } from './rollouts.js'
 
 /** The numbers of shared sessions, of users with accounts, and of devices per user. */
@@ -18,39 +18,52 @@ const SLOTS = 16
 const SUBJECTS = 4
 const DEVICES = 3
 /** The number of calls at random times for each move. */
-const CALLS = 100
+const CALLS_PER_MOVE = 100
 
-/** Options, network and disks come from the base plan of the same seed. */
+/** Returns the plan of a seed. Options, network and disks come from the base plan of the same seed. */
 export const movePlanOf = (seed: number): Plan => {
   const random = new Prng(`plan of moves ${seed}`)
   const base = regionPlanOf(seed)
   const shards = drawShards(random)
   const regions = base.regions.slice(0, Number(random.weighted({ 1: 3, 2: 4, 3: 2 })))
   const placementsByRegion = new Map(regions.map((region) => [region, drawPlacements(random, shards)]))
-  const each = <T>(draw: (region: string) => T) => Object.fromEntries(regions.map((region) => [region, draw(region)]))
-  const isExact = random.chance(0.5)
-  const sites = each((region) => drawSite(random, placementsByRegion.get(region)!, isExact ? 0 : base.clocks[region]!))
+  const perRegion = <T>(draw: (region: string) => T) =>
+    Object.fromEntries(regions.map((region) => [region, draw(region)]))
+  const hasExactClocks = random.chance(0.5)
+  const sites = perRegion((region) =>
+    drawSite(random, placementsByRegion.get(region)!, hasExactClocks ? 0 : base.clocks[region]!),
+  )
   const processes: ProcessesPlan = {
     ...{ sites, shards: shards[0]!, hasNotes: true, expires: random.chance(0.03) },
     ...{ leaseMs: random.pick([1_000, 3_000]), nearMs: random.pick([0.1, 1]) },
-    rollouts: each((region) => drawRollouts(random, placementsByRegion.get(region)!, sites[region]!.processes.length)),
+    rollouts: perRegion((region) =>
+      drawRollouts(random, placementsByRegion.get(region)!, sites[region]!.processes.length),
+    ),
   }
-  const options = each((region) => {
+  const options = perRegion((region) => {
     const { session, ...rest } = base.options[region]!
     return {
       ...rest,
-      session: { ...session, maxLifetime: ACCOUNT_MS, idleTimeout: Math.min(session!.idleTimeout as number, 60_000) },
+      session: {
+        ...session,
+        maxLifetime: ACCOUNT_LIFETIME_MS,
+        idleTimeout: Math.min(session!.idleTimeout as number, 60_000),
+      },
     }
   })
   const stages = shards.length - 1
   const endsAt = FIRST_STAGE_MS + stages * STAGE_MS + 3_000
   const steps = new StepGenerator(random, sites, placementsByRegion)
-  const workload = [...steps.beginning(), ...steps.load(endsAt, stages * CALLS), ...steps.bursts()]
-  const all = [...workload, ...(random.chance(0.25) ? [] : steps.faults(endsAt))].sort((a, b) => a.at - b.at)
+  const workload = [
+    ...steps.drawInitialSessions(),
+    ...steps.drawLoad(endsAt, stages * CALLS_PER_MOVE),
+    ...steps.drawBursts(),
+  ]
+  const all = [...workload, ...(random.chance(0.25) ? [] : steps.drawFaults(endsAt))].sort((a, b) => a.at - b.at)
   return withOptions({ ...base, regions, options, processes, faults: [], steps: all, endsAt }, processes, 0)
 }
 
-/** The processes of a directory share a machine, and so a clock. */
+/** Draws the storage and processes of one region. The processes of a directory share a machine, and so a clock. */
 const drawSite = (random: Prng, placements: readonly LocationPlan[], clock: number): SitePlan => {
   const drawStorage = () => random.pick(['directory', 'database'] as const)
   const [storage, ...later] = Array.from({ length: placements.at(-1)!.location + 1 }, drawStorage)
@@ -87,7 +100,7 @@ class StepGenerator {
   readonly #regions: readonly string[]
   readonly #weights
   readonly #levels
-  #n = 0
+  #lastStepNumber = 0
 
   constructor(
     random: Prng,
@@ -98,19 +111,26 @@ class StepGenerator {
     this.#sites = sites
     this.#placementsByRegion = placementsByRegion
     this.#regions = [...placementsByRegion.keys()]
-    this.#weights = drawWeights(random, USUAL)
+    this.#weights = drawWeights(random, DEFAULT_WEIGHTS)
     this.#levels = { ...drawLevels(random), local: 3 }
   }
 
-  #where(region = this.#random.pick(this.#regions)) {
+  #drawTarget(region = this.#random.pick(this.#regions)) {
     return { region, process: this.#random.int(0, this.#sites[region]!.processes.length - 1) }
   }
 
-  #call(at: number, region?: string, kind = this.#random.weighted(this.#weights)): OperationStep {
+  #drawCall(at: number, region?: string, kind = this.#random.weighted(this.#weights)): OperationStep {
     const random = this.#random
-    const n = ++this.#n
+    const n = ++this.#lastStepNumber
     return {
-      ...{ do: kind, at, n, client: `c${random.int(0, 3)}`, slot: random.int(0, SLOTS - 1), ...this.#where(region) },
+      ...{
+        do: kind,
+        at,
+        n,
+        client: `c${random.int(0, 3)}`,
+        slot: random.int(0, SLOTS - 1),
+        ...this.#drawTarget(region),
+      },
       ...{ read: random.weighted(this.#levels), write: random.weighted(this.#levels) },
       ...((kind === 'set' || kind === 'save') && { field: `f${random.int(0, 2)}` }),
       // Each amount is unique, which reveals an increment that was applied twice.
@@ -119,28 +139,33 @@ class StepGenerator {
     }
   }
 
-  #account(at: number, region?: string, more?: Partial<AccountStep>): AccountStep {
+  #drawAccountCall(at: number, region?: string, overrides?: Partial<AccountStep>): AccountStep {
     const random = this.#random
     return {
       ...{ do: 'account', at, call: random.weighted({ login: 2, count: 4, read: 6, cutoff: 0.5 }), write: 'local' },
-      ...{ subject: random.int(0, SUBJECTS - 1), device: random.int(0, DEVICES - 1), ...this.#where(region), ...more },
+      ...{
+        subject: random.int(0, SUBJECTS - 1),
+        device: random.int(0, DEVICES - 1),
+        ...this.#drawTarget(region),
+        ...overrides,
+      },
     }
   }
 
-  #anyCall(at: number, region?: string): Step {
-    return this.#random.chance(0.75) ? this.#call(at, region) : this.#account(at, region)
+  #drawAnyCall(at: number, region?: string): Step {
+    return this.#random.chance(0.75) ? this.#drawCall(at, region) : this.#drawAccountCall(at, region)
   }
 
-  beginning(): Step[] {
+  drawInitialSessions(): Step[] {
     const at = () => this.#random.between(700, FIRST_STAGE_MS)
     return [
-      ...times(SLOTS, (slot) => ({ ...this.#call(at(), undefined, 'create'), slot })),
-      ...times(SUBJECTS * 2, () => this.#account(at(), undefined, { call: 'login' })),
+      ...times(SLOTS, (slot) => ({ ...this.#drawCall(at(), undefined, 'create'), slot })),
+      ...times(SUBJECTS * 2, () => this.#drawAccountCall(at(), undefined, { call: 'login' })),
     ]
   }
 
-  load(endsAt: number, count: number): Step[] {
-    return times(count, () => this.#anyCall(this.#random.between(FIRST_STAGE_MS, endsAt)))
+  drawLoad(endsAt: number, count: number): Step[] {
+    return times(count, () => this.#drawAnyCall(this.#random.between(FIRST_STAGE_MS, endsAt)))
   }
 
   /** Calls `draw` for each move of each region, with a helper that builds steps triggered by that move's phases. */
@@ -150,70 +175,75 @@ class StepGenerator {
     return [...this.#placementsByRegion].flatMap(([region, placements]) =>
       placements.slice(1).flatMap((next, stage) => {
         const at = FIRST_STAGE_MS + stage * STAGE_MS
-        const atPhase: AtPhase = (moment, skips, steps) => ({ do: 'ambush', at, region, moment, skips, steps })
+        const atPhase: AtPhase = (phase, skips, steps) => ({ do: 'ambush', at, region, moment: phase, skips, steps })
         return draw(region, atPhase, [placements[stage]!, next])
       }),
     )
   }
 
   /** Draws calls during the switch, which is too brief for calls at random times to hit. */
-  bursts(): Step[] {
+  drawBursts(): Step[] {
     const random = this.#random
     return this.#eachMove((region, atPhase) =>
-      (['copy', 'finish', 'decide', 'run'] as const).flatMap((moment) => {
+      (['copy', 'finish', 'decide', 'run'] as const).flatMap((phase) => {
         const meanMs = random.pick([1, 10, 100])
-        const draw = () => this.#anyCall(random.exponential(meanMs), random.chance(0.6) ? region : undefined)
-        return times(2, () => atPhase(moment, 0, times(4, draw)))
+        const draw = () => this.#drawAnyCall(random.exponential(meanMs), random.chance(0.6) ? region : undefined)
+        return times(2, () => atPhase(phase, 0, times(4, draw)))
       }),
     )
   }
 
-  faults(endsAt: number): Step[] {
+  drawFaults(endsAt: number): Step[] {
     const random = this.#random
     const density = random.pick([0.08, 0.15, 0.3])
     return this.#eachMove((region, atPhase, placements) => {
-      const aimed = MOVE_PHASES.filter((moment) => moment === 'stay' || random.chance(density)).map((moment) => {
-        const skips = random.int(0, moment === 'copy' ? 8 : moment === 'run' ? 0 : random.pick([1, 1, 3]))
-        const draw = (at: number) => this.#fault(at, region, placements)
-        return atPhase(moment, skips, [draw(0), ...(random.chance(0.25) ? [draw(random.exponential(100))] : [])])
+      const phaseFaults = MOVE_PHASES.filter((phase) => phase === 'stay' || random.chance(density)).map((phase) => {
+        const skips = random.int(0, phase === 'copy' ? 8 : phase === 'run' ? 0 : random.pick([1, 1, 3]))
+        const draw = (at: number) => this.#drawFault(at, region, placements)
+        return atPhase(phase, skips, [draw(0), ...(random.chance(0.25) ? [draw(random.exponential(100))] : [])])
       })
-      const others = times(random.int(0, 1), () =>
-        this.#fault(random.between(FIRST_STAGE_MS, endsAt), region, placements),
+      const timedFaults = times(random.int(0, 1), () =>
+        this.#drawFault(random.between(FIRST_STAGE_MS, endsAt), region, placements),
       )
-      const partition = this.#regions.length > 1 && random.chance(0.3) ? [this.#hiddenPartition(region, atPhase)] : []
+      const partition =
+        this.#regions.length > 1 && random.chance(0.3) ? [this.#drawHiddenPartition(region, atPhase)] : []
       // Takes the sink down, so that events are pending during the whole move.
       const sinkDown = { do: 'process-fault', at: 0, fault: 'sink-down', region, process: 0, reset: false } as const
       return [
-        ...aimed,
-        ...others,
+        ...phaseFaults,
+        ...timedFaults,
         ...partition,
         atPhase('reserve', 0, [{ ...sinkDown, ms: random.pick([1_000, 6_000]) }]),
       ]
     })
   }
 
-  #fault(at: number, region: string, placements: readonly LocationPlan[]): ProcessFaultStep {
+  #drawFault(at: number, region: string, placements: readonly LocationPlan[]): ProcessFaultStep {
     const random = this.#random
     const { storage, later } = this.#sites[region]!
     const { location } = random.pick(placements)
     const fault = random.weighted<ProcessFaultKind>({ ...FAULTS, ...STORAGE_FAULTS[[storage, ...later!][location]!] })
-    const process = random.chance(0.6) ? undefined : this.#where(region).process
+    const process = random.chance(0.6) ? undefined : this.#drawTarget(region).process
     const ms = random.pick([100, 1_500, 4_000, 8_000])
     return { do: 'process-fault', at, fault, region, location, process, ms, reset: random.chance(0.5) }
   }
 
   /** A region switches during a partition that it has not noticed, with a cutoff of logins that it has not received. */
-  #hiddenPartition(region: string, atPhase: AtPhase): TriggeredStep {
+  #drawHiddenPartition(region: string, atPhase: AtPhase): TriggeredStep {
     const other = this.#random.pick(this.#regions.filter((name) => name !== region))
-    const subject = SUBJECTS + ++this.#n
+    const subject = SUBJECTS + ++this.#lastStepNumber
     return atPhase('copy', 0, [
       { do: 'process-fault', at: 0, fault: 'regions-apart', region, process: 0, ms: 2_500, reset: false },
-      ...times(DEVICES, (device) => this.#account(0, other, { call: 'login', subject, device })),
-      this.#account(this.#random.pick([5, 15]), region, { call: 'cutoff', subject }),
+      ...times(DEVICES, (device) => this.#drawAccountCall(0, other, { call: 'login', subject, device })),
+      this.#drawAccountCall(this.#random.pick([5, 15]), region, { call: 'cutoff', subject }),
     ])
   }
 }
 
-type AtPhase = (moment: MovePhase, skips: number, steps: readonly Step[]) => TriggeredStep
+/**
+ * Builds a step that waits for a phase of a move, and ignores its first `skips` occurrences. Stored plans call such a
+ * step an `ambush`, and its phase a `moment`.
+ */
+type AtPhase = (phase: MovePhase, skips: number, steps: readonly Step[]) => TriggeredStep
 
 const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at))

@@ -21,7 +21,7 @@ import type { MovePhase, Rollout } from './plan.js'
 /** Shards count as balanced once none has changed its owner for this long, in milliseconds. */
 const HANDOVER_MS = 1_500
 /** Time for the last reads of accounts, in milliseconds. */
-const READS_MS = 3_000
+const FINAL_READS_MS = 3_000
 
 /** After a fault, a process may be unable to follow, a peer may be late with its split, and a sink may be down. */
 const EXPECTED_AFTER_FAULTS = ['STORE_MOVED', 'OPTIONS_DIFFER', 'SINK_FAILED']
@@ -40,13 +40,14 @@ export class MoveWorld extends ProcessWorld {
   constructor(plan: Plan, processes: ProcessesPlan) {
     super(plan, processes)
     for (const site of this.sites.values()) {
-      const watcher = new LocationWatcher(site, this, (moment, process) => this.#reached(moment, process))
+      const watcher = new LocationWatcher(site, this, (phase, process) => this.#onPhase(phase, process))
       this.#watchers.push(watcher)
       this.#operators.set(site.name, new Operator(site, this, watcher))
     }
-    for (const { expected, region } of this.#isCalm ? [] : this.programs) {
+    for (const { expectedFaultCodes, region } of this.#isCalm ? [] : this.programs) {
       const failsOver = processes.rollouts![region]!.some(({ mishap }) => mishap?.kind === 'failover')
-      for (const code of [...EXPECTED_AFTER_FAULTS, ...(failsOver ? ['STORE_CORRUPT'] : [])]) expected.add(code)
+      for (const code of [...EXPECTED_AFTER_FAULTS, ...(failsOver ? ['STORE_CORRUPT'] : [])])
+        expectedFaultCodes.add(code)
     }
   }
 
@@ -57,7 +58,7 @@ export class MoveWorld extends ProcessWorld {
   /** True if the plan has no faults, and leaves no process with options that no longer lead to the region. */
   get #isCalm(): boolean {
     const isFault = (step: Step): boolean => 'fault' in step || (step.do === 'ambush' && step.steps.some(isFault))
-    const leavesBehind = (region: string) => {
+    const strandsProcess = (region: string) => {
       const { processes, later = [] } = this.processes.sites[region]!
       const apps = processes.flatMap(({ role }, number) => (role === 'command' ? [] : number))
       const isWholeTrial = (each: Rollout) => each.kind === 'trial' && apps.every((app) => each.processes.includes(app))
@@ -67,7 +68,7 @@ export class MoveWorld extends ProcessWorld {
       )
     }
     const hasMishap = Object.values(this.processes.rollouts!).some((all) => all.some(({ mishap }) => mishap))
-    return !hasMishap && !this.plan.steps.some(isFault) && !this.plan.regions.some(leavesBehind)
+    return !hasMishap && !this.plan.steps.some(isFault) && !this.plan.regions.some(strandsProcess)
   }
 
   override start(): void {
@@ -76,30 +77,34 @@ export class MoveWorld extends ProcessWorld {
     if (this.#isCalm) this.#pauses.watch(() => this.time.now >= this.#settledAt)
   }
 
-  protected override take(step: Step): void {
+  protected override runStep(step: Step): void {
     if (step.do === 'ambush') this.#triggers.set(step, step.skips)
     else if (step.do === 'account') this.call(step, (target) => void this.#accounts.perform(step, target))
-    else super.take(step)
+    else super.runStep(step)
   }
 
-  #reached(moment: MovePhase, { region, number }: RegionProcess): void {
-    this.#operators.get(region)!.mishaps.reached(moment)
+  /**
+   * Schedules the steps whose trigger waits for this phase. Stored plans call a trigger an `ambush`, and its phase a
+   * `moment`.
+   */
+  #onPhase(phase: MovePhase, { region, number }: RegionProcess): void {
+    this.#operators.get(region)!.mishaps.onPhase(phase)
     for (const [trigger, skips] of this.#isHealed ? [] : this.#triggers) {
-      if (trigger.moment !== moment || trigger.region !== region) continue
+      if (trigger.moment !== phase || trigger.region !== region) continue
       this.#triggers.set(trigger, skips - 1)
       if (skips > 0) continue
       this.#triggers.delete(trigger)
-      for (const step of trigger.steps) this.time.schedule(step.at, () => this.#fire(step, moment, number))
+      for (const step of trigger.steps) this.time.schedule(step.at, () => this.#runTriggeredStep(step, phase, number))
     }
   }
 
-  #fire(step: Step, moment: MovePhase, process: number): void {
+  #runTriggeredStep(step: Step, phase: MovePhase, process: number): void {
     if (this.#isHealed) return
-    const before = this.faults.faultWindows.length
-    if (step.do === 'process-fault') this.trace.report(step.region, `*** at the moment ${moment}:`)
-    this.take(step.do === 'process-fault' ? { ...step, process: step.process ?? process } : step)
-    if (this.faults.faultWindows.length === before || ('fault' in step && step.fault === 'sink-down')) return
-    const label = `faults at the moment "${moment}"`
+    const earlierFaultCount = this.faults.faultWindows.length
+    if (step.do === 'process-fault') this.trace.report(step.region, `*** at the moment ${phase}:`)
+    this.runStep(step.do === 'process-fault' ? { ...step, process: step.process ?? process } : step)
+    if (this.faults.faultWindows.length === earlierFaultCount || ('fault' in step && step.fault === 'sink-down')) return
+    const label = `faults at the moment "${phase}"`
     this.#counts[label] = (this.#counts[label] ?? 0) + 1
   }
 
@@ -108,27 +113,29 @@ export class MoveWorld extends ProcessWorld {
     super.healAll()
   }
 
-  override disagreement(): string | undefined {
-    const waiting = [...this.#operators.values()].map((operator) => operator.waiting).find(Boolean)
-    const isBusy = [...this.sites.values()].some(({ openings }) => openings.at(-1)!.at > this.time.now - HANDOVER_MS)
-    return waiting ?? (isBusy ? 'shards are still handed over' : super.disagreement())
+  override describeDisagreement(): string | undefined {
+    const waiting = [...this.#operators.values()].map((operator) => operator.pendingWork).find(Boolean)
+    const isRebalancing = [...this.sites.values()].some(
+      ({ openings }) => openings.at(-1)!.at > this.time.now - HANDOVER_MS,
+    )
+    return waiting ?? (isRebalancing ? 'shards are still handed over' : super.describeDisagreement())
   }
 
-  /** Finally reads every device's session in every region, with its last position. */
+  /** Lets the regions settle, and then reads every device's session in every region, with its last position. */
   override async settle(): Promise<void> {
     await super.settle()
     this.#settledAt = this.time.now
     for (const region of this.sites.keys())
-      for (const device of this.#accounts.reads)
-        this.take({ do: 'account', at: this.time.now, call: 'read', region, process: 0, write: 'local', ...device })
-    await this.time.advance(READS_MS, () =>
+      for (const device of this.#accounts.loggedInDevices)
+        this.runStep({ do: 'account', at: this.time.now, call: 'read', region, process: 0, write: 'local', ...device })
+    await this.time.advance(FINAL_READS_MS, () =>
       this.#accounts.calls.every(({ from, until }) => until || from < this.#settledAt),
     )
   }
 
   override get totals(): Pick<RunResult['totals'], 'faults' | 'clients'> {
     const { faults, clients } = super.totals
-    const arrivals = [...this.sites.values()].flatMap(({ usedPlaces }) => usedPlaces.slice(1))
+    const arrivals = [...this.sites.values()].flatMap(({ usedStores }) => usedStores.slice(1))
     const splits = arrivals.filter((place) => place.includes('#')).length
     const { starts, accountCalls, isCalm } = this.#history
     const counts = {
@@ -143,14 +150,17 @@ export class MoveWorld extends ProcessWorld {
 
   get #history(): MovesHistory {
     const starts = [...this.#operators.values()].flatMap((operator) => operator.starts)
-    const left = [...this.sites.values()].map((site) => [site.name, site.count(site.usedPlaces.slice(0, -1)).r ?? 0])
+    const leftoverRows = [...this.sites.values()].map((site) => [
+      site.name,
+      site.countRows(site.usedStores.slice(0, -1)).r ?? 0,
+    ])
     return {
-      runs: this.#watchers.flatMap(({ runs }) => runs),
-      entries: this.#watchers.flatMap(({ entries }) => [...entries.values()]),
+      replicaOpenings: this.#watchers.flatMap(({ replicaOpenings }) => replicaOpenings),
+      lastAppends: this.#watchers.flatMap(({ lastAppends }) => [...lastAppends.values()]),
       starts,
       accountCalls: this.#accounts.calls,
       settledAt: this.#settledAt,
-      leftBehind: Object.fromEntries(left),
+      leftoverRows: Object.fromEntries(leftoverRows),
       isCalm: this.#isCalm,
       linkPause: this.#pauses.longest,
     }

@@ -24,7 +24,8 @@ const RINGS = {
 }
 
 /** The peer that is added and removed. This region never starts. */
-const PEER = 'planned'
+const TEST_PEER = 'planned'
+/** The events of a region for which throwing listeners are registered. */
 export const EVENTS = [
   'fault',
   'move',
@@ -44,20 +45,21 @@ interface AdminSite {
   readonly name: string
   readonly processes: readonly RegionProcess[]
   readonly locations: readonly Location[]
-  readonly usedPlaces: readonly string[]
+  readonly usedStores: readonly string[]
 }
 
+/** An `addPeer` or `removePeer` call. `isDone` becomes true when it has resolved. */
 interface PeerChange {
   readonly isAdded: boolean
   isDone: boolean
   /** The replicas that have been checked since the change. */
-  readonly seen: WeakSet<object>
+  readonly checkedReplicas: WeakSet<object>
 }
 
 export class SimulatedAdmin {
   readonly #site: AdminSite
   readonly #world: World
-  #rekey: keyof typeof RINGS = 'before'
+  #rekeyStage: keyof typeof RINGS = 'before'
   #rekeyFailure = 'it has no answer'
   /** The last change of peers in each process. It is forgotten when the process ends. */
   readonly #peerChanges = new WeakMap<Region, PeerChange>()
@@ -71,22 +73,24 @@ export class SimulatedAdmin {
   }
 
   /** The `encryption` option for a process that starts now. */
-  get ring(): (typeof RINGS)[keyof typeof RINGS] {
-    return RINGS[this.#rekey]
+  get keyRing(): (typeof RINGS)[keyof typeof RINGS] {
+    return RINGS[this.#rekeyStage]
   }
 
   /** Describes an unfinished rekey, if there is one. */
-  get waiting(): string | undefined {
-    return this.#rekey === 'during' ? `the rekey of ${this.#site.name} is not over: ${this.#rekeyFailure}` : undefined
+  get pendingWork(): string | undefined {
+    return this.#rekeyStage === 'during'
+      ? `the rekey of ${this.#site.name} is not over: ${this.#rekeyFailure}`
+      : undefined
   }
 
   /** Calls `rekey` in every process until all have resolved, and then destroys the old key. */
   async rekey(): Promise<void> {
-    if (this.#rekey !== 'before') return
-    this.#rekey = 'during'
-    const round = () => Promise.all(this.#site.processes.map((process) => this.#rekeyAt(process)))
-    while ((await round()).includes(false)) await this.#world.time.pass(RETRY_MS)
-    this.#rekey = 'after'
+    if (this.#rekeyStage !== 'before') return
+    this.#rekeyStage = 'during'
+    const rekeyAll = () => Promise.all(this.#site.processes.map((process) => this.#rekeyAt(process)))
+    while ((await rekeyAll()).includes(false)) await this.#world.time.sleep(RETRY_MS)
+    this.#rekeyStage = 'after'
     this.#world.trace.report(this.#site.name, '=== the rekey has resolved, and the old key is destroyed')
     this.inspectKeys()
   }
@@ -94,7 +98,7 @@ export class SimulatedAdmin {
   /** Returns false if the call fails, or the process ends before its answer. */
   async #rekeyAt(process: RegionProcess): Promise<boolean> {
     const { time } = this.#world
-    while (!process.opened) await time.pass(POLL_MS)
+    while (!process.opened) await time.sleep(POLL_MS)
     const { running, opened } = process
     let isDone: boolean | undefined
     running!.deliver(async () => {
@@ -106,12 +110,12 @@ export class SimulatedAdmin {
 
   /** Records the shards that still need the destroyed key. */
   inspectKeys(): void {
-    if (this.#rekey !== 'after') return
-    const place = this.#site.usedPlaces.at(-1)!
-    const rowsOfShards = this.#site.locations.find((each) => each.has(place))!.valuesIn(place)
+    if (this.#rekeyStage !== 'after') return
+    const storeName = this.#site.usedStores.at(-1)!
+    const rowsOfShards = this.#site.locations.find((each) => each.containsStore(storeName))!.valuesIn(storeName)
     for (const [shard, rows] of rowsOfShards.entries())
       if (rows.some((row) => Buffer.from(row).includes(OLD_KEY)))
-        this.oldKeys.push({ place, shard, at: this.#world.time.now })
+        this.oldKeys.push({ storeName, shard, at: this.#world.time.now })
   }
 
   /** Adds or removes the peer in every open process. Processes that start later do not have it. */
@@ -122,9 +126,9 @@ export class SimulatedAdmin {
 
   async #changePeerAt(process: RegionProcess, isAdded: boolean): Promise<void> {
     const region = process.opened!
-    const change: PeerChange = { isAdded, isDone: false, seen: new WeakSet() }
+    const change: PeerChange = { isAdded, isDone: false, checkedReplicas: new WeakSet() }
     this.#peerChanges.set(region, change)
-    const call = async () => (isAdded ? region.addPeer(PEER, null) : region.removePeer(PEER))
+    const call = async () => (isAdded ? region.addPeer(TEST_PEER, null) : region.removePeer(TEST_PEER))
     change.isDone = await this.#attempt(process, isAdded ? 'addPeer' : 'removePeer', call)
   }
 
@@ -133,7 +137,7 @@ export class SimulatedAdmin {
     const { time } = this.#world
     this.#isWatchingPeers = true
     while (this.missedPeers.length === 0) {
-      await time.pass(POLL_MS)
+      await time.sleep(POLL_MS)
       for (const process of this.#site.processes) this.#inspectPeers(process)
     }
   }
@@ -141,17 +145,17 @@ export class SimulatedAdmin {
   #inspectPeers({ name: process, opened }: RegionProcess): void {
     const change = opened && this.#peerChanges.get(opened)
     if (!change?.isDone) return
-    const { isAdded, seen } = change
+    const { isAdded, checkedReplicas } = change
     for (const [shard, replica] of opened!.replicas) {
-      if (seen.has(replica) || !opened!.runs(firstKeyOf(shard, opened!.roster.owners.length))) continue
-      seen.add(replica)
-      if (PEER in replica.status().links !== isAdded)
+      if (checkedReplicas.has(replica) || !opened!.runs(firstKeyOf(shard, opened!.roster.owners.length))) continue
+      checkedReplicas.add(replica)
+      if (TEST_PEER in replica.status().links !== isAdded)
         this.missedPeers.push({ process, shard, isAdded, at: this.#world.time.now })
     }
   }
 
   /** Adds listeners that throw. */
-  listen(process: RegionProcess, events: readonly string[]): void {
+  addThrowingListeners(process: RegionProcess, events: readonly string[]): void {
     const fail = () => {
       throw new ListenerError()
     }

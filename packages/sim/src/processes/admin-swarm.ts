@@ -16,9 +16,9 @@ export const withAdminCalls = (plan: Plan): Plan => {
   const random = new Prng(`chores ${plan.seed}`)
   const processes = plan.processes!
   if (random.chance(0.5) || !JSON.stringify(plan.steps).includes('"process-fault"')) return plan
-  const rekeyed = random.chance(0.6) ? plan.regions.filter((region) => mayRekey(plan, region)) : []
+  const rekeyedRegions = random.chance(0.6) ? plan.regions.filter((region) => mayRekey(plan, region)) : []
   const steps = [
-    ...rekeyed.map((region) => drawAdminCall(random, plan, region, 'rekey')),
+    ...rekeyedRegions.map((region) => drawAdminCall(random, plan, region, 'rekey')),
     ...(['peer-change', 'listeners-throw'] as const).flatMap((kind) =>
       Array.from({ length: random.pick([0, 2, 4]) }, () =>
         drawAdminCall(random, plan, random.pick(plan.regions), kind),
@@ -29,13 +29,15 @@ export const withAdminCalls = (plan: Plan): Plan => {
   ]
   return {
     ...plan,
-    processes: rekeyed.length > 0 ? { ...processes, options: { ...processes.options, encryption: 'ring' } } : processes,
+    processes:
+      rekeyedRegions.length > 0 ? { ...processes, options: { ...processes.options, encryption: 'ring' } } : processes,
     steps: [...plan.steps, ...steps].sort((a, b) => a.at - b.at),
   }
 }
 
 /**
- * A rekey drops the journal, which sinks may still need. A storage that is rolled back would need the old key again.
+ * Returns false if a rekey would be unsafe: it drops the journal, which sinks may still need, and a storage that is
+ * rolled back would need the old key again.
  */
 const mayRekey = ({ processes, steps }: Plan, region: string): boolean => {
   const { storage, lagMs } = processes!.sites[region]!
@@ -67,9 +69,9 @@ const drawAdminCall = (
   })
   const isListener = fault === 'listeners-throw' || fault === 'event-misspelt'
   if (rollouts) {
-    const moment = random.pick(isListener || random.chance(0.3) ? MOVE_PHASES : SWITCH_PHASES)
+    const phase = random.pick(isListener || random.chance(0.3) ? MOVE_PHASES : SWITCH_PHASES)
     const { at } = random.pick(rollouts[region]!.filter((rollout) => rollout.at > 0))
-    return { do: 'ambush', at, region, moment, skips: random.int(0, 1), steps: [stepAt(random.exponential(2))] }
+    return { do: 'ambush', at, region, moment: phase, skips: random.int(0, 1), steps: [stepAt(random.exponential(2))] }
   }
   const faults = steps.filter((step) => step.do === 'process-fault' && step.region === region)
   const at = faults.length > 0 ? random.pick(faults).at : random.between(500, endsAt)

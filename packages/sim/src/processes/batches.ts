@@ -1,6 +1,7 @@
 /**
  * Runs batches in a simulated region. A batch is a list of calls that one caller makes at once, without awaiting any.
- * The answers are recorded for checkers/call-order.ts, which expects those of a sequential caller.
+ * The answers are recorded for checkers/call-order.ts, which expects those of a sequential caller. Stored plans and
+ * transcripts call a batch an errand.
  */
 import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
 import type { CallTarget } from '../world/calls.js'
@@ -47,7 +48,7 @@ const makeCall = (
 export class Batches {
   readonly #world: World
   /** The batches whose process lived until their last answer. */
-  readonly done: Batch[] = []
+  readonly completed: Batch[] = []
 
   constructor(world: World) {
     this.#world = world
@@ -60,7 +61,7 @@ export class Batches {
       call.do === 'create' || call.do === 'login' ? idOf(step, call.session) : [],
     )
     const calls = step.calls.map((call, index) =>
-      this.#reply(
+      this.#toReply(
         makeCall(api, step, call, index).then((result) => {
           if (call.do === 'elevate') ids[call.session] = (result as Session).id
           return result
@@ -68,13 +69,13 @@ export class Batches {
       ),
     )
     const replies = await Promise.all(calls)
-    const afterwards = await Promise.all(ids.map((id) => this.#reply(api.get(id))))
+    const finalReads = await Promise.all(ids.map((id) => this.#toReply(api.get(id))))
     if (!isAlive()) return
-    this.done.push({ step, from, until: time.now, replies, afterwards })
-    trace.report(region, `errand ${step.n} → ${JSON.stringify(replies)}, then ${JSON.stringify(afterwards)}`)
+    this.completed.push({ step, from, until: time.now, replies, finalReads })
+    trace.report(region, `errand ${step.n} → ${JSON.stringify(replies)}, then ${JSON.stringify(finalReads)}`)
   }
 
-  #reply(call: Promise<Session | boolean | undefined>): Promise<BatchReply> {
+  #toReply(call: Promise<Session | boolean | undefined>): Promise<BatchReply> {
     return call.then(
       (result) => (typeof result === 'object' ? { data: result.data as SessionData } : { was: result === true }),
       (error: unknown) => {

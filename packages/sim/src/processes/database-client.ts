@@ -13,13 +13,15 @@ export class ConnectionLost extends Error {}
 /** A statement that has been sent and not yet answered. */
 interface PendingStatement {
   readonly execute: () => void
-  readonly lost: (reason: string) => void
+  readonly onLost: (reason: string) => void
 }
 
 /** One connection. Statements and answers keep their order. */
-interface Session {
+interface ClientConnection {
+  /** The number of the server that accepted the connection. It changes with each failover. */
   readonly server: number
   readonly inTransit: PendingStatement[]
+  /** The answers that are on their way back, in order. */
   readonly answers: (() => void)[]
   readonly unanswered: Set<PendingStatement>
   isBroken: boolean
@@ -28,7 +30,7 @@ interface Session {
 }
 
 /** The longest time until a process notices that its connection was reset, milliseconds. */
-const RESET_MS = 30
+const MAX_RESET_DELAY_MS = 30
 
 export class DatabaseClient {
   readonly #database: SimulatedDatabase
@@ -36,7 +38,7 @@ export class DatabaseClient {
   readonly #clock: Clock
   readonly #timeoutMs: number
   readonly #split: string | undefined
-  #session: Session | undefined
+  #connection: ClientConnection | undefined
 
   /**
    * @param timeoutMs a statement without an answer after this time breaks the connection
@@ -52,78 +54,78 @@ export class DatabaseClient {
 
   /**
    * Sends a statement, and connects first if necessary.
-   * @param executed called by the server at the time of the execution
+   * @param onExecuted called by the server at the time of the execution
    * @throws ConnectionLost
    */
-  query<T>(statement: SimulatedStatement<T>, executed?: (value: T) => void): Promise<T> {
-    const session = this.#open()
+  query<T>(statement: SimulatedStatement<T>, onExecuted?: (value: T) => void): Promise<T> {
+    const connection = this.#connect()
     const inTables: SimulatedStatement<T> = (root, now) => statement(tablesOf(root, this.#split), now)
     return new Promise((resolve, reject) => {
-      const timer = this.#clock.after(this.#timeoutMs, () => this.#break(session, 'no answer'))
-      const done = (run: () => void) => {
-        if (!session.unanswered.delete(pending)) return
+      const timer = this.#clock.after(this.#timeoutMs, () => this.#breakConnection(connection, 'no answer'))
+      const finish = (run: () => void) => {
+        if (!connection.unanswered.delete(pending)) return
         timer.cancel()
         run()
       }
       const pending: PendingStatement = {
         execute: () =>
           this.#database.run(inTables, (value) => {
-            executed?.(value)
-            session.answers.push(() => done(() => resolve(value)))
-            this.#travel('back', () => {
-              const answer = session.answers.shift()!
-              if (!session.isBroken) this.#host.deliver(answer)
+            onExecuted?.(value)
+            connection.answers.push(() => finish(() => resolve(value)))
+            this.#transmit('back', () => {
+              const answer = connection.answers.shift()!
+              if (!connection.isBroken) this.#host.deliver(answer)
             })
           }),
-        lost: (reason) => this.#host.deliver(() => done(() => reject(new ConnectionLost(reason)))),
+        onLost: (reason) => this.#host.deliver(() => finish(() => reject(new ConnectionLost(reason)))),
       }
-      session.inTransit.push(pending)
-      session.unanswered.add(pending)
-      this.#travel('there', () => this.#arrive(session, session.inTransit.shift()!))
+      connection.inTransit.push(pending)
+      connection.unanswered.add(pending)
+      this.#transmit('there', () => this.#arrive(connection, connection.inTransit.shift()!))
     })
   }
 
-  #open(): Session {
-    if (this.#session && !this.#session.isBroken) return this.#session
-    const { server } = this.#database
-    const session = {
-      server,
+  #connect(): ClientConnection {
+    if (this.#connection && !this.#connection.isBroken) return this.#connection
+    const { serverNumber } = this.#database
+    const connection = {
+      server: serverNumber,
       inTransit: [],
       answers: [],
       unanswered: new Set<PendingStatement>(),
       isBroken: false,
       isCut: false,
     }
-    this.#database.connected({
+    this.#database.addConnection({
       machine: this.#host.machine,
-      reset: () => this.#break(session, 'the connection was reset'),
+      reset: () => this.#breakConnection(connection, 'the connection was reset'),
     })
-    this.#session = session
-    return session
+    this.#connection = connection
+    return connection
   }
 
-  #travel(way: 'there' | 'back', arrive: () => void): void {
+  #transmit(way: 'there' | 'back', arrive: () => void): void {
     const { network, name } = this.#database
-    if (way === 'there') network.carry(this.#host.machine, name, arrive)
-    else network.carry(name, this.#host.machine, arrive)
+    if (way === 'there') network.sendDatagram(this.#host.machine, name, arrive)
+    else network.sendDatagram(name, this.#host.machine, arrive)
   }
 
-  #arrive(session: Session, pending: PendingStatement): void {
+  #arrive(connection: ClientConnection, pending: PendingStatement): void {
     // Frames that were sent before the connection broke may arrive long afterwards.
-    session.isCut ||= session.isBroken && this.#database.random.chance(0.5)
-    if (session.isCut) return
-    if (this.#database.isDown || session.server !== this.#database.server) {
-      session.isCut = true
-      this.#travel('back', () => this.#break(session, 'the server is gone'))
+    connection.isCut ||= connection.isBroken && this.#database.random.chance(0.5)
+    if (connection.isCut) return
+    if (this.#database.isDown || connection.server !== this.#database.serverNumber) {
+      connection.isCut = true
+      this.#transmit('back', () => this.#breakConnection(connection, 'the server is gone'))
     } else pending.execute()
   }
 
-  #break(session: Session, reason: string): void {
-    if (session.isBroken) return
-    session.isBroken = true
+  #breakConnection(connection: ClientConnection, reason: string): void {
+    if (connection.isBroken) return
+    connection.isBroken = true
     const { time, random } = this.#database
-    time.schedule(random.between(0, RESET_MS), () => {
-      for (const pending of [...session.unanswered]) pending.lost(reason)
+    time.schedule(random.between(0, MAX_RESET_DELAY_MS), () => {
+      for (const pending of [...connection.unanswered]) pending.onLost(reason)
     })
   }
 }

@@ -8,7 +8,7 @@ import type { Endpoint } from '../machine/network.js'
 import type { SimulatedDatabase, SimulatedStatement } from './database.js'
 import { ConnectionLost, DatabaseClient } from './database-client.js'
 import { hex, SimulatedShardStorage } from './shard-storage.js'
-import { bytesOf, headOf, newShard, notesBy, type SimulatedTables, splitOf } from './tables.js'
+import { createNotesApi, headOf, journalBytesOf, newShard, type SimulatedTables, splitOf } from './tables.js'
 
 const DEFAULT_SHARDS = 4
 
@@ -18,9 +18,10 @@ export interface DatabaseEngineOptions {
   readonly host: Endpoint
   /** A statement without an answer after this time breaks the connection, milliseconds. */
   readonly timeoutMs: number
+  /** True if the storage keeps notes: small named texts beside the shards. */
   readonly hasNotes?: boolean | undefined
   /** Called when a shard is opened. Returns a callback for each write that the storage accepts. */
-  readonly opened: (shard: number) => () => void
+  readonly onShardOpened: (shard: number) => () => void
 }
 
 export const databaseEngine = (options: DatabaseEngineOptions): SharedEngine => ({
@@ -28,7 +29,7 @@ export const databaseEngine = (options: DatabaseEngineOptions): SharedEngine => 
     const { database, host, timeoutMs } = options
     const connection = new DatabaseClient(database, host, shared.clock, timeoutMs, splitOf(location))
     const storage = new DatabaseStorage(connection, options, shared)
-    await storage.enter(location)
+    await storage.initialize(location)
     return storage
   },
   regionAt(location, { clock }) {
@@ -44,10 +45,10 @@ export const databaseEngine = (options: DatabaseEngineOptions): SharedEngine => 
 const queryOn = async <T>(
   connection: DatabaseClient,
   statement: SimulatedStatement<T>,
-  executed?: (value: T) => void,
+  onExecuted?: (value: T) => void,
 ): Promise<T> => {
   try {
-    return await connection.query(statement, executed)
+    return await connection.query(statement, onExecuted)
   } catch (cause) {
     if (!(cause instanceof ConnectionLost)) throw cause
     throw new SojournError('STORE_FAILED', `the database does not answer: ${cause.message}`, { cause })
@@ -58,31 +59,34 @@ class DatabaseStorage implements SharedStorage {
   readonly leaseMs: number
   readonly #connection: DatabaseClient
   readonly #options: DatabaseEngineOptions
-  readonly #shared: SharedStorageOptions
+  readonly #storageOptions: SharedStorageOptions
   #shards = 0
   /**
    * The shards whose leases are renewed. If the answer to an opening is lost, the shard is not listed, and its lease
    * expires.
    */
-  readonly #opened = new Map<number, SimulatedShardStorage>()
+  readonly #openShards = new Map<number, SimulatedShardStorage>()
 
   constructor(connection: DatabaseClient, options: DatabaseEngineOptions, shared: SharedStorageOptions) {
     this.#connection = connection
     this.#options = options
-    this.#shared = shared
+    this.#storageOptions = shared
     this.leaseMs = shared.leaseMs
   }
 
   get notes(): SharedStorage['notes'] {
-    return this.#options.hasNotes ? notesBy((statement) => this.#query(({ notes }) => statement(notes))) : undefined
+    return this.#options.hasNotes
+      ? createNotesApi((statement) => this.#query(({ notes }) => statement(notes)))
+      : undefined
   }
 
   get shards(): number {
     return this.#shards
   }
 
-  async enter(location: string): Promise<void> {
-    const { region, shards } = this.#shared
+  /** Creates the tables if they are missing, and refuses those of another region. */
+  async initialize(location: string): Promise<void> {
+    const { region, shards } = this.#storageOptions
     const found = await this.#query((tables) => {
       if (tables.region === undefined) {
         tables.region = region
@@ -94,38 +98,38 @@ class DatabaseStorage implements SharedStorage {
     this.#shards = found.count
   }
 
-  #query<T>(statement: SimulatedStatement<T>, executed?: (value: T) => void): Promise<T> {
-    return queryOn(this.#connection, statement, executed)
+  #query<T>(statement: SimulatedStatement<T>, onExecuted?: (value: T) => void): Promise<T> {
+    return queryOn(this.#connection, statement, onExecuted)
   }
 
   renew(): Promise<Roster> {
-    const { member, leaseMs } = this.#shared
-    const tokens = new Set([...this.#opened.values()].flatMap((storage) => storage.tokens))
+    const { member, leaseMs } = this.#storageOptions
+    const tokens = new Set([...this.#openShards.values()].flatMap((storage) => storage.tokens))
     return this.#query((tables, now) => {
       tables.members.set(member.id, { member, until: now + leaseMs })
       for (const [id, { until }] of tables.members) if (until <= now) tables.members.delete(id)
       for (const table of tables.shards)
-        if (table.lease && tokens.has(table.lease.token) && isValid(tables, table.lease, now))
+        if (table.lease && tokens.has(table.lease.token) && isLeaseValid(tables, table.lease, now))
           table.lease = { ...table.lease, until: now + leaseMs }
       return rosterOf(tables, now)
     })
   }
 
   async open(shard: number): Promise<Storage | undefined> {
-    const { clock, random, member, leaseMs } = this.#shared
+    const { clock, random, member, leaseMs } = this.#storageOptions
     const token = hex(random.bytes(8))
-    let accepted = () => {}
+    let onWriteAccepted = () => {}
     const acquire: SimulatedStatement<{ head: number; bytes: number; place: string } | undefined> = (tables, now) => {
       const table = tables.shards[shard]!
       const { lease } = table
-      const isFree = lease === undefined || !isValid(tables, lease, now)
+      const isFree = lease === undefined || !isLeaseValid(tables, lease, now)
       // After a failover, wait for one lease period: the standby may lack leases that their owners still rely on.
       if (!isFree || now < tables.promotedAt + leaseMs) return undefined
       table.lease = { owner: member, token, timeline: tables.timeline, until: now + leaseMs }
-      return { head: headOf(table), bytes: bytesOf(table), place: `timeline ${tables.timeline}` }
+      return { head: headOf(table), bytes: journalBytesOf(table), place: `timeline ${tables.timeline}` }
     }
     const acquired = await this.#query(acquire, (value) => {
-      if (value) accepted = this.#options.opened(shard)
+      if (value) onWriteAccepted = this.#options.onShardOpened(shard)
     })
     if (acquired === undefined) return undefined
     const storage = new SimulatedShardStorage({
@@ -136,20 +140,20 @@ class DatabaseStorage implements SharedStorage {
       clock,
       random,
       retryForMs: leaseMs,
-      accepted: () => accepted(),
+      onWriteAccepted: () => onWriteAccepted(),
     })
-    this.#opened.set(shard, storage)
+    this.#openShards.set(shard, storage)
     return storage
   }
 
   async close(): Promise<void> {
-    const { id } = this.#shared.member
+    const { id } = this.#storageOptions.member
     await this.#connection.query(({ members }) => members.delete(id)).catch(() => {})
   }
 }
 
 /** A lease is valid until it expires, or until a failover starts a new timeline. */
-const isValid = (
+const isLeaseValid = (
   { timeline }: SimulatedTables,
   lease: { readonly until: number; readonly timeline: number },
   now: number,
@@ -159,6 +163,6 @@ const isValid = (
 const rosterOf = (tables: SimulatedTables, now: number): Roster => ({
   members: [...tables.members.values()].map(({ member }) => member).sort((a, b) => (a.id < b.id ? -1 : 1)),
   owners: tables.shards.map(({ lease }): Member | undefined =>
-    lease && isValid(tables, lease, now) ? lease.owner : undefined,
+    lease && isLeaseValid(tables, lease, now) ? lease.owner : undefined,
   ),
 })

@@ -5,7 +5,7 @@
 import type { Network } from '../machine/network.js'
 import type { Prng } from '../machine/prng.js'
 import type { MachineClock, WorldTime } from '../machine/time.js'
-import { copyOf, newTables, type SimulatedTables, tablesOf } from './tables.js'
+import { copyTables, newTables, type SimulatedTables, tablesOf } from './tables.js'
 
 /** Reads or changes the tables atomically. The standby replays it, so it must depend only on its arguments. */
 export type SimulatedStatement<T> = (tables: SimulatedTables, now: number) => T
@@ -48,8 +48,8 @@ export class SimulatedDatabase {
   #queue: (() => void)[] = []
   #isBusy = false
   #hangsUntil = 0
-  #server = 0
-  readonly #connected = new Set<DatabaseConnection>()
+  #serverNumber = 0
+  readonly #connections = new Set<DatabaseConnection>()
   /** The factor by which statements take longer than usual. */
   slowness = 1
   /** Connections are refused until then. */
@@ -79,8 +79,8 @@ export class SimulatedDatabase {
   }
 
   /** The number of the server that accepts connections. */
-  get server(): number {
-    return this.#server
+  get serverNumber(): number {
+    return this.#serverNumber
   }
 
   get isDown(): boolean {
@@ -88,14 +88,14 @@ export class SimulatedDatabase {
   }
 
   /** Returns the kind of each row: the first byte of its key, as a character. */
-  kinds(split?: string): string[] {
+  rowKinds(split?: string): string[] {
     return tablesOf(this.#tables, split).shards.flatMap(({ rows }) =>
       [...rows.keys()].map((key) => String.fromCharCode(Number.parseInt(key.slice(0, 2), 16))),
     )
   }
 
   /** The values of the rows of each shard. */
-  values(split?: string): Uint8Array[][] {
+  rowValues(split?: string): Uint8Array[][] {
     return tablesOf(this.#tables, split).shards.map(({ rows }) => [...rows.values()])
   }
 
@@ -103,31 +103,31 @@ export class SimulatedDatabase {
     return tablesOf(this.#tables, split).notes
   }
 
-  connected(connection: DatabaseConnection): void {
-    this.#connected.add(connection)
+  addConnection(connection: DatabaseConnection): void {
+    this.#connections.add(connection)
   }
 
   /** Breaks the connections of a machine, or all of them. */
   reset(machine?: string): void {
-    for (const connection of this.#connected) {
+    for (const connection of this.#connections) {
       if (machine !== undefined && connection.machine !== machine) continue
-      this.#connected.delete(connection)
+      this.#connections.delete(connection)
       connection.reset()
     }
   }
 
   /** Queues a statement. Calls back with its result, or never if the server fails first. */
-  run<T>(statement: SimulatedStatement<T>, answer: (value: T) => void): void {
-    this.#queue.push(() => answer(this.#execute(statement)))
-    this.#next()
+  run<T>(statement: SimulatedStatement<T>, onResult: (value: T) => void): void {
+    this.#queue.push(() => onResult(this.#execute(statement)))
+    this.#runNextStatement()
   }
 
   /** Runs a statement at once. */
-  change(statement: SimulatedStatement<void>): void {
+  runNow(statement: SimulatedStatement<void>): void {
     this.#execute(statement)
   }
 
-  #next(): void {
+  #runNextStatement(): void {
     const { time, random, statementMs } = this.#options
     const queue = this.#queue
     if (this.#isBusy || queue.length === 0 || time.now < this.#hangsUntil) return
@@ -136,7 +136,7 @@ export class SimulatedDatabase {
       if (queue !== this.#queue) return
       this.#isBusy = false
       queue.shift()!()
-      this.#next()
+      this.#runNextStatement()
     })
   }
 
@@ -144,7 +144,7 @@ export class SimulatedDatabase {
   hang(ms: number): void {
     const { time } = this.#options
     this.#hangsUntil = time.now + ms
-    time.schedule(ms, () => this.#next())
+    time.schedule(ms, () => this.#runNextStatement())
   }
 
   #execute<T>(statement: SimulatedStatement<T>): T {
@@ -169,56 +169,58 @@ export class SimulatedDatabase {
    */
   failOver(downMs: number, maxKept = Number.POSITIVE_INFINITY): number | undefined {
     const { time, clock, random } = this.#options
-    for (let left = random.int(0, Math.min(maxKept, this.#unreplicated.length)); left > 0; left--) this.#replay()
-    const [lost] = this.#unreplicated
+    for (let remaining = random.int(0, Math.min(maxKept, this.#unreplicated.length)); remaining > 0; remaining--)
+      this.#replay()
+    const [firstLost] = this.#unreplicated
     this.#unreplicated = []
     this.downUntil = time.now + downMs
     this.#queue = []
     this.#isBusy = false
     this.#hangsUntil = 0
     this.#tables = this.#standby
-    this.#server++
+    this.#serverNumber++
     if (this.lagMs > 0) {
       this.#tables.timeline++
       this.#tables.promotedAt = clock.wall + downMs
     }
-    this.#standby = copyOf(this.#tables)
+    this.#standby = copyTables(this.#tables)
     this.reset()
-    return lost?.at
+    return firstLost?.at
   }
 
   /** Takes a backup without members and leases. Returns a function that restores it. */
   backUp(): (notes: SimulatedTables['notes']) => void {
-    const { shards, region } = copyOf(this.#tables)
+    const { shards, region } = copyTables(this.#tables)
     return (notes) => {
-      const free = shards.map((shard) => ({ ...shard, lease: undefined }))
-      this.#set({ ...newTables(), region, shards: free, notes })
+      const unleasedShards = shards.map((shard) => ({ ...shard, lease: undefined }))
+      this.#setTables({ ...newTables(), region, shards: unleasedShards, notes })
     }
   }
 
   /** Replaces the tables by a dump of another database, or by empty ones. The leases in a dump are left to expire. */
   replace(other: SimulatedDatabase | undefined): void {
-    this.#set(other ? other.#tables : newTables())
+    this.#setTables(other ? other.#tables : newTables())
     // Acts as a new server, so that statements in transit are refused.
-    this.#server++
+    this.#serverNumber++
   }
 
-  #set(tables: SimulatedTables): void {
+  #setTables(tables: SimulatedTables): void {
     const { timeline, promotedAt } = this.#tables
-    this.#tables = copyOf({ ...tables, timeline, promotedAt })
-    this.#standby = copyOf(this.#tables)
+    this.#tables = copyTables({ ...tables, timeline, promotedAt })
+    this.#standby = copyTables(this.#tables)
     this.#unreplicated = []
     this.#queue = []
     this.#isBusy = false
     this.reset()
   }
 
+  /** Ends hangs, downtime and slowness. */
   heal(): void {
     // If healing cuts a failover short, the wait for old leases counts from now.
     if (this.isDown) this.#tables.promotedAt = Math.min(this.#tables.promotedAt, this.#options.clock.wall)
     this.#hangsUntil = 0
     this.downUntil = 0
     this.slowness = 1
-    this.#next()
+    this.#runNextStatement()
   }
 }

@@ -7,7 +7,7 @@ import { isSojournError, SojournError } from '@sojourn/core/internal'
 import type { Disk } from '../machine/disk.js'
 import type { Endpoint } from '../machine/network.js'
 import { StampDisk } from './stamp-disk.js'
-import { notesBy } from './tables.js'
+import { createNotesApi } from './tables.js'
 
 /** The address of a process that opens the storage only briefly, and accepts no connections. */
 const NO_SOCKET = 'ws://127.0.0.1:0'
@@ -15,14 +15,17 @@ const NO_SOCKET = 'ws://127.0.0.1:0'
 /** Each shard has its own subdirectory, whose lock is released when its process ends. */
 export class Directory {
   readonly disks: readonly Disk[]
+  /** The region that first used the directory. */
   region: string | undefined
-  /** A process that moves the region may be connected several times. */
+  /** The connected members, with their processes. A process that moves the region may be connected several times. */
   readonly members = new Map<Member, Endpoint>()
+  /** Small named texts beside the shards. */
   readonly notes = new Map<string, string>()
+  /** The member that last opened each shard, until it closes the shard. */
   readonly owners: (Member | undefined)[]
   /** The id of the process that opened each shard. A clean close removes it; a crash does not. */
-  readonly named = new Map<number, string>()
-  readonly marks = new StampDisk()
+  readonly openedBy = new Map<number, string>()
+  readonly stamps = new StampDisk()
 
   /** @param disks one for each shard */
   constructor(disks: readonly Disk[]) {
@@ -31,9 +34,9 @@ export class Directory {
   }
 
   /** Releases the locks of a process that has ended. */
-  ended(host: Endpoint): void {
+  releaseLocksOf(host: Endpoint): void {
     for (const [member, memberHost] of this.members) if (memberHost === host) this.members.delete(member)
-    for (const disk of this.disks) disk.crashed(host)
+    for (const disk of this.disks) disk.handleCrash(host)
   }
 }
 
@@ -43,9 +46,9 @@ export interface DirectoryEngineOptions {
   readonly host: Endpoint
   readonly hasNotes?: boolean | undefined
   /** True if the process supports version stamps. Default: false, as in older versions. */
-  readonly hasMarks?: boolean
+  readonly hasStamps?: boolean
   /** Called when a shard is opened. Returns a callback for each write that the storage accepts. */
-  readonly opened: (shard: number) => () => void
+  readonly onShardOpened: (shard: number) => () => void
 }
 
 export const directoryEngine = (options: DirectoryEngineOptions): SharedEngine => ({
@@ -74,12 +77,13 @@ class DirectoryStorage implements SharedStorage {
 
   get notes(): SharedStorage['notes'] {
     const { directory, hasNotes } = this.#options
-    return hasNotes ? notesBy(async (statement) => statement(directory.notes)) : undefined
+    return hasNotes ? createNotesApi(async (statement) => statement(directory.notes)) : undefined
   }
 
+  /** The files of version stamps, which the storage port calls marks. */
   get marks(): SharedStorage['marks'] {
-    const { directory, host, hasMarks } = this.#options
-    return hasMarks ? directory.marks.of(host) : undefined
+    const { directory, host, hasStamps } = this.#options
+    return hasStamps ? directory.stamps.filesFor(host) : undefined
   }
 
   get shards(): number {
@@ -95,18 +99,22 @@ class DirectoryStorage implements SharedStorage {
   }
 
   async open(shard: number): Promise<OpenedStorage | undefined> {
-    const { directory, host, opened } = this.#options
+    const { directory, host, onShardOpened } = this.#options
     try {
       const storage = await directory.disks[shard]!.engine(host).open(`${this.#location}/${shard}`)
       directory.owners[shard] = this.#member
-      const formerOwner = directory.named.get(shard)
-      directory.named.set(shard, this.#member.id)
-      const closed = () => {
+      const formerOwner = directory.openedBy.get(shard)
+      directory.openedBy.set(shard, this.#member.id)
+      const onClose = () => {
         if (directory.owners[shard] !== this.#member) return
         directory.owners[shard] = undefined
-        directory.named.delete(shard)
+        directory.openedBy.delete(shard)
       }
-      return { ...watched(storage, opened(shard), closed), isReleased: formerOwner === undefined, formerOwner }
+      return {
+        ...observeStorage(storage, onShardOpened(shard), onClose),
+        isReleased: formerOwner === undefined,
+        formerOwner,
+      }
     } catch (error) {
       if (isSojournError(error, 'STORE_LOCKED')) return undefined
       throw error
@@ -119,7 +127,7 @@ class DirectoryStorage implements SharedStorage {
 }
 
 /** Wraps a storage so that it reports accepted writes and its close. */
-const watched = (storage: Storage, accepted: () => void, closed: () => void): Storage => {
+const observeStorage = (storage: Storage, onWriteAccepted: () => void, onClose: () => void): Storage => {
   const { journal, rows } = storage
   /** The head at the time of the close: a closed journal must not see the entries of the next owner. */
   let lastHead: number | undefined
@@ -130,16 +138,16 @@ const watched = (storage: Storage, accepted: () => void, closed: () => void): St
       append: {
         value: (after: number, bytes: Uint8Array) => {
           const appending = journal.append(after, bytes)
-          if (appending === undefined) accepted()
-          return appending?.then(accepted)
+          if (appending === undefined) onWriteAccepted()
+          return appending?.then(onWriteAccepted)
         },
       },
     }),
-    rows: { ...rows, write: (writes, sync) => rows.write(writes, sync).then(accepted) },
+    rows: { ...rows, write: (writes, sync) => rows.write(writes, sync).then(onWriteAccepted) },
     close: async () => {
       lastHead ??= journal.head
       await storage.close()
-      closed()
+      onClose()
     },
   }
 }

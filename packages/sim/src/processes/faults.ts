@@ -16,7 +16,7 @@ import type { RegionProcess } from './region-process.js'
 import type { Site } from './site.js'
 
 /** The factor by which statements take longer on a slow database. */
-const SLOWNESS = 50
+const SLOWDOWN_FACTOR = 50
 
 export class ProcessFaults {
   readonly #world: World
@@ -56,11 +56,11 @@ export class ProcessFaults {
         if (!process.running) return false
         if (fault === 'process-kill') process.kill()
         else process.stop()
-        this.#repairs.restart(process, ms)
+        this.#repairs.scheduleRestart(process, ms)
         return true
       case 'process-pause':
         if (!process.pause()) return false
-        this.#repairs.later(ms, () => process.resume())
+        this.#repairs.scheduleRepair(ms, () => process.resume())
         return true
       case 'region-backup':
         site.backUp()
@@ -70,18 +70,18 @@ export class ProcessFaults {
       case 'region-kill':
         if (fault === 'region-kill') for (const each of site.processes) each.kill()
         else if (!(fault === 'region-power' ? site.losePower() : site.restore())) return false
-        for (const each of site.processes) this.#repairs.restart(each, ms)
+        for (const each of site.processes) this.#repairs.scheduleRestart(each, ms)
         return true
       case 'process-apart':
-        this.#wires.cut(waysBetween([process.name], names(others)), reset, ms)
+        this.#wires.cut(waysBetween([process.name], namesOf(others)), reset, ms)
         return true
       case 'regions-apart':
         for (const other of this.#sites.values())
-          if (other !== site) this.#wires.cut(waysBetween(names(site.processes), names(other.processes)), reset, ms)
+          if (other !== site) this.#wires.cut(waysBetween(namesOf(site.processes), namesOf(other.processes)), reset, ms)
         return true
       case 'successors-apart':
         for (const other of this.#sites.values())
-          if (other !== site) this.#wires.cut(waysBetween(names(others), names(other.processes)), reset, ms)
+          if (other !== site) this.#wires.cut(waysBetween(namesOf(others), namesOf(other.processes)), reset, ms)
         return true
       case 'rekey':
         void site.adminCalls.rekey()
@@ -90,12 +90,12 @@ export class ProcessFaults {
         return this.#toggleFor(ms, (isAdded) => site.adminCalls.changePeer(isAdded))
       case 'listeners-throw':
       case 'event-misspelt':
-        site.adminCalls.listen(process, fault === 'event-misspelt' ? ['expire'] : EVENTS)
+        site.adminCalls.addThrowingListeners(process, fault === 'event-misspelt' ? ['expire'] : EVENTS)
         return true
       case 'sink-down':
         return this.#toggleFor(ms, (isDown) => (site.isSinkDown = isDown))
       case 'storage-full':
-        return !location.database && this.#toggleFor(ms, (isFull) => location.fill(isFull))
+        return !location.database && this.#toggleFor(ms, (isFull) => location.setFull(isFull))
       default:
         return this.#applyDatabaseFault(step, location, process)
     }
@@ -104,7 +104,7 @@ export class ProcessFaults {
   /** Turns a fault on, and turns it off again after `ms`. */
   #toggleFor(ms: number, set: (isOn: boolean) => void): true {
     set(true)
-    this.#repairs.later(ms, () => set(false))
+    this.#repairs.scheduleRepair(ms, () => set(false))
     return true
   }
 
@@ -120,7 +120,7 @@ export class ProcessFaults {
         this.#wires.cut(waysBetween([process.name], [database.name]), false, ms)
         return true
       case 'storage-slow':
-        return this.#toggleFor(ms, (isSlow) => (database.slowness = isSlow ? SLOWNESS : 1))
+        return this.#toggleFor(ms, (isSlow) => (database.slowness = isSlow ? SLOWDOWN_FACTOR : 1))
       case 'storage-hang':
         database.hang(ms)
         return true
@@ -128,7 +128,7 @@ export class ProcessFaults {
         database.reset()
         return true
       case 'storage-failover':
-        this.#world.lost(region, database.failOver(ms), 'failover')
+        this.#world.recordLoss(region, database.failOver(ms), 'failover')
         return true
       default:
         throw new Error(`${fault} is no fault of a database`)
@@ -136,27 +136,27 @@ export class ProcessFaults {
   }
 
   #applyStampFault(fault: StampFaultKind, ms: number, { directories }: Location, process: RegionProcess): boolean {
-    const stamps = [...directories.values()].at(-1)?.marks
+    const stamps = [...directories.values()].at(-1)?.stamps
     if (stamps === undefined) return false
     if (fault === 'marks-delete') stamps.deleteAll()
     else if (fault !== 'marks-crash') stamps.state = fault === 'marks-full' ? 'full' : 'broken'
     else
-      stamps.writing = (writer) => {
+      stamps.beforeWrite = (writer) => {
         if (writer !== process.running) return
-        stamps.writing = undefined
+        stamps.beforeWrite = undefined
         process.kill()
-        this.#repairs.restart(process, ms)
+        this.#repairs.scheduleRestart(process, ms)
       }
-    this.#repairs.later(ms, () => {
+    this.#repairs.scheduleRepair(ms, () => {
       stamps.state = 'sound'
-      stamps.writing = undefined
+      stamps.beforeWrite = undefined
     })
     return true
   }
 
   /** Repairs everything and stops further faults. */
   healAll(): void {
-    this.#repairs.all()
+    this.#repairs.repairAll()
     const startAll = () => {
       for (const { processes } of this.#sites.values()) for (const process of processes) process.start()
     }
@@ -167,6 +167,7 @@ export class ProcessFaults {
   }
 }
 
+/** Returns true for faults of the version stamp files. Stored plans call version stamps marks. */
 const isStampFault = (fault: ProcessFaultKind): fault is StampFaultKind => fault.startsWith('marks-')
 
-const names = (processes: readonly RegionProcess[]): string[] => processes.map(({ name }) => name)
+const namesOf = (processes: readonly RegionProcess[]): string[] => processes.map(({ name }) => name)

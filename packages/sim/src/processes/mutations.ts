@@ -14,8 +14,8 @@ const UNFENCED = {
   file: 'sim/dist/processes/shard-storage.js',
   find: 'async #append(after, bytes) {',
   replace: `unfenced(change) {
-      const { connection, shard, accepted } = this.#options;
-      return this.#withRetries(() => connection.query(({ shards }) => change(shards[shard]), accepted));
+      const { connection, shard, onWriteAccepted } = this.#options;
+      return this.#withRetries(() => connection.query(({ shards }) => change(shards[shard]), onWriteAccepted));
     }
     async #append(after, bytes) {`,
 }
@@ -59,8 +59,8 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
       UNFENCED,
       {
         file: 'sim/dist/processes/shard-storage.js',
-        find: 'this.#write((table) => applyTo(table, kept))',
-        replace: 'this.unfenced((table) => applyTo(table, kept))',
+        find: 'this.#write((table) => applyTo(table, batch))',
+        replace: 'this.unfenced((table) => applyTo(table, batch))',
       },
     ],
     within: 30,

@@ -9,28 +9,31 @@ import { drawOptions } from './options.js'
 import type { BatchCall, BatchStep, ProcessesPlan, ProcessFaultStep, Role, SitePlan } from './plan.js'
 
 /** Names of call options. Used as fields of session data, they reveal a layer that confuses data with options. */
-const FIELDS = [...new Set(Object.values(CALL_OPTIONS).flatMap((options) => Object.keys(options)))]
+const OPTION_NAMES = [...new Set(Object.values(CALL_OPTIONS).flatMap((options) => Object.keys(options)))]
 
 /**
  * Leaves about a third of the plans unchanged.
- * @param restores the fraction of the other plans in which a region is restored
+ * @param restoreProbability the fraction of the other plans in which a region is restored
  */
-export const withOptions = (plan: Plan, processes: ProcessesPlan, restores = 0.25): Plan => {
+export const withOptions = (plan: Plan, processes: ProcessesPlan, restoreProbability = 0.25): Plan => {
   const random = new Prng(`options of processes ${plan.seed}`)
   if (random.chance(0.3)) return plan
   const options = drawOptions(random)
-  const restored = random.chance(restores) ? random.pick(plan.regions) : undefined
+  const restoredRegion = random.chance(restoreProbability) ? random.pick(plan.regions) : undefined
   const sites = Object.fromEntries(
-    Object.entries(processes.sites).map(([region, site]) => [region, withRoles(random, site, region === restored)]),
+    Object.entries(processes.sites).map(([region, site]) => [
+      region,
+      withRoles(random, site, region === restoredRegion),
+    ]),
   )
   const steps = [
     ...plan.steps,
     ...drawBatches(random, plan, sites, options),
-    ...(restored ? drawRestore(random, plan, restored, sites[restored]!) : []),
+    ...(restoredRegion ? drawRestore(random, plan, restoredRegion, sites[restoredRegion]!) : []),
   ]
   return {
     ...plan,
-    processes: { ...processes, sites, options, hasNotes: processes.hasNotes ?? restored !== undefined },
+    processes: { ...processes, sites, options, hasNotes: processes.hasNotes ?? restoredRegion !== undefined },
     steps: steps.sort((a, b) => a.at - b.at),
   }
 }
@@ -69,7 +72,7 @@ const drawBatches = (
 const drawCalls = (random: Prng, maxLogins = Number.POSITIVE_INFINITY): BatchCall[] => {
   const calls: BatchCall[] = []
   let [sessions, logins] = [0, 0]
-  for (let left = random.int(3, 12); left > 0; left--) {
+  for (let remaining = random.int(3, 12); remaining > 0; remaining--) {
     const drawn = random.weighted({
       create: 1,
       login: 2,
@@ -85,20 +88,20 @@ const drawCalls = (random: Prng, maxLogins = Number.POSITIVE_INFINITY): BatchCal
     const session = kind === 'create' || kind === 'login' ? sessions++ : random.int(0, sessions - 1)
     if (kind === 'endSubject') calls.push({ do: kind })
     else if (kind === 'update')
-      calls.push({ do: kind, session, field: random.pick([random.pick(FIELDS), 'subject', 'id']) })
+      calls.push({ do: kind, session, field: random.pick([random.pick(OPTION_NAMES), 'subject', 'id']) })
     else calls.push({ do: kind, session })
   }
   return calls
 }
 
 /** The first step number of the calls around a restore. Their sessions use `SLOTS`. */
-const FIRST_RESTORED = 40_001
+const FIRST_RESTORE_STEP = 40_001
 const SLOTS = [200, 201, 202, 203]
 
 /** Ends sessions after a backup, and reads them while the restored region cannot reach the other one. */
 const drawRestore = (random: Prng, { endsAt }: Plan, region: string, { processes }: SitePlan): Step[] => {
   const at = random.between(2_000, Math.max(2_000, endsAt - 12_000))
-  let n = FIRST_RESTORED
+  let n = FIRST_RESTORE_STEP
   const calls = (kind: OperationStep['do'], afterMs: number): OperationStep[] =>
     SLOTS.map((slot) => ({
       ...{ do: kind, at: at + afterMs, n: n++, client: 'r0', region, slot, read: 'local', write: 'all' },

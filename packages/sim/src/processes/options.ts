@@ -8,10 +8,11 @@ import { REGION_OPTIONS } from '@sojourn/region/options'
 import type { Prng } from '../machine/prng.js'
 import { isNonOwner, type ProcessesPlan, type Role } from './plan.js'
 
-type Drawn = NonNullable<ProcessesPlan['options']>
+/** Option values, keyed by dotted path. */
+type DrawnOptions = NonNullable<ProcessesPlan['options']>
 
 /** Values for options whose table entry lists no choices. An option with an empty list keeps the plan's value. */
-const VALUES: { readonly [path: string]: readonly Drawn[string][] } = {
+const VALUES_BY_PATH: { readonly [path: string]: readonly DrawnOptions[string][] } = {
   acceptedSecret: ['another secret for worlds only'],
   subjectKey: ['a key of subjects for worlds only'],
   encryption: [true],
@@ -31,11 +32,11 @@ const VALUES: { readonly [path: string]: readonly Drawn[string][] } = {
 }
 
 /** Flattens an option table into dotted paths, each with the values that may be drawn. */
-const pathsIn = (table: Options, prefix = ''): [path: string, values: readonly Drawn[string][]][] =>
+const pathsIn = (table: Options, prefix = ''): [path: string, values: readonly DrawnOptions[string][]][] =>
   Object.entries(table).flatMap(([name, option]) => {
-    const [path, inside] = [`${prefix}${name}`, insideOf(option)]
+    const [path, nestedTable] = [`${prefix}${name}`, insideOf(option)]
     if (path === 'archive' || path === 'tls') return []
-    return inside ? pathsIn(inside, `${path}.`) : [[path, VALUES[path] ?? option.words ?? []]]
+    return nestedTable ? pathsIn(nestedTable, `${path}.`) : [[path, VALUES_BY_PATH[path] ?? option.words ?? []]]
   })
 
 /**
@@ -43,19 +44,24 @@ const pathsIn = (table: Options, prefix = ''): [path: string, values: readonly D
  */
 const DRAWN_OPTIONS = pathsIn(REGION_OPTIONS).filter(([, values]) => values.length > 0)
 
-export const drawOptions = (random: Prng): Drawn =>
+export const drawOptions = (random: Prng): DrawnOptions =>
   Object.fromEntries(
     DRAWN_OPTIONS.flatMap(([path, values]) => (random.chance(0.5) ? [[path, random.pick(values)]] : [])),
   )
 
-const KEYS = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
+const KEY_RING = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
 
 /** Adds the drawn options to those of a process. Only apps and servers have the sink. */
-export const withDrawn = (base: RegionOptions, drawn: Drawn, role: Role, sink: EventSink): RegionOptions => {
+export const withDrawnOptions = (
+  base: RegionOptions,
+  drawn: DrawnOptions,
+  role: Role,
+  sink: EventSink,
+): RegionOptions => {
   const options: { [name: string]: unknown } = { ...base }
   const values = {
     ...drawn,
-    ...(drawn.encryption && { encryption: KEYS }),
+    ...(drawn.encryption && { encryption: KEY_RING }),
     ...(drawn['events.sinks'] && { 'events.sinks': [sink] }),
     ...(role === 'script' && { 'session.atomic': ['/unused'] }),
   }

@@ -59,6 +59,7 @@ export interface BatchStep {
   /** Stored plans and transcripts call a batch an errand. */
   readonly do: 'errand'
   readonly at: number
+  /** The number of the batch, which makes its session ids and its subject unique. */
   readonly n: number
   readonly region: string
   readonly process: number
@@ -97,8 +98,10 @@ export interface SitePlan {
 }
 
 export interface ProcessesPlan {
+  /** The storage and the processes of each region. */
   readonly sites: { readonly [region: string]: SitePlan }
   readonly shards: number
+  /** How long a process may run a shard without renewing its lease. */
   readonly leaseMs: number
   /** True if the run continues until all sessions have expired, which takes most of its time. */
   readonly expires: boolean

@@ -7,18 +7,18 @@ import { forgetRestored, hostRegion, isRestored, type Region, type RegionOptions
 import type { ReplicaStatus } from '@sojourn/replica'
 import { Readiness } from '@sojourn/server'
 import { simulatedSockets } from '../clients/sockets.js'
-import { type HostMachine, RunningHost } from '../machine/host.js'
+import { type HostMachine, SimulatedProcess } from '../machine/host.js'
 import { Program } from '../machine/program.js'
 import { linkOptions } from '../regions/region.js'
 import type { CallTarget } from '../world/calls.js'
 import type { World } from '../world/world.js'
-import { withDrawn } from './options.js'
+import { withDrawnOptions } from './options.js'
 import { isNonOwner, type Role, type SitePlan } from './plan.js'
 
 const PROCESS_PORT = 7_300
 const LOOPBACK = '//127.0.0.1:'
 /** How often a server checks whether a restored region has caught up. */
-const READY_STEP_MS = 50
+const READY_POLL_MS = 50
 
 /** The region to which the process belongs. */
 export interface ProcessHost {
@@ -27,23 +27,23 @@ export interface ProcessHost {
   readonly wall: CallTarget['wall']
   /** Returns a number for a new process, unique in the region. */
   nextIncarnation(): number
-  engineFor(host: RunningHost, process: RegionProcess): SharedEngine
+  engineFor(host: SimulatedProcess, process: RegionProcess): SharedEngine
   newSink(): EventSink
-  readonly adminCalls: { readonly ring: NonNullable<RegionOptions['encryption']> }
+  readonly adminCalls: { readonly keyRing: NonNullable<RegionOptions['encryption']> }
   /** The status of all shards. Undefined while a shard has no owner. */
-  readonly served: readonly ReplicaStatus[] | undefined
+  readonly shardStatuses: readonly ReplicaStatus[] | undefined
   /** Returns the machine to which another region's address currently leads. */
-  linkedAt(region: string): string
+  resolveRegion(region: string): string
   /** Called when a process has ended, for any reason. */
-  ended(host: RunningHost): void
+  onProcessExit(host: SimulatedProcess): void
 }
 
-export class RegionProcess extends Program<RunningHost, Region> {
-  override readonly expected = new Set(['STORE_FAILED', 'STORE_FENCED'])
+export class RegionProcess extends Program<SimulatedProcess, Region> {
+  override readonly expectedFaultCodes = new Set(['STORE_FAILED', 'STORE_FENCED'])
   override readonly number: number
   readonly role: Role
-  /** Set as soon as the region is open, before the process takes calls. */
-  hosted: Region | undefined
+  /** The open region. It is set before a server has caught up, and thus earlier than `opened`. */
+  hostedRegion: Region | undefined
   /** Opens the region. Runs with moves replace it to change the options. */
   opener: typeof hostRegion = hostRegion
   readonly #host: ProcessHost
@@ -55,36 +55,37 @@ export class RegionProcess extends Program<RunningHost, Region> {
     this.#host = host
     const { sites, options = {} } = world.plan.processes!
     // The check of the session limit reports a shard that does not answer, and retries.
-    if ('session.maxPerSubject' in options) this.expected.add('UNAVAILABLE')
+    if ('session.maxPerSubject' in options) this.expectedFaultCodes.add('UNAVAILABLE')
     const rolesIn = (site: SitePlan) => site.processes.map((each) => each.role)
-    if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expected.add('OPTIONS_DIFFER')
+    if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expectedFaultCodes.add('OPTIONS_DIFFER')
     // A non-owner that takes over a shard records no events, so the sink is notified of a gap.
-    if (rolesIn(sites[host.name]!).some(isNonOwner)) this.expected.add('SINK_FAILED')
+    if (rolesIn(sites[host.name]!).some(isNonOwner)) this.expectedFaultCodes.add('SINK_FAILED')
   }
 
   protected override nextIncarnation(): number {
     return this.#host.nextIncarnation()
   }
 
-  protected override launch(): RunningHost {
-    return new RunningHost(this.hostMachine)
+  protected override createProcess(): SimulatedProcess {
+    return new SimulatedProcess(this.hostMachine)
   }
 
-  protected override open(running: RunningHost): Promise<Region> {
+  protected override open(running: SimulatedProcess): Promise<Region> {
     const { role } = this
     const { options = {} } = this.world.plan.processes!
-    const drawn = withDrawn(this.#optionsFor(running), options, role, this.#host.newSink())
-    const given = options.encryption === 'ring' ? { ...drawn, encryption: this.#host.adminCalls.ring } : drawn
-    const opening = this.opener(given, { awaitsRestored: role === 'server', isCommand: role === 'command' })
+    const drawn = withDrawnOptions(this.#optionsFor(running), options, role, this.#host.newSink())
+    const regionOptions =
+      options.encryption === 'ring' ? { ...drawn, encryption: this.#host.adminCalls.keyRing } : drawn
+    const opening = this.opener(regionOptions, { awaitsRestored: role === 'server', isCommand: role === 'command' })
     return opening.then((region) => {
       if (!running.isAlive()) return region
-      this.hosted = region
+      this.hostedRegion = region
       return role === 'server' ? this.#whenCaughtUp(region, running) : region
     })
   }
 
   /** Waits until a restored region has caught up, as `sojourn serve` does. */
-  async #whenCaughtUp(region: Region, running: RunningHost): Promise<Region> {
+  async #whenCaughtUp(region: Region, running: SimulatedProcess): Promise<Region> {
     const { clock } = running
     if (!(await isRestored(region.storage))) return region
     let shards: readonly ReplicaStatus[] = []
@@ -94,14 +95,14 @@ export class RegionProcess extends Program<RunningHost, Region> {
       shards: () => shards,
     })
     while (!readiness.isCaughtUp) {
-      await new Promise<void>((resolve) => clock.after(READY_STEP_MS, resolve))
-      shards = this.#host.served ?? shards
+      await new Promise<void>((resolve) => clock.after(READY_POLL_MS, resolve))
+      shards = this.#host.shardStatuses ?? shards
     }
     await forgetRestored(region.storage)
     return region
   }
 
-  #optionsFor(running: RunningHost): RegionOptions {
+  #optionsFor(running: SimulatedProcess): RegionOptions {
     const { name, region, incarnation } = this
     const { plan, random } = this.world
     const { shards, leaseMs } = plan.processes!
@@ -109,7 +110,7 @@ export class RegionProcess extends Program<RunningHost, Region> {
     const transport = this.#transport(running)
     return {
       ...plan.options[region],
-      ...this.hold,
+      ...this.formatLimit,
       region,
       location: region,
       shards,
@@ -130,19 +131,19 @@ export class RegionProcess extends Program<RunningHost, Region> {
   }
 
   /** Returns a transport that resolves another region's address to one of its processes. */
-  #transport(running: RunningHost): Transport {
+  #transport(running: SimulatedProcess): Transport {
     const transport = this.hostMachine.network.transport(running)
     return {
       ...transport,
       dial: (url, handler, options) => {
         const address = new URL(url)
-        address.hostname = this.#host.linkedAt(address.hostname)
+        address.hostname = this.#host.resolveRegion(address.hostname)
         return transport.dial(address.href, handler, options)
       },
     }
   }
 
-  protected override hasOpened(): void {
+  protected override onOpened(): void {
     this.report(`open, incarnation ${this.incarnation}`)
   }
 
@@ -154,8 +155,8 @@ export class RegionProcess extends Program<RunningHost, Region> {
     return this.#host.wall
   }
 
-  protected override hasEnded(running: RunningHost): void {
-    this.hosted = undefined
-    this.#host.ended(running)
+  protected override onExit(running: SimulatedProcess): void {
+    this.hostedRegion = undefined
+    this.#host.onProcessExit(running)
   }
 }

@@ -7,23 +7,25 @@ import type { Clock, Journal, JournalEntry, Random, Row, Rows, RowWrite, Storage
 import { SojournError } from '@sojourn/core/internal'
 import type { SimulatedStatement } from './database.js'
 import { ConnectionLost, type DatabaseClient } from './database-client.js'
-import { bytesOf, headOf, type ShardTable } from './tables.js'
+import { headOf, journalBytesOf, type ShardTable } from './tables.js'
 
 export interface ShardStorageOptions {
   readonly connection: DatabaseClient
   readonly shard: number
   /** The lease token under which the shard was opened. */
   readonly token: string
+  /** The number of the last journal entry at the opening. */
   readonly head: number
+  /** The size of the journal at the opening. */
   readonly bytes: number
-  /** Identifies the data: a standby that took over may lack the last writes. */
+  /** The storage port's identity of the data. It changes when a standby takes over that may lack the last writes. */
   readonly place: string
   readonly clock: Clock
   readonly random: Random
   /** How long to retry a statement while the database is unreachable, milliseconds. */
   readonly retryForMs: number
   /** Called at the time at which the database accepts a write. */
-  readonly accepted: () => void
+  readonly onWriteAccepted: () => void
 }
 
 export const hex = (bytes: Uint8Array): string =>
@@ -54,7 +56,7 @@ export class SimulatedShardStorage implements Storage {
   #head: number
   #bytes: number
   /** The last write of rows. Writes are chained, because they must apply in the order of the calls. */
-  #writing: Promise<unknown> = Promise.resolve()
+  #lastWrite: Promise<unknown> = Promise.resolve()
 
   constructor(options: ShardStorageOptions) {
     this.#options = options
@@ -91,7 +93,7 @@ export class SimulatedShardStorage implements Storage {
           const count = Math.max(0, Math.min(through, headOf(table)) - table.dropped)
           table.dropped += count
           table.entries.splice(0, count)
-          return bytesOf(table)
+          return journalBytesOf(table)
         })
       },
     }
@@ -130,10 +132,10 @@ export class SimulatedShardStorage implements Storage {
       get: (key) => this.#query(({ rows }) => rows.get(hex(key))),
       getMany: (keys) => this.#query(({ rows }) => keys.map((key) => rows.get(hex(key)))),
       write: (writes) => {
-        const kept = writes.map((write) => ({ ...write, name: hex(write.key) }))
-        const work = () => this.#write((table) => applyTo(table, kept))
-        const done = this.#writing.then(work, work)
-        this.#writing = done
+        const batch = writes.map((write) => ({ ...write, name: hex(write.key) }))
+        const work = () => this.#write((table) => applyTo(table, batch))
+        const done = this.#lastWrite.then(work, work)
+        this.#lastWrite = done
         return done
       },
       scan: () => this.#scan(),
@@ -163,13 +165,13 @@ export class SimulatedShardStorage implements Storage {
     const { connection, shard } = this.#options
     for (;;) {
       const token = this.#token
-      const seen = await this.#withRetries(() =>
+      const result = await this.#withRetries(() =>
         connection.query(({ shards, timeline }) => {
           const table = shards[shard]!
           return isHeldBy(table, token, timeline) ? read(table) : FENCED
         }),
       )
-      if (seen !== FENCED) return seen
+      if (result !== FENCED) return result
       // The process may have replaced the token itself, without having received the answer yet.
       if (this.#nextToken !== undefined) await this.#renewToken()
       else if (token === this.#token) throw fencedError()
@@ -181,7 +183,7 @@ export class SimulatedShardStorage implements Storage {
    * @throws STORE_FENCED, STORE_FAILED
    */
   async #write<T>(change: (table: ShardTable) => T): Promise<T> {
-    const { connection, shard, accepted } = this.#options
+    const { connection, shard, onWriteAccepted } = this.#options
     let mayHaveApplied = false
     if (this.#nextToken !== undefined) await this.#renewToken()
     for (;;) {
@@ -191,7 +193,7 @@ export class SimulatedShardStorage implements Storage {
         return isHeldBy(table, token, timeline) ? change(table) : FENCED
       }
       try {
-        const answer = await connection.query(statement, (value) => value !== FENCED && accepted())
+        const answer = await connection.query(statement, (value) => value !== FENCED && onWriteAccepted())
         if (answer !== FENCED) return answer
         if (token === this.#token) throw fencedError({ mayHaveApplied })
       } catch (error) {
@@ -229,7 +231,7 @@ export class SimulatedShardStorage implements Storage {
   }
 
   /** Retries an idempotent statement for up to `retryForMs`. */
-  async #withRetries<T>(query: () => Promise<T>, more: { readonly mayHaveApplied?: boolean } = {}): Promise<T> {
+  async #withRetries<T>(query: () => Promise<T>, errorDetails: { readonly mayHaveApplied?: boolean } = {}): Promise<T> {
     const { clock, retryForMs } = this.#options
     const until = clock.monotonic() + retryForMs
     for (;;) {
@@ -239,7 +241,7 @@ export class SimulatedShardStorage implements Storage {
         if (!(cause instanceof ConnectionLost)) throw cause
         if (clock.monotonic() >= until) {
           const message = `the database has not answered for ${retryForMs} ms: ${cause.message}`
-          throw new SojournError('STORE_FAILED', message, { cause, ...more })
+          throw new SojournError('STORE_FAILED', message, { cause, ...errorDetails })
         }
         await new Promise<void>((resolve) => void clock.after(RETRY_MS, resolve))
       }
@@ -262,8 +264,8 @@ export class SimulatedShardStorage implements Storage {
 const isHeldBy = ({ lease }: ShardTable, token: string, timeline: number): boolean =>
   lease?.token === token && lease.timeline === timeline
 
-const fencedError = (more: { readonly mayHaveApplied?: boolean } = {}): SojournError =>
-  new SojournError('STORE_FENCED', 'another process has taken the shard', more)
+const fencedError = (errorDetails: { readonly mayHaveApplied?: boolean } = {}): SojournError =>
+  new SojournError('STORE_FENCED', 'another process has taken the shard', errorDetails)
 
 const applyTo = ({ rows }: ShardTable, writes: readonly (RowWrite & { readonly name: string })[]): void => {
   for (const write of writes) {

@@ -1,7 +1,7 @@
 /**
  * Adds tests of version stamps to a random plan (the script of a simulated run). Processes that share a directory
  * compare these stamps to validate their cached copies of sessions. Each episode drawn here cuts one reader off while
- * others write, so that a stale copy would show.
+ * others write, so that a stale copy would show. Stored plans and bug names call version stamps marks.
  */
 
 import { Prng } from '../machine/prng.js'
@@ -21,29 +21,34 @@ const OWNER_FAULTS: readonly OwnerFaults[] = [
   ['marks-broken', 'process-close'],
 ]
 /** Only version stamps invalidate a copy if the owner dies between a commit and its answer (ADR 26). */
-const CRASH: OwnerFaults = ['marks-crash']
+const CRASH_BEFORE_STAMP: OwnerFaults = ['marks-crash']
 
 /** The duration of one episode, and that of its faults, in milliseconds. */
 const EPISODE_MS = 3_000
 const FAULT_MS = 1_000
 /** The first step number and the first session slot of the episodes. */
-const FIRST_CALL = 50_001
+const FIRST_STEP = 50_001
 const FIRST_SLOT = 300
 
-/** In some directories, some or all processes run an older version without stamps. */
+/**
+ * Returns the plan with episodes for each directory. In some directories, some or all processes run an older version
+ * without stamps.
+ */
 export const withStamps = (plan: Plan): Plan => {
   const random = new Prng(`marks of processes ${plan.seed}`)
   const sites = { ...plan.processes!.sites }
   const steps = [...plan.steps]
   for (const [index, [region, site]] of Object.entries(sites).entries()) {
     if (site.storage !== 'directory') continue
-    const share = random.pick([1, 1, 0.7, 0.5, 0])
-    const processes = site.processes.map((process) => ({ ...process, hasMarks: random.chance(share) }))
+    const stampProbability = random.pick([1, 1, 0.7, 0.5, 0])
+    const processes = site.processes.map((process) => ({ ...process, hasMarks: random.chance(stampProbability) }))
     sites[region] = { ...site, processes }
     const episodeFaults =
-      share === 1 && random.chance(0.4) ? [CRASH, CRASH] : [random.pick(OWNER_FAULTS), random.pick(OWNER_FAULTS)]
+      stampProbability === 1 && random.chance(0.4)
+        ? [CRASH_BEFORE_STAMP, CRASH_BEFORE_STAMP]
+        : [random.pick(OWNER_FAULTS), random.pick(OWNER_FAULTS)]
     const at = random.between(1_500, Math.max(1_500, plan.endsAt - 2 * EPISODE_MS))
-    steps.push(...drawEpisodes(random, { region, site, at, first: 2 * index }, episodeFaults))
+    steps.push(...drawEpisodes(random, { region, site, at, firstEpisode: 2 * index }, episodeFaults))
   }
   return { ...plan, processes: { ...plan.processes!, sites }, steps: steps.sort((a, b) => a.at - b.at) }
 }
@@ -53,21 +58,21 @@ interface EpisodeSetting {
   readonly site: SitePlan
   readonly at: number
   /** The number of the first episode within the plan. */
-  readonly first: number
+  readonly firstEpisode: number
 }
 
 /** All processes read a session. Then one is cut off and keeps reading, while the others change the session. */
 const drawEpisodes = (
   random: Prng,
-  { region, site, at: start, first }: EpisodeSetting,
+  { region, site, at: start, firstEpisode }: EpisodeSetting,
   episodeFaults: readonly OwnerFaults[],
 ): Step[] =>
   episodeFaults.flatMap((ownerFaults, index) => {
-    const [at, number] = [start + index * EPISODE_MS, first + index]
-    const all = site.processes.map((_, process) => process)
-    const reader = random.pick(all)
-    const writers = all.filter((process) => process !== reader)
-    let n = FIRST_CALL + 100 * number
+    const [at, number] = [start + index * EPISODE_MS, firstEpisode + index]
+    const allProcesses = site.processes.map((_, process) => process)
+    const reader = random.pick(allProcesses)
+    const writers = allProcesses.filter((process) => process !== reader)
+    let n = FIRST_STEP + 100 * number
     const call = (kind: OperationStep['do'], afterMs: number, process: number): OperationStep => ({
       ...{ do: kind, at: at + afterMs, n: n++, client: `m${process}`, region, slot: FIRST_SLOT + number, process },
       ...{ read: 'local', write: 'local', ...(kind === 'increment' && { by: 1 }) },
@@ -75,27 +80,27 @@ const drawEpisodes = (
     const fault = (kind: ProcessFaultKind, process?: number): ProcessFaultStep => ({
       ...{ do: 'process-fault', at, fault: kind, region, process, ms: FAULT_MS, reset: false },
     })
-    const writes = Array.from({ length: 8 }, () => random.between(1, 400))
+    const writeTimes = Array.from({ length: 8 }, () => random.between(1, 400))
     return [
-      call('create', -700, random.pick(all)),
+      call('create', -700, random.pick(allProcesses)),
       // The first read connects, and the second one gets a copy.
-      ...all.flatMap((process) => [call('get', -500, process), call('get', -300, process)]),
+      ...allProcesses.flatMap((process) => [call('get', -500, process), call('get', -300, process)]),
       // The owner pushes these writes to the cached copies.
       call('add', -250, random.pick(writers)),
       call('increment', -200, random.pick(writers)),
       call('get', -150, reader),
       fault('process-apart', reader),
       ...ownerFaults.map((kind) => fault(kind)),
-      ...writes.map((ms) => call('increment', ms, random.pick(writers))),
-      ...writes.flatMap((ms) => [call('get', ms + random.exponential(5), reader), call('get', ms + 60, reader)]),
-      ...writes.map((ms) => call('get', ms + 30, random.pick(writers))),
+      ...writeTimes.map((ms) => call('increment', ms, random.pick(writers))),
+      ...writeTimes.flatMap((ms) => [call('get', ms + random.exponential(5), reader), call('get', ms + 60, reader)]),
+      ...writeTimes.map((ms) => call('get', ms + 30, random.pick(writers))),
     ]
   })
 
 /** For each seeded bug: the faults that expose it, and the number of processes without stamps. */
-const AIMS: { readonly [bug: string]: readonly [ownerFaults: OwnerFaults, oldProcesses: number] } = {
+const EPISODES_BY_BUG: { readonly [bug: string]: readonly [ownerFaults: OwnerFaults, oldProcesses: number] } = {
   'mark-after-the-answer': [[], 0],
-  'keep-the-marks-of-a-dead-owner': [CRASH, 0],
+  'keep-the-marks-of-a-dead-owner': [CRASH_BEFORE_STAMP, 0],
   'hand-over-without-new-marks': [['process-close'], 0],
   'trust-marks-beside-grants': [['process-kill'], 1],
   'trust-marks-that-were-deleted': [['marks-delete', 'process-kill'], 0],
@@ -103,14 +108,14 @@ const AIMS: { readonly [bug: string]: readonly [ownerFaults: OwnerFaults, oldPro
   'forget-copies-of-the-former-owner': [['process-kill'], 4],
 }
 
-export const AIMED_AT_STAMPS: readonly string[] = Object.keys(AIMS)
+export const AIMED_AT_STAMPS: readonly string[] = Object.keys(EPISODES_BY_BUG)
 
 /**
  * Returns a plan that targets one seeded bug: directories with four processes, and only the episodes that expose it.
  */
 export const aimedAtStamps = (bug: string, plan: Plan): Plan => {
   const random = new Prng(`aim at marks ${plan.seed}`)
-  const [ownerFaults, oldProcesses] = AIMS[bug]!
+  const [ownerFaults, oldProcesses] = EPISODES_BY_BUG[bug]!
   const { sites: drawn, leaseMs } = plan.processes!
   const sites = Object.entries(drawn).map(([region, site]): [string, SitePlan] => {
     const { clock, drift } = site.processes[0]!
@@ -118,7 +123,7 @@ export const aimedAtStamps = (bug: string, plan: Plan): Plan => {
     return [region, { ...site, storage: 'directory', processes }]
   })
   const steps = sites.flatMap(([region, site], index) =>
-    drawEpisodes(random, { region, site, at: 2_000, first: 4 * index }, [
+    drawEpisodes(random, { region, site, at: 2_000, firstEpisode: 4 * index }, [
       ownerFaults,
       ownerFaults,
       ownerFaults,

@@ -22,10 +22,10 @@ const CLOCK_ERROR_MS = 50
 
 const MAX_WORLD_MS = 60_000
 
-/** Users and options come from the base plan of the same seed. */
+/** Returns the plan of a seed. Users and options come from the base plan of the same seed. */
 export const processPlanOf = (seed: number): Plan => {
   const random = new Prng(`plan of processes ${seed}`)
-  const base = shortened(regionPlanOf(seed))
+  const base = compressInTime(regionPlanOf(seed))
   const shards = random.pick([1, 1, 4])
   const regions = base.regions.slice(0, 2)
   const sites = Object.fromEntries(regions.map((name) => [name, drawSite(random, base.clocks[name]!)]))
@@ -49,14 +49,21 @@ export const processPlanOf = (seed: number): Plan => {
   )
   const faults = drawFaults(random, base, sites)
   const takeovers = regions.flatMap((region) => drawTakeover(random, region, base, processes))
-  const interrupted = faults.flatMap((fault, index) => drawInterrupted(random, fault, index, sites))
-  const steps = [...operations, ...surroundingReads, ...concurrentUpdates, ...interrupted, ...takeovers, ...faults]
+  const interruptedWrites = faults.flatMap((fault, index) => drawInterruptedWrites(random, fault, index, sites))
+  const steps = [
+    ...operations,
+    ...surroundingReads,
+    ...concurrentUpdates,
+    ...interruptedWrites,
+    ...takeovers,
+    ...faults,
+  ]
   const plan = { ...base, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }
   return withStamps(withArrays(withOptions(plan, processes)))
 }
 
 /** Compresses a plan in time. Handovers take only seconds, so long runs find no more bugs than short ones. */
-const shortened = (plan: Plan): Plan => {
+const compressInTime = (plan: Plan): Plan => {
   const scale = Math.min(1, MAX_WORLD_MS / plan.endsAt)
   return {
     ...plan,
@@ -111,20 +118,20 @@ const drawSurroundingReads = (random: Prng, step: OperationStep, sites: Processe
 }
 
 /** The first step number of interrupted writes. */
-const FIRST_INTERRUPTED = 10_001
+const FIRST_INTERRUPTED_STEP = 10_001
 const INTERRUPTED_PER_FAULT = 4
 
 /**
  * Draws increments just before a fault, so that some answers are lost. Each amount is unique, which reveals a repeat.
  */
-const drawInterrupted = (
+const drawInterruptedWrites = (
   random: Prng,
   { region, at }: ProcessFaultStep,
   index: number,
   sites: ProcessesPlan['sites'],
 ): OperationStep[] =>
   Array.from({ length: INTERRUPTED_PER_FAULT }, (_, count): OperationStep => {
-    const n = FIRST_INTERRUPTED + INTERRUPTED_PER_FAULT * index + count
+    const n = FIRST_INTERRUPTED_STEP + INTERRUPTED_PER_FAULT * index + count
     return {
       ...{ do: 'increment', n, by: n, client: `c${count}`, region, slot: 0, write: 'local' },
       at: Math.max(0, at - random.exponential(2)),
@@ -147,7 +154,7 @@ const drawConcurrentUpdate = (random: Prng, step: OperationStep, sites: Processe
 const GRANT_MS = 500
 
 /** The first step number of calls during takeovers. */
-const FIRST_TAKEOVER = 20_001
+const FIRST_TAKEOVER_STEP = 20_001
 
 /** The combinations of faults by which an owner loses its shards. */
 const OWNER_FAULTS = {
@@ -179,7 +186,7 @@ const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, l
   })
   const ownerFaults = random.pick<readonly ProcessFaultKind[]>(OWNER_FAULTS[storage])
   const index = Object.keys(sites).indexOf(region)
-  let n = FIRST_TAKEOVER + 100 * index
+  let n = FIRST_TAKEOVER_STEP + 100 * index
   const call = (step: Partial<OperationStep> & Pick<OperationStep, 'do' | 'at'>): OperationStep => ({
     ...{ n: n++, client: `t${random.int(0, 3)}`, region, slot: 100 + index, read: 'local', write: 'local' },
     ...step,
@@ -212,12 +219,12 @@ const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, l
 const drawFaults = (random: Prng, { endsAt }: Plan, sites: ProcessesPlan['sites']): ProcessFaultStep[] => {
   if (random.chance(0.08)) return []
   const density = random.pick([0.2, 0.5])
-  const out: ProcessFaultStep[] = []
+  const faultSteps: ProcessFaultStep[] = []
   for (const fault of PROCESS_FAULTS) {
     if (!random.chance(density)) continue
     for (let count = random.int(1, 5); count > 0; count--) {
       const region = random.pick(Object.keys(sites))
-      out.push({
+      faultSteps.push({
         do: 'process-fault',
         at: random.between(500, endsAt),
         fault,
@@ -228,5 +235,5 @@ const drawFaults = (random: Prng, { endsAt }: Plan, sites: ProcessesPlan['sites'
       })
     }
   }
-  return out
+  return faultSteps
 }

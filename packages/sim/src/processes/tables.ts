@@ -56,11 +56,11 @@ export const newTables = (): SimulatedTables => ({
 export const newShard = (): ShardTable => ({ lease: undefined, dropped: 0, entries: [], rows: new Map() })
 
 /** Copies the tables. Stored values are never changed in place, so the copy shares them. */
-export const copyOf = ({ shards, members, notes, splits, ...rest }: SimulatedTables): SimulatedTables => ({
+export const copyTables = ({ shards, members, notes, splits, ...rest }: SimulatedTables): SimulatedTables => ({
   ...rest,
   members: new Map(members),
   notes: new Map(notes),
-  splits: new Map([...splits].map(([split, tables]) => [split, copyOf(tables)])),
+  splits: new Map([...splits].map(([split, tables]) => [split, copyTables(tables)])),
   shards: shards.map(({ lease, dropped, entries, rows }) => ({
     lease,
     dropped,
@@ -83,21 +83,24 @@ export const tablesOf = (root: SimulatedTables, split: string | undefined): Simu
 
 /** Names the store of a split as engines do: `location#shards`. */
 export const splitLocation = (root: string, shards: number): string => `${root}#${shards}`
-export const splitOf = (place: string): string | undefined => place.split('#')[1]
+/** Returns the shard count in the name of a split's store; undefined for a location's first store. */
+export const splitOf = (storeName: string): string | undefined => storeName.split('#')[1]
 
+/** Returns the number of the last journal entry. */
 export const headOf = ({ dropped, entries }: ShardTable): number => dropped + entries.length
 
 /** The size of the journal. */
-export const bytesOf = ({ entries }: ShardTable): number => entries.reduce((sum, { bytes }) => sum + bytes.length, 0)
+export const journalBytesOf = ({ entries }: ShardTable): number =>
+  entries.reduce((sum, { bytes }) => sum + bytes.length, 0)
 
 /**
  * Implements the notes API (small named texts beside the shards).
- * @param use runs a statement on the notes
+ * @param runOnNotes runs a statement on the notes
  */
-export const notesBy = (
-  use: <T>(statement: (notes: Map<string, string>) => T) => Promise<T>,
+export const createNotesApi = (
+  runOnNotes: <T>(statement: (notes: Map<string, string>) => T) => Promise<T>,
 ): NonNullable<SharedStorage['notes']> => ({
-  read: (name) => use((notes) => notes.get(name)),
-  write: (name, text) => use((notes) => void (text === undefined ? notes.delete(name) : notes.set(name, text))),
-  claim: (name, text) => use((notes) => notes.get(name) ?? notes.set(name, text).get(name)!),
+  read: (name) => runOnNotes((notes) => notes.get(name)),
+  write: (name, text) => runOnNotes((notes) => void (text === undefined ? notes.delete(name) : notes.set(name, text))),
+  claim: (name, text) => runOnNotes((notes) => notes.get(name) ?? notes.set(name, text).get(name)!),
 })

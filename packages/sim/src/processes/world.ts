@@ -8,14 +8,14 @@ import type { CallTarget } from '../world/calls.js'
 import type { FinalState, History, Observation, OptionsHistory, ShardOpening } from '../world/history.js'
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import type { RunResult } from '../world/result.js'
-import { differenceOf, World } from '../world/world.js'
+import { describeDifference, World } from '../world/world.js'
 import type { SimulatedAdmin } from './admin-calls.js'
 import { Batches, SHARED_SUBJECT } from './batches.js'
 import { ProcessFaults } from './faults.js'
 import { databaseOf, locationsOf } from './location.js'
 import { isNonOwner, type ProcessesPlan } from './plan.js'
 import type { RegionProcess } from './region-process.js'
-import { machineOf, type ShardSeen, Site } from './site.js'
+import { machineOf, type RunningShard, Site } from './site.js'
 
 /** Scripts and commands start this much later, when the apps are running. */
 const NON_OWNER_DELAY_MS = 250
@@ -27,9 +27,9 @@ export class ProcessWorld extends World {
   readonly faults: ProcessFaults
   readonly processes: ProcessesPlan
   /** The starts of replicas that are already recorded in `incarnations`. */
-  readonly #seen = new Set<string>()
+  readonly #recordedOpenings = new Set<string>()
   readonly #batches = new Batches(this)
-  readonly #sharedSubject: { [region: string]: string[] } = {}
+  readonly #sharedSubjectHandles: { [region: string]: string[] } = {}
 
   constructor(plan: Plan, processes: ProcessesPlan) {
     super(plan, 'processes', wiresOf(plan, processes), true)
@@ -81,7 +81,7 @@ export class ProcessWorld extends World {
       const list = async (api: CallTarget['api']) => {
         const handles: string[] = []
         for await (const { handle } of api.sessionsOf(SHARED_SUBJECT)) handles.push(handle)
-        this.#sharedSubject[name] = handles
+        this.#sharedSubjectHandles[name] = handles
       }
       processes[0]!.call(
         ({ api }) => void list(api).catch((error) => this.unexpectedErrors.push(`sessionsOf: ${error}`)),
@@ -95,10 +95,10 @@ export class ProcessWorld extends World {
     if (options === undefined) return undefined
     const events = Object.fromEntries([...this.sites.values()].map((site) => [site.name, site.events]))
     return {
-      batches: this.#batches.done,
+      batches: this.#batches.completed,
       maxPerSubject: options['session.maxPerSubject'] as number | undefined,
       refusesLogins: options['session.atLimit'] === 'refuse',
-      sharedSubject: this.#sharedSubject,
+      sharedSubjectHandles: this.#sharedSubjectHandles,
       events: options['events.sinks'] ? events : undefined,
     }
   }
@@ -114,22 +114,23 @@ export class ProcessWorld extends World {
     candidates.find(({ opened }) => opened)?.call(perform)
   }
 
-  protected observe(): void {
+  protected sampleReplicas(): void {
     for (const { name: region, shards } of this.sites.values())
       for (const { shard, process, replica: status } of shards) {
         const { incarnation } = process
         const { replica: feed, head } = status
         const opening = `${region} ${shard} ${incarnation} ${feed}`
-        if (!this.#seen.has(opening)) this.incarnations.push({ at: this.time.now, region, incarnation, feed, head })
-        this.#seen.add(opening)
-        this.note({ region, status }, { incarnation, diskRows: undefined }, shard)
+        if (!this.#recordedOpenings.has(opening))
+          this.incarnations.push({ at: this.time.now, region, incarnation, feed, head })
+        this.#recordedOpenings.add(opening)
+        this.recordSample({ region, status }, { incarnation, diskRows: undefined }, shard)
       }
   }
 
-  disagreement(): string | undefined {
+  describeDisagreement(): string | undefined {
     const down = this.programs.find(({ opened }) => opened === undefined)
     if (down) return `${down.name} is not open`
-    const rekey = this.#adminCalls.map(({ waiting }) => waiting).find(Boolean)
+    const rekey = this.#adminCalls.map(({ pendingWork }) => pendingWork).find(Boolean)
     if (rekey) return rekey
     if (this.users.operations.some(({ outcome }) => outcome === 'pending')) return 'some calls are not answered'
     const seen = [...this.sites.values()].flatMap((site) => site.shards.map((each) => ({ ...each, region: site.name })))
@@ -137,14 +138,14 @@ export class ProcessWorld extends World {
       const owners = seen.filter((each) => each.shard === shard)
       const names = owners.map(({ region }) => region).sort()
       if (names.join() !== [...this.sites.keys()].sort().join()) return `shard ${shard} runs in: ${names.join(' ')}`
-      const difference = differenceOf(owners.map(({ region, replica: status }) => ({ region, status })))
+      const difference = describeDifference(owners.map(({ region, replica: status }) => ({ region, status })))
       if (difference) return `shard ${shard}: ${difference}`
     }
     return undefined
   }
 
   /** Reads every session at every process. */
-  async states(): Promise<FinalState[]> {
+  async readStates(): Promise<FinalState[]> {
     const { operations, sessions } = this.users
     const first = operations.length
     const clientOf = ({ name }: RegionProcess) => `${name}.last`
@@ -169,10 +170,10 @@ export class ProcessWorld extends World {
 
   #stateOf({ region, hostMachine }: RegionProcess, sessions: ReadonlyMap<string, Observation>): FinalState {
     const { shards, wall } = this.sites.get(region)!
-    const expired = [...sessions.values()].filter(({ expiresAt }) => expiresAt <= wall[1]).length
-    const sum = (countOf: (seen: ShardSeen) => number) => shards.reduce((total, seen) => total + countOf(seen), 0)
+    const expiredCount = [...sessions.values()].filter(({ expiresAt }) => expiresAt <= wall[1]).length
+    const sum = (countOf: (seen: RunningShard) => number) => shards.reduce((total, seen) => total + countOf(seen), 0)
     // A shard that is changing its owner reports no count.
-    const counted = shards.length < this.shardCount ? sessions.size : sum(({ replica }) => replica.sessions)
+    const liveCount = shards.length < this.shardCount ? sessions.size : sum(({ replica }) => replica.sessions)
     return {
       region,
       sessions,
@@ -180,14 +181,14 @@ export class ProcessWorld extends World {
       status: {
         // Some sessions have expired since they were read. Those whose creation was never answered were not read at
         // all.
-        sessions: Math.min(sessions.size, expired + counted),
+        sessions: Math.min(sessions.size, expiredCount + liveCount),
         expired: sum(({ replica }) => replica.expired),
         tombstones: sum(({ replica }) => replica.tombstones),
         // Pending commits are left out: a purge of expired sessions may be on its way to the database.
         pending: sum(({ replica: { pending } }) => pending.reads + pending.writes),
         cacheEntries: sum(({ replica }) => replica.cache.entries),
       },
-      diskRows: this.rowsOf(region),
+      diskRows: this.countRows(region),
       wall: hostMachine.clock.wall,
     }
   }
@@ -196,8 +197,8 @@ export class ProcessWorld extends World {
     this.faults.healAll()
   }
 
-  rowsOf(region: string): FinalState['diskRows'] {
-    return this.sites.get(region)!.count()
+  countRows(region: string): FinalState['diskRows'] {
+    return this.sites.get(region)!.countRows()
   }
 
   get totals(): Pick<RunResult['totals'], 'faults' | 'clients'> {
@@ -205,7 +206,7 @@ export class ProcessWorld extends World {
       faults: Object.fromEntries(this.faults.injected),
       clients: {
         'shards that were opened': this.#openings.length,
-        'errands that were answered': this.#batches.done.length,
+        'errands that were answered': this.#batches.completed.length,
       },
     }
   }
@@ -214,23 +215,29 @@ export class ProcessWorld extends World {
     const history = super.history(end)
     const { nearMs, sites } = this.processes
     const statementMs = Math.max(...Object.values(sites).map((site) => site.statementMs))
-    const usualDelayMs = Math.max(history.usualDelayMs + 5 * nearMs, 10 * statementMs)
+    const maxHealthyDelayMs = Math.max(history.maxHealthyDelayMs + 5 * nearMs, 10 * statementMs)
     const adminCalls = {
       oldKeys: this.#adminCalls.flatMap(({ oldKeys }) => oldKeys),
       missedPeers: this.#adminCalls.flatMap(({ missedPeers }) => missedPeers),
     }
-    return { ...history, adminCalls, openings: this.#openings, options: this.#optionsHistory, usualDelayMs }
+    return {
+      ...history,
+      adminCalls,
+      openings: this.#openings,
+      options: this.#optionsHistory,
+      maxHealthyDelayMs,
+    }
   }
 }
 
 /** Returns the network between all processes, and from each to the databases. */
 const wiresOf = ({ regions, wires }: Plan, { sites, nearMs }: ProcessesPlan): { readonly [way: string]: Wire } => {
-  const near: Wire = { latencyMs: nearMs / 2, jitterMs: nearMs / 2, bytesPerMs: 1e5, loss: 0, duplication: 0 }
+  const localWire: Wire = { latencyMs: nearMs / 2, jitterMs: nearMs / 2, bytesPerMs: 1e5, loss: 0, duplication: 0 }
   const machines = regions.flatMap((region) => [
     ...locationsOf(region, sites[region]!).map(({ name }) => ({ region, name: databaseOf(name) })),
     ...sites[region]!.processes.map((_, number) => ({ region, name: machineOf(region, number) })),
   ])
-  const between = (from: string, to: string) => (from === to ? near : wires[`${from}>${to}`]!)
+  const between = (from: string, to: string) => (from === to ? localWire : wires[`${from}>${to}`]!)
   return Object.fromEntries(
     machines.flatMap((from) => machines.map((to) => [`${from.name}>${to.name}`, between(from.region, to.region)])),
   )

@@ -4,7 +4,7 @@
  * every fault, so that checkers can tell when a failed call is excusable.
  */
 import type { FaultWindow } from '../world/history.js'
-import { FAULTS_BETWEEN, type FaultKind, type FaultStep } from '../world/plan.js'
+import { type FaultKind, type FaultStep, LINK_FAULTS } from '../world/plan.js'
 import type { World } from '../world/world.js'
 import { isMachineFault, MachineFaults } from './machine-faults.js'
 import { isNetworkFault, NetworkFaults } from './network-faults.js'
@@ -13,7 +13,7 @@ import { Repairs } from './repairs.js'
 import { WireFaults } from './wire-faults.js'
 
 /** Faults between regions. */
-const NETWORK_FAULTS: ReadonlySet<FaultKind> = new Set(FAULTS_BETWEEN)
+const NETWORK_FAULTS: ReadonlySet<FaultKind> = new Set(LINK_FAULTS)
 
 /** Faults of a region whose end is not known in advance. */
 const OPEN_ENDED_FAULTS: ReadonlySet<FaultKind> = new Set([
@@ -26,7 +26,7 @@ const OPEN_ENDED_FAULTS: ReadonlySet<FaultKind> = new Set([
 ])
 const STOP_FAULTS: ReadonlySet<FaultKind> = new Set(['kill', 'restart', 'reconfigure', 'wipe'])
 
-export class Faults {
+export class RegionFaults {
   readonly #world: World
   readonly #regions: ReadonlyMap<string, SimulatedRegion>
   /** The regions that currently belong to the cluster. */
@@ -85,7 +85,7 @@ export class Faults {
 
   /** Repairs everything and stops further faults. */
   healAll(): void {
-    this.#repairs.all()
+    this.#repairs.repairAll()
     this.#wires.heal()
     for (const region of this.#regions.values()) {
       this.#machines.heal(region)
@@ -102,7 +102,7 @@ export class Faults {
 
   /** Called regularly to keep clocks close to true time. */
   disciplineClocks(): void {
-    for (const region of this.#regions.values()) this.#machines.bound(region)
+    for (const region of this.#regions.values()) this.#machines.limitClockError(region)
   }
 
   /** Returns false if the fault has nothing to affect. */
@@ -121,29 +121,29 @@ export class Faults {
         return true
       case 'crash-in-call':
         if (!region.running) return false
-        region.running.dieAfter(amount, () => {
+        region.running.crashAfterCalls(amount, () => {
           this.#world.trace.report(region.name, '*** dies in a call')
           this.#killAndRestart(region, true, ms)
         })
         return true
       case 'power':
         this.#killAndRestart(region, false, ms)
-        this.#world.lost(region.name, disk.lostPower(), 'power')
+        this.#world.recordLoss(region.name, disk.losePower(), 'power')
         return true
       case 'restart':
       case 'reconfigure':
         if (region.replica === undefined) return false
         if (fault === 'reconfigure') this.#reconfigure(region, amount)
         region.stop()
-        this.#repairs.restart(region, ms)
+        this.#repairs.scheduleRestart(region, ms)
         return true
       case 'pause':
         if (!region.pause()) return false
-        this.#repairs.later(ms, () => region.resume())
+        this.#repairs.scheduleRepair(ms, () => region.resume())
         return true
       case 'wipe':
         this.#killAndRestart(region, true, ms)
-        this.#world.lost(region.name, disk.wipe(), 'wipe')
+        this.#world.recordLoss(region.name, disk.wipe(), 'wipe')
         return true
       case 'restore':
         this.#restoreLater(region, ms, amount)
@@ -151,29 +151,30 @@ export class Faults {
       case 'rollback':
         if (region.replica === undefined) return false
         region.stop()
-        this.#snapshot(region, ms, amount)
+        this.#rollBackLater(region, ms, amount)
         return true
       case 'membership':
-        return this.#leave(region, ms, Math.floor(step.at) % 2 === 0)
+        return this.#removeTemporarily(region, ms, Math.floor(step.at) % 2 === 0)
       default:
         return fault satisfies never
     }
   }
 
+  /** Takes a backup now. After `ms`, kills the region, restores the backup, and keeps the region down for `downMs`. */
   #restoreLater(region: SimulatedRegion, ms: number, downMs: number): void {
     const { disk } = region.machine
-    disk.copy()
-    this.#repairs.at(ms, () => {
+    disk.takeBackup()
+    this.#repairs.scheduleUnlessHealed(ms, () => {
       this.#killAndRestart(region, true, downMs)
-      this.#world.lost(region.name, disk.restore(), 'restore')
+      this.#world.recordLoss(region.name, disk.restore(), 'restore')
       this.#world.trace.report(region.name, '*** the old copy is in place')
     })
   }
 
   /** Copies the disk of a region after a clean stop, restarts the region, and restores the copy later. */
-  #snapshot(region: SimulatedRegion, ms: number, downMs: number): void {
-    this.#repairs.at(50, () => {
-      if (region.state === 'closing') return this.#snapshot(region, ms, downMs)
+  #rollBackLater(region: SimulatedRegion, ms: number, downMs: number): void {
+    this.#repairs.scheduleUnlessHealed(50, () => {
+      if (region.state === 'closing') return this.#rollBackLater(region, ms, downMs)
       this.#restoreLater(region, ms, downMs)
       region.start()
     })
@@ -181,9 +182,10 @@ export class Faults {
 
   #killAndRestart(region: SimulatedRegion, hasPower: boolean, ms: number): void {
     region.kill(hasPower)
-    this.#repairs.restart(region, ms)
+    this.#repairs.scheduleRestart(region, ms)
   }
 
+  /** Changes `fsync` and two limits for the region's next start. The random `amount` selects their values. */
   #reconfigure(region: SimulatedRegion, amount: number): void {
     const fsync = (['always', 'everysec', 'never'] as const)[amount % 3]!
     const limits = { ...region.options.limits, maxRecentCommits: 1 + (amount % 50), maxCacheEntries: 1 + (amount % 20) }
@@ -192,42 +194,43 @@ export class Faults {
 
   /**
    * Removes a region, and adds it again later with an empty disk.
-   * @param whileRunning true to change the peers of the other regions at run time, false to restart them
+   * @param isLiveChange true to change the peers of the other regions at run time, false to restart them
    */
-  #leave(region: SimulatedRegion, ms: number, whileRunning: boolean): boolean {
+  #removeTemporarily(region: SimulatedRegion, ms: number, isLiveChange: boolean): boolean {
     const members = this.#members
     if (members.size < 3 || !members.has(region.name)) return false
     members.delete(region.name)
     region.stop()
-    this.#world.lost(region.name, Number.NEGATIVE_INFINITY, 'membership')
-    this.#notifyOthers(region, whileRunning)
-    this.#repairs.later(ms, () => {
+    this.#world.recordLoss(region.name, Number.NEGATIVE_INFINITY, 'membership')
+    this.#notifyOthers(region, isLiveChange)
+    this.#repairs.scheduleRepair(ms, () => {
       region.kill(true)
       region.machine.disk.wipe()
       members.add(region.name)
-      this.#notifyOthers(region, whileRunning)
+      this.#notifyOthers(region, isLiveChange)
       this.#world.trace.report(region.name, '*** is a member again')
       region.start()
     })
     return true
   }
 
-  #notifyOthers(changed: SimulatedRegion, whileRunning: boolean): void {
+  /** Gives the other regions the new members, one every 500 ms. */
+  #notifyOthers(changed: SimulatedRegion, isLiveChange: boolean): void {
     let at = 0
     for (const region of this.#regions.values()) {
       if (region === changed) continue
       at += 500
       const notify = () => {
         // An opening region starts with the former members, and is notified once it runs.
-        if (region.state === 'opening') return this.#repairs.later(200, notify)
-        if (whileRunning && region.replica && !region.running?.isPaused) {
-          region.changeMembers()
+        if (region.state === 'opening') return this.#repairs.scheduleRepair(200, notify)
+        if (isLiveChange && region.replica && !region.running?.isPaused) {
+          region.syncMembers()
           return
         }
         if (region.state === 'open') region.stop()
-        this.#repairs.restart(region, 300)
+        this.#repairs.scheduleRestart(region, 300)
       }
-      this.#repairs.later(at, notify)
+      this.#repairs.scheduleRepair(at, notify)
     }
   }
 }

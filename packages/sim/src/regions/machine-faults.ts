@@ -3,15 +3,15 @@
  * stalls, corrupts data or is taken by another owner. Possible data losses are recorded for the checkers.
  */
 import type { DiskPart } from '../machine/disk.js'
-import { FAULTS_OF_MACHINES, type FaultKind, type FaultStep, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
+import { type FaultKind, type FaultStep, MACHINE_FAULTS, MAX_CLOCK_ERROR_MS } from '../world/plan.js'
 import type { World } from '../world/world.js'
 import type { SimulatedRegion } from './region.js'
 import type { Repairs } from './repairs.js'
 
-export type MachineFaultKind = (typeof FAULTS_OF_MACHINES)[number]
+export type MachineFaultKind = (typeof MACHINE_FAULTS)[number]
 
 export const isMachineFault = (fault: FaultKind): fault is MachineFaultKind =>
-  (FAULTS_OF_MACHINES as readonly FaultKind[]).includes(fault)
+  (MACHINE_FAULTS as readonly FaultKind[]).includes(fault)
 
 /** The combinations of disk parts that a `disk-full` fault can fill. */
 const FULL_PARTS: readonly (readonly DiskPart[])[] = [['journal', 'rows'], ['journal'], ['rows']]
@@ -32,66 +32,67 @@ export class MachineFaults {
     const { disk, clock } = region.machine
     switch (fault) {
       case 'clock-step':
-        this.#step(region, amount - clock.error)
+        this.#stepClock(region, amount - clock.errorMs)
         return true
       case 'clock-drift':
-        clock.drift(1 + amount)
-        this.#repairs.later(ms, () => clock.drift(1))
+        clock.setRate(1 + amount)
+        this.#repairs.scheduleRepair(ms, () => clock.setRate(1))
         return true
       case 'clock-strobe':
         for (let at = 0, sign = 1; at < ms; at += 200, sign = -sign)
-          this.#repairs.at(at, () => this.#step(region, sign * amount - clock.error))
+          this.#repairs.scheduleUnlessHealed(at, () => this.#stepClock(region, sign * amount - clock.errorMs))
         return true
       case 'disk-full':
-        for (const part of FULL_PARTS[amount % FULL_PARTS.length]!) disk.full.add(part)
-        this.#repairs.later(ms, () => disk.full.clear())
+        for (const part of FULL_PARTS[amount % FULL_PARTS.length]!) disk.fullParts.add(part)
+        this.#repairs.scheduleRepair(ms, () => disk.fullParts.clear())
         return true
       case 'disk-stall':
         disk.stalledUntil = world.time.now + ms
         return true
       case 'rot': {
         if (amount % 4 === 3) {
-          if (disk.rotEntry() === undefined) return false
+          if (disk.corruptEntry() === undefined) return false
           // A commit that builds on the lost entry makes its record unreadable, including everything that only this
           // region had.
-          world.lost(region.name, Number.NEGATIVE_INFINITY, 'rot')
+          world.recordLoss(region.name, Number.NEGATIVE_INFINITY, 'rot')
           return true
         }
-        const key = disk.rotRow()
-        if (key) world.lost(region.name, Number.NEGATIVE_INFINITY, 'rot', key)
+        const key = disk.corruptRow()
+        if (key) world.recordLoss(region.name, Number.NEGATIVE_INFINITY, 'rot', key)
         return key !== undefined
       }
       case 'old-row': {
-        const key = disk.bringBack()
-        if (key) world.lost(region.name, Number.NEGATIVE_INFINITY, 'old row', key)
+        const key = disk.revertRow()
+        if (key) world.recordLoss(region.name, Number.NEGATIVE_INFINITY, 'old row', key)
         return key !== undefined
       }
       case 'fence':
         if (region.replica === undefined) return false
-        disk.intrude()
+        disk.fenceOwner()
         return true
     }
   }
 
   heal(region: SimulatedRegion): void {
     const { disk, clock } = region.machine
-    disk.full.clear()
+    disk.fullParts.clear()
     disk.stalledUntil = 0
-    clock.drift(1)
-    this.bound(region)
+    clock.setRate(1)
+    this.limitClockError(region)
   }
 
   /** Steps a clock back toward true time if its error exceeds `MAX_CLOCK_ERROR_MS`. */
-  bound(region: SimulatedRegion): void {
+  limitClockError(region: SimulatedRegion): void {
     const { clock } = region.machine
-    const { error } = clock
-    if (Math.abs(error) > MAX_CLOCK_ERROR_MS) this.#step(region, Math.sign(error) * MAX_CLOCK_ERROR_MS * 0.5 - error)
+    const { errorMs } = clock
+    if (Math.abs(errorMs) > MAX_CLOCK_ERROR_MS)
+      this.#stepClock(region, Math.sign(errorMs) * MAX_CLOCK_ERROR_MS * 0.5 - errorMs)
   }
 
-  #step(region: SimulatedRegion, byMs: number): void {
-    this.#world.users.clockMoved(region.name)
+  #stepClock(region: SimulatedRegion, byMs: number): void {
+    this.#world.users.recordClockStep(region.name)
     region.machine.clock.step(byMs)
     this.clocksStepped = true
-    this.#world.users.clockMoved(region.name)
+    this.#world.users.recordClockStep(region.name)
   }
 }

@@ -4,16 +4,16 @@
  */
 
 import type { Prng } from '../machine/prng.js'
-import { FAULTS_BETWEEN, type FaultKind, type FaultStep } from '../world/plan.js'
+import { type FaultKind, type FaultStep, LINK_FAULTS } from '../world/plan.js'
 import type { Repairs } from './repairs.js'
 import type { WireFaults } from './wire-faults.js'
 
-const KINDS = [...FAULTS_BETWEEN, 'loss', 'duplication'] as const satisfies readonly FaultKind[]
+const NETWORK_FAULTS = [...LINK_FAULTS, 'loss', 'duplication'] as const satisfies readonly FaultKind[]
 
-export type NetworkFaultKind = (typeof KINDS)[number]
+export type NetworkFaultKind = (typeof NETWORK_FAULTS)[number]
 
 export const isNetworkFault = (fault: FaultKind): fault is NetworkFaultKind =>
-  (KINDS as readonly FaultKind[]).includes(fault)
+  (NETWORK_FAULTS as readonly FaultKind[]).includes(fault)
 
 export class NetworkFaults {
   readonly #wires: WireFaults
@@ -37,7 +37,7 @@ export class NetworkFaults {
         for (let at = 0; at < ms; at += 2 * amount) {
           const cut = () => wires.cut(ways, reset, amount)
           if (at === 0) cut()
-          else this.#repairs.at(at, cut)
+          else this.#repairs.scheduleUnlessHealed(at, cut)
         }
         break
       case 'swizzle':
@@ -47,28 +47,28 @@ export class NetworkFaults {
         wires.reset(ways)
         break
       case 'slow-reader':
-        wires.worsen(ways, ms, (wire) => ({ ...wire, bytesPerMs: amount }))
+        wires.degrade(ways, ms, (wire) => ({ ...wire, bytesPerMs: amount }))
         break
       case 'spike':
-        wires.worsen(ways, ms, (wire) => ({ ...wire, latencyMs: wire.latencyMs + amount, jitterMs: amount }))
+        wires.degrade(ways, ms, (wire) => ({ ...wire, latencyMs: wire.latencyMs + amount, jitterMs: amount }))
         break
       case 'loss':
-        wires.worsen(ways, ms, (wire) => ({ ...wire, loss: amount }))
+        wires.degrade(ways, ms, (wire) => ({ ...wire, loss: amount }))
         break
       case 'duplication':
-        wires.worsen(ways, ms, (wire) => ({ ...wire, duplication: amount }))
+        wires.degrade(ways, ms, (wire) => ({ ...wire, duplication: amount }))
         break
     }
   }
 
   /** Blocks directions one by one, and unblocks them in another order. */
   #swizzle(ways: readonly string[], ms: number): void {
-    const half = ms / 2
+    const halfMs = ms / 2
     const shuffled = this.#random.shuffled(ways)
-    const heals = new Map(shuffled.map((way, index) => [way, half + (half * (index + 1)) / ways.length]))
+    const healTimes = new Map(shuffled.map((way, index) => [way, halfMs + (halfMs * (index + 1)) / ways.length]))
     for (const [index, way] of this.#random.shuffled(ways).entries()) {
-      const at = (half * index) / ways.length
-      this.#repairs.at(at, () => this.#wires.cut([way], false, heals.get(way)! - at))
+      const at = (halfMs * index) / ways.length
+      this.#repairs.scheduleUnlessHealed(at, () => this.#wires.cut([way], false, healTimes.get(way)! - at))
     }
   }
 }

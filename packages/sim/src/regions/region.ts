@@ -5,8 +5,8 @@
 import { isSojournError } from '@sojourn/core/internal'
 import { openReplica, type Replica } from '@sojourn/replica'
 import type { RegionListener } from '../clients/listener.js'
-import { type Machine, Process } from '../machine/process.js'
-import { Program, REOPEN_MS } from '../machine/program.js'
+import { type Machine, ReplicaProcess } from '../machine/process.js'
+import { Program, REOPEN_DELAY_MS } from '../machine/program.js'
 import type { CallTarget } from '../world/calls.js'
 import { MAX_CLOCK_SKEW_MS, type PlannedOptions } from '../world/plan.js'
 import type { World } from '../world/world.js'
@@ -16,24 +16,33 @@ export interface SimulatedRegionHost {
   /** The regions that currently belong to the cluster. */
   readonly members: ReadonlySet<string>
   /** Called when the region is open. Returns its client listener, if the world has apps. */
-  readonly openListener: (region: SimulatedRegion, replica: Replica, process: Process) => RegionListener | undefined
+  readonly openListener: (
+    region: SimulatedRegion,
+    replica: Replica,
+    process: ReplicaProcess,
+  ) => RegionListener | undefined
   /** Called when a link ended with an error. */
-  readonly noteProtocolError: (between: string, why: string) => void
+  readonly recordProtocolError: (parties: string, reason: string) => void
 }
 
 export const LINK_PORT = 7_100
 const addressOf = (name: string): string => `ws://${name}:${LINK_PORT}`
 
 /** Returns the options that link a process to the other regions. */
-export const linkOptions = (machine: string, regions: readonly string[], own = machine) => ({
+export const linkOptions = (machine: string, regions: readonly string[], ownRegion = machine) => ({
   listen: { host: machine, port: LINK_PORT },
-  peers: Object.fromEntries(regions.flatMap((name) => (name === own ? [] : [[name, addressOf(name)]]))),
+  peers: Object.fromEntries(regions.flatMap((name) => (name === ownRegion ? [] : [[name, addressOf(name)]]))),
   secret: 'a secret for worlds only',
   maxClockSkew: MAX_CLOCK_SKEW_MS,
 })
 
-export class SimulatedRegion extends Program<Process, Replica> {
-  protected override readonly expected = new Set(['STORE_FAILED', 'STORE_CORRUPT', 'STORE_FENCED', 'SINK_FAILED'])
+export class SimulatedRegion extends Program<ReplicaProcess, Replica> {
+  protected override readonly expectedFaultCodes = new Set([
+    'STORE_FAILED',
+    'STORE_CORRUPT',
+    'STORE_FENCED',
+    'SINK_FAILED',
+  ])
   readonly machine: Machine
   readonly #host: SimulatedRegionHost
   options: PlannedOptions
@@ -64,20 +73,20 @@ export class SimulatedRegion extends Program<Process, Replica> {
     if (this.#host.members.has(this.name)) super.start()
   }
 
-  protected override launch(incarnation: number): Process {
-    return new Process(
+  protected override createProcess(incarnation: number): ReplicaProcess {
+    return new ReplicaProcess(
       this.machine,
       this.world.random.fork('processes').fork(`${this.name}.${incarnation}`),
       incarnation,
     )
   }
 
-  protected override open({ ports }: Process): Promise<Replica> {
+  protected override open({ ports }: ReplicaProcess): Promise<Replica> {
     const { name, options } = this
     this.members = [...this.#host.members].sort()
     return openReplica({
       ...options,
-      ...this.hold,
+      ...this.formatLimit,
       region: name,
       location: name,
       ...linkOptions(name, this.members),
@@ -85,17 +94,17 @@ export class SimulatedRegion extends Program<Process, Replica> {
     })
   }
 
-  protected override get mayFail(): boolean {
-    return this.machine.disk.full.size > 0
+  protected override get mayFailToOpen(): boolean {
+    return this.machine.disk.fullParts.size > 0
   }
 
-  protected override hasOpened(replica: Replica, process: Process): void {
+  protected override onOpened(replica: Replica, process: ReplicaProcess): void {
     const { name, incarnation } = this
-    const { noteProtocolError, openListener } = this.#host
+    const { recordProtocolError, openListener } = this.#host
     replica.on('link', ({ region, state, code }) => {
       if (!process.isAlive()) return
       this.report(`link with ${region}: ${state}${code ? ` (${code})` : ''}`)
-      if (code) noteProtocolError(`${name} and ${region}`, code)
+      if (code) recordProtocolError(`${name} and ${region}`, code)
     })
     replica.on('fault', ({ code }) => {
       if (process.isAlive() && code === 'STORE_FENCED') this.#restart(incarnation)
@@ -108,10 +117,10 @@ export class SimulatedRegion extends Program<Process, Replica> {
 
   /** Stops and starts the region, as a supervisor would. */
   #restart(incarnation: number): void {
-    this.hostMachine.time.schedule(REOPEN_MS, () => {
+    this.hostMachine.time.schedule(REOPEN_DELAY_MS, () => {
       if (this.incarnation !== incarnation || this.state !== 'open') return
       this.stop()
-      this.startOnceDown(REOPEN_MS)
+      this.startOnceDown(REOPEN_DELAY_MS)
     })
   }
 
@@ -120,12 +129,12 @@ export class SimulatedRegion extends Program<Process, Replica> {
     await replica.close()
   }
 
-  protected override hasEnded(): void {
+  protected override onExit(): void {
     this.listener = undefined
   }
 
   /** Notifies the running replica of the current members. */
-  changeMembers(): void {
+  syncMembers(): void {
     const replica = this.replica
     if (!replica) return
     const current = [...this.#host.members].sort()

@@ -6,7 +6,7 @@ import type { Timer } from '@sojourn/core/internal'
 import type { WorldTime } from '../machine/time.js'
 
 /** The pause before the next attempt to start a program that is still closing. */
-const CLOSING_MS = 200
+const START_RETRY_MS = 200
 
 interface Restartable {
   readonly state: string
@@ -15,45 +15,45 @@ interface Restartable {
 
 export class Repairs {
   readonly #time: WorldTime
-  /** Pending repairs. */
-  readonly #active = new Map<Timer, () => void>()
+  /** The scheduled timers, each with the function that {@link repairAll} runs in its place. */
+  readonly #pending = new Map<Timer, () => void>()
 
   constructor(time: WorldTime) {
     this.#time = time
   }
 
-  /** Schedules a repair, which {@link all} runs early. */
-  later(ms: number, undo: () => void): void {
+  /** Schedules a repair, which {@link repairAll} runs early. */
+  scheduleRepair(ms: number, repair: () => void): void {
     const timer = this.#time.schedule(ms, () => {
-      this.#active.delete(timer)
-      undo()
+      this.#pending.delete(timer)
+      repair()
     })
-    this.#active.set(timer, undo)
+    this.#pending.set(timer, repair)
   }
 
   /** Starts a program again, once it is no longer closing. */
-  restart(program: Restartable, ms: number): void {
-    this.later(ms, () => {
-      if (program.state === 'closing') this.restart(program, CLOSING_MS)
+  scheduleRestart(program: Restartable, ms: number): void {
+    this.scheduleRepair(ms, () => {
+      if (program.state === 'closing') this.scheduleRestart(program, START_RETRY_MS)
       else program.start()
     })
   }
 
   /** Schedules an action that is cancelled if the world is repaired earlier. */
-  at(ms: number, run: () => void): void {
+  scheduleUnlessHealed(ms: number, run: () => void): void {
     const timer = this.#time.schedule(ms, () => {
-      this.#active.delete(timer)
+      this.#pending.delete(timer)
       run()
     })
-    this.#active.set(timer, () => {})
+    this.#pending.set(timer, () => {})
   }
 
   /** Runs all pending repairs now. */
-  all(): void {
-    for (const [timer, undo] of [...this.#active]) {
+  repairAll(): void {
+    for (const [timer, repair] of [...this.#pending]) {
       timer.cancel()
-      undo()
+      repair()
     }
-    this.#active.clear()
+    this.#pending.clear()
   }
 }

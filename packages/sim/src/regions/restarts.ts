@@ -12,19 +12,19 @@ export const withRestarts = (plan: Plan): Plan => {
   // With corrupted rows, more restarts would only lose the writes on those rows, which tests nothing new.
   if (!random.chance(0.25) || faults.includes('rot') || faults.includes('old-row')) return plan
   // Prefers one region, so that its records are written by many incarnations.
-  const chosen = random.pick(regions)
-  const draw = (fault: 'restart' | 'rollback', waits: readonly number[]): FaultStep => ({
+  const preferredRegion = random.pick(regions)
+  const draw = (fault: 'restart' | 'rollback', durationsMs: readonly number[]): FaultStep => ({
     do: 'fault',
     fault,
     at: random.between(500, endsAt),
-    region: random.chance(0.8) ? chosen : random.pick(regions),
-    ms: random.pick(waits),
+    region: random.chance(0.8) ? preferredRegion : random.pick(regions),
+    ms: random.pick(durationsMs),
     amount: 300,
   })
   const restarts = Array.from({ length: random.int(1, 12) }, () => draw('restart', [50, 300, 3_000]))
   const rollbacks = Array.from({ length: random.int(0, 4) }, () => draw('rollback', [3_000, 12_000, 30_000]))
   // Partitions the restored region, so that users change old data before a peer can reveal that it is old.
-  const cuts = rollbacks
+  const partitions = rollbacks
     .filter(() => random.chance(0.6))
     .map(({ at, region, ms }): FaultStep => {
       const ways = regions
@@ -45,7 +45,7 @@ export const withRestarts = (plan: Plan): Plan => {
     const { at, region, ms } = random.pick(rollbacks)
     return { ...step, region, at: Math.min(at + ms + random.between(-2_000, 5_000), endsAt) }
   })
-  const steps = [...restarts, ...rollbacks, ...cuts].filter(({ at }) => at < endsAt)
+  const steps = [...restarts, ...rollbacks, ...partitions].filter(({ at }) => at < endsAt)
   return {
     ...plan,
     faults: [...new Set([...faults, ...steps.map(({ fault }) => fault)])],

@@ -11,15 +11,15 @@ import type { FinalState, History, Observation, SessionData } from '../world/his
 import type { OperationStep, Plan, Step } from '../world/plan.js'
 import type { RunResult } from '../world/result.js'
 import { keyOf } from '../world/users.js'
-import { differenceOf, World } from '../world/world.js'
-import { Faults } from './faults.js'
+import { describeDifference, World } from '../world/world.js'
+import { RegionFaults } from './faults.js'
 import { SimulatedRegion, type SimulatedRegionHost } from './region.js'
 
 export class RegionWorld extends World {
   readonly regions: ReadonlyMap<string, SimulatedRegion>
   /** The regions that currently belong to the cluster. */
   readonly members: Set<string>
-  readonly faults: Faults
+  readonly faults: RegionFaults
   /** Undefined if the plan has no apps. */
   readonly clients: Clients | undefined
 
@@ -30,7 +30,7 @@ export class RegionWorld extends World {
     const host: SimulatedRegionHost = {
       members: this.members,
       openListener: (...opened) => this.clients?.openListener(...opened),
-      noteProtocolError: (...sides) => this.clients?.noteProtocolError(...sides),
+      recordProtocolError: (...sides) => this.clients?.recordProtocolError(...sides),
     }
     this.regions = new Map(
       plan.regions.map((name) => {
@@ -39,7 +39,7 @@ export class RegionWorld extends World {
         return [name, new SimulatedRegion({ name, clock, disk, time, network }, plan.options[name]!, this, host)]
       }),
     )
-    this.faults = new Faults(this, this.regions, this.members)
+    this.faults = new RegionFaults(this, this.regions, this.members)
     this.clients = plan.clients && new Clients(this, plan.clients, this.regions)
   }
 
@@ -51,7 +51,7 @@ export class RegionWorld extends World {
     return [...this.regions.values()]
   }
 
-  get open(): SimulatedRegion[] {
+  get openRegions(): SimulatedRegion[] {
     return this.programs.filter(({ replica }) => replica !== undefined)
   }
 
@@ -66,35 +66,39 @@ export class RegionWorld extends World {
     else throw new Error('a region of this world has one process')
   }
 
-  protected call({ app, region }: OperationStep, perform: (target: CallTarget) => void): void {
+  protected call({ app, region }: OperationStep, perform: (listener: CallTarget) => void): void {
     if (app !== undefined) this.clients?.call(app, perform)
     else if (this.members.has(region)) this.regions.get(region)!.call(perform)
   }
 
-  protected observe(): void {
+  protected sampleReplicas(): void {
     if (!this.plan.wildClocks) this.faults.disciplineClocks()
-    for (const { name: region, replica, incarnation, listener: target, machine } of this.open)
-      this.note(
+    for (const { name: region, replica, incarnation, listener, machine } of this.openRegions)
+      this.recordSample(
         { region, status: replica!.status() },
-        { incarnation, ...(target?.kept && { kept: target.kept }), diskRows: machine.disk.count() },
+        {
+          incarnation,
+          ...(listener?.memoryUse && { memoryUse: listener.memoryUse }),
+          diskRows: machine.disk.countRows(),
+        },
       )
   }
 
-  disagreement(): string | undefined {
+  describeDisagreement(): string | undefined {
     const members = this.programs.filter(({ name }) => this.members.has(name))
     const closed = members.find(({ replica }) => replica === undefined)
     if (closed) return `${closed.name} is ${closed.state}`
-    return differenceOf(members.map(({ name, replica }) => ({ region: name, status: replica!.status() })))
+    return describeDifference(members.map(({ name, replica }) => ({ region: name, status: replica!.status() })))
   }
 
-  protected override async agrees(): Promise<boolean> {
-    if (!(await super.agrees())) return false
+  protected override async isInAgreement(): Promise<boolean> {
+    if (!(await super.isInAgreement())) return false
     const { faults } = this.plan
     if (!faults.includes('rot') && !faults.includes('old-row')) return true
     // Corrupted rows appear in no feed, so only a comparison of digests finds them.
-    for (const { replica } of this.open) await this.during(replica!.compareDigests())
+    for (const { replica } of this.openRegions) await this.runUntilDone(replica!.compareDigests())
     await this.time.advance(2_000)
-    return super.agrees()
+    return super.isInAgreement()
   }
 
   healAll(): void {
@@ -106,12 +110,12 @@ export class RegionWorld extends World {
     await this.clients?.settle()
   }
 
-  async states(): Promise<FinalState[]> {
+  async readStates(): Promise<FinalState[]> {
     const names = new Map(
       this.users.sessions.flatMap(({ id, name }) => (id === undefined ? [] : [[keyOf(id), name] as const])),
     )
-    const out: FinalState[] = []
-    for (const region of this.open) {
+    const states: FinalState[] = []
+    for (const region of this.openRegions) {
       const sessions = new Map<string, Observation>()
       const unknownKeys: string[] = []
       const replica = region.replica!
@@ -124,15 +128,15 @@ export class RegionWorld extends World {
           sessions.set(name ?? key, { data: data as SessionData, createdAt, expiresAt })
         }
       }
-      await this.during(scan())
+      await this.runUntilDone(scan())
       const pending = () => Object.values(replica.status().pending).reduce((sum, count) => sum + count)
       // Waits for commits to reach the disk, and for the last calls to time out.
       for (let tries = 0; tries < 100 && pending() > 0; tries++) {
         await this.time.advance(200)
-        await this.during(scan())
+        await this.runUntilDone(scan())
       }
       const { sessions: live, expired, tombstones, cache } = replica.status()
-      out.push({
+      states.push({
         region: region.name,
         sessions,
         unknownKeys,
@@ -143,11 +147,11 @@ export class RegionWorld extends World {
           pending: pending(),
           cacheEntries: cache.entries,
         },
-        diskRows: region.machine.disk.count(),
+        diskRows: region.machine.disk.countRows(),
         wall: region.machine.clock.wall,
       })
     }
-    return out
+    return states
   }
 
   override async close(): Promise<void> {
@@ -161,13 +165,13 @@ export class RegionWorld extends World {
       }
       // A region without peers does not trust its clock for a minute. If such a row is also corrupt, its due time is
       // unknown.
-      await this.time.advance(faults.includes('rot') ? this.keptMs + 90_000 : 90_000)
+      await this.time.advance(faults.includes('rot') ? this.retentionMs + 90_000 : 90_000)
     }
     await super.close()
   }
 
-  rowsOf(region: string): FinalState['diskRows'] {
-    return this.regions.get(region)!.machine.disk.count()
+  countRows(region: string): FinalState['diskRows'] {
+    return this.regions.get(region)!.machine.disk.countRows()
   }
 
   get totals(): Pick<RunResult['totals'], 'faults' | 'clients'> {

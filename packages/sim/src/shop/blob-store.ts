@@ -19,7 +19,7 @@ export class BlobStore {
   readonly #network: Network
   readonly #versions = byName(REGIONS, () => new Map<number, BlobVersion>())
   /** The versions that wait for each stopped region. */
-  readonly #waiting = new Map<RegionName, BlobVersion[]>()
+  readonly #backlogs = new Map<RegionName, BlobVersion[]>()
 
   constructor(time: WorldTime, network: Network) {
     this.#time = time
@@ -37,28 +37,29 @@ export class BlobStore {
         : action === 'login'
           ? []
           : [...current!.copy!, { order: number, product: action }]
-    this.ledger.acknowledged(writer)
+    this.ledger.recordAcknowledgement(writer)
     this.#receive(region, { copy, writer })
   }
 
   stop(region: RegionName): void {
-    this.#waiting.set(region, [])
+    this.#backlogs.set(region, [])
   }
 
   start(region: RegionName): void {
-    const waiting = this.#waiting.get(region) ?? []
-    this.#waiting.delete(region)
+    const waiting = this.#backlogs.get(region) ?? []
+    this.#backlogs.delete(region)
     for (const version of waiting) this.#receive(region, version)
   }
 
   #receive(region: RegionName, version: BlobVersion): void {
     const { copy, writer } = version
     const current = this.#versions[region].get(writer.session)
-    if (this.#waiting.has(region)) this.#waiting.get(region)!.push(version)
+    if (this.#backlogs.has(region)) this.#backlogs.get(region)!.push(version)
     else if (current === undefined || current.writer.at < writer.at) {
       this.#versions[region].set(writer.session, version)
-      this.ledger.read(region, writer.session, copy, this.#time.now, writer)
-      for (const to of REGIONS) if (to !== region) this.#network.carry(region, to, () => this.#receive(to, version))
+      this.ledger.recordRead(region, writer.session, copy, this.#time.now, writer)
+      for (const to of REGIONS)
+        if (to !== region) this.#network.sendDatagram(region, to, () => this.#receive(to, version))
     }
   }
 }

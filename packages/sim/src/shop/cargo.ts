@@ -12,16 +12,16 @@ export type Cargo = Product | 'logout' | 'session'
 /** Limits for decoding a change. They are enough for the change of one click. */
 const DECODE_LIMITS = { maxChangeBytes: 65_536, maxOps: 16, maxPreds: 16, maxDeps: 1_024, maxKeyBytes: 16 }
 
-const cargoOf = (item: Item): Cargo => {
+const cargoOfItem = (item: Item): Cargo => {
   if (item.type !== 'changes') return item.type === 'end' ? 'logout' : 'session'
   const ops = item.changes.flatMap(({ bytes }) => decodeChange(bytes, DECODE_LIMITS).change.ops)
   return PRODUCTS.find((product) => ops.some((op) => op.action === 'set' && op.value === product)) ?? 'session'
 }
 
 /** Returns the content of a frame; undefined for handshakes, heartbeats and acknowledgements. */
-export const cargoIn = (frame: Uint8Array): Cargo | undefined => {
+export const cargoOfFrame = (frame: Uint8Array): Cargo | undefined => {
   const message = decodeMessage(frame, frame.length)
   if (message.type === 'records' && message.records.length > 0) return 'session'
   const item = message.type === 'segment' ? message.items.at(-1) : undefined
-  return item && cargoOf(decodeItem(item))
+  return item && cargoOfItem(decodeItem(item))
 }

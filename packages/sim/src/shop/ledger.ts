@@ -4,6 +4,7 @@
  */
 import { byName, type Product, REGIONS, type RegionName, type ShopAction } from './clicks.js'
 
+/** A write that a click in one of the shops caused. */
 export interface ShopWrite {
   /** Counts from 1. It is also the `order` of the cart line that the write adds. */
   readonly number: number
@@ -38,17 +39,19 @@ export class Ledger {
   /** The acknowledged writes. */
   readonly fates = new Map<ShopWrite, WriteFate>()
   readonly #bySession = new Map<number, ShopWrite[]>()
+  /** The last read of each session in each region. */
   readonly #copies = byName(REGIONS, () => new Map<number, ReadResult>())
-  readonly #latest = byName(REGIONS, () => 0)
-  #lost = 0
+  readonly #latestSession = byName(REGIONS, () => 0)
+  #lostCount = 0
 
+  /** The number of acknowledged writes that are currently lost. */
   get lost(): number {
-    return this.#lost
+    return this.#lostCount
   }
 
   /** Returns the latest session that has reached a region, which its shop displays. */
   shownIn(region: RegionName): { readonly session: number; readonly cart: ReadResult } {
-    const session = this.#latest[region]
+    const session = this.#latestSession[region]
     return { session, cart: this.#copies[region].get(session) }
   }
 
@@ -63,7 +66,7 @@ export class Ledger {
   }
 
   /** Returns a logout that ended the session without having seen this write, if any. */
-  logoutOver(write: ShopWrite): ShopWrite | undefined {
+  concurrentLogout(write: ShopWrite): ShopWrite | undefined {
     if (!this.fates.get(write)?.isEnded) return undefined
     return this.concurrentWith(write).find(({ action }) => action === 'logout')
   }
@@ -72,7 +75,7 @@ export class Ledger {
     const fate = this.fates.get(write)
     if (fate === undefined) return 'refused'
     if (fate.isLost) return 'lost'
-    if (this.logoutOver(write)) return 'logout won'
+    if (this.concurrentLogout(write)) return 'logout won'
     return REGIONS.every((region) => region in fate.arrivals) ? 'kept' : 'on its way'
   }
 
@@ -87,15 +90,15 @@ export class Ledger {
     )
   }
 
-  acknowledged(write: ShopWrite): void {
+  recordAcknowledgement(write: ShopWrite): void {
     this.fates.set(write, { arrivals: {}, isLost: false, isEnded: false })
     this.#bySession.set(write.session, [...(this.#bySession.get(write.session) ?? []), write])
   }
 
   /** Records the result of a read in a region, and updates the state of the session's writes. */
-  read(region: RegionName, session: number, copy: ReadResult, at: number, writer?: ShopWrite): void {
+  recordRead(region: RegionName, session: number, copy: ReadResult, at: number, writer?: ShopWrite): void {
     this.#copies[region].set(session, copy)
-    this.#latest[region] = Math.max(this.#latest[region], session)
+    this.#latestSession[region] = Math.max(this.#latestSession[region], session)
     const writes = this.#bySession.get(session) ?? []
     const isLoggedOut = copy === undefined && writes.some(({ action }) => action === 'logout')
     const orders = new Set(copy?.map(({ order }) => order))
@@ -109,7 +112,7 @@ export class Ledger {
       if (fate.isLost === !isShown) continue
       fate.isLost = !isShown
       fate.lostTo = isShown ? undefined : writer
-      this.#lost += isShown ? -1 : 1
+      this.#lostCount += isShown ? -1 : 1
     }
   }
 }

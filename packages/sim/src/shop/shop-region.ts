@@ -4,7 +4,7 @@
  */
 import { openReplica, type Replica, sessionKey } from '@sojourn/replica'
 import { Disk } from '../machine/disk.js'
-import { type HostMachine, RunningHost } from '../machine/host.js'
+import { type HostMachine, SimulatedProcess } from '../machine/host.js'
 import type { Prng } from '../machine/prng.js'
 import { linkOptions } from '../regions/region.js'
 import { REGIONS, type RegionName } from './clicks.js'
@@ -29,13 +29,13 @@ export class ShopRegion {
   readonly #ledger: Ledger
   readonly #cookies: Cookies
   /** The sessions that were ever committed here. A restart must not lose one. */
-  readonly #sessions = new Set<number>()
+  readonly #committedSessions = new Set<number>()
   /**
-   * The session being written. It is read only after the acknowledgement, because a logout would look like a loss
-   * before.
+   * The session of the write in progress. It is not read until the ledger has the acknowledgement, because the ledger
+   * would otherwise count a logout as a loss.
    */
-  #writing: number | undefined
-  #running: { readonly host: RunningHost; readonly replica: Replica } | undefined
+  #sessionBeingWritten: number | undefined
+  #running: { readonly host: SimulatedProcess; readonly replica: Replica } | undefined
 
   constructor(machine: HostMachine & { readonly name: RegionName }, random: Prng, ledger: Ledger, cookies: Cookies) {
     this.#machine = machine
@@ -51,7 +51,7 @@ export class ShopRegion {
 
   async start(): Promise<void> {
     const { name, network } = this.#machine
-    const host = new RunningHost(this.#machine)
+    const host = new SimulatedProcess(this.#machine)
     const replica = await openReplica({
       region: name,
       location: name,
@@ -70,9 +70,9 @@ export class ShopRegion {
     this.#running = { host, replica }
     replica.on('committed', (keys) => {
       for (const session of keys.map((key) => this.#cookies.sessionsByKey.get(key)!))
-        if (session !== this.#writing) void this.#read(replica, session)
+        if (session !== this.#sessionBeingWritten) void this.#read(replica, session)
     })
-    for (const session of this.#sessions) await this.#read(replica, session)
+    for (const session of this.#committedSessions) await this.#read(replica, session)
   }
 
   /** Kills the process, as `kill -9` does. */
@@ -80,24 +80,24 @@ export class ShopRegion {
     const { host } = this.#running!
     this.#running = undefined
     host.kill(true)
-    this.#disk.crashed(host)
+    this.#disk.handleCrash(host)
   }
 
   async write(write: ShopWrite): Promise<void> {
     const { replica } = this.#running!
     const app = shop(replica, this.#cookies.idOf(write.session))
-    this.#writing = write.session
+    this.#sessionBeingWritten = write.session
     if (write.action === 'login') await app.logIn()
     else if (write.action === 'logout') await app.logOut()
     else await app.add({ order: write.number, product: write.action })
-    this.#writing = undefined
-    this.#ledger.acknowledged(write)
+    this.#sessionBeingWritten = undefined
+    this.#ledger.recordAcknowledgement(write)
     await this.#read(replica, write.session)
   }
 
   async #read(replica: Replica, session: number): Promise<void> {
     const found = await shop(replica, this.#cookies.idOf(session)).show()
-    this.#sessions.add(session)
-    this.#ledger.read(this.#machine.name, session, found && (found.data.cart ?? []), this.#machine.time.now)
+    this.#committedSessions.add(session)
+    this.#ledger.recordRead(this.#machine.name, session, found && (found.data.cart ?? []), this.#machine.time.now)
   }
 }

@@ -7,7 +7,7 @@ import { Network, waysBetween } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { MachineClock, WorldTime } from '../machine/time.js'
 import { BlobStore } from './blob-store.js'
-import { type Cargo, cargoIn } from './cargo.js'
+import { type Cargo, cargoOfFrame } from './cargo.js'
 import {
   byName,
   type Click,
@@ -39,7 +39,7 @@ export interface Flight {
 /** Keeps a session far below `limits.maxSessionBytes`. */
 export const MAX_CART_LINES = 200
 /** Enough time for the first handshakes. */
-const LINKING_MS = 2_000
+const HANDSHAKE_MS = 2_000
 const MEAN_RANDOM_PAUSE_MS = 150
 
 /**
@@ -48,6 +48,7 @@ const MEAN_RANDOM_PAUSE_MS = 150
  */
 export class ShopWorld {
   readonly seed: number
+  /** The ledger of Sojourn's kept and lost writes. */
   readonly sojourn = new Ledger()
   readonly writes: ShopWrite[] = []
   /** The clicks so far, for a replay. */
@@ -59,13 +60,14 @@ export class ShopWorld {
   readonly #blob: BlobStore
   readonly #clickRandom: Prng
   #flights: Flight[] = []
-  #clicks = 0
+  #clickCount = 0
+  /** The simulated time since the last click. */
   #pausedMs = 0
   #checksum = 0
 
   private constructor(seed: number) {
     const [time, random, cookies] = [this.#time, new Prng(`shop ${seed}`), new Cookies()]
-    const network = new Network(time, random.fork('network'), (from, to, frame) => this.#sent(from, to, frame), true)
+    const network = new Network(time, random.fork('network'), (from, to, frame) => this.#onFrame(from, to, frame), true)
     this.seed = seed
     this.#network = network
     this.#clickRandom = random.fork('clicks')
@@ -79,11 +81,12 @@ export class ShopWorld {
 
   static async open(seed: number): Promise<ShopWorld> {
     const world = new ShopWorld(seed)
-    await world.#complete(Promise.all(REGIONS.map((name) => world.#regions[name].start())))
-    await world.#time.advance(LINKING_MS)
+    await world.#runUntilDone(Promise.all(REGIONS.map((name) => world.#regions[name].start())))
+    await world.#time.advance(HANDSHAKE_MS)
     return world
   }
 
+  /** The ledger of the last-writer-wins store. */
   get blob(): Ledger {
     return this.#blob.ledger
   }
@@ -96,12 +99,14 @@ export class ShopWorld {
     return this.#flights
   }
 
+  /** True once simulated time has stopped for lack of clicks. */
   get isQuiet(): boolean {
     return this.#pausedMs === QUIET_MS
   }
 
+  /** True once the world accepts no more clicks. */
   get isFull(): boolean {
-    return this.#clicks === MAX_CLICKS
+    return this.#clickCount === MAX_CLICKS
   }
 
   /** A checksum of all frames that the replicas have sent. */
@@ -154,13 +159,13 @@ export class ShopWorld {
     if (this.#pausedMs > 0) this.script.push(this.#pausedMs)
     this.script.push(click)
     this.#pausedMs = 0
-    this.#clicks++
+    this.#clickCount++
     const [target, action] = click.split('.') as [RegionName | LinkName, string]
     if (isLink(target)) this.#changeLink(target, action)
-    await this.#complete(isLink(target) ? Promise.resolve() : this.#act(target, action))
+    await this.#runUntilDone(isLink(target) ? Promise.resolve() : this.#clickRegion(target, action))
   }
 
-  async #act(region: RegionName, action: string): Promise<void> {
+  async #clickRegion(region: RegionName, action: string): Promise<void> {
     if (action === 'stop' || action === 'start') {
       this.#blob[action](region)
       return this.#regions[region][action]()
@@ -194,7 +199,7 @@ export class ShopWorld {
   }
 
   /** Lets time pass until the work is done, and at least for a millisecond. */
-  async #complete(work: Promise<unknown>): Promise<void> {
+  async #runUntilDone(work: Promise<unknown>): Promise<void> {
     let isDone = false
     const done = () => {
       isDone = true
@@ -207,10 +212,10 @@ export class ShopWorld {
     await work
   }
 
-  #sent(from: string, to: string, frame: Uint8Array): void {
+  #onFrame(from: string, to: string, frame: Uint8Array): void {
     this.#checksum = crc32(frame, this.#checksum)
     const { isCut, latencyMs } = this.links[linkBetween(from, to)]
-    const cargo = cargoIn(frame)
+    const cargo = cargoOfFrame(frame)
     if (cargo === undefined || isCut) return
     const number = this.#network.totals.frames
     this.#flights.push({ number, from, to, cargo, sentAt: this.now, arrivesAt: this.now + latencyMs })

@@ -4,7 +4,7 @@
  */
 import type { Level, ReplaceOptions, Session, SessionApi } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
-import { editArray, elementsOf } from '../arrays/edits.js'
+import { editArray, newElements } from '../arrays/edits.js'
 import type { Operation, Outcome, SessionData } from './history.js'
 import type { OperationStep } from './plan.js'
 
@@ -13,6 +13,7 @@ export interface AnsweringServer {
   readonly region: string
   readonly incarnation: number
   readonly connection: number
+  /** The number of regions that the server knows, including its own. */
   readonly members: number
 }
 
@@ -22,12 +23,14 @@ export interface AnsweringServer {
 export interface ClientState {
   readonly app: string
   /** Returns the server whose frame is being handled in the current event, if any. */
-  readonly answerer: () => AnsweringServer | undefined
+  readonly answeringServer: () => AnsweringServer | undefined
   /** The server to which the client is connected, and which keeps its near cache up to date. */
-  readonly current: () => AnsweringServer | undefined
+  readonly connectedServer: () => AnsweringServer | undefined
   /** Returns the number of near-cache hits so far. */
-  readonly hits: () => number
-  readonly walls: () => ReadonlyMap<string, number>
+  readonly cacheHits: () => number
+  /** Returns the current wall clock of each region. */
+  readonly wallClocks: () => ReadonlyMap<string, number>
+  /** The maximum age of near-cache data. */
   readonly maxStaleMs: number
   /** The largest error of the client's estimate of the server's clock. */
   readonly clockSlackMs: number
@@ -58,9 +61,9 @@ export interface CallTarget {
 }
 
 /** The timeout of steps that do not give one, milliseconds. */
-const TIMEOUT_MS = 1_000
+const DEFAULT_TIMEOUT_MS = 1_000
 
-type Mutable = {
+type SessionDraft = {
   cart?: Record<string, number>
   user?: Record<string, string>
   [register: string]: unknown
@@ -68,18 +71,19 @@ type Mutable = {
 
 const writeOptions = (step: OperationStep) => ({ write: step.write ?? 'local', timeout: timeoutOf(step) })
 
-export const timeoutOf = ({ timeoutMs }: OperationStep): number => timeoutMs ?? TIMEOUT_MS
+export const timeoutOf = ({ timeoutMs }: OperationStep): number => timeoutMs ?? DEFAULT_TIMEOUT_MS
 
 /** Returns the number of regions that a consistency level requires. */
-export const needOf = (level: Level, members: number): number =>
+export const quorumSizeOf = (level: Level, members: number): number =>
   level === 'local' ? 1 : level === 'majority' ? Math.floor(members / 2) + 1 : level === 'all' ? members : level
 
-export const create = (api: SessionApi, op: Operation, step: OperationStep): Promise<Session<SessionData>> =>
+/** Creates the session of a step. Its first values contain the step's number, so that checkers can trace them. */
+export const createSession = (api: SessionApi, op: Operation, step: OperationStep): Promise<Session<SessionData>> =>
   api.create<SessionData>(
     {
       f0: op.value,
       cart: { [`i${op.n}`]: 1 },
-      ...(step.elements !== undefined && { list: elementsOf(op.n, step.elements) }),
+      ...(step.elements !== undefined && { list: newElements(op.n, step.elements) }),
       ...(step.padBytes !== undefined && { pad: 'x'.repeat(step.padBytes) }),
     },
     {
@@ -90,10 +94,10 @@ export const create = (api: SessionApi, op: Operation, step: OperationStep): Pro
     },
   )
 
-export const end = (api: SessionApi, id: string, step: OperationStep): Promise<boolean> =>
+export const endSession = (api: SessionApi, id: string, step: OperationStep): Promise<boolean> =>
   api.end(id, writeOptions(step))
 
-export const rotate = (api: SessionApi, id: string, step: OperationStep): Promise<Session<SessionData>> =>
+export const rotateSession = (api: SessionApi, id: string, step: OperationStep): Promise<Session<SessionData>> =>
   api.rotate<SessionData>(id, writeOptions(step))
 
 /**
@@ -101,7 +105,7 @@ export const rotate = (api: SessionApi, id: string, step: OperationStep): Promis
  * @param base the last state of the session that this user has read
  * @param onDraftRead called whenever a draft function reads the session
  */
-export const use = (
+export const readOrEditSession = (
   api: SessionApi,
   op: Operation,
   step: OperationStep,
@@ -116,7 +120,7 @@ export const use = (
     case 'increment':
       return api.increment<SessionData>(id, '/n', op.by, options)
     case 'set':
-      return api.update<Mutable>(
+      return api.update<SessionDraft>(
         id,
         (draft) => {
           onDraftRead()
@@ -127,7 +131,7 @@ export const use = (
         options,
       )
     case 'add':
-      return api.update<Mutable>(
+      return api.update<SessionDraft>(
         id,
         (draft) => {
           onDraftRead()
@@ -137,7 +141,7 @@ export const use = (
         options,
       )
     case 'drop':
-      return api.update<Mutable>(
+      return api.update<SessionDraft>(
         id,
         (draft) => {
           onDraftRead()
@@ -148,7 +152,7 @@ export const use = (
         options,
       )
     case 'save':
-      return save(api, id, op, { ...options, base: base! })
+      return saveStaleCopy(api, id, op, { ...options, base: base! })
     case 'array':
       return editArray(api, op, step, id, op.array!.base && base, options, onDraftRead)
     default:
@@ -160,15 +164,15 @@ export const use = (
  * Changes the `user` object together with a register: writing `f1` logs a user in, writing `f2` adds a field to the
  * user, and writing `f0` sometimes logs the user out.
  */
-const changeUser = (draft: Mutable, { field, value, n }: Operation): void => {
+const changeUser = (draft: SessionDraft, { field, value, n }: Operation): void => {
   if (field === 'f1') draft.user = { name: value!, [n % 2 === 0 ? 'badge' : 'role']: value! }
   else if (field === 'f2' && draft.user) draft.user.seen = draft.user.name!
   else if (field === 'f0' && n % 3 === 0) delete draft.user
 }
 
 /** Saves a changed copy of earlier data, like middleware whose request has read the session long ago. */
-const save = (api: SessionApi, id: string, op: Operation, options: ReplaceOptions) => {
-  const next = structuredClone(options.base) as Mutable
+const saveStaleCopy = (api: SessionApi, id: string, op: Operation, options: ReplaceOptions) => {
+  const next = structuredClone(options.base) as SessionDraft
   next[op.field!] = op.value
   changeUser(next, op)
   return api.replace<SessionData>(id, next, { ...options, ...(op.field === 'f1' && { assigned: ['/user'] }) })

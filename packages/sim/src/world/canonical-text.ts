@@ -2,13 +2,13 @@
 
 /** Sorts keys, so that equal sessions give equal text. */
 export const canonicalText = ({ data, expiresAt }: { readonly data: object; readonly expiresAt: number }): string =>
-  `${expiresAt} ${JSON.stringify(sorted(data))}`
+  `${expiresAt} ${JSON.stringify(withSortedKeys(data))}`
 
-const sorted = (value: unknown): unknown =>
+const withSortedKeys = (value: unknown): unknown =>
   typeof value === 'object' && value !== null
     ? Object.fromEntries(
         Object.entries(value)
           .sort(([a], [b]) => (a < b ? -1 : 1))
-          .map(([name, part]) => [name, sorted(part)]),
+          .map(([name, part]) => [name, withSortedKeys(part)]),
       )
     : value

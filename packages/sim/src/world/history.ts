@@ -12,13 +12,14 @@ import type { ArrayEdit, OperationKind } from './plan.js'
  * A session as its users know it. Rotating an id that a client chose creates another session; otherwise the session
  * gets another id.
  */
-export interface SessionName {
+export interface TrackedSession {
+  /** The session's label in transcripts, such as `s1`. */
   readonly name: string
   /** The latest id. Known after the creation has returned, or from the start if the client chose it. */
   id: string | undefined
   /** True if clients choose the id, so that two creations may collide. */
   readonly ownId: boolean
-  /** The initial data. */
+  /** The data that the session inherited from the one whose rotation created it; otherwise undefined. */
   base: SessionData | undefined
 }
 
@@ -68,8 +69,10 @@ export interface Observation {
 
 /** One call of a user, with its result. */
 export interface Operation {
+  /** The number of the plan's step. Written values contain it. */
   readonly n: number
   readonly kind: OperationKind
+  /** The name of the simulated user. */
   readonly client: string
   /** The region that served the call; empty if no server answered an app. */
   region: string
@@ -89,19 +92,23 @@ export interface Operation {
   foundElsewhere?: boolean | undefined
   /** The time by which the client must finish the call. Pauses of its process extend it. */
   dueAt?: number | undefined
-  readonly session: SessionName
+  readonly session: TrackedSession
   /** The id that the call used. Undefined for a creation with a generated id. */
   readonly usedId: string | undefined
   readonly level: Level
   /** The number of regions that the level requires, given the members that the region knew. */
   need: number
+  /** The number of regions that the called region knew, including itself. */
   members: number
+  /** For `set` and `save`: the written register. */
   readonly field?: string | undefined
+  /** For `increment`: the amount. */
   readonly by?: number | undefined
   /** The written value or item. */
   readonly value?: string | undefined
   /** Set for an array edit and for the creation of an array. `base` is the call whose answer a slow request edited. */
   readonly array?: { readonly edit: ArrayEdit; readonly base?: Operation; readonly attempts: ArrayEffect[] } | undefined
+  /** For `create`: the session's own idle timeout. */
   readonly idleMs?: number | undefined
   readonly timeoutMs: number
   readonly invokedAt: number
@@ -112,6 +119,7 @@ export interface Operation {
   /** True if the clock was off by more than regions tolerate. The deadlines that it set are then not checked. */
   hadWrongClock: boolean
   outcome: Outcome
+  /** The error code, if the call failed. */
   code: string | undefined
   /** The value that a draft function read: the register's previous value, or the cart item that it removed. */
   found: unknown
@@ -120,7 +128,7 @@ export interface Operation {
   /** For `end`: true if the session was live. */
   wasAlive: boolean | undefined
   /** For `rotate`: the new session, if the id was chosen by a client. */
-  successor: SessionName | undefined
+  successor: TrackedSession | undefined
   /** For `create` and `rotate`: the new id. */
   madeId: string | undefined
 }
@@ -134,15 +142,16 @@ export interface ServedCall {
   id: string | undefined
   /** The number of the plan's step, if the written data identifies it. */
   readonly n: number | undefined
+  /** The start of the call. `until` is its end, and stays undefined if the server dies first. */
   readonly from: number
   until: number | undefined
   outcome: 'pending' | 'ok' | 'absent' | 'failed'
   /** The returned session, as text. */
-  shown: string | undefined
+  answerText: string | undefined
 }
 
 /** Keys that a region committed together. */
-export interface CommitsSeen {
+export interface CommitRecord {
   readonly at: number
   readonly region: string
   readonly incarnation: number
@@ -150,7 +159,7 @@ export interface CommitsSeen {
 }
 
 /** The time during which a client was connected to a server. */
-export interface ConnectionSeen {
+export interface ConnectionRecord {
   readonly app: string
   readonly region: string
   readonly incarnation: number
@@ -178,22 +187,24 @@ export interface AppState {
 /** Memory that a server still uses after all clients have left. */
 export interface ListenerState {
   readonly region: string
-  readonly left: { readonly [what: string]: number }
+  readonly usage: { readonly [what: string]: number }
 }
 
 /** The history of clients, if the world has any. */
 export interface ClientHistory {
   readonly servedCalls: readonly ServedCall[]
-  readonly commits: readonly CommitsSeen[]
-  readonly connections: readonly ConnectionSeen[]
+  readonly commits: readonly CommitRecord[]
+  readonly connections: readonly ConnectionRecord[]
   readonly faultWindows: readonly AppFaultWindow[]
   /** The maximum age of each app's near-cache data, in simulated milliseconds. */
   readonly maxStaleMs: { readonly [app: string]: number }
-  readonly settled: readonly AppState[]
-  readonly left: readonly ListenerState[]
+  /** The state of each app's client after the regions have settled. */
+  readonly settledApps: readonly AppState[]
+  readonly leftovers: readonly ListenerState[]
   /** Connections that one side closed because it could not accept the other's messages. */
   readonly protocolErrors: readonly string[]
-  readonly speaksOld: boolean
+  /** True if a client or server uses an older protocol version. */
+  readonly hasOldProtocol: boolean
   /** Regions whose reply cache is large enough to keep every answer for as long as a call lasts. */
   readonly withFullReplyCache: readonly string[]
 }
@@ -202,7 +213,7 @@ export interface ClientHistory {
 export interface ShardOpening {
   readonly region: string
   /** The name of the storage: a location, or a split within it. */
-  readonly place: string
+  readonly storeName: string
   readonly shard: number
   readonly incarnation: number
   readonly at: number
@@ -221,16 +232,17 @@ export interface Batch {
   readonly until: number
   readonly replies: readonly BatchReply[]
   /** The reads of the batch's sessions after all answers, indexed by session number. */
-  readonly afterwards: readonly BatchReply[]
+  readonly finalReads: readonly BatchReply[]
 }
 
 /** The history that is specific to regions of several processes with randomly drawn options. */
 export interface OptionsHistory {
   readonly batches: readonly Batch[]
   readonly maxPerSubject: number | undefined
+  /** True if logins beyond `maxPerSubject` are refused, instead of ending older ones. */
   readonly refusesLogins: boolean
   /** The sessions of the subject that batches share, in each region, after the regions have settled. */
-  readonly sharedSubject: { readonly [region: string]: readonly string[] }
+  readonly sharedSubjectHandles: { readonly [region: string]: readonly string[] }
   /** The events that each region's sink received, as `kind key`. Undefined without a sink. */
   readonly events: { readonly [region: string]: ReadonlySet<string> } | undefined
 }
@@ -244,10 +256,11 @@ export interface Loss {
   /** The key of the session, or undefined for all. */
   readonly key?: string | undefined
   /** Writes acknowledged before this time were in every region, so this region recovers them when it catches up. */
-  readonly sparedBefore?: number | undefined
+  readonly replicatedBefore?: number | undefined
   /** The time when every region held everything again; undefined if that was not observed. */
-  readonly wholeAt?: number | undefined
-  readonly what: string
+  readonly recoveredAt?: number | undefined
+  /** The fault that caused the loss, such as `power` or `restore`. */
+  readonly cause: string
 }
 
 /** The planned duration of a fault, in simulated milliseconds. */
@@ -263,11 +276,12 @@ export interface FaultWindow {
 }
 
 /** Records that a region opened its store. Each such start is an incarnation, and has its own feed of commits. */
-export interface IncarnationSeen {
+export interface IncarnationRecord {
   readonly region: string
   readonly at: number
   readonly incarnation: number
   readonly feed: string
+  /** The number of commits in the feed. */
   readonly head: number
 }
 
@@ -276,8 +290,10 @@ export interface StateSample {
   readonly at: number
   readonly region: string
   readonly incarnation: number
+  /** The id of the replica's own sequence of commits. `head` is its length. */
   readonly feed: string
   readonly head: number
+  /** The number of commits that the replica holds of each feed. */
   readonly vector: { readonly [feed: string]: number }
   readonly format?: number | undefined
   readonly pendingCommits: number
@@ -288,7 +304,7 @@ export interface StateSample {
   readonly bufferedBytes: number
   readonly uncheckpointedBytes: number
   /** The memory that a server uses for clients, with its limits. */
-  readonly kept?: { readonly [what: string]: readonly [value: number, bound: number] }
+  readonly memoryUse?: { readonly [what: string]: readonly [value: number, bound: number] }
   /** The number of rows on disk by kind; undefined if they cannot be read. */
   readonly diskRows: { readonly [kind: string]: number } | undefined
 }
@@ -308,13 +324,14 @@ export interface FinalState {
     readonly cacheEntries: number
   }
   readonly diskRows: { readonly [kind: string]: number } | undefined
+  /** The region's wall clock when the state was read. */
   readonly wall: number
 }
 
 /** Shards whose state contradicted a `rekey`, `addPeer` or `removePeer` call that had already resolved. */
 export interface AdminHistory {
   /** Shards that still name the key that a rekey replaced. */
-  readonly oldKeys: readonly { readonly place: string; readonly shard: number; readonly at: number }[]
+  readonly oldKeys: readonly { readonly storeName: string; readonly shard: number; readonly at: number }[]
   /** Shards that served without an added peer, or with a removed one. */
   readonly missedPeers: readonly {
     readonly process: string
@@ -327,10 +344,10 @@ export interface AdminHistory {
 /** Everything that checkers may use. */
 export interface History {
   readonly operations: readonly Operation[]
-  readonly sessions: readonly SessionName[]
+  readonly sessions: readonly TrackedSession[]
   readonly losses: readonly Loss[]
   readonly faultWindows: readonly FaultWindow[]
-  readonly incarnations: readonly IncarnationSeen[]
+  readonly incarnations: readonly IncarnationRecord[]
   readonly samples: readonly StateSample[]
   /** Automerge changes on the wire, without duplicates. */
   readonly changes: readonly Uint8Array[]
@@ -338,24 +355,25 @@ export interface History {
   readonly clients?: ClientHistory | undefined
   /** Set if regions have several processes. Each region's openings are in chronological order. */
   readonly openings?: readonly ShardOpening[] | undefined
+  /** Set if regions of several processes run with randomly drawn options. */
   readonly options?: OptionsHistory | undefined
   readonly adminCalls?: AdminHistory | undefined
   /** Set if regions move or split. */
   readonly moves?: MovesHistory | undefined
   readonly formats?: {
     /** Until this time, all processes of some region were limited to the old storage format. */
-    readonly heldUntil: number
+    readonly oldFormatUntil: number
     /** The sample times at which all stores of all regions had the new format. */
-    readonly allNewAt: readonly number[]
+    readonly newFormatSampleTimes: readonly number[]
   }
-  /** Unexpected faults that replicas reported. */
+  /** Errors that no injected fault explains. */
   readonly unexpectedErrors: readonly string[]
   /** The state after all repairs and time to settle; undefined if the run ended earlier. */
-  readonly settled: readonly FinalState[] | undefined
+  readonly settledStates: readonly FinalState[] | undefined
   /** Describes a difference between regions that remained after the time to settle. */
-  readonly unsettled: string | undefined
+  readonly disagreement: string | undefined
   /** The state after all sessions have expired. */
-  readonly afterwards: readonly FinalState[] | undefined
+  readonly statesAfterExpiry: readonly FinalState[] | undefined
   /** The limits that no sample may exceed. */
   readonly bounds: {
     readonly maxPendingCommits: number
@@ -366,7 +384,7 @@ export interface History {
     readonly maxUncheckpointedBytes: number
   }
   /** The longest delay of a frame or disk write without a fault, milliseconds. */
-  readonly usualDelayMs: number
+  readonly maxHealthyDelayMs: number
   readonly maxClockErrorMs: number
   /** The shortest `purgeGrace` of all regions. */
   readonly purgeGraceMs: number
@@ -379,6 +397,7 @@ export interface History {
 export interface Violation {
   /** An ID of SPEC.md, or `crash`. */
   readonly rule: string
+  /** A message that describes the violation. */
   readonly what: string
 }
 

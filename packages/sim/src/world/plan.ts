@@ -51,6 +51,7 @@ export interface OperationStep {
   readonly at: number
   /** The number of the step. Written values contain it, so that each is unique. */
   readonly n: number
+  /** The name of the simulated user. */
   readonly client: string
   /** The region whose replica is called. Apps choose their server themselves. */
   readonly region: string
@@ -69,6 +70,7 @@ export interface OperationStep {
   readonly by?: number
   /** For `create`: the client chooses the id, so that another region may choose the same. */
   readonly ownId?: boolean
+  /** For `create`: the session's own idle timeout. `lifeMs` is its maximum lifetime. */
   readonly idleMs?: number
   readonly lifeMs?: number
   /** For `create`: the size of a register that nobody changes. */
@@ -93,7 +95,7 @@ export interface UpgradeStep {
 }
 
 /** Faults of a region's clock and disk. */
-export const FAULTS_OF_MACHINES = [
+export const MACHINE_FAULTS = [
   'clock-step',
   'clock-drift',
   'clock-strobe',
@@ -105,7 +107,7 @@ export const FAULTS_OF_MACHINES = [
 ] as const
 
 /** Faults between regions. */
-export const FAULTS_BETWEEN = [
+export const LINK_FAULTS = [
   'partition',
   'one-way',
   'flapping',
@@ -120,7 +122,7 @@ export const FAULTS_BETWEEN = [
  * drawn separately, in regions/restarts.ts.
  */
 export const FAULTS = [
-  ...FAULTS_BETWEEN,
+  ...LINK_FAULTS,
   'loss',
   'duplication',
   'kill',
@@ -129,7 +131,7 @@ export const FAULTS = [
   'restart',
   'reconfigure',
   'pause',
-  ...FAULTS_OF_MACHINES,
+  ...MACHINE_FAULTS,
   'wipe',
   'restore',
   'membership',
@@ -207,6 +209,7 @@ export interface ListenerPlan {
 
 export interface ClientsPlan {
   readonly apps: { readonly [app: string]: AppPlan }
+  /** The settings of each region's client listener. */
   readonly doors: { readonly [region: string]: ListenerPlan }
   /** The network between apps and regions, keyed by `from>to`. */
   readonly wires: { readonly [way: string]: Wire }
@@ -216,10 +219,12 @@ export interface ClientsPlan {
 
 /** Steps that are triggered when a move reaches a given phase. Their times are relative to that trigger. */
 export interface TriggeredStep {
+  /** Stored plans call a triggered step an ambush. */
   readonly do: 'ambush'
   /** The time at which the trigger is armed. */
   readonly at: number
   readonly region: string
+  /** The phase that triggers the steps. */
   readonly moment: MovePhase
   /**
    * How often the phase is ignored first. Each storage operation reports its phase twice: at its start and at its end.
@@ -259,6 +264,7 @@ export interface Plan {
   readonly clocks: { readonly [region: string]: number }
   /** True if wrong clocks stay wrong; otherwise they are kept close to true time. */
   readonly wildClocks?: boolean
+  /** The kinds of faults that the steps may contain. */
   readonly faults: readonly FaultKind[]
   /** Apps that call over the network; undefined if there are none. */
   readonly clients?: ClientsPlan

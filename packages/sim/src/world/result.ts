@@ -23,4 +23,4 @@ export interface RunResult {
 }
 
 /** Runs all checkers, and returns the violations that they find. */
-export const judge = (history: History): Violation[] => CHECKERS.flatMap((check) => [...check(history)])
+export const checkHistory = (history: History): Violation[] => CHECKERS.flatMap((check) => [...check(history)])

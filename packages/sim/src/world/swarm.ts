@@ -18,7 +18,7 @@ import {
   type PlannedOptions,
   type Step,
 } from './plan.js'
-import { drawLevels, drawWeights, USUAL } from './workload.js'
+import { DEFAULT_WEIGHTS, drawLevels, drawWeights } from './workload.js'
 import { LIMITS } from './world.js'
 
 /** The names of regions. Most worlds use the first three. */
@@ -35,9 +35,9 @@ export const regionPlanOf = (seed: number): Plan => {
   const random = new Prng(`plan ${seed}`)
   const count = random.weighted({ 2: 1, 3: 8, 5: 1 })
   const regions = REGION_NAMES.slice(0, Number(count))
-  const faults = drawFaults(random)
+  const faults = drawFaultKinds(random)
   const endsAt = random.pick([20_000, 60_000, 60_000, 180_000, 600_000])
-  const shared = drawShared(random)
+  const shared = drawSharedSettings(random)
   const plan: Plan = {
     seed,
     regions,
@@ -56,28 +56,34 @@ export const regionPlanOf = (seed: number): Plan => {
 }
 
 /** Picks the kinds of faults that this plan uses. */
-const drawFaults = (random: Prng): FaultKind[] => {
+const drawFaultKinds = (random: Prng): FaultKind[] => {
   if (random.chance(0.08)) return []
   const density = random.pick([0.1, 0.25, 0.4])
-  const loses = random.chance(0.35)
-  return FAULTS.filter((kind) => kind !== 'rollback' && random.chance(density) && (loses || !LOSSY_FAULTS.has(kind)))
+  const mayLoseData = random.chance(0.35)
+  return FAULTS.filter(
+    (kind) => kind !== 'rollback' && random.chance(density) && (mayLoseData || !LOSSY_FAULTS.has(kind)),
+  )
 }
 
 /** The settings that all regions of a world have in common. */
-interface Shared {
+interface SharedSettings {
   readonly idleMs: number
   readonly lifeMs: number
   readonly purgeGraceMs: number
 }
 
-const drawShared = (random: Prng): Shared => ({
+const drawSharedSettings = (random: Prng): SharedSettings => ({
   idleMs: random.pick([8_000, 30_000, 120_000]),
   lifeMs: random.pick([60_000, 300_000, 600_000]),
   // A grace period shorter than the clock error would be a misconfiguration, under which the guarantees do not hold.
   purgeGraceMs: random.pick([5_000, 15_000, 60_000]),
 })
 
-const drawOptions = (random: Prng, { idleMs, lifeMs, purgeGraceMs }: Shared, regions: number): PlannedOptions => ({
+const drawOptions = (
+  random: Prng,
+  { idleMs, lifeMs, purgeGraceMs }: SharedSettings,
+  regions: number,
+): PlannedOptions => ({
   fsync: random.weighted({ always: 1, everysec: 2, never: 1 }),
   purgeGrace: purgeGraceMs,
   session: { idleTimeout: Math.min(idleMs, lifeMs), maxLifetime: lifeMs },
@@ -128,30 +134,35 @@ const waysOf = (regions: readonly string[]): string[] =>
   regions.flatMap((from) => regions.filter((to) => to !== from).map((to) => `${from}>${to}`))
 
 /** Draws the calls of users. The first calls create one session in each slot. */
-const drawOperations = (random: Prng, regions: readonly string[], shared: Shared, endsAt: number): OperationStep[] => {
-  const weights = drawWeights(random, USUAL)
+const drawOperations = (
+  random: Prng,
+  regions: readonly string[],
+  shared: SharedSettings,
+  endsAt: number,
+): OperationStep[] => {
+  const weights = drawWeights(random, DEFAULT_WEIGHTS)
   const levels = drawLevels(random)
   const clients = random.int(2, 8)
   const slots = random.pick([1, 3, 12])
-  const roaming = random.pick([0, 0.1, 1])
+  const roamingProbability = random.pick([0, 0.1, 1])
   const count = random.int(40, 250)
   // Many simultaneous calls reveal races.
-  const burst = random.pick([1, 1, 4, 12])
-  const usedPlaces = Array.from({ length: clients }, () => random.pick(regions))
-  const out: OperationStep[] = []
+  const burstSize = random.pick([1, 1, 4, 12])
+  const regionByClient = Array.from({ length: clients }, () => random.pick(regions))
+  const drawnSteps: OperationStep[] = []
   let at = 300
   for (let n = 1; n <= count; n++) {
-    if (n % burst === 0) at += random.exponential((endsAt * burst) / (count + 1))
+    if (n % burstSize === 0) at += random.exponential((endsAt * burstSize) / (count + 1))
     if (at >= endsAt) break
     const client = random.int(0, clients - 1)
-    if (random.chance(roaming)) usedPlaces[client] = random.pick(regions)
+    if (random.chance(roamingProbability)) regionByClient[client] = random.pick(regions)
     const kind = n <= slots ? 'create' : random.weighted(weights)
-    out.push({
+    drawnSteps.push({
       do: kind,
       at: at + random.between(0, 5),
       n,
       client: `c${client}`,
-      region: usedPlaces[client]!,
+      region: regionByClient[client]!,
       slot: n <= slots ? n - 1 : random.int(0, slots - 1),
       read: random.weighted(levels),
       write: random.weighted(levels),
@@ -162,26 +173,26 @@ const drawOperations = (random: Prng, regions: readonly string[], shared: Shared
       ...(kind === 'create' && random.chance(0.2) && { idleMs: random.int(2_000, shared.idleMs) }),
       ...(kind === 'create' && random.chance(0.1) && { lifeMs: random.int(5_000, shared.lifeMs) }),
     })
-    const last = out.at(-1)!
+    const last = drawnSteps.at(-1)!
     // Lets another region create a session with the same id at about the same time.
     if (last.ownId)
-      out.push({ ...last, n: count + n, region: random.pick(regions), at: last.at + random.between(0, 50) })
+      drawnSteps.push({ ...last, n: count + n, region: random.pick(regions), at: last.at + random.between(0, 50) })
   }
-  return out
+  return drawnSteps
 }
 
 const drawFaultSteps = (random: Prng, { regions, faults, endsAt }: Plan): FaultStep[] => {
-  const out: FaultStep[] = []
+  const drawnSteps: FaultStep[] = []
   for (const fault of faults) {
     const count = LOSSY_FAULTS.has(fault) ? random.int(1, 2) : random.int(1, 4)
     for (let i = 0; i < count; i++) {
       const at = random.between(500, endsAt)
       const region = random.pick(regions)
       const ms = random.pick([300, 3_000, 15_000, endsAt / 3])
-      out.push({ do: 'fault', at, fault, region, ms, ...drawDetails(random, fault, region, regions) })
+      drawnSteps.push({ do: 'fault', at, fault, region, ms, ...drawDetails(random, fault, region, regions) })
     }
   }
-  return out
+  return drawnSteps
 }
 
 /** Draws the parameters that are specific to a kind of fault. */
@@ -192,7 +203,7 @@ const drawDetails = (
   regions: readonly string[],
 ): Partial<FaultStep> => {
   const ways = waysOf(regions)
-  const touching = ways.filter((way) => way.split('>').includes(region))
+  const waysOfRegion = ways.filter((way) => way.split('>').includes(region))
   const reset = random.chance(0.5)
   switch (fault) {
     case 'partition':
@@ -200,15 +211,15 @@ const drawDetails = (
     case 'one-way':
       return { ways: [random.pick(ways)] }
     case 'flapping':
-      return { ways: touching, reset, amount: random.pick([200, 1_000, 4_000]) }
+      return { ways: waysOfRegion, reset, amount: random.pick([200, 1_000, 4_000]) }
     case 'swizzle':
       return { ways }
     case 'disconnect':
-      return { ways: [random.pick(touching)], ms: 0 }
+      return { ways: [random.pick(waysOfRegion)], ms: 0 }
     case 'slow-reader':
       return { ways: [random.pick(ways)], amount: random.pick([0.2, 2, 20]) }
     case 'spike':
-      return { ways: random.chance(0.5) ? touching : ways, amount: random.pick([50, 500, 3_000]) }
+      return { ways: random.chance(0.5) ? waysOfRegion : ways, amount: random.pick([50, 500, 3_000]) }
     case 'loss':
     case 'duplication':
       return { ways, amount: random.pick([0.01, 0.1, 0.5]) }
@@ -254,8 +265,8 @@ const drawPartition = (random: Prng, region: string, regions: readonly string[])
   if (shape === 'alone') return between((a, b) => a === region || b === region)
   if (shape === 'ring') {
     const ring = random.shuffled(regions)
-    const apart = (a: string, b: string) => Math.abs(ring.indexOf(a) - ring.indexOf(b))
-    return between((a, b) => apart(a, b) !== 1 && apart(a, b) !== ring.length - 1)
+    const distance = (a: string, b: string) => Math.abs(ring.indexOf(a) - ring.indexOf(b))
+    return between((a, b) => distance(a, b) !== 1 && distance(a, b) !== ring.length - 1)
   }
   if (shape === 'bridge') return between((a, b) => a !== region && b !== region)
   if (shape === 'pair') {

@@ -18,13 +18,13 @@ export class Trace {
 
   /** Adds a line to the transcript. */
   report(source: string, text: string): void {
-    const line = `${seconds(this.#now())} ${source.padEnd(6)} ${text}`
+    const line = `${formatSeconds(this.#now())} ${source.padEnd(6)} ${text}`
     this.#hash.update(line)
     if (this.lines.length < MAX_LINES) this.lines.push(line)
   }
 
   /** Adds an event to the hash, but not to the transcript. */
-  note(text: string, bytes?: Uint8Array): void {
+  addToHash(text: string, bytes?: Uint8Array): void {
     this.#hash.update(`${this.#now()} ${text}`)
     if (bytes) this.#hash.update(bytes)
   }
@@ -34,4 +34,4 @@ export class Trace {
   }
 }
 
-export const seconds = (ms: number): string => (ms / 1_000).toFixed(3).padStart(9)
+export const formatSeconds = (ms: number): string => (ms / 1_000).toFixed(3).padStart(9)

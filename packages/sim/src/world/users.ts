@@ -5,20 +5,20 @@
 import { createHash } from 'node:crypto'
 import type { Level, Session } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
-import { elementsOf } from '../arrays/edits.js'
+import { newElements } from '../arrays/edits.js'
 import {
   type AnsweringServer,
   type CallTarget,
   type ClientState,
-  create,
-  end,
-  needOf,
+  createSession,
+  endSession,
   outcomeOf,
-  rotate,
+  quorumSizeOf,
+  readOrEditSession,
+  rotateSession,
   timeoutOf,
-  use,
 } from './calls.js'
-import type { ListElement, Observation, Operation, SessionData, SessionName } from './history.js'
+import type { ListElement, Observation, Operation, SessionData, TrackedSession } from './history.js'
 import type { OperationStep } from './plan.js'
 
 export interface UsersOptions {
@@ -29,21 +29,20 @@ export interface UsersOptions {
 }
 
 /** A call in progress. */
-interface Pending {
+interface PendingCall {
   readonly target: CallTarget
-  /**
-   * For calls through a client: the range of each region's wall clock. `hits` and `pausedMs` are the client's counters
-   * at the start.
-   */
-  readonly walls: Map<string, [low: number, high: number]>
-  readonly hits: number
+  /** For calls through a client: the range of each region's wall clock during the call. */
+  readonly wallRanges: Map<string, [low: number, high: number]>
+  /** The near-cache hits of the client when the call began. */
+  readonly cacheHits: number
+  /** The total time for which the app had been paused when the call began. */
   readonly pausedMs: number
   /** The region in which a draft function read. */
-  foundIn: string | undefined
+  draftReadIn: string | undefined
 }
 
 /** The longest time between two creations under one id that a client chose, milliseconds. */
-const SAME_ID_MS = 3_000
+const ID_REUSE_WINDOW_MS = 3_000
 
 /** Returns the storage key of a session id, computed independently of the product. */
 export const keyOf = (id: string): string =>
@@ -54,13 +53,14 @@ export const keyOf = (id: string): string =>
 
 export class Users {
   readonly #options: UsersOptions
-  readonly #slots = new Map<number, { session: SessionName; madeAt: number }>()
-  readonly #pending = new Map<Operation, Pending>()
+  /** The session that was last created in each slot. Steps name their session by the number of a slot. */
+  readonly #slots = new Map<number, { session: TrackedSession; madeAt: number }>()
+  readonly #pending = new Map<Operation, PendingCall>()
   /** The last call that returned a session's data to a user, keyed by `user session`. */
   readonly #lastRead = new Map<string, Operation>()
-  readonly #withArrays = new Set<SessionName>()
+  readonly #sessionsWithArray = new Set<TrackedSession>()
   readonly operations: Operation[] = []
-  readonly sessions: SessionName[] = []
+  readonly sessions: TrackedSession[] = []
 
   constructor(options: UsersOptions) {
     this.#options = options
@@ -71,11 +71,11 @@ export class Users {
     const now = this.#options.now()
     const slot = this.#slots.get(step.slot)
     if (step.do === 'create') {
-      const reusesId = step.ownId && slot?.session.ownId && now - slot.madeAt < SAME_ID_MS
+      const reusesId = step.ownId && slot?.session.ownId && now - slot.madeAt < ID_REUSE_WINDOW_MS
       const session = reusesId ? slot.session : this.#newSession(step.ownId ? `own-${step.n}` : undefined)
-      if (step.elements !== undefined) this.#withArrays.add(session)
-      const op = this.#begin(step, target, session)
-      const made = this.#recordResult(op, target, create(target.api, op, step), ({ id }) => {
+      if (step.elements !== undefined) this.#sessionsWithArray.add(session)
+      const op = this.#startOperation(step, target, session)
+      const made = this.#recordResult(op, target, createSession(target.api, op, step), ({ id }) => {
         op.madeId = id
         session.id ??= id
         const current = this.#slots.get(step.slot)
@@ -87,14 +87,14 @@ export class Users {
     const session = slot?.session
     const id = session?.id
     if (session === undefined || id === undefined) return undefined
-    if (step.do === 'array' && !this.#withArrays.has(session)) return undefined
-    const op = this.#begin(step, target, session)
+    if (step.do === 'array' && !this.#sessionsWithArray.has(session)) return undefined
+    const op = this.#startOperation(step, target, session)
     if (step.do === 'end')
-      return this.#recordResult(op, target, end(target.api, id, step), (wasAlive) => {
+      return this.#recordResult(op, target, endSession(target.api, id, step), (wasAlive) => {
         op.wasAlive = wasAlive
       })
     if (step.do === 'rotate')
-      return this.#recordResult(op, target, rotate(target.api, id, step), (made) => {
+      return this.#recordResult(op, target, rotateSession(target.api, id, step), (made) => {
         op.madeId = made.id
         if (!session.ownId) {
           session.id = made.id
@@ -110,7 +110,7 @@ export class Users {
     return this.#recordResult(
       op,
       target,
-      use(target.api, op, step, id, base, this.#draftReadRecorder(op, target)),
+      readOrEditSession(target.api, op, step, id, base, this.#draftReadRecorder(op, target)),
       () => {},
     )
   }
@@ -119,19 +119,19 @@ export class Users {
   #draftReadRecorder(op: Operation, { client }: CallTarget): () => void {
     const pending = this.#pending.get(op)!
     return () => {
-      pending.foundIn = (client?.answerer() ?? client?.current())?.region
+      pending.draftReadIn = (client?.answeringServer() ?? client?.connectedServer())?.region
     }
   }
 
   /** Reads a session under its current id. */
-  read(session: SessionName, step: OperationStep, target: CallTarget): Promise<void> | undefined {
+  read(session: TrackedSession, step: OperationStep, target: CallTarget): Promise<void> | undefined {
     if (session.id === undefined) return undefined
-    const op = this.#begin(step, target, session)
-    return this.#recordResult(op, target, use(target.api, op, step, session.id, undefined), () => {})
+    const op = this.#startOperation(step, target, session)
+    return this.#recordResult(op, target, readOrEditSession(target.api, op, step, session.id, undefined), () => {})
   }
 
-  #newSession(id: string | undefined): SessionName {
-    const session: SessionName = {
+  #newSession(id: string | undefined): TrackedSession {
+    const session: TrackedSession = {
       name: `s${this.sessions.length + 1}`,
       id,
       ownId: id?.startsWith('own-') ?? false,
@@ -141,7 +141,7 @@ export class Users {
     return session
   }
 
-  #begin(step: OperationStep, target: CallTarget, session: SessionName): Operation {
+  #startOperation(step: OperationStep, target: CallTarget, session: TrackedSession): Operation {
     const base = this.#lastRead.get(`${step.client} ${session.name}`)
     const kind = step.do === 'save' && !base ? 'get' : step.do
     const level: Level = (kind === 'get' ? step.read : step.write) ?? 'local'
@@ -156,7 +156,7 @@ export class Users {
       session,
       usedId: session.id,
       level,
-      need: needOf(level, target.members),
+      need: quorumSizeOf(level, target.members),
       timeoutMs: timeoutOf(step),
       members: target.members,
       app: target.client?.app,
@@ -184,78 +184,79 @@ export class Users {
     return op
   }
 
+  /** Waits for a call, and records its result in `op`. Calls `onValue` if the call returned a value. */
   #recordResult<T>(
     op: Operation,
     target: CallTarget,
     call: Promise<T>,
-    done: (value: NonNullable<T>) => void,
+    onValue: (value: NonNullable<T>) => void,
   ): Promise<void> {
     const { client } = target
-    if (client && op.kind === 'get') op.isCached = client.hits() > this.#pending.get(op)!.hits
+    if (client && op.kind === 'get') op.isCached = client.cacheHits() > this.#pending.get(op)!.cacheHits
     const recordSession = (value: unknown) => {
       if (!isSession(value)) return
       op.seen = { data: value.data as SessionData, createdAt: value.createdAt, expiresAt: value.expiresAt }
       if (op.kind !== 'rotate') this.#lastRead.set(`${op.client} ${op.session.name}`, op)
     }
-    const answered = (value: T | undefined, outcome: Operation['outcome']) => {
+    const recordAnswer = (value: T | undefined, outcome: Operation['outcome']) => {
       recordSession(value)
-      if (value !== undefined) done(value as NonNullable<T>)
-      this.#settle(op, target, outcome)
+      if (value !== undefined) onValue(value as NonNullable<T>)
+      this.#finishOperation(op, target, outcome)
     }
     return call.then(
       (value) => {
         if (op.outcome !== 'pending') return
-        if (target.isSameProcess(op)) answered(value, value === undefined ? 'absent' : 'ok')
-        else this.#settle(op, target, 'crashed')
+        if (target.isSameProcess(op)) recordAnswer(value, value === undefined ? 'absent' : 'ok')
+        else this.#finishOperation(op, target, 'crashed')
       },
       (error: unknown) => {
         if (op.outcome !== 'pending') return
         const outcome = outcomeOf(error)
         if (outcome === undefined)
           this.#options.reportError(
-            `${describe(op)} failed with ${error instanceof Error ? error.stack : String(error)}`,
+            `${describeCall(op)} failed with ${error instanceof Error ? error.stack : String(error)}`,
           )
         const isFromSameProcess = target.isSameProcess(op)
         op.code = isFromSameProcess && isSojournError(error) ? error.code : undefined
-        if (!isFromSameProcess) this.#settle(op, target, outcome === 'refused' ? 'refused' : 'crashed')
-        else if (outcome === 'unmet' && isSojournError(error)) answered(error.session as T | undefined, 'unmet')
-        else this.#settle(op, target, outcome ?? 'crashed')
+        if (!isFromSameProcess) this.#finishOperation(op, target, outcome === 'refused' ? 'refused' : 'crashed')
+        else if (outcome === 'unmet' && isSojournError(error)) recordAnswer(error.session as T | undefined, 'unmet')
+        else this.#finishOperation(op, target, outcome ?? 'crashed')
       },
     )
   }
 
-  #settle(op: Operation, target: CallTarget, outcome: Operation['outcome']): void {
+  #finishOperation(op: Operation, target: CallTarget, outcome: Operation['outcome']): void {
     const pending = this.#pending.get(op)!
     this.#pending.delete(op)
     op.outcome = outcome
     op.returnedAt = this.#options.now()
     if (target.client) this.#recordServer(op, pending, target.client)
     else this.#widenClockRange(op, target)
-    this.#options.report(op.app ?? op.region, `${describe(op)} → ${resultOf(op)}`)
+    this.#options.report(op.app ?? op.region, `${describeCall(op)} → ${describeResult(op)}`)
   }
 
   /** Records which server answered a client's call, and that server's wall clock. */
-  #recordServer(op: Operation, pending: Pending, client: ClientState): void {
-    const server = op.isCached ? client.current() : client.answerer()
+  #recordServer(op: Operation, pending: PendingCall, client: ClientState): void {
+    const server = op.isCached ? client.connectedServer() : client.answeringServer()
     op.dueAt! += client.pausedMs() - pending.pausedMs
     if (server === undefined) {
       if (op.outcome === 'ok' || op.outcome === 'unmet')
-        this.#options.reportError(`${describe(op)} was answered by nobody`)
+        this.#options.reportError(`${describeCall(op)} was answered by nobody`)
       return
     }
-    answeredBy(op, server)
-    op.foundElsewhere = pending.foundIn !== undefined && pending.foundIn !== server.region
+    attributeToServer(op, server)
+    op.foundElsewhere = pending.draftReadIn !== undefined && pending.draftReadIn !== server.region
     if (op.isCached) op.asOf = op.invokedAt - client.maxStaleMs
-    widenWallRange(pending.walls, server.region, client.walls().get(server.region)!)
-    const [low, high] = pending.walls.get(server.region)!
+    widenWallRange(pending.wallRanges, server.region, client.wallClocks().get(server.region)!)
+    const [low, high] = pending.wallRanges.get(server.region)!
     op.wallLow = op.isCached ? low - client.clockSlackMs : low
     op.wallHigh = high
   }
 
   /** Widens the clock range of calls in progress. Call it before and after a wall clock steps. */
-  clockMoved(region: string): void {
-    for (const [op, { target, walls }] of this.#pending) {
-      if (target.client) widenWallRange(walls, region, target.client.walls().get(region)!)
+  recordClockStep(region: string): void {
+    for (const [op, { target, wallRanges }] of this.#pending) {
+      if (target.client) widenWallRange(wallRanges, region, target.client.wallClocks().get(region)!)
       else if (op.region === region) this.#widenClockRange(op, target)
     }
   }
@@ -268,47 +269,48 @@ export class Users {
   }
 
   /** Marks the pending calls of a dead process as having an unknown result. */
-  gone(region: string, incarnation: number): void {
+  onProcessExit(region: string, incarnation: number): void {
     for (const [op, { target }] of [...this.#pending])
-      if (!target.client && op.region === region && op.incarnation === incarnation) this.#settle(op, target, 'crashed')
+      if (!target.client && op.region === region && op.incarnation === incarnation)
+        this.#finishOperation(op, target, 'crashed')
   }
 
   /** Marks the pending calls of a dead app as having an unknown result. */
-  appGone(app: string): void {
+  onAppExit(app: string): void {
     for (const [op, { target }] of [...this.#pending])
-      if (target.client?.app === app) this.#settle(op, target, 'crashed')
+      if (target.client?.app === app) this.#finishOperation(op, target, 'crashed')
   }
 }
 
-const newPending = (target: CallTarget): Pending => {
+const newPending = (target: CallTarget): PendingCall => {
   const { client } = target
   return {
     target,
-    walls: new Map([...(client?.walls() ?? [])].map(([region, wall]) => [region, [wall, wall]])),
-    hits: client?.hits() ?? 0,
+    wallRanges: new Map([...(client?.wallClocks() ?? [])].map(([region, wall]) => [region, [wall, wall]])),
+    cacheHits: client?.cacheHits() ?? 0,
     pausedMs: client?.pausedMs() ?? 0,
-    foundIn: undefined,
+    draftReadIn: undefined,
   }
 }
 
-const widenWallRange = (walls: Pending['walls'], region: string, wall: number): void => {
+const widenWallRange = (walls: PendingCall['wallRanges'], region: string, wall: number): void => {
   const [low, high] = walls.get(region)!
   walls.set(region, [Math.min(low, wall), Math.max(high, wall)])
 }
 
-const answeredBy = (op: Operation, { region, incarnation, connection, members }: AnsweringServer): void => {
+const attributeToServer = (op: Operation, { region, incarnation, connection, members }: AnsweringServer): void => {
   op.region = region
   op.incarnation = incarnation
   op.connection = connection
   // Members may have changed during the call, so the lowest requirement counts.
-  op.need = Math.min(op.need, needOf(op.level, members))
+  op.need = Math.min(op.need, quorumSizeOf(op.level, members))
 }
 
 /** Returns the array part of a call's record. A creation counts as the insertion of its initial elements. */
 const arrayOf = ({ do: kind, n, elements, edit, isSlow }: OperationStep, base?: Operation): Operation['array'] => {
   if (kind === 'array') return { edit: edit!, attempts: [], ...(isSlow && base && { base }) }
   if (kind !== 'create' || elements === undefined) return undefined
-  return { edit: 'push', attempts: [{ read: [], removed: [], inserted: elementsOf(n, elements).map(({ id }) => id) }] }
+  return { edit: 'push', attempts: [{ read: [], removed: [], inserted: newElements(n, elements).map(({ id }) => id) }] }
 }
 
 /** Returns the value that a step writes. It contains the step's number, so that checkers can trace it to its writer. */
@@ -320,7 +322,7 @@ const writtenValue = (kind: Operation['kind'], n: number): string | undefined =>
 const isSession = (value: unknown): value is Session =>
   typeof value === 'object' && value !== null && 'expiresAt' in value
 
-const describe = (op: Operation): string => {
+const describeCall = (op: Operation): string => {
   const edit = op.kind === 'array' ? `${op.array!.base ? 'slow ' : ''}${op.array!.edit} #${op.n}` : ''
   const what = op.field ?? (op.by === undefined ? edit : `n +${op.by}`)
   const value = op.value === undefined || op.kind === 'create' ? '' : ` = ${op.value}`
@@ -330,7 +332,7 @@ const describe = (op: Operation): string => {
 }
 
 /** Values in a transcript are cut off after this many characters. */
-const MAX_SHOWN = 24
+const MAX_VALUE_LENGTH = 24
 
 const showElement = ({ id, note, count }: ListElement): string => [id, note, count].filter(Boolean).join(':')
 
@@ -338,7 +340,7 @@ export const showData = (data: SessionData): string => {
   const parts = Object.entries(data).map(([name, value]) => {
     if (name === 'list') return `list [${data.list!.map(showElement).join(' ')}]`
     if (name === 'cart') return `cart ${Object.keys(value as object).join('+') || 'empty'}`
-    return `${name} ${String(value).slice(0, MAX_SHOWN)}`
+    return `${name} ${String(value).slice(0, MAX_VALUE_LENGTH)}`
   })
   return `{ ${parts.sort().join(', ')} }`
 }
@@ -346,7 +348,7 @@ export const showData = (data: SessionData): string => {
 const showSeen = ({ data, expiresAt }: Observation, wall: number): string =>
   `${showData(data)}, ${((expiresAt - wall) / 1_000).toFixed(1)} s left`
 
-const resultOf = (op: Operation): string => {
+const describeResult = (op: Operation): string => {
   if (op.outcome === 'refused') return op.code ?? 'refused'
   if (op.outcome === 'crashed') return op.code && op.app ? `${op.code}: nobody knows` : 'nobody knows'
   if (op.outcome === 'absent') return 'absent'

@@ -7,7 +7,7 @@ import { OPERATIONS } from './plan.js'
 export type OperationWeights = { readonly [kind in (typeof OPERATIONS)[number]]: number }
 
 /** The default workload, which consists mostly of reads and edits. */
-export const USUAL: OperationWeights = {
+export const DEFAULT_WEIGHTS: OperationWeights = {
   create: 6,
   get: 20,
   set: 20,
@@ -21,8 +21,8 @@ export const USUAL: OperationWeights = {
 }
 
 /** Scales each weight by a random factor, so that every run has a different workload. */
-export const drawWeights = (random: Prng, usual: OperationWeights): OperationWeights =>
-  Object.fromEntries(OPERATIONS.map((kind) => [kind, random.between(0.2, 1) * usual[kind]])) as OperationWeights
+export const drawWeights = (random: Prng, baseWeights: OperationWeights): OperationWeights =>
+  Object.fromEntries(OPERATIONS.map((kind) => [kind, random.between(0.2, 1) * baseWeights[kind]])) as OperationWeights
 
 /** Draws the relative frequencies of consistency levels. */
 export const drawLevels = (random: Prng): { readonly [level in Level & string]?: number } =>

@@ -8,7 +8,7 @@ import { endsOf, Network, type Wire } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { WorldTime } from '../machine/time.js'
 import type { CallTarget } from './calls.js'
-import type { FaultWindow, FinalState, History, IncarnationSeen, Loss, StateSample } from './history.js'
+import type { FaultWindow, FinalState, History, IncarnationRecord, Loss, StateSample } from './history.js'
 import {
   MAX_CLOCK_ERROR_MS,
   type OperationStep,
@@ -24,7 +24,7 @@ import { Users } from './users.js'
 const SAMPLE_MS = 2_000
 
 /** A replica, with the name of its region. */
-export interface Linked {
+export interface LinkedReplica {
   readonly region: string
   readonly status: ReplicaStatus
 }
@@ -36,14 +36,14 @@ export abstract class World {
   readonly network: Network
   readonly users: Users
   readonly random: Prng
-  readonly incarnations: IncarnationSeen[] = []
+  readonly incarnations: IncarnationRecord[] = []
   /** Errors that no injected fault explains. Each one counts as a violation. */
   readonly unexpectedErrors: string[] = []
   readonly #losses: Loss[] = []
   readonly #samples: StateSample[] = []
-  readonly #allNewAt: number[] = []
+  readonly #newFormatSampleTimes: number[] = []
   /** The stores that have the new format in the current sample. */
-  readonly #newStores = new Set<string>()
+  readonly #newFormatStores = new Set<string>()
   readonly #changes = new Map<string, Uint8Array>()
 
   /**
@@ -56,14 +56,14 @@ export abstract class World {
     this.plan = plan
     this.random = new Prng(`${kind} ${plan.seed}`)
     this.trace = new Trace(() => time.now)
-    this.network = new Network(time, this.random.fork('network'), (...frame) => this.#onWire(...frame), isOrderly)
+    this.network = new Network(time, this.random.fork('network'), (...frame) => this.#onFrame(...frame), isOrderly)
     for (const [way, wire] of Object.entries(wires)) this.network.setWire(...endsOf(way), wire)
     this.users = new Users({
       now: () => time.now,
       report: (region, what) => this.trace.report(region, what),
       reportError: (what) => this.unexpectedErrors.push(what),
     })
-    this.#sampleLater()
+    this.#scheduleSample()
   }
 
   /** Describes the world in a few words. */
@@ -82,15 +82,15 @@ export abstract class World {
   /** Selects the process for a user's call, and runs `perform` in it. */
   protected abstract call(step: OperationStep, perform: (target: CallTarget) => void): void
   /** Called at regular intervals to sample the status of all replicas. */
-  protected abstract observe(): void
+  protected abstract sampleReplicas(): void
   /** Repairs everything and stops further faults. */
   abstract healAll(): void
   /** Describes why the regions have not converged; undefined if all of them run and agree. */
-  abstract disagreement(): string | undefined
+  abstract describeDisagreement(): string | undefined
   /** Reads all sessions. */
-  abstract states(): Promise<FinalState[]>
+  abstract readStates(): Promise<FinalState[]>
   /** Counts the rows of a region by the first byte of their key. */
-  abstract rowsOf(region: string): FinalState['diskRows']
+  abstract countRows(region: string): FinalState['diskRows']
 
   /** The number of shards of each region at the end. */
   protected get shardCount(): number {
@@ -102,10 +102,11 @@ export abstract class World {
   }
 
   schedule(step: Step): void {
-    this.time.schedule(step.at - this.time.now, () => this.take(step))
+    this.time.schedule(step.at - this.time.now, () => this.runStep(step))
   }
 
-  protected take(step: Step): void {
+  /** Carries out a step now. */
+  protected runStep(step: Step): void {
     if (step.do === 'upgrade') this.#upgrade(step)
     else if ('slot' in step) this.call(step, (target) => void this.users.perform(step, target))
     else this.inject(step)
@@ -130,24 +131,24 @@ export abstract class World {
   }
 
   /** Checks whether all regions agree. */
-  protected async agrees(): Promise<boolean> {
-    return this.disagreement() === undefined
+  protected async isInAgreement(): Promise<boolean> {
+    return this.describeDisagreement() === undefined
   }
 
   /**
    * Advances time in rounds of one second until all regions agree. Returns the number of rounds, or undefined if they
-   * still differ after `max`.
+   * still differ after `maxRounds`.
    */
-  async agree(max: number, min = 1): Promise<number | undefined> {
-    for (let round = 1; round <= max; round++) {
+  async waitForAgreement(maxRounds: number, minRounds = 1): Promise<number | undefined> {
+    for (let round = 1; round <= maxRounds; round++) {
       await this.time.advance(1_000)
-      if (round >= min && (await this.agrees())) return round
+      if (round >= minRounds && (await this.isInAgreement())) return round
     }
     return undefined
   }
 
   /** The longest time for which a session or its tombstone is kept, milliseconds. */
-  get keptMs(): number {
+  get retentionMs(): number {
     return Math.max(
       ...Object.values(this.plan.options).map(
         // A login may prolong a session by another lifetime, so tombstones are kept for two.
@@ -161,35 +162,37 @@ export abstract class World {
    * @param from the time of the first lost write; undefined if none was lost
    * @param key the affected session; undefined for all
    */
-  lost(region: string, from: number | undefined, what: string, key?: string): void {
-    if (from !== undefined) this.#losses.push({ region, at: this.time.now, from, key, what })
+  recordLoss(region: string, from: number | undefined, cause: string, key?: string): void {
+    if (from !== undefined) this.#losses.push({ region, at: this.time.now, from, key, cause })
   }
 
-  #onWire(from: string, to: string, frame: Uint8Array): void {
-    this.trace.note(`${from}>${to}`, frame)
+  #onFrame(from: string, to: string, frame: Uint8Array): void {
+    this.trace.addToHash(`${from}>${to}`, frame)
     for (const change of changesIn(frame)) {
       const name = Buffer.from(change).toString('latin1')
       if (!this.#changes.has(name)) this.#changes.set(name, change)
     }
   }
 
-  #sampleLater(): void {
+  #scheduleSample(): void {
     this.time.schedule(SAMPLE_MS, () => {
-      this.#newStores.clear()
-      this.observe()
-      if (this.#newStores.size === this.plan.regions.length * this.shardCount) this.#allNewAt.push(this.time.now)
-      this.#sampleLater()
+      this.#newFormatStores.clear()
+      this.sampleReplicas()
+      if (this.#newFormatStores.size === this.plan.regions.length * this.shardCount)
+        this.#newFormatSampleTimes.push(this.time.now)
+      this.#scheduleSample()
     })
   }
 
-  protected note(
-    { region, status }: Linked,
-    more: Pick<StateSample, 'incarnation' | 'kept' | 'diskRows'>,
+  /** Adds the status of one replica to the history. */
+  protected recordSample(
+    { region, status }: LinkedReplica,
+    details: Pick<StateSample, 'incarnation' | 'memoryUse' | 'diskRows'>,
     shard = 0,
   ): void {
     const { replica: feed, head, vector, pending, recentBytes, cache, links, store } = status
     const format = status.format?.current
-    if (format === 5) this.#newStores.add(`${region} ${shard}`)
+    if (format === 5) this.#newFormatStores.add(`${region} ${shard}`)
     this.#samples.push({
       at: this.time.now,
       region,
@@ -204,12 +207,12 @@ export abstract class World {
       cacheBytes: cache.bytes,
       bufferedBytes: Math.max(0, ...Object.values(links).map(({ bufferedBytes }) => bufferedBytes)),
       uncheckpointedBytes: store.uncheckpointed.bytes,
-      ...more,
+      ...details,
     })
   }
 
   /** Runs the world until a promise of the product resolves. */
-  async during<T>(work: Promise<T>, maxMs = 60_000): Promise<T> {
+  async runUntilDone<T>(work: Promise<T>, maxMs = 60_000): Promise<T> {
     let isSettled = false
     const done = () => {
       isSettled = true
@@ -220,11 +223,12 @@ export abstract class World {
     return work
   }
 
-  history(end: Pick<History, 'settled' | 'unsettled' | 'afterwards'>): History {
+  /** Returns the history of the run, completed by its final states. */
+  history(end: Pick<History, 'settledStates' | 'disagreement' | 'statesAfterExpiry'>): History {
     const { regions, options, wires, disks, held = [], steps } = this.plan
     const upgradedAt = (region: string) =>
       steps.find((step) => step.do === 'upgrade' && step.region === region)?.at ?? Number.POSITIVE_INFINITY
-    const all = Object.values(options)
+    const regionOptions = Object.values(options)
     return {
       ...end,
       operations: this.users.operations,
@@ -234,23 +238,26 @@ export abstract class World {
       incarnations: this.incarnations,
       samples: this.#samples,
       changes: [...this.#changes.values()],
-      formats: { heldUntil: Math.max(0, ...held.map(upgradedAt)), allNewAt: this.#allNewAt },
+      formats: {
+        oldFormatUntil: Math.max(0, ...held.map(upgradedAt)),
+        newFormatSampleTimes: this.#newFormatSampleTimes,
+      },
       unexpectedErrors: this.unexpectedErrors,
       bounds: boundsOf(regions.length - 1),
-      usualDelayMs: Math.max(
+      maxHealthyDelayMs: Math.max(
         ...Object.values(wires).map(({ latencyMs, jitterMs }) => latencyMs + 5 * jitterMs),
         ...Object.values(disks).map(({ writeMs, syncMs }) => writeMs + syncMs),
       ),
       maxClockErrorMs: MAX_CLOCK_ERROR_MS,
-      purgeGraceMs: Math.min(...all.map(({ purgeGrace }) => purgeGrace as number)),
-      maxLifetimeMs: Math.max(...all.map(({ session }) => session!.maxLifetime as number)),
+      purgeGraceMs: Math.min(...regionOptions.map(({ purgeGrace }) => purgeGrace as number)),
+      maxLifetimeMs: Math.max(...regionOptions.map(({ session }) => session!.maxLifetime as number)),
       clocksStepped: false,
     }
   }
 }
 
 /** Describes the first difference between linked replicas; undefined if they agree. */
-export const differenceOf = (replicas: readonly Linked[]): string | undefined => {
+export const describeDifference = (replicas: readonly LinkedReplica[]): string | undefined => {
   for (const { region, status: mine } of replicas)
     for (const { region: other, status: theirs } of replicas) {
       if (region === other) continue

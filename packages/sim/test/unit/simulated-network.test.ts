@@ -15,7 +15,7 @@ const handler = (received: (frame: Uint8Array) => void): ConnectionHandler => ({
 const host = (machine: string) => ({
   machine,
   isAlive: () => true,
-  isOn: () => true,
+  hasPower: () => true,
   deliver: (run: () => void) => run(),
 })
 const options = { maxFrameBytes: 100, connectTimeoutMs: 5_000, maxHandshakes: 1, maxHandshakesPerAddress: 1 }

@@ -67,7 +67,7 @@ const simulated = async (label: string, appendMs: number, isShared = false): Pro
     engine: {
       open: (location) =>
         disk
-          .engine({ machine: 'a', isAlive: () => true, isOn: () => true, deliver: (run: () => void) => run() })
+          .engine({ machine: 'a', isAlive: () => true, hasPower: () => true, deliver: (run: () => void) => run() })
           .open(location),
     },
     location: '/',

@@ -79,7 +79,7 @@ const perform = async (world: StoreWorld, each: Call): Promise<void> => {
 
 /** Stops the store, reopens it as often as necessary, and checks the result. */
 const restart = async (world: StoreWorld, how: End, fuse?: number): Promise<void> => {
-  world.disk.full.clear()
+  world.disk.fullParts.clear()
   let outcome = await world.stop(how)
   while (!(await world.open(fuse))) {
     fuse = undefined
@@ -96,19 +96,19 @@ const applyStep = async (
   each: typeof step extends fc.Arbitrary<infer S> ? S : never,
 ): Promise<void> => {
   if (each.do === 'wait') await world.time.advance(each.ms)
-  else if (each.do === 'full') world.disk.full.add(each.part)
-  else if (each.do === 'free') world.disk.full.clear()
-  else if (each.do === 'intrude') world.disk.intrude()
+  else if (each.do === 'full') world.disk.fullParts.add(each.part)
+  else if (each.do === 'free') world.disk.fullParts.clear()
+  else if (each.do === 'intrude') world.disk.fenceOwner()
   else if (each.do === 'fuse') world.dieAfter(each.calls)
   else if (each.do === 'stop') await restart(world, each.how, each.fuse)
   else await perform(world, each)
 }
 
 const damage = fc.oneof(
-  { weight: 4, arbitrary: fc.constant('rotEntry' as const) },
-  { weight: 2, arbitrary: fc.constant('rotRow' as const) },
-  { weight: 2, arbitrary: fc.constant('bringBack' as const) },
-  { weight: 1, arbitrary: fc.constant('rotState' as const) },
+  { weight: 4, arbitrary: fc.constant('corruptEntry' as const) },
+  { weight: 2, arbitrary: fc.constant('corruptRow' as const) },
+  { weight: 2, arbitrary: fc.constant('revertRow' as const) },
+  { weight: 1, arbitrary: fc.constant('corruptState' as const) },
 )
 
 describe('[STORE-4] a reopened store', () => {
@@ -209,7 +209,7 @@ describe('[STORE-4] a reopened store', () => {
         await world.stop('kill')
         const rows = new Set<string>()
         let isStateCorrupt = false
-        if (done === 'tear') world.disk.tear()
+        if (done === 'tear') world.disk.truncateJournal()
         else
           for (const each of done) {
             const hit = world.disk[each]()
@@ -242,7 +242,7 @@ describe('[STORE-4] a reopened store', () => {
             await world.time.advance(1)
           }
           await world.stop('close')
-          world.disk.tear()
+          world.disk.truncateJournal()
           await world.open()
           await world.verify('close')
           for (const each of calls) await perform(world, each)
@@ -298,7 +298,7 @@ describe('[STORE-4] a reopened store', () => {
         }
       // The last records may still be in memory; their rows are not read.
       await world.time.advance(400)
-      const key = world.disk.bringBack()!
+      const key = world.disk.revertRow()!
       const reading = (await world.settled(world.store.read(key, 'scan')))!
       const again = (await world.settled(world.store.read(key)))!
       expect(again).toEqual(reading)

@@ -9,7 +9,7 @@ import {
 import { describeEngine, describeSharedEngine, type EnginePlace, type SharedPlace } from '@sojourn/store/contract'
 import { describe, expect, test } from 'vitest'
 import { Disk } from '../../../sim/src/machine/disk.js'
-import { RunningHost } from '../../../sim/src/machine/host.js'
+import { SimulatedProcess } from '../../../sim/src/machine/host.js'
 import { Network } from '../../../sim/src/machine/network.js'
 import { Prng } from '../../../sim/src/machine/prng.js'
 import { MachineClock, WorldTime } from '../../../sim/src/machine/time.js'
@@ -52,22 +52,22 @@ class Site {
     this.directory = new Directory([new Disk(time, random, { writeMs: 0.1, syncMs: 1, appendMs: 0 })])
   }
 
-  start(): RunningHost {
+  start(): SimulatedProcess {
     const { time, network } = this
-    return new RunningHost({ name: 'apps', clock: new MachineClock(time, 0), time, network })
+    return new SimulatedProcess({ name: 'apps', clock: new MachineClock(time, 0), time, network })
   }
 
   /** Options of a new process. */
-  options(host: RunningHost, id = Buffer.from(this.random.bytes(4)).toString('hex')): SharedStorageOptions {
+  options(host: SimulatedProcess, id = Buffer.from(this.random.bytes(4)).toString('hex')): SharedStorageOptions {
     const member = { id, address: `ws://${id}` }
     return { region: 'eu', member, shards: 1, leaseMs: LEASE_MS, clock: host.clock, random: this.random }
   }
 
-  engine(kind: 'database' | 'directory', host: RunningHost): SharedEngine {
+  engine(kind: 'database' | 'directory', host: SimulatedProcess): SharedEngine {
     const opened = () => () => {}
     return kind === 'database'
-      ? databaseEngine({ database: this.database, host, timeoutMs: 500, opened })
-      : directoryEngine({ directory: this.directory, host, opened })
+      ? databaseEngine({ database: this.database, host, timeoutMs: 500, onShardOpened: opened })
+      : directoryEngine({ directory: this.directory, host, onShardOpened: opened })
   }
 
   async open(kind: 'database' | 'directory', host = this.start()): Promise<Storage> {

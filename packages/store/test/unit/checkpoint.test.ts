@@ -93,7 +93,7 @@ it('[PROC-2] commits from before a crash count toward the next checkpoint, so re
   for (let crash = 0; crash < 6; crash++) {
     await world.time.advance(2_000)
     replayed.push(eu.replica!.status().store.uncheckpointed.records)
-    await world.during(eu.replica!.create({ text: 'x'.repeat(20_000) }))
+    await world.runUntilDone(eu.replica!.create({ text: 'x'.repeat(20_000) }))
     await world.time.advance(2_000)
     eu.kill(true)
     await world.time.advance(2_000)

@@ -28,9 +28,9 @@ it('[SYNC-1] replication progress that becomes due during another append still r
 
 it('[SYNC-1] replication progress that cannot be written to a full disk is written once there is space again', async () => {
   const world = await opened(0)
-  world.disk.full.add('journal')
+  world.disk.fullParts.add('journal')
   world.store.advanceExpired(7)
   await world.time.advance(1_500)
-  world.disk.full.clear()
+  world.disk.fullParts.clear()
   expect(await progressAfterKill(world)).toBe(7)
 })

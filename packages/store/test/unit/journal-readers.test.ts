@@ -73,7 +73,7 @@ describe('[STORE-8] a named journal reader', () => {
     await world.time.advance(HOUR)
     const { head } = world.journal!
     await world.stop('kill')
-    while (world.journal!.head === head) world.disk.tear()
+    while (world.journal!.head === head) world.disk.truncateJournal()
     await world.open()
     const created = await create(world, 10, 5)
     await world.stop('kill')

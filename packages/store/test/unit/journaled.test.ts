@@ -28,7 +28,7 @@ it('[DOC-2] peers are sent the journaled state of a record, never a pending comm
     expect(await shown()).not.toBe(first)
     expect(await sent()).toBe(first)
   }
-  world.disk.full.add('journal')
+  world.disk.fullParts.add('journal')
   await world.time.advance(1_000)
   expect(await shown()).toBe(first)
   expect(await sent()).toBe(first)
