@@ -7,7 +7,7 @@ export const EXIT = {
    * The command worked, but its answer is negative: there is no such session, regions differ or have not received an
    * end yet, or some sessions cannot be imported.
    */
-  no: 1,
+  negative: 1,
   /** Invalid settings or arguments. */
   usage: 2,
   /** The store cannot be opened, a backup is damaged, or a key is missing. */
@@ -17,26 +17,26 @@ export const EXIT = {
   /** A region or another store did not answer, refused the token, or returned an error. */
   unreachable: 5,
   /** A stop exceeded shutdownTimeout and interrupted calls. */
-  cut: 6,
+  stopTimedOut: 6,
   /** A region of `sojourn dev` could not start, or all have ended on their own. */
-  child: 7,
+  childExited: 7,
   /** An unexpected error, which indicates a bug. */
   bug: 70,
 } as const
 
 /** Returns the code that shells report for a signal. `serve` exits with it after a second signal. */
-export const exitOfSignal = (signal: 'SIGTERM' | 'SIGINT'): number => 128 + (signal === 'SIGTERM' ? 15 : 2)
+export const exitCodeOfSignal = (signal: 'SIGTERM' | 'SIGINT'): number => 128 + (signal === 'SIGTERM' ? 15 : 2)
 
 /** System calls that fail when a listener starts. */
-const LISTENING = ['listen', 'getaddrinfo']
+const LISTEN_SYSCALLS = ['listen', 'getaddrinfo']
 
 /** Returns the exit code for an error. */
-export const exitOf = (error: unknown): number => {
+export const exitCodeOfError = (error: unknown): number => {
   if (!isSojournError(error)) return EXIT.bug
   if (error.code === 'INVALID_OPTION' || error.code === 'INVALID_DATA') {
     // A failure to listen is reported as INVALID_OPTION, too, so its system call distinguishes it.
     const { syscall } = (error.cause ?? {}) as NodeJS.ErrnoException
-    return LISTENING.includes(syscall ?? '') ? EXIT.listen : EXIT.usage
+    return LISTEN_SYSCALLS.includes(syscall ?? '') ? EXIT.listen : EXIT.usage
   }
   return error.code.startsWith('STORE_') || error.code === 'ENCRYPTION_KEY' ? EXIT.store : EXIT.unreachable
 }

@@ -5,12 +5,12 @@
 import { isSojournError, VERSION } from '@sojourn/core/internal'
 import { CommanderError } from 'commander'
 import { type CommandEntry, flagName, isGroup } from './commands/command.js'
-import { EXIT, exitOf } from './exit-codes.js'
+import { EXIT, exitCodeOfError } from './exit-codes.js'
 import { withCurrentFlags } from './flags/former-names.js'
-import { programOf } from './program.js'
-import { exitOnClosedPipe, processOutput } from './terminal/output.js'
+import { createProgram } from './program.js'
+import { createProcessOutput, exitOnClosedPipe } from './terminal/output.js'
 
-const MORE = `
+const HELP_FOOTER = `
 Exit codes:
   0    The command is done.
   1    The command is done, and the answer is no: no such session or region, regions that differ or do not hold an end yet, sessions that cannot be imported.
@@ -32,7 +32,7 @@ const DASHED_ID = /^-(?:[\w-]{21}\.[\w-]{22}|[\w-]{42})$/
  * Loads the commands that are needed for the first word. The full table includes server code, which takes longer to
  * load than most commands take to run.
  */
-const entriesFor = async (word: string | undefined): Promise<readonly CommandEntry[]> => {
+const loadCommandsFor = async (word: string | undefined): Promise<readonly CommandEntry[]> => {
   if (word === '--version' || word === '-V') return []
   const { QUICK_COMMANDS } = await import('./commands/quick-commands.js')
   if (QUICK_COMMANDS.some(({ name }) => name === word)) return QUICK_COMMANDS
@@ -56,7 +56,7 @@ const withIdLast = (argv: readonly string[], entries: readonly CommandEntry[]): 
   return idIndex < 0 || argv.includes('--') ? argv : [...argv.toSpliced(idIndex, 1), '--', argv[idIndex]!]
 }
 
-const textOf = (error: unknown): string =>
+const errorText = (error: unknown): string =>
   isSojournError(error) ? error.message : error instanceof Error ? (error.stack ?? error.message) : String(error)
 
 /**
@@ -67,43 +67,43 @@ const textOf = (error: unknown): string =>
  */
 export const main = async ([node = '', script = '', ...words]: readonly string[]): Promise<void> => {
   const { env, stdin: input } = process
-  const out = processOutput(env)
+  const out = createProcessOutput(env)
   let isDone = false
-  const done = (code: number): void => {
+  const setExitCode = (code: number): void => {
     process.exitCode = code
     isDone = true
   }
   const flushOutput = exitOnClosedPipe()
   const fail = (error: unknown): void => {
-    out.aside(`${out.paintAside('red', 'sojourn:')} ${textOf(error)}`)
-    done(exitOf(error))
+    out.notice(`${out.paintNotice('red', 'sojourn:')} ${errorText(error)}`)
+    setExitCode(exitCodeOfError(error))
   }
-  const unexpected = (error: unknown): void => {
+  const onUncaught = (error: unknown): void => {
     fail(error)
     process.exit()
   }
-  process.on('uncaughtException', unexpected)
+  process.on('uncaughtException', onUncaught)
   const argv = [node, script, ...(words[0] === 'version' ? ['--version', ...words.slice(1)] : words)]
-  const entries = await entriesFor(argv[2])
+  const entries = await loadCommandsFor(argv[2])
   const about = 'An active-active, multi-region session store'
-  const program = programOf({
+  const program = createProgram({
     entries,
     about,
     version: VERSION,
-    more: MORE,
+    helpFooter: HELP_FOOTER,
     context: { env, input, out },
-    done,
+    onExitCode: setExitCode,
   })
   try {
-    const warn = (text: string) => out.aside(out.paintAside('yellow', `sojourn: ${text}`))
+    const warn = (text: string) => out.notice(out.paintNotice('yellow', `sojourn: ${text}`))
     await program.parseAsync(withIdLast(withHelpLast(withCurrentFlags(argv, warn), entries), entries))
   } catch (error) {
     // Commander has already printed the error or the help.
-    if (error instanceof CommanderError) done(error.exitCode === 0 ? EXIT.ok : EXIT.usage)
+    if (error instanceof CommanderError) setExitCode(error.exitCode === 0 ? EXIT.ok : EXIT.usage)
     else fail(error)
   }
   // A command without an exit code, such as `serve`, is still running and keeps the listeners.
   if (!isDone) return
   await flushOutput()
-  process.off('uncaughtException', unexpected)
+  process.off('uncaughtException', onUncaught)
 }

@@ -11,7 +11,7 @@ import {
   type Invocation,
   isGroup,
 } from './commands/command.js'
-import { refused } from './flags/flags.js'
+import { invalidFlagError } from './flags/flags.js'
 
 /** The environment variables and streams with which a command runs. */
 export type CommandContext = Pick<Invocation, 'env' | 'input' | 'out'>
@@ -21,15 +21,15 @@ export interface ProgramOptions {
   readonly about: string
   readonly version: string
   /** The last lines of the general help. */
-  readonly more: string
+  readonly helpFooter: string
   readonly context: CommandContext
   /** Called with the exit code when the command is done. */
-  readonly done: (code: number) => void
+  readonly onExitCode: (code: number) => void
 }
 
-const optionOf = (name: string, { about, value, short, default: fallback, group, repeats }: Flag): Option => {
+const createOption = (name: string, { about, placeholder, short, default: fallback, group, repeats }: Flag): Option => {
   const names = [...(short === undefined ? [] : [`-${short}`]), flagName(name)].join(', ')
-  const option = new Option(value === undefined ? names : `${names} ${value}`, about)
+  const option = new Option(placeholder === undefined ? names : `${names} ${placeholder}`, about)
   if (fallback !== undefined) option.default(fallback, fallback)
   if (group !== undefined) option.helpGroup(group)
   if (repeats) option.argParser((given: string, before: readonly string[] = []) => [...before, given])
@@ -39,7 +39,7 @@ const optionOf = (name: string, { about, value, short, default: fallback, group,
 /**
  * Validates the arguments and parses the flags, and returns them as the input of the command. @throws INVALID_OPTION
  */
-const callOf = (
+const parseInvocation = (
   { flags, arguments: declared }: CliCommand,
   args: Invocation['args'],
   given: Readonly<Record<string, never>>,
@@ -48,7 +48,7 @@ const callOf = (
   for (const [index, { name, choices }] of declared.entries()) {
     const given = args[index]
     if (given !== undefined && choices !== undefined && !choices.includes(given))
-      throw refused(name, given, `one of ${choices.join(', ')}`)
+      throw invalidFlagError(name, given, `one of ${choices.join(', ')}`)
   }
   return {
     ...context,
@@ -67,17 +67,17 @@ const addCommand = (parent: Parser, path: string, command: CliCommand, options: 
     .description(`${command.about}.`)
     .helpOption(...HELP)
   for (const argument of command.arguments) parser.argument(argumentName(argument), argument.about)
-  for (const [name, flag] of Object.entries(command.flags)) parser.addOption(optionOf(name, flag))
+  for (const [name, flag] of Object.entries(command.flags)) parser.addOption(createOption(name, flag))
   const { line, does } = command.example
   parser.addHelpText(
     'after',
-    `\nExample:\n  ${line}\n      ${does}.${command.more === undefined ? '' : `\n${command.more}`}`,
+    `\nExample:\n  ${line}\n      ${does}.${command.helpFooter === undefined ? '' : `\n${command.helpFooter}`}`,
   )
   reportUsageErrors(parser, path)
   parser.action(async (...given: unknown[]) => {
     const args = given.slice(0, command.arguments.length) as (string | undefined)[]
-    const code = await command.run(callOf(command, args, parser.opts(), options.context))
-    if (code !== undefined) options.done(code)
+    const code = await command.run(parseInvocation(command, args, parser.opts(), options.context))
+    if (code !== undefined) options.onExitCode(code)
   })
 }
 
@@ -110,13 +110,13 @@ const addEntries = (parent: Parser, entries: readonly CommandEntry[], path: stri
   }
 }
 
-export const programOf = (options: ProgramOptions): Parser => {
+export const createProgram = (options: ProgramOptions): Parser => {
   const root = new Parser('sojourn')
     .description(`${options.about}.`)
     .version(options.version, '-V, --version', 'Show the version')
     .helpCommand('help [command]', 'Show the help of a command')
     .helpOption(...HELP)
-    .addHelpText('after', options.more)
+    .addHelpText('after', options.helpFooter)
     .configureHelp({
       styleTitle: (text) => options.context.out.paint('bold', text),
       styleCommandText: (text) => options.context.out.paint('cyan', text),

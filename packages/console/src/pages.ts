@@ -7,7 +7,7 @@ import { extname } from 'node:path'
 import { Readable } from 'node:stream'
 import type { HttpAnswer } from '@sojourn/net'
 
-const TYPES: { readonly [extension: string]: string } = {
+const CONTENT_TYPES: { readonly [extension: string]: string } = {
   '.html': 'text/html; charset=utf-8',
   '.js': 'text/javascript; charset=utf-8',
   '.css': 'text/css; charset=utf-8',
@@ -15,29 +15,29 @@ const TYPES: { readonly [extension: string]: string } = {
   '.txt': 'text/plain; charset=utf-8',
 }
 
-const POLICY =
+const BASE_POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 /** The Content-Security-Policy of each page. The demo may share an origin with the admin API, but must not call it. */
 const POLICIES = new Map([
-  ['console', `${POLICY}; connect-src 'self'`],
-  ['demo', POLICY],
+  ['console', `${BASE_POLICY}; connect-src 'self'`],
+  ['demo', BASE_POLICY],
 ])
 
 /** The build writes a compressed copy of each file for these encodings, listed in order of preference. */
 const ENCODINGS = ['br', 'gzip']
 
 /** The files by page and name. A request only selects from this map, so it can never name a path on disk. */
-const loaded = new Map<string, ReadonlyMap<string, Buffer>>()
+const filesByPage = new Map<string, ReadonlyMap<string, Buffer>>()
 
-const load = (page: string): ReadonlyMap<string, Buffer> => {
+const loadPage = (page: string): ReadonlyMap<string, Buffer> => {
   const folder = new URL(`../dist/pages/${page}/`, import.meta.url)
   const files = new Map(readdirSync(folder).map((name) => [name, readFileSync(new URL(name, folder))]))
-  loaded.set(page, files)
+  filesByPage.set(page, files)
   return files
 }
 
-const encodingFor = (acceptEncoding: string): string | undefined => {
+const chooseEncoding = (acceptEncoding: string): string | undefined => {
   const offers = acceptEncoding
     .toLowerCase()
     .replaceAll(' ', '')
@@ -56,14 +56,14 @@ const encodingFor = (acceptEncoding: string): string | undefined => {
  * @returns undefined if there is no such file
  */
 export const pageAnswer = (target: string, acceptEncoding = ''): HttpAnswer | undefined => {
-  const [, page = '', rest, query = ''] = /^\/(\w+)(?:\/([\w.-]*))?(\?[!-~]*)?$/.exec(target) ?? []
+  const [, page = '', fileName, query = ''] = /^\/(\w+)(?:\/([\w.-]*))?(\?[!-~]*)?$/.exec(target) ?? []
   const policy = POLICIES.get(page)
   if (policy === undefined) return undefined
   // The redirect is relative, like all addresses in the pages, so they work behind a proxy that adds a prefix.
-  if (rest === undefined) return { status: 308, text: '', headers: { location: `${page}/${query}` } }
-  const name = rest || 'index.html'
-  const files = loaded.get(page) ?? load(page)
-  const type = TYPES[extname(name)]
+  if (fileName === undefined) return { status: 308, text: '', headers: { location: `${page}/${query}` } }
+  const name = fileName || 'index.html'
+  const files = filesByPage.get(page) ?? loadPage(page)
+  const type = CONTENT_TYPES[extname(name)]
   if (type === undefined || !files.has(name)) return undefined
   const headers = {
     'content-security-policy': policy,
@@ -74,7 +74,7 @@ export const pageAnswer = (target: string, acceptEncoding = ''): HttpAnswer | un
     'cache-control': /\.(js|css|svg)$/.test(name) ? 'max-age=31536000, immutable' : 'no-cache',
     vary: 'accept-encoding',
   }
-  const encoding = encodingFor(acceptEncoding)
+  const encoding = chooseEncoding(acceptEncoding)
   if (encoding === undefined) return { text: files.get(name)!.toString(), type, headers }
   const stream = Readable.from([files.get(`${name}.${encoding}`)])
   return { stream, type, headers: { ...headers, 'content-encoding': encoding } }

@@ -3,7 +3,7 @@ import { refuseOption, reportUnsafe, warnOnce } from '@sojourn/core/internal'
 
 const PREFIX = /^__(?:Host|Secure)-/
 
-interface Together {
+interface CookieSettings {
   readonly name: string
   readonly domain: string | undefined
   readonly path: string
@@ -13,25 +13,35 @@ interface Together {
 }
 
 /** Rejects combinations of attributes that are unsafe, or that browsers refuse. @throws INVALID_OPTION */
-export const checkTogether = ({ name, domain, path, sameSite, partitioned, url }: Together, isLocal: boolean): void => {
+export const checkAttributeCombination = (
+  { name, domain, path, sameSite, partitioned, url }: CookieSettings,
+  isLocalhost: boolean,
+): void => {
   const isHostOnly = name.startsWith('__Host-')
-  if (domain !== undefined && isLocal) refuseOption('domain', 'localhost has no domain; leave it out in development')
+  if (domain !== undefined && isLocalhost)
+    refuseOption('domain', 'localhost has no domain; leave it out in development')
   if (domain !== undefined && isHostOnly)
-    refuseOption('domain', `a __Host- cookie has no domain; leave it out, or name the cookie __Secure-${bare(name)}`)
+    refuseOption(
+      'domain',
+      `a __Host- cookie has no domain; leave it out, or name the cookie __Secure-${withoutPrefix(name)}`,
+    )
   if (path !== '/' && isHostOnly)
-    refuseOption('path', `a __Host- cookie has the path /; leave it out, or name the cookie __Secure-${bare(name)}`)
-  if (sameSite === 'none' && isLocal)
+    refuseOption(
+      'path',
+      `a __Host- cookie has the path /; leave it out, or name the cookie __Secure-${withoutPrefix(name)}`,
+    )
+  if (sameSite === 'none' && isLocalhost)
     refuseOption(
       'sameSite',
       "browsers accept SameSite=None with Secure only; give 'lax' or 'strict' on http://localhost",
     )
-  if (partitioned && isLocal)
+  if (partitioned && isLocalhost)
     refuseOption(
       'partitioned',
       'browsers accept a partitioned cookie with Secure only; leave it out on http://localhost',
     )
-  if (url === undefined || isLocal === isHttpLocalhost(url)) {
-    if (url !== undefined && !isLocal && new URL(url).protocol !== 'https:')
+  if (url === undefined || isLocalhost === isHttpLocalhost(url)) {
+    if (url !== undefined && !isLocalhost && new URL(url).protocol !== 'https:')
       refuseOption('url', 'browsers accept the cookie over HTTPS only; give an https:// address, or http://localhost')
     return
   }
@@ -39,7 +49,7 @@ export const checkTogether = ({ name, domain, path, sameSite, partitioned, url }
 }
 
 /** Removes the prefix of a cookie's name. */
-export const bare = (name: string): string => name.replace(PREFIX, '')
+export const withoutPrefix = (name: string): string => name.replace(PREFIX, '')
 
 /** Checks the app's configured URL and not the Host header, which a proxy may set to localhost for any request. */
 export const isHttpLocalhost = (url: string): boolean => {

@@ -1,7 +1,7 @@
 /** Parses Cookie headers and formats Set-Cookie headers (RFC 6265), for the session cookie. */
 
 /** Returns the raw values of all cookies with this name, in order, or undefined if they exceed `maxSameName`. */
-export const valuesIn = (header: string, name: string, maxSameName: number): string[] | undefined => {
+export const findCookieValues = (header: string, name: string, maxSameName: number): string[] | undefined => {
   const values: string[] = []
   for (let from = 0; from < header.length; ) {
     const semicolon = header.indexOf(';', from)
@@ -51,7 +51,7 @@ const SAME_SITE = { lax: 'Lax', strict: 'Strict', none: 'None' } as const
  * Formats the value of a Set-Cookie header.
  * @param livesForMs the remaining lifetime; 0 deletes the cookie
  */
-export const setCookie = (
+export const formatSetCookie = (
   name: string,
   value: string,
   { domain, path, sameSite, partitioned, isSecure }: CookieAttributes,

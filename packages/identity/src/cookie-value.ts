@@ -3,8 +3,8 @@
  * session's last write (so that another region can wait for it), the time of issue, and a signature.
  */
 import { MAX_ID_CHARS, SojournError } from '@sojourn/core/internal'
-import { MAC_BYTES, type SecretKeys, sign, verifies } from './hmac.js'
-import { isAfter } from './options.js'
+import { isValidMac, MAC_BYTES, type SecretKeys, sign } from './hmac.js'
+import { isPosition } from './options.js'
 
 /** The content of a request's session cookie. */
 export interface CookieValue {
@@ -30,7 +30,7 @@ const SEPARATOR = '!'
 const BASE64_PREFIX = '*'
 const PLAIN_ID = /^[\w.-]+$/
 /** The separator of the older format, which has percent-encoded ids and no time. */
-const OLDER_SEPARATOR = ':'
+const OLD_SEPARATOR = ':'
 /** An id made by Sojourn, followed by a separator that a framework has percent-encoded. */
 const ENCODED_SEPARATOR = /^[\w-]{22}\.[\w-]{22}%(?:21|3a)/i
 const PURPOSE = 'sojourn cookie'
@@ -42,7 +42,7 @@ const TIME = /^[\da-z]{1,10}$/
  * @param name the cookie's name, which is signed too, so that the value is not valid in another cookie
  * @throws INVALID_OPTION for an id that is not valid Unicode
  */
-export const writeValue = (
+export const encodeCookieValue = (
   name: string,
   {
     id,
@@ -55,61 +55,65 @@ export const writeValue = (
     throw new SojournError('INVALID_OPTION', 'the id has a lone surrogate; give valid Unicode', {
       option: 'id',
     })
-  const written = PLAIN_ID.test(id) ? id : BASE64_PREFIX + Buffer.from(id).toString('base64url')
-  if (issuedAt === undefined) return after === '' ? written : written + SEPARATOR + after
+  const encodedId = PLAIN_ID.test(id) ? id : BASE64_PREFIX + Buffer.from(id).toString('base64url')
+  if (issuedAt === undefined) return after === '' ? encodedId : encodedId + SEPARATOR + after
   const time = Math.floor(issuedAt).toString(36)
-  if (keys === undefined) return [written, after, time].join(SEPARATOR)
+  if (keys === undefined) return [encodedId, after, time].join(SEPARATOR)
   const signature = sign(keys, PURPOSE, name, encodeURIComponent(id), after, time).toString('base64url')
-  return [written, after, time, signature].join(SEPARATOR)
+  return [encodedId, after, time, signature].join(SEPARATOR)
 }
 
 /** Returns undefined for a malformed value and, if keys are given, for one without a valid signature. */
-export const readValue = (name: string, text: string, keys: SecretKeys | undefined): IssuedValue | undefined => {
+export const decodeCookieValue = (
+  name: string,
+  text: string,
+  keys: SecretKeys | undefined,
+): IssuedValue | undefined => {
   const isEncoded = ENCODED_SEPARATOR.test(text)
-  const found = isEncoded ? undefined : readPlain(name, text, keys)
+  const found = isEncoded ? undefined : parseFields(name, text, keys)
   // In an unsigned value, a percent sign may belong to the id.
   if (found !== undefined || !(isEncoded || (keys && text.includes('%')))) return found
-  return readPlain(name, decode(text) ?? '', keys)
+  return parseFields(name, tryPercentDecode(text) ?? '', keys)
 }
 
-const readPlain = (name: string, text: string, keys: SecretKeys | undefined): IssuedValue | undefined => {
-  const isOlder = text.includes(OLDER_SEPARATOR)
-  const [written = '', after = '', ...others] = text.split(isOlder ? OLDER_SEPARATOR : SEPARATOR)
-  const times = isOlder ? [] : others.splice(0, 1)
-  const [signature = '', another] = others
-  const id = idIn(written)
-  if (id === undefined || another !== undefined || (after !== '' && !isAfter(after))) return undefined
-  if (!times.every((time) => TIME.test(time))) return undefined
-  if (keys && !verifies(keys, macIn(signature), PURPOSE, name, encodeURIComponent(id), after, ...times))
+const parseFields = (name: string, text: string, keys: SecretKeys | undefined): IssuedValue | undefined => {
+  const isOldFormat = text.includes(OLD_SEPARATOR)
+  const [encodedId = '', after = '', ...trailingFields] = text.split(isOldFormat ? OLD_SEPARATOR : SEPARATOR)
+  const timeFields = isOldFormat ? [] : trailingFields.splice(0, 1)
+  const [signature = '', extraField] = trailingFields
+  const id = decodeId(encodedId)
+  if (id === undefined || extraField !== undefined || (after !== '' && !isPosition(after))) return undefined
+  if (!timeFields.every((time) => TIME.test(time))) return undefined
+  if (keys && !isValidMac(keys, decodeMac(signature), PURPOSE, name, encodeURIComponent(id), after, ...timeFields))
     return undefined
-  return { id, ...(after !== '' && { after }), issuedAt: Number.parseInt(times[0] ?? '0', 36) }
+  return { id, ...(after !== '' && { after }), issuedAt: Number.parseInt(timeFields[0] ?? '0', 36) }
 }
 
 /** Returns no bytes for a non-canonical encoding, so that a value has exactly one signature per key. */
-const macIn = (text: string): Uint8Array => {
+const decodeMac = (text: string): Uint8Array => {
   const mac = Buffer.from(text, 'base64url')
   return mac.length === MAC_BYTES && mac.toString('base64url') === text ? mac : new Uint8Array()
 }
 
-const idIn = (written: string): string | undefined => {
-  if (written === '' || written.length > MAX_ENCODED_CHARS) return undefined
-  const id = written.startsWith(BASE64_PREFIX) ? fromBase64(written.slice(1)) : undefined
+const decodeId = (encodedId: string): string | undefined => {
+  if (encodedId === '' || encodedId.length > MAX_ENCODED_CHARS) return undefined
+  const id = encodedId.startsWith(BASE64_PREFIX) ? fromBase64(encodedId.slice(1)) : undefined
   if (id !== undefined) return id
-  const decoded = decode(written)
-  return decoded !== undefined && decoded.length <= MAX_ID_CHARS && encodeURIComponent(decoded) === written
+  const decoded = tryPercentDecode(encodedId)
+  return decoded !== undefined && decoded.length <= MAX_ID_CHARS && encodeURIComponent(decoded) === encodedId
     ? decoded
     : undefined
 }
 
-/** Returns undefined unless `writeValue` could have produced the text. An older id may also begin with the prefix. */
+/** Returns undefined unless the text is an id's canonical encoding. An old-format id may have the prefix, too. */
 const fromBase64 = (text: string): string | undefined => {
   const id = Buffer.from(text, 'base64url').toString()
-  const isOurs =
+  const isCanonical =
     id !== '' && !PLAIN_ID.test(id) && id.length <= MAX_ID_CHARS && Buffer.from(id).toString('base64url') === text
-  return isOurs ? id : undefined
+  return isCanonical ? id : undefined
 }
 
-export const decode = (text: string): string | undefined => {
+export const tryPercentDecode = (text: string): string | undefined => {
   try {
     return decodeURIComponent(text)
   } catch {

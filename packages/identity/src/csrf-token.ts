@@ -3,7 +3,7 @@
  * carries a valid one must come from a page that the app rendered for this session.
  */
 import { checkHandle, SojournError, settingsReader, systemRandom } from '@sojourn/core/internal'
-import { MAC_BYTES, sign, verifies } from './hmac.js'
+import { isValidMac, MAC_BYTES, sign } from './hmac.js'
 import type { CheckCsrfOptions, CsrfTokenOptions } from './options.generated.js'
 import { CHECK_CSRF_OPTIONS, CSRF_TOKEN_OPTIONS } from './options.js'
 
@@ -50,17 +50,17 @@ export const checkCsrf = (token: unknown, session: CsrfSession, options: CheckCs
   const { keys } = readCheckOptions(options)
   const handle = checkHandle(session?.handle)
   if (token === undefined || token === null || token === '')
-    throw refusal(
+    throw csrfError(
       'missing',
       'the request has no token. Send the token of the page, created by csrfToken, with each write',
     )
   if (typeof token !== 'string' || !TOKEN.test(token))
-    throw refusal('malformed', 'the token is malformed. Send the token of the page unchanged')
+    throw csrfError('malformed', 'the token is malformed. Send the token of the page unchanged')
   const bytes = Buffer.from(token, 'base64url')
   const nonce = bytes.subarray(0, bytes.length - MAC_BYTES).toString('base64url')
-  if (!verifies(keys, bytes.subarray(-MAC_BYTES), PURPOSE, handle, nonce))
-    throw refusal('mismatch', 'the token belongs to another session, or its key was removed. Reload the page')
+  if (!isValidMac(keys, bytes.subarray(-MAC_BYTES), PURPOSE, handle, nonce))
+    throw csrfError('mismatch', 'the token belongs to another session, or its key was removed. Reload the page')
 }
 
-const refusal = (reason: CsrfReason, message: string): SojournError =>
+const csrfError = (reason: CsrfReason, message: string): SojournError =>
   new SojournError('CSRF_REFUSED', message, { reason })

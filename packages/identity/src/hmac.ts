@@ -12,15 +12,15 @@ export const MAX_KEYS = 16
 export const MAC_BYTES = 32
 
 /** The parts contain no zero byte, so joining them with one is unambiguous. */
-const macOf = (key: SecretKey, parts: readonly string[]): Buffer =>
+const computeMac = (key: SecretKey, parts: readonly string[]): Buffer =>
   createHmac('sha256', key).update(parts.join('\0')).digest()
 
 /** @param parts the purpose, followed by the signed values */
-export const sign = (keys: SecretKeys, ...parts: readonly string[]): Buffer => macOf(keys[0]!, parts)
+export const sign = (keys: SecretKeys, ...parts: readonly string[]): Buffer => computeMac(keys[0]!, parts)
 
 /** Returns true if any key made the signature. The time taken depends only on the number of keys. */
-export const verifies = (keys: SecretKeys, mac: Uint8Array, ...parts: readonly string[]): boolean => {
+export const isValidMac = (keys: SecretKeys, mac: Uint8Array, ...parts: readonly string[]): boolean => {
   let isValid = false
-  for (const key of keys) if (mac.length === MAC_BYTES && timingSafeEqual(macOf(key, parts), mac)) isValid = true
+  for (const key of keys) if (mac.length === MAC_BYTES && timingSafeEqual(computeMac(key, parts), mac)) isValid = true
   return isValid
 }

@@ -1,7 +1,7 @@
 /** Parses an OpenID provider's JSON Web Key Set (RFC 7517), and selects the key that verifies a logout token. */
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import type { JsonWebKey } from './key-half.js'
-import { FITS, isSameAlgorithm, refuseKey as refuse, type TokenAlgorithm } from './token-algorithms.js'
+import { isSameAlgorithm, KEY_REQUIREMENTS, refuseKey as refuse, type TokenAlgorithm } from './token-algorithms.js'
 
 /** Providers publish a few dozen at most. */
 const MAX_KEYS = 256
@@ -33,7 +33,7 @@ export class IssuerKeys {
 
   /** Returns the key for a token's header, or undefined if none or several match. Duplicates of a key count as one. */
   find(kid: unknown, alg: TokenAlgorithm): KeyObject | undefined {
-    const [fits] = FITS[alg]
+    const [fits] = KEY_REQUIREMENTS[alg]
     const [found, ...others] = this.#keys.filter(
       (each) =>
         (kid === undefined || each.kid === kid) &&

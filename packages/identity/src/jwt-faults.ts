@@ -8,30 +8,30 @@ type JwtFault = 'malformed' | 'expired' | 'signature'
 
 /**
  * Parses the header of a JWT, without verifying it.
- * @param form the pattern of a valid token
+ * @param pattern the pattern of a valid token
  * @throws the result of `refusal('malformed')`
  */
-export const headerOf = (
+export const parseJwtHeader = (
   jwt: string,
-  form: RegExp,
-  refusal: (fault: JwtFault) => Error,
+  pattern: RegExp,
+  toError: (fault: JwtFault) => Error,
 ): { readonly [name: string]: unknown } => {
-  if (!form.test(jwt)) throw refusal('malformed')
+  if (!pattern.test(jwt)) throw toError('malformed')
   try {
     return decodeProtectedHeader(jwt)
   } catch {
-    throw refusal('malformed')
+    throw toError('malformed')
   }
 }
 
 /** Replaces an error from `jose`, because it contains the token's claims. Returns any other error unchanged. */
-export const withoutClaims = (
+export const sanitizeJoseError = (
   error: unknown,
-  refusal: (fault: JwtFault) => Error,
-  claimRefusal: (error: errors.JWTClaimValidationFailed) => Error,
+  toError: (fault: JwtFault) => Error,
+  toClaimError: (error: errors.JWTClaimValidationFailed) => Error,
 ): unknown => {
-  if (error instanceof errors.JWTExpired) return refusal('expired')
-  if (error instanceof errors.JWSSignatureVerificationFailed) return refusal('signature')
-  if (error instanceof errors.JWTClaimValidationFailed) return claimRefusal(error)
-  return error instanceof errors.JOSEError ? refusal('malformed') : error
+  if (error instanceof errors.JWTExpired) return toError('expired')
+  if (error instanceof errors.JWSSignatureVerificationFailed) return toError('signature')
+  if (error instanceof errors.JWTClaimValidationFailed) return toClaimError(error)
+  return error instanceof errors.JOSEError ? toError('malformed') : error
 }

@@ -14,7 +14,7 @@ export type JsonWebKey = { [field in KeyField]?: string } & { [field: string]: u
 /** A private or public key. PEM may be text or the bytes of a file: PKCS#8 for a private key, SPKI for a public one. */
 export type KeyHalf = JsonWebKey | webcrypto.JsonWebKey | KeyObject | webcrypto.CryptoKey | string | Uint8Array
 
-interface Expected {
+interface ExpectedKey {
   readonly half: 'private' | 'public'
   readonly kid: string
   readonly alg: string
@@ -25,10 +25,10 @@ interface Expected {
 /** Matches the first key or certificate, because OpenSSL writes curve parameters before some keys. */
 const PEM_BLOCK = /-----BEGIN ((?:[A-Z0-9]+ )*(?:KEY|CERTIFICATE))-----(.*?)(?:-----END|$)/s
 
-const advice = ({ half }: Expected): string => `give a ${half} key, as a JWK, a KeyObject, a CryptoKey or PEM`
+const advice = ({ half }: ExpectedKey): string => `give a ${half} key, as a JWK, a KeyObject, a CryptoKey or PEM`
 
 /** @throws INVALID_OPTION, whose message reveals nothing of the key */
-export const readKeyHalf = (given: KeyHalf, expected: Expected): KeyObject => {
+export const readKeyHalf = (given: KeyHalf, expected: ExpectedKey): KeyObject => {
   const { half, path } = expected
   if (types.isCryptoKey(given)) return fromCryptoKey(given as webcrypto.CryptoKey, expected)
   if (typeof given === 'string') return fromPem(given, expected)
@@ -39,7 +39,7 @@ export const readKeyHalf = (given: KeyHalf, expected: Expected): KeyObject => {
   return fromJwk(given as JsonWebKey, expected)
 }
 
-const fromCryptoKey = (given: webcrypto.CryptoKey, expected: Expected): KeyObject => {
+const fromCryptoKey = (given: webcrypto.CryptoKey, expected: ExpectedKey): KeyObject => {
   const { half, path } = expected
   if (given.type !== half) refuseKey(path, `is a ${given.type} CryptoKey; ${advice(expected)}`)
   if (!given.usages.includes(half === 'private' ? 'sign' : 'verify'))
@@ -57,7 +57,7 @@ const fromCryptoKey = (given: webcrypto.CryptoKey, expected: Expected): KeyObjec
   }
 }
 
-const fromPem = (given: string, expected: Expected): KeyObject => {
+const fromPem = (given: string, expected: ExpectedKey): KeyObject => {
   const { half, path } = expected
   // Environment variables often contain `\n` instead of line breaks.
   const pem = given.replaceAll('\\n', '\n')
@@ -75,7 +75,7 @@ const fromPem = (given: string, expected: Expected): KeyObject => {
   return importKey(() => (half === 'private' ? createPrivateKey(block) : createPublicKey(block)), expected)
 }
 
-const fromJwk = (given: JsonWebKey, expected: Expected): KeyObject => {
+const fromJwk = (given: JsonWebKey, expected: ExpectedKey): KeyObject => {
   const { half, path } = expected
   const isPrivate = given.d !== undefined
   if (isPrivate !== (half === 'private')) refuseKey(path, `is the other half of a key; ${advice(expected)}`)
@@ -88,7 +88,7 @@ const fromJwk = (given: JsonWebKey, expected: Expected): KeyObject => {
   return importKey(() => (isPrivate ? createPrivateKey(key) : createPublicKey(key)), expected)
 }
 
-const importKey = (create: () => KeyObject, expected: Expected): KeyObject => {
+const importKey = (create: () => KeyObject, expected: ExpectedKey): KeyObject => {
   try {
     return create()
   } catch {

@@ -41,7 +41,7 @@ const LOGOUT_EVENT = 'http://schemas.openid.net/event/backchannel-logout'
 const MAX_TEXT_CHARS = 512
 
 /** Creates the error for a rejected token. Its message reveals nothing of the token. */
-export const logoutRefusal = (reason: LogoutReason): SojournError =>
+export const logoutTokenError = (reason: LogoutReason): SojournError =>
   new SojournError('TOKEN_INVALID', `${MESSAGES[reason]} (${reason})`, { reason })
 
 const isText = (value: unknown): value is string =>
@@ -53,13 +53,13 @@ const isObject = (value: unknown): value is object =>
 /** Validates a payload whose signature, issuer, audience and times were already checked. @throws TOKEN_INVALID */
 export const readLogoutClaims = (payload: { readonly [claim: string]: unknown }): LogoutClaims => {
   const { iss, jti, iat, exp, sid, sub, events, nonce } = payload
-  if (nonce !== undefined) throw logoutRefusal('nonce')
+  if (nonce !== undefined) throw logoutTokenError('nonce')
   if (
     !isObject(events) ||
     !Object.hasOwn(events, LOGOUT_EVENT) ||
     !isObject((events as Record<string, unknown>)[LOGOUT_EVENT])
   )
-    throw logoutRefusal('events')
+    throw logoutTokenError('events')
   const isValid =
     isText(iss) &&
     isText(jti) &&
@@ -68,6 +68,6 @@ export const readLogoutClaims = (payload: { readonly [claim: string]: unknown })
     (sid === undefined || isText(sid)) &&
     (sub === undefined || isText(sub)) &&
     (sid !== undefined || sub !== undefined)
-  if (!isValid) throw logoutRefusal('claims')
+  if (!isValid) throw logoutTokenError('claims')
   return Object.freeze({ iss, jti, iat, exp, ...(sid !== undefined && { sid }), ...(sub !== undefined && { sub }) })
 }

@@ -13,10 +13,10 @@ import {
 } from '@sojourn/core/internal'
 import type { LogoutKeys } from './issuer-keys.js'
 import { CLOCK } from './options.js'
-import { FITS, isSameAlgorithm, type TokenAlgorithm } from './token-algorithms.js'
+import { isSameAlgorithm, KEY_REQUIREMENTS, type TokenAlgorithm } from './token-algorithms.js'
 import { AUDIENCE, TEXT } from './token-options.js'
 
-const ALGORITHMS = Object.keys(FITS) as TokenAlgorithm[]
+const ALGORITHMS = Object.keys(KEY_REQUIREMENTS) as TokenAlgorithm[]
 
 const LOGOUT_KEYS = typedOption<LogoutKeys>('LogoutKeys', {
   allowed: 'a JSON Web Key Set, or a function that returns one',

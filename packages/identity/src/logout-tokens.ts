@@ -5,16 +5,16 @@
 import { type SettingsOf, settingsReader, systemClock } from '@sojourn/core/internal'
 import { type errors, jwtVerify } from 'jose'
 import { type IssuerKeys, type Jwks, readIssuerKeys } from './issuer-keys.js'
-import { headerOf, withoutClaims } from './jwt-faults.js'
-import { type LogoutClaims, logoutRefusal, readLogoutClaims } from './logout-claims.js'
+import { parseJwtHeader, sanitizeJoseError } from './jwt-faults.js'
+import { type LogoutClaims, logoutTokenError, readLogoutClaims } from './logout-claims.js'
 import { LOGOUT_OPTIONS } from './logout-options.js'
 import type { LogoutTokensOptions } from './options.generated.js'
 import { SeenTokens } from './seen-tokens.js'
-import { FITS, type TokenAlgorithm } from './token-algorithms.js'
+import { KEY_REQUIREMENTS, type TokenAlgorithm } from './token-algorithms.js'
 
-const COMPACT = /^[\w-]+\.[\w-]+\.[\w-]+$/
+const COMPACT_JWT = /^[\w-]+\.[\w-]+\.[\w-]+$/
 /** Providers need not set `typ`, but tokens of another type, such as access tokens, are rejected. */
-const TYPES: readonly unknown[] = [undefined, 'jwt', 'logout+jwt']
+const ACCEPTED_TYPES: readonly unknown[] = [undefined, 'jwt', 'logout+jwt']
 /** Header parameters that supply their own keys, or ask for unsupported features. */
 const FORBIDDEN_HEADERS = ['jwk', 'jku', 'x5u', 'x5c', 'crit', 'b64', 'zip']
 
@@ -25,7 +25,7 @@ interface Header {
   readonly kid: unknown
 }
 
-/** Created by `logoutTokens`. */
+/** Verifies the logout tokens of one provider, and rejects replays. Create it with `logoutTokens`. */
 export class LogoutTokens {
   readonly #settings: SettingsOf<typeof LOGOUT_OPTIONS>
   readonly #seen: SeenTokens
@@ -37,7 +37,7 @@ export class LogoutTokens {
     this.#settings = readOptions(options)
     this.#seen = new SeenTokens(this.#settings.limits.maxRememberedIds)
     const { keys } = this.#settings
-    if (typeof keys !== 'function') this.#keysOf(keys)
+    if (typeof keys !== 'function') this.#parseKeySet(keys)
   }
 
   /**
@@ -50,10 +50,10 @@ export class LogoutTokens {
    */
   async verify(jwt: string | null | undefined): Promise<LogoutClaims> {
     const { issuer, audience, maxAge, clockTolerance, clock = systemClock, limits } = this.#settings
-    if (typeof jwt !== 'string') throw logoutRefusal('malformed')
-    if (jwt.length > limits.maxTokenBytes) throw logoutRefusal('too-long')
+    if (typeof jwt !== 'string') throw logoutTokenError('malformed')
+    if (jwt.length > limits.maxTokenBytes) throw logoutTokenError('too-long')
     const header = this.#checkHeader(jwt)
-    const key = await this.#key(header)
+    const key = await this.#findKey(header)
     const now = clock.now()
     const { payload } = await jwtVerify(jwt, key, {
       algorithms: [header.alg],
@@ -67,9 +67,9 @@ export class LogoutTokens {
       throw safeErrorOf(error)
     })
     const claims = readLogoutClaims(payload)
-    const until = Math.min(claims.exp * 1_000, claims.iat * 1_000 + maxAge) + clockTolerance
+    const expiresAt = Math.min(claims.exp * 1_000, claims.iat * 1_000 + maxAge) + clockTolerance
     // The times above are compared in whole seconds, so remember the token for one second more.
-    if (!this.#seen.add(claims.jti, until + 1_000, now)) throw logoutRefusal('replayed')
+    if (!this.#seen.add(claims.jti, expiresAt + 1_000, now)) throw logoutTokenError('replayed')
     return claims
   }
 
@@ -91,24 +91,24 @@ export class LogoutTokens {
 
   /** @throws TOKEN_INVALID */
   #checkHeader(jwt: string): Header {
-    const { alg, kid, typ, ...others } = headerOf(jwt, COMPACT, logoutRefusal)
-    if (FORBIDDEN_HEADERS.some((name) => Object.hasOwn(others, name))) throw logoutRefusal('header')
+    const { alg, kid, typ, ...others } = parseJwtHeader(jwt, COMPACT_JWT, logoutTokenError)
+    if (FORBIDDEN_HEADERS.some((name) => Object.hasOwn(others, name))) throw logoutTokenError('header')
     const type = typeof typ === 'string' ? typ.toLowerCase().replace(/^application\//, '') : typ
-    if (!TYPES.includes(type)) throw logoutRefusal('type')
-    const { algorithms = Object.keys(FITS) as TokenAlgorithm[] } = this.#settings
-    if (!algorithms.includes(alg as TokenAlgorithm)) throw logoutRefusal('algorithm')
+    if (!ACCEPTED_TYPES.includes(type)) throw logoutTokenError('type')
+    const { algorithms = Object.keys(KEY_REQUIREMENTS) as TokenAlgorithm[] } = this.#settings
+    if (!algorithms.includes(alg as TokenAlgorithm)) throw logoutTokenError('algorithm')
     return { alg: alg as TokenAlgorithm, kid }
   }
 
   /** @throws TOKEN_INVALID */
-  async #key({ alg, kid }: Header) {
+  async #findKey({ alg, kid }: Header) {
     const { keys } = this.#settings
-    if (typeof keys !== 'function') return this.#keysOf(keys).find(kid, alg) ?? unknownKey()
-    const found = this.#keysOf(await keys({ fresh: false })).find(kid, alg)
-    return found ?? this.#keysOf(await keys({ fresh: true })).find(kid, alg) ?? unknownKey()
+    if (typeof keys !== 'function') return this.#parseKeySet(keys).find(kid, alg) ?? throwUnknownKey()
+    const found = this.#parseKeySet(await keys({ fresh: false })).find(kid, alg)
+    return found ?? this.#parseKeySet(await keys({ fresh: true })).find(kid, alg) ?? throwUnknownKey()
   }
 
-  #keysOf(jwks: Jwks): IssuerKeys {
+  #parseKeySet(jwks: Jwks): IssuerKeys {
     if (this.#parsedKeys?.jwks !== jwks) this.#parsedKeys = { jwks, keys: readIssuerKeys(jwks, 'keys') }
     return this.#parsedKeys.keys
   }
@@ -126,12 +126,12 @@ export class LogoutTokens {
  */
 export const logoutTokens = (options: LogoutTokensOptions): LogoutTokens => new LogoutTokens(options)
 
-const unknownKey = (): never => {
-  throw logoutRefusal('key')
+const throwUnknownKey = (): never => {
+  throw logoutTokenError('key')
 }
 
 const safeErrorOf = (error: unknown): unknown =>
-  withoutClaims(error, logoutRefusal, (failed) => logoutRefusal(reasonOfClaim(failed)))
+  sanitizeJoseError(error, logoutTokenError, (claimError) => logoutTokenError(reasonOfClaim(claimError)))
 
 const reasonOfClaim = ({ claim, reason }: errors.JWTClaimValidationFailed) => {
   if (claim === 'iss') return 'issuer'

@@ -26,10 +26,10 @@ import { MAX_KEYS, MIN_KEY_LENGTH, type SecretKey } from './hmac.js'
 const NAME = /^__(?:Host|Secure)-[\w!#$%&'*+.^`|~-]{1,64}$/
 const DOMAIN = /^(?=.{1,253}$)(?:[a-z\d](?:[a-z\d-]*[a-z\d])?\.)+[a-z](?:[a-z\d-]*[a-z\d])?$/i
 const PATH = /^\/[\x21-\x3a\x3c-\x7e]{0,255}$/
-/** Matches a valid `after` option of `get`. */
-const AFTER = /^[\w.-]{1,128}$/
+/** Matches the position of a write, which `get(id, { after })` waits for. */
+const POSITION = /^[\w.-]{1,128}$/
 
-export const isAfter = (text: string): boolean => AFTER.test(text)
+export const isPosition = (text: string): boolean => POSITION.test(text)
 
 const SECRETS = secretOption(
   listRule(
@@ -60,21 +60,24 @@ export const RANDOM = optional(
 const SAME_SITE = choiceRule(['lax', 'strict', 'none'])
 const WITHOUT_ORIGIN = choiceRule(['refuse', 'allow'])
 
-/** An option that must be set to `true` explicitly. */
-const always = (why: string): OptionRule<true, true> =>
+/** The rule for an option that cannot be turned off: its only valid value is `true`. */
+const onlyTrueRule = (why: string): OptionRule<true, true> =>
   typedOption<true>('true', { allowed: `true, or leave it out: ${why}`, takes: (value) => value === true })
 
 const DOMAIN_RULE = textRule('a domain such as shop.example, without a dot before it', (domain) => DOMAIN.test(domain))
 const PATH_RULE = textRule('a path such as /, without spaces and semicolons', (path) => PATH.test(path))
 
-const PLACE: OptionRule<CookiePlace, CookiePlace> = {
+/** A cookie's scope (the public type `CookiePlace`): the attributes that distinguish cookies with one name. */
+const SCOPE_RULE: OptionRule<CookiePlace, CookiePlace> = {
   ...tableRule<CookiePlace>(optionTable<CookiePlace>({ domain: DOMAIN_RULE, path: PATH_RULE, partitioned: FLAG_RULE })),
   type: 'CookiePlace',
 }
-const PLACES = listRule(PLACE, { allowed: "a list such as [{ domain: 'shop.example' }], of what the cookie had" })
-type FormerPlace = Pick<CookieAttributes, 'domain' | 'path' | 'partitioned'>
-const FORMERLY: OptionRule<readonly CookiePlace[], readonly FormerPlace[]> = {
-  ...PLACES,
+const SCOPE_LIST_RULE = listRule(SCOPE_RULE, {
+  allowed: "a list such as [{ domain: 'shop.example' }], of what the cookie had",
+})
+type FormerScope = Pick<CookieAttributes, 'domain' | 'path' | 'partitioned'>
+const FORMERLY_RULE: OptionRule<readonly CookiePlace[], readonly FormerScope[]> = {
+  ...SCOPE_LIST_RULE,
   read: (given) => given.map(({ domain, path = '/', partitioned = false }) => ({ domain, path, partitioned })),
 }
 
@@ -99,13 +102,13 @@ export const COOKIE_OPTIONS = {
     'A separate cookie for each site that embeds the app (CHIPS). Needs `sameSite: none`',
   ),
   formerly: option(
-    FORMERLY,
+    FORMERLY_RULE,
     [],
     'Earlier values of `domain`, `path` and `partitioned`, for `serializeAll` and `clearAll`',
   ),
-  httpOnly: option(always('scripts must never read a session cookie'), true, 'Hidden from scripts'),
+  httpOnly: option(onlyTrueRule('scripts must never read a session cookie'), true, 'Hidden from scripts'),
   secure: option(
-    always('only HTTPS may carry a session cookie. For http://localhost, set insecureLocalhost'),
+    onlyTrueRule('only HTTPS may carry a session cookie. For http://localhost, set insecureLocalhost'),
     true,
     'Sent over HTTPS only',
   ),
@@ -135,7 +138,7 @@ export const COOKIE_OPTIONS = {
 
 export const SERIALIZE_OPTIONS = {
   after: optional(
-    textRule('1 to 128 letters, digits, and . _ -', isAfter),
+    textRule('1 to 128 letters, digits, and . _ -', isPosition),
     "The session's `written`, for reads in another region",
     'none',
   ),

@@ -24,7 +24,7 @@ export type OriginReason = 'cross-site' | 'same-site' | 'unlisted-origin' | 'no-
 /** Safe methods of RFC 9110, which are case-sensitive. */
 const SAFE_METHODS = ['GET', 'HEAD', 'OPTIONS', 'TRACE']
 
-const TABLE = optionTable(ORIGIN_OPTIONS)
+const OPTION_TABLE = optionTable(ORIGIN_OPTIONS)
 
 /**
  * Rejects state-changing requests from pages of other sites. It checks `Sec-Fetch-Site`, which browsers send over HTTPS
@@ -35,36 +35,40 @@ const TABLE = optionTable(ORIGIN_OPTIONS)
  * @throws CSRF_REFUSED, with `reason`: cross-site, same-site, unlisted-origin or no-origin; INVALID_OPTION
  */
 export const checkOrigin = (request: WrittenRequest, options: CheckOriginOptions = {}): OriginVerdict => {
-  checkOptions(options, TABLE, 'checkOrigin')
+  checkOptions(options, OPTION_TABLE, 'checkOrigin')
   const { origins, withoutOrigin } = options
   if (SAFE_METHODS.includes(request.method ?? '')) return 'safe-method'
   const site = headerOf(request.headers, 'sec-fetch-site')
   if (site === 'same-origin') return 'same-origin'
   if (site === 'none') return 'user'
   const origin = headerOf(request.headers, 'origin')
-  if (origin !== undefined && origins?.some((listed) => isListed(origin, listed))) return 'listed-origin'
+  if (origin !== undefined && origins?.some((listed) => matchesOrigin(origin, listed))) return 'listed-origin'
   // Browsers from before 2023 send no Sec-Fetch-Site, and no browser sends it over plain HTTP.
   if (site === undefined && origins === undefined && origin !== undefined && isOwnHost(origin, request))
     return 'same-origin'
   if (site === 'cross-site' || site === 'same-site')
-    throw refusal(site, `a ${site} page made the request. Add its origin to origins, if it may write`)
+    throw csrfError(site, `a ${site} page made the request. Add its origin to origins, if it may write`)
   if (origin !== undefined)
-    throw refusal(
+    throw csrfError(
       'unlisted-origin',
       'a page of an unlisted origin made the request. Add it to origins, if it may write',
     )
   if (withoutOrigin === 'allow') return 'no-origin'
-  throw refusal(
+  throw csrfError(
     'no-origin',
     "the request has no Sec-Fetch-Site and no Origin, which browsers send. Set withoutOrigin to 'allow' for other programs",
   )
 }
 
 /** Matches an origin against a list entry, in which `*.` stands for any subdomains. Scheme and port must be equal. */
-const isListed = (origin: string, listed: string): boolean => {
-  const [start = '', end] = listed.toLowerCase().split('*')
-  if (end === undefined) return origin === start || origin === listed
-  return origin.startsWith(start) && origin.endsWith(end) && /^[\w.-]+$/.test(origin.slice(start.length, -end.length))
+const matchesOrigin = (origin: string, listed: string): boolean => {
+  const [prefix = '', suffix] = listed.toLowerCase().split('*')
+  if (suffix === undefined) return origin === prefix || origin === listed
+  return (
+    origin.startsWith(prefix) &&
+    origin.endsWith(suffix) &&
+    /^[\w.-]+$/.test(origin.slice(prefix.length, -suffix.length))
+  )
 }
 
 const hostOf = (url: string | undefined): string | undefined =>
@@ -75,5 +79,5 @@ const isOwnHost = (origin: string, { headers, url }: WrittenRequest): boolean =>
   return host !== undefined && host === hostOf(origin)
 }
 
-const refusal = (reason: OriginReason, message: string): SojournError =>
+const csrfError = (reason: OriginReason, message: string): SojournError =>
   new SojournError('CSRF_REFUSED', message, { reason })

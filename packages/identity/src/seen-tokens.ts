@@ -2,39 +2,39 @@
 import { hash } from 'node:crypto'
 
 export class SeenTokens {
-  readonly #max: number
+  readonly #maxSize: number
   /** The expiry of each token in milliseconds since the epoch, oldest entry first. */
   readonly #expiries = new Map<string, number>()
 
   constructor(max: number) {
-    this.#max = max
+    this.#maxSize = max
   }
 
   get size(): number {
     return this.#expiries.size
   }
 
-  /** Records a token. Returns false if it is a replay. @param until its expiry, in milliseconds since the epoch */
-  add(id: string, until: number, now: number): boolean {
-    const key = keyOf(id)
+  /** Records a token. Returns false if it is a replay. @param expiresAt its expiry, in milliseconds since the epoch */
+  add(id: string, expiresAt: number, now: number): boolean {
+    const key = hashId(id)
     if ((this.#expiries.get(key) ?? 0) > now) return false
     this.#expiries.delete(key)
     this.#evict(now)
-    this.#expiries.set(key, until)
+    this.#expiries.set(key, expiresAt)
     return true
   }
 
   delete(id: string): void {
-    this.#expiries.delete(keyOf(id))
+    this.#expiries.delete(hashId(id))
   }
 
   #evict(now: number): void {
-    for (const [key, until] of this.#expiries) {
-      if (until > now && this.#expiries.size < this.#max) return
+    for (const [key, expiresAt] of this.#expiries) {
+      if (expiresAt > now && this.#expiries.size < this.#maxSize) return
       this.#expiries.delete(key)
     }
   }
 }
 
 /** Ids are hashed to bound their memory, because the issuer chooses their length. */
-const keyOf = (id: string): string => hash('sha256', id, 'base64url')
+const hashId = (id: string): string => hash('sha256', id, 'base64url')

@@ -18,13 +18,19 @@ import {
   settingsReader,
   systemClock,
 } from '@sojourn/core/internal'
-import { bare, checkTogether, isHttpLocalhost, reportUnsafeCookie, warnInsecure } from './cookie-checks.js'
-import { type CookieAttributes, cookiesContaining, setCookie, valuesIn } from './cookie-header.js'
-import { type CookieValue, type IssuedValue, readValue, writeValue } from './cookie-value.js'
+import {
+  checkAttributeCombination,
+  isHttpLocalhost,
+  reportUnsafeCookie,
+  warnInsecure,
+  withoutPrefix,
+} from './cookie-checks.js'
+import { type CookieAttributes, cookiesContaining, findCookieValues, formatSetCookie } from './cookie-header.js'
+import { type CookieValue, decodeCookieValue, encodeCookieValue, type IssuedValue } from './cookie-value.js'
 import type { SecretKeys } from './hmac.js'
+import { LruCache } from './lru-cache.js'
 import type { SerializeOptions, SessionCookieOptions } from './options.generated.js'
 import { COOKIE_OPTIONS, SERIALIZE_OPTIONS } from './options.js'
-import { Remembered } from './remembered.js'
 
 type CookieLimits = SettingsOf<typeof COOKIE_OPTIONS>['limits']
 
@@ -33,11 +39,11 @@ const MAX_TIME_MS = 8_640_000_000_000_000
 /** 400 days, the longest life of a cookie in browsers (RFC 6265bis). Some frameworks refuse more. */
 const MAX_AGE_SECONDS = 34_560_000
 
-/** The suffix of the spare cookie's name. */
-const SPARE = '-guest'
+/** The suffix of the spare cookie's name. It says "guest" for a visitor, and browsers have it stored. */
+const SPARE_SUFFIX = '-guest'
 
 /** Cookies longer than this are not cached, but parsed for every request. */
-const MAX_REMEMBERED_CHARS = 1_024
+const MAX_CACHED_CHARS = 1_024
 
 /** The fields of a session that its cookie needs. */
 export interface CookieSession {
@@ -153,45 +159,48 @@ const SERIALIZE_TABLE = optionTable(SERIALIZE_OPTIONS)
  */
 export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie => {
   const { clock, keys, acceptUnsigned, limits, formerly, ...settings } = readOptions(options)
-  const isLocal = settings.insecureLocalhost ?? (settings.url !== undefined && isHttpLocalhost(settings.url))
-  checkTogether(settings, isLocal)
-  const name = isLocal ? bare(settings.name) : settings.name
-  const attributes: CookieAttributes = { ...settings, isSecure: !isLocal }
-  const former = formerly.map(({ domain, path, partitioned }, index): CookieAttributes => {
+  const isLocalhost = settings.insecureLocalhost ?? (settings.url !== undefined && isHttpLocalhost(settings.url))
+  checkAttributeCombination(settings, isLocalhost)
+  const name = isLocalhost ? withoutPrefix(settings.name) : settings.name
+  const attributes: CookieAttributes = { ...settings, isSecure: !isLocalhost }
+  const formerScopes = formerly.map(({ domain, path, partitioned }, index): CookieAttributes => {
     if (settings.name.startsWith('__Host-') && (domain !== undefined || path !== '/'))
       refuseOption(`formerly.${index}`, 'a __Host- cookie never had a domain or a path; leave both out')
     const isCurrent = [domain === settings.domain, path === settings.path, partitioned === settings.partitioned]
     // On localhost the cookie has no domain, so an older one may have the same attributes.
-    if (!isLocal && isCurrent.every(Boolean))
+    if (!isLocalhost && isCurrent.every(Boolean))
       refuseOption(`formerly.${index}`, 'the cookie has these values now; give former ones')
     return { ...attributes, domain, path, partitioned }
   })
-  if (isProduction()) reportUnsafeCookie({ isLocal, isSigned: keys !== undefined, acceptUnsigned })
-  else if (isLocal && settings.url === undefined) warnInsecure(name)
+  if (isProduction()) reportUnsafeCookie({ isLocal: isLocalhost, isSigned: keys !== undefined, acceptUnsigned })
+  else if (isLocalhost && settings.url === undefined) warnInsecure(name)
 
-  const issue = (session: CookieSession, given: SerializeOptions) => {
+  const buildCookie = (session: CookieSession, given: SerializeOptions) => {
     checkOptions(given, SERIALIZE_TABLE, 'serialize')
     const { after, now = clock?.now() ?? storeTime(session), issuedAt = keys && now, spare } = given
-    const [named, livesForMs] = [spare ? name + SPARE : name, session.expiresAt - now]
-    const value = writeValue(named, { id: session.id, after, issuedAt }, keys)
+    const [named, livesForMs] = [spare ? name + SPARE_SUFFIX : name, session.expiresAt - now]
+    const value = encodeCookieValue(named, { id: session.id, after, issuedAt }, keys)
     return livesForMs > 0 ? { named, value, livesForMs, now } : { named, value: '', livesForMs: 0, now }
   }
-  const forget = (which: CookieAttributes) => setCookie(name, '', which, 0, 0)
-  const readValues = valueReader(name, acceptUnsigned ? undefined : keys, limits)
-  const watchHost = isLocal ? hostWatcher(name) : undefined
+  const deletionHeader = (scope: CookieAttributes) => formatSetCookie(name, '', scope, 0, 0)
+  const readValues = createValueReader(name, acceptUnsigned ? undefined : keys, limits)
+  const watchHost = isLocalhost ? createHostWatcher(name) : undefined
   const cookie: SessionCookie = {
     name,
     sameSite: settings.sameSite,
     origin: settings.url === undefined ? undefined : new URL(settings.url).origin,
     serialize(session, given = {}) {
       checkSession(session)
-      const { named, value, livesForMs, now } = issue(session, given)
-      return setCookie(named, value, attributes, livesForMs, now)
+      const { named, value, livesForMs, now } = buildCookie(session, given)
+      return formatSetCookie(named, value, attributes, livesForMs, now)
     },
-    serializeAll: (session, given) => [...(given?.spare ? [] : former.map(forget)), cookie.serialize(session, given)],
+    serializeAll: (session, given) => [
+      ...(given?.spare ? [] : formerScopes.map(deletionHeader)),
+      cookie.serialize(session, given),
+    ],
     attributes(session, given = {}) {
       if (session !== null) checkSession(session)
-      const { named = name, value = '', livesForMs = 0 } = session === null ? {} : issue(session, given)
+      const { named = name, value = '', livesForMs = 0 } = session === null ? {} : buildCookie(session, given)
       const { domain, path, sameSite, partitioned, isSecure } = attributes
       const maxAge = Math.min(Math.ceil(livesForMs / 1_000), MAX_AGE_SECONDS)
       const others = { path, maxAge, httpOnly: true, secure: isSecure, sameSite } as const
@@ -201,8 +210,8 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
         options: { ...others, ...(domain !== undefined && { domain }), ...(partitioned && { partitioned }) },
       }
     },
-    clear: () => forget(attributes),
-    clearAll: () => [...former, attributes].map(forget),
+    clear: () => deletionHeader(attributes),
+    clearAll: () => [...formerScopes, attributes].map(deletionHeader),
     read: (source) => cookie.readAll(source)[0],
     readAll(source) {
       watchHost?.(source)
@@ -210,7 +219,7 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
     },
     async find(source, sessions) {
       for (const { id, after } of cookie.readAll(source)) {
-        // An unsigned cookie can contain anything.
+        // Validate the position first, because an unsigned cookie can contain anything.
         const session = await sessions.get(id, after !== undefined && isWritten(after) ? { after } : {})
         if (session !== undefined) return session
       }
@@ -221,30 +230,30 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
 }
 
 /** Returns a function that reads the values of this cookie in a request, and caches the most recent results. */
-const valueReader = (name: string, keys: SecretKeys | undefined, limits: CookieLimits) => {
-  const remembered = new Remembered<readonly CookieValue[]>(limits.maxRemembered)
+const createValueReader = (name: string, keys: SecretKeys | undefined, limits: CookieLimits) => {
+  const cache = new LruCache<readonly CookieValue[]>(limits.maxRemembered)
   return (source: CookieSource): readonly CookieValue[] => {
-    const whole = textOf(source)
-    if (whole === undefined || whole.length > limits.maxHeaderBytes) return []
-    const isHeader = whole !== source
-    // Other cookies, such as those of analytics, are long and change often.
-    const part = isHeader ? cookiesContaining(whole, name) : whole
-    const known = part === '' ? [] : isHeader ? remembered.get(part) : undefined
-    if (known !== undefined) return known
-    // A slice would keep the whole header in memory.
-    const text = part === whole ? part : structuredClone(part)
-    const isValue = !isHeader && !/[=;]/.test(text)
+    const sourceText = cookieTextOf(source)
+    if (sourceText === undefined || sourceText.length > limits.maxHeaderBytes) return []
+    const isHeader = sourceText !== source
+    // Leave other cookies out of the cache key. Those of analytics, for example, are long and change often.
+    const relevantText = isHeader ? cookiesContaining(sourceText, name) : sourceText
+    const cached = relevantText === '' ? [] : isHeader ? cache.get(relevantText) : undefined
+    if (cached !== undefined) return cached
+    // Copy the text, because a cached slice would keep the whole header in memory.
+    const text = relevantText === sourceText ? relevantText : structuredClone(relevantText)
+    const isBareValue = !isHeader && !/[=;]/.test(text)
     const valuesOf = (named: string) =>
-      (isValue ? [text] : (valuesIn(text, named, limits.maxSameName) ?? []))
-        .flatMap((value) => readValue(named, value, keys) ?? [])
+      (isBareValue ? [text] : (findCookieValues(text, named, limits.maxSameName) ?? []))
+        .flatMap((value) => decodeCookieValue(named, value, keys) ?? [])
         .reverse()
         .sort((one, other) => other.issuedAt - one.issuedAt)
     const found = valuesOf(name)
-    // Without a signature, any text could be an id, and a header may contain such a text.
-    if (isValue && keys === undefined && found.some(({ id }) => resolveId(id).secret === undefined)) return []
-    const spares = !isValue && text.includes(name + SPARE) ? valuesOf(name + SPARE) : []
-    const values = distinct([...found, ...spares], spares)
-    if (isHeader && values.length > 0 && text.length <= MAX_REMEMBERED_CHARS) remembered.add(text, values)
+    // A bare unsigned value must look like one of Sojourn's ids, because it could also be a malformed Cookie header.
+    if (isBareValue && keys === undefined && found.some(({ id }) => resolveId(id).secret === undefined)) return []
+    const spares = !isBareValue && text.includes(name + SPARE_SUFFIX) ? valuesOf(name + SPARE_SUFFIX) : []
+    const values = deduplicate([...found, ...spares], spares)
+    if (isHeader && values.length > 0 && text.length <= MAX_CACHED_CHARS) cache.add(text, values)
     return values
   }
 }
@@ -260,26 +269,26 @@ const headersOf = (source: CookieSource): RequestHeaders | undefined => {
   return (typeof headers === 'object' && headers !== null ? headers : source) as RequestHeaders
 }
 
-const textOf = (source: CookieSource): string | undefined => {
+const cookieTextOf = (source: CookieSource): string | undefined => {
   const headers = headersOf(source)
   const text = headers ? headerOf(headers, 'cookie', '; ') : source
   return typeof text === 'string' ? text : undefined
 }
 
 /** Returns a function that warns if a browser reached the app by another host than localhost. */
-const hostWatcher = (name: string) => {
-  let last: string | undefined
+const createHostWatcher = (name: string) => {
+  let lastHost: string | undefined
   return (source: CookieSource): void => {
     const headers = headersOf(source)
     const host = headers && (headerOf(headers, 'x-forwarded-host') ?? headerOf(headers, 'host'))
-    if (typeof host !== 'string' || host === last) return
-    last = host
+    if (typeof host !== 'string' || host === lastHost) return
+    lastHost = host
     if (URL.canParse(`http://${host}`) && !isHttpLocalhost(`http://${host}`)) warnInsecure(name)
   }
 }
 
 /** Removes duplicate ids, and hides the fields that only middleware needs. */
-const distinct = (values: readonly IssuedValue[], spares: readonly IssuedValue[]): CookieValue[] =>
+const deduplicate = (values: readonly IssuedValue[], spares: readonly IssuedValue[]): CookieValue[] =>
   values
     .filter(({ id }, index) => values.findIndex((other) => other.id === id) === index)
     .map((value) =>

@@ -14,19 +14,19 @@ import {
   systemRandom,
 } from '@sojourn/core/internal'
 import { type JWTPayload, jwtVerify, SignJWT } from 'jose'
-import { headerOf, withoutClaims } from './jwt-faults.js'
+import { parseJwtHeader, sanitizeJoseError } from './jwt-faults.js'
+import { LruCache } from './lru-cache.js'
 import type { IssueOptions, RefreshOptions, SessionTokensOptions, VerifyOptions } from './options.generated.js'
-import { Remembered } from './remembered.js'
 import type { TokenSession, TokenSessions } from './sessions.js'
 import { isSameAlgorithm } from './token-algorithms.js'
-import { checkClaims, defined, readClaims, refusal, type TokenClaims } from './token-claims.js'
+import { checkClaims, readClaims, type TokenClaims, tokenError, withoutUndefined } from './token-claims.js'
 import { type PublicJwk, type TokenKeys, TokenRing } from './token-keys.js'
 import { ISSUE_OPTIONS, REFRESH_OPTIONS, TOKENS_OPTIONS, VERIFY_OPTIONS } from './token-options.js'
 
 /** The type of access tokens (RFC 9068), so that other tokens signed with the same keys are refused. */
-const TYPE = 'at+jwt'
+const ACCESS_TOKEN_TYPE = 'at+jwt'
 /** Decoders tolerate spaces and padding, which would let endless variants of one valid token fill the cache. */
-const COMPACT = /^[\w-]+\.[\w-]+\.[\w-]*$/
+const COMPACT_JWT = /^[\w-]+\.[\w-]+\.[\w-]*$/
 const ALLOWED_HEADERS = ['alg', 'kid', 'typ']
 const JTI_BYTES = 16
 
@@ -34,8 +34,8 @@ const readOptions = settingsReader(TOKENS_OPTIONS, 'sessionTokens', {
   algorithms: 'Each of the keys has its `alg`, and no other is taken',
   secret: 'Give key pairs as `keys`: whoever verifies must not be able to sign',
 })
-const readIssue = settingsReader(ISSUE_OPTIONS, 'issue')
-const readRefresh = settingsReader(REFRESH_OPTIONS, 'refresh')
+const readIssueOptions = settingsReader(ISSUE_OPTIONS, 'issue')
+const readRefreshOptions = settingsReader(REFRESH_OPTIONS, 'refresh')
 const VERIFY_TABLE = optionTable<Options>(VERIFY_OPTIONS)
 
 /** The result of `refresh`. */
@@ -48,17 +48,17 @@ export interface Refreshed<S> {
 /** The options of `sessionTokens`, typed with the store's own kind of session. */
 export type TokensOf<S extends TokenSession> = SessionTokensOptions & { readonly sessions: TokenSessions<S> }
 
-/** Created by `sessionTokens`. */
+/** Issues, verifies and refreshes the access tokens of sessions. Create it with `sessionTokens`. */
 export class SessionTokens<S extends TokenSession = TokenSession> {
   readonly #settings: SettingsOf<typeof TOKENS_OPTIONS>
-  readonly #verified: Remembered<TokenClaims>
+  readonly #verifiedTokens: LruCache<TokenClaims>
   #ring: TokenRing
 
   /** @internal */
   constructor(options: TokensOf<S>) {
     this.#settings = readOptions(options)
     this.#ring = this.#settings.keys
-    this.#verified = new Remembered(this.#settings.limits.maxRememberedTokens)
+    this.#verifiedTokens = new LruCache(this.#settings.limits.maxRememberedTokens)
   }
 
   /**
@@ -68,8 +68,8 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    * @throws SESSION_NOT_FOUND; INVALID_OPTION if nobody is logged in to the session
    */
   async issue(id: string, options: IssueOptions = {}): Promise<string> {
-    const settings = readIssue(options)
-    return this.#sign(await this.#loggedInSession(id), settings, this.#ring.active)
+    const settings = readIssueOptions(options)
+    return this.#sign(await this.#getLoggedInSession(id), settings, this.#ring.active)
   }
 
   /**
@@ -83,7 +83,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
     const claims = found instanceof Promise ? await found : found
     const { sessions } = this.#settings
     const live = sessions.isLiveNow ? sessions.isLiveNow(claims.sid) : sessions.isLive(claims.sid)
-    if (!(typeof live === 'boolean' ? live : await live)) throw refusal('ended')
+    if (!(typeof live === 'boolean' ? live : await live)) throw tokenError('ended')
     return claims
   }
 
@@ -100,9 +100,9 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
   /** Verifies signature and claims. Returns synchronously if the signature is cached. @throws TOKEN_INVALID */
   #verifyClaims(jwt: string, options: VerifyOptions | undefined): TokenClaims | Promise<TokenClaims> {
     if (options !== undefined) checkOptions(options, VERIFY_TABLE, 'verify')
-    if (typeof jwt !== 'string') throw refusal('malformed')
-    if (jwt.length > this.#settings.limits.maxTokenBytes) throw refusal('too-long')
-    const cached = this.#verified.get(jwt)
+    if (typeof jwt !== 'string') throw tokenError('malformed')
+    if (jwt.length > this.#settings.limits.maxTokenBytes) throw tokenError('too-long')
+    const cached = this.#verifiedTokens.get(jwt)
     return cached
       ? this.#checkValidity(jwt, cached, options)
       : this.#verifySignature(jwt).then((read) => this.#checkValidity(jwt, read, options))
@@ -112,7 +112,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
   #checkValidity(jwt: string, claims: TokenClaims, options: VerifyOptions | undefined): TokenClaims {
     const { audience, clockTolerance } = this.#settings
     const now = this.#now()
-    if (claims.exp * 1_000 <= now) this.#verified.delete(jwt)
+    if (claims.exp * 1_000 <= now) this.#verifiedTokens.delete(jwt)
     checkClaims(claims, options?.audience ?? audience, now, clockTolerance)
     return claims
   }
@@ -125,10 +125,10 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    * @throws SESSION_NOT_FOUND; INVALID_OPTION if nobody is logged in to the session
    */
   async refresh(id: string, options: RefreshOptions = {}): Promise<Refreshed<S>> {
-    const { grace, ...settings } = readRefresh(options)
+    const { grace, ...settings } = readRefreshOptions(options)
     // Check everything before the rotation, because a failure must leave the client with a valid id.
     const key = this.#ring.active
-    await this.#loggedInSession(id)
+    await this.#getLoggedInSession(id)
     const sessions = this.#settings.sessions as TokenSessions<S>
     const session = await sessions.rotate(id, grace === 0 ? {} : { grace })
     return { session, token: await this.#sign(session, settings, key) }
@@ -150,7 +150,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    */
   replaceKeys(keys: TokenKeys): void {
     this.#ring = new TokenRing(keys)
-    this.#verified.clear()
+    this.#verifiedTokens.clear()
   }
 
   /**
@@ -158,7 +158,7 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
    * @example tokens.status().rememberedTokens
    */
   status(): { readonly rememberedTokens: number } {
-    return { rememberedTokens: this.#verified.size }
+    return { rememberedTokens: this.#verifiedTokens.size }
   }
 
   /** Prefers the clock by which sessions expire, so that a token and its session expire together. */
@@ -168,10 +168,10 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
   }
 
   /** Returns the session if it is live, has a logged-in user, and lasts beyond the current second. */
-  async #loggedInSession(id: string): Promise<TokenSession> {
+  async #getLoggedInSession(id: string): Promise<TokenSession> {
     checkId(id)
     const session = await this.#settings.sessions.get(id)
-    if (session === undefined || lastSecond(session) <= seconds(this.#now()))
+    if (session === undefined || deadlineInSeconds(session) <= toSeconds(this.#now()))
       throw new SojournError('SESSION_NOT_FOUND', 'no live session has this id here')
     if (session.subject === undefined)
       throw new SojournError('INVALID_OPTION', 'id: the session has no subject. Log the user in with elevate first', {
@@ -195,14 +195,16 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
       sub: subject,
       client_id: settings.clientId ?? issuer,
       sid: handle,
-      iat: seconds(now),
-      exp: Math.min(Math.ceil((now + (ttl ?? settings.ttl)) / 1_000), lastSecond(session)),
+      iat: toSeconds(now),
+      exp: Math.min(Math.ceil((now + (ttl ?? settings.ttl)) / 1_000), deadlineInSeconds(session)),
       jti: Buffer.from(random.bytes(JTI_BYTES)).toString('base64url'),
-      auth_time: auth && seconds(auth.time),
+      auth_time: auth && toSeconds(auth.time),
       acr: auth?.acr,
       amr: auth?.amr?.length ? auth.amr : undefined,
     }
-    return new SignJWT(defined(claims) as JWTPayload).setProtectedHeader({ alg, kid, typ: TYPE }).sign(privateKey)
+    return new SignJWT(withoutUndefined(claims) as JWTPayload)
+      .setProtectedHeader({ alg, kid, typ: ACCESS_TOKEN_TYPE })
+      .sign(privateKey)
   }
 
   /** Verifies the signature, and caches the claims. @throws TOKEN_INVALID */
@@ -211,19 +213,19 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
     const ring = this.#ring
     const { kid, alg } = checkHeader(jwt)
     const key = typeof kid === 'string' ? ring.find(kid) : undefined
-    if (key === undefined) throw refusal('key')
-    if (!isSameAlgorithm(alg, key.alg)) throw refusal('algorithm')
+    if (key === undefined) throw tokenError('key')
+    if (!isSameAlgorithm(alg, key.alg)) throw tokenError('algorithm')
     try {
       const { payload } = await jwtVerify(jwt, key.publicKey, {
         algorithms: [alg as string],
-        typ: TYPE,
+        typ: ACCESS_TOKEN_TYPE,
         issuer,
         currentDate: new Date(this.#now()),
         clockTolerance: clockTolerance / 1_000,
       })
       const claims = readClaims(payload)
       // Do not cache the token if the keys were replaced meanwhile, because its key may be gone.
-      if (ring === this.#ring) this.#verified.add(jwt, claims)
+      if (ring === this.#ring) this.#verifiedTokens.add(jwt, claims)
       return claims
     } catch (error) {
       throw safeErrorOf(error)
@@ -244,24 +246,24 @@ export class SessionTokens<S extends TokenSession = TokenSession> {
 export const sessionTokens = <S extends TokenSession>(options: TokensOf<S>): SessionTokens<S> =>
   new SessionTokens(options)
 
-const seconds = (ms: number): number => Math.floor(ms / 1_000)
+const toSeconds = (ms: number): number => Math.floor(ms / 1_000)
 
 /** The session's deadline in whole seconds. No token is valid beyond it. */
-const lastSecond = ({ expiresAt }: TokenSession): number => seconds(expiresAt)
+const deadlineInSeconds = ({ expiresAt }: TokenSession): number => toSeconds(expiresAt)
 
 /**
  * Allows only `alg`, `kid` and `typ`. Other parameters supply their own keys (`jwk`, `jku`, `x5u`, `x5c`), or ask for
  * unsupported features (`crit`, `zip`).
  */
 const checkHeader = (jwt: string): { readonly kid?: unknown; readonly alg?: unknown } => {
-  const header = headerOf(jwt, COMPACT, refusal)
-  if (Object.keys(header).some((name) => !ALLOWED_HEADERS.includes(name))) throw refusal('header')
+  const header = parseJwtHeader(jwt, COMPACT_JWT, tokenError)
+  if (Object.keys(header).some((name) => !ALLOWED_HEADERS.includes(name))) throw tokenError('header')
   const type = typeof header.typ === 'string' ? header.typ.toLowerCase().replace(/^application\//, '') : undefined
-  if (type !== TYPE) throw refusal('type')
+  if (type !== ACCESS_TOKEN_TYPE) throw tokenError('type')
   return header
 }
 
 const safeErrorOf = (error: unknown): unknown =>
-  withoutClaims(error, refusal, ({ claim }) =>
-    refusal(claim === 'iss' ? 'issuer' : claim === 'nbf' ? 'not-yet-valid' : 'claims'),
+  sanitizeJoseError(error, tokenError, ({ claim }) =>
+    tokenError(claim === 'iss' ? 'issuer' : claim === 'nbf' ? 'not-yet-valid' : 'claims'),
   )

@@ -3,9 +3,9 @@
  * out.
  */
 import { headerOf, type RequestHeaders } from '@sojourn/core/internal'
-import { valuesIn } from './cookie-header.js'
-import { decode } from './cookie-value.js'
-import { type SecretKeys, verifies } from './hmac.js'
+import { findCookieValues } from './cookie-header.js'
+import { tryPercentDecode } from './cookie-value.js'
+import { isValidMac, type SecretKeys } from './hmac.js'
 
 /** The id, followed by an HMAC in Base64 without padding. express-session adds the prefix `s:`. */
 const SIGNED = /^(?:s:)?(.+)\.([\w+/]{43})$/
@@ -17,9 +17,9 @@ const MAX_SAME_NAME = 8
  * @example const id = signedIdIn(request.headers, 'connect.sid', [secret])
  */
 export const signedIdIn = (headers: RequestHeaders, name: string, secrets: SecretKeys): string | undefined => {
-  for (const value of valuesIn(headerOf(headers, 'cookie', '; ') ?? '', name, MAX_SAME_NAME) ?? []) {
-    const [, id, signature] = SIGNED.exec(decode(value) ?? '') ?? []
-    if (id !== undefined && verifies(secrets, Buffer.from(signature!, 'base64'), id)) return id
+  for (const value of findCookieValues(headerOf(headers, 'cookie', '; ') ?? '', name, MAX_SAME_NAME) ?? []) {
+    const [, id, signature] = SIGNED.exec(tryPercentDecode(value) ?? '') ?? []
+    if (id !== undefined && isValidMac(secrets, Buffer.from(signature!, 'base64'), id)) return id
   }
   return undefined
 }

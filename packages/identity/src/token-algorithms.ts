@@ -30,19 +30,19 @@ const RSA: KeyRequirement = [
     asymmetricKeyType === 'rsa' && (asymmetricKeyDetails?.modulusLength ?? 0) >= MIN_RSA_BITS,
   `an RSA key of ${MIN_RSA_BITS} bits or more`,
 ]
-const curve = (namedCurve: string, name: string): KeyRequirement => [
+const curveRequirement = (namedCurve: string, name: string): KeyRequirement => [
   ({ asymmetricKeyType, asymmetricKeyDetails }) =>
     asymmetricKeyType === 'ec' && asymmetricKeyDetails?.namedCurve === namedCurve,
   `a ${name} key`,
 ]
 
 /** The kind of key that each algorithm needs. */
-export const FITS: { readonly [alg in TokenAlgorithm]: KeyRequirement } = {
+export const KEY_REQUIREMENTS: { readonly [alg in TokenAlgorithm]: KeyRequirement } = {
   EdDSA: ED25519,
   Ed25519: ED25519,
-  ES256: curve('prime256v1', 'P-256'),
-  ES384: curve('secp384r1', 'P-384'),
-  ES512: curve('secp521r1', 'P-521'),
+  ES256: curveRequirement('prime256v1', 'P-256'),
+  ES384: curveRequirement('secp384r1', 'P-384'),
+  ES512: curveRequirement('secp521r1', 'P-521'),
   RS256: RSA,
   RS384: RSA,
   RS512: RSA,
@@ -51,10 +51,10 @@ export const FITS: { readonly [alg in TokenAlgorithm]: KeyRequirement } = {
   PS512: RSA,
 }
 
-const nameOf = (alg: unknown): unknown => (alg === 'Ed25519' ? 'EdDSA' : alg)
+const canonicalName = (alg: unknown): unknown => (alg === 'Ed25519' ? 'EdDSA' : alg)
 
 /** Returns true if both names denote the same algorithm. */
-export const isSameAlgorithm = (one: unknown, other: unknown): boolean => nameOf(one) === nameOf(other)
+export const isSameAlgorithm = (one: unknown, other: unknown): boolean => canonicalName(one) === canonicalName(other)
 
 /** @throws INVALID_OPTION */
 export const refuseKey = (option: string, description: string): never => {

@@ -54,13 +54,14 @@ const MESSAGES: { readonly [reason in TokenReason]: string } = {
 }
 
 /** Creates the error for a rejected token. It reveals nothing of the token, which may be valid elsewhere. */
-export const refusal = (reason: TokenReason): SojournError =>
+export const tokenError = (reason: TokenReason): SojournError =>
   new SojournError('TOKEN_INVALID', `${MESSAGES[reason]} (${reason})`, { reason })
 
 const isText = (value: unknown): value is string => typeof value === 'string' && value !== ''
-const isTexts = (value: unknown): value is readonly string[] => Array.isArray(value) && value.every(isText)
+const isTextList = (value: unknown): value is readonly string[] => Array.isArray(value) && value.every(isText)
 const isTime = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0
-const isOptional = (value: unknown, is: (value: unknown) => boolean): boolean => value === undefined || is(value)
+const isOptional = (value: unknown, isValid: (value: unknown) => boolean): boolean =>
+  value === undefined || isValid(value)
 
 /**
  * Returns the frozen claims of a payload whose signature is valid. @throws TOKEN_INVALID for claims that `issue` would
@@ -70,23 +71,35 @@ export const readClaims = (payload: { readonly [claim: string]: unknown }): Toke
   const { iss, aud, sub, client_id, sid, iat, exp, jti, auth_time, acr, amr } = payload
   const isValid =
     [iss, sub, client_id, jti].every(isText) &&
-    (isText(aud) || (isTexts(aud) && aud.length > 0)) &&
+    (isText(aud) || (isTextList(aud) && aud.length > 0)) &&
     typeof sid === 'string' &&
     /^[0-9a-f]{32}$/.test(sid) &&
     isTime(iat) &&
     isTime(exp) &&
     isOptional(auth_time, isTime) &&
     isOptional(acr, isText) &&
-    isOptional(amr, isTexts)
-  if (!isValid) throw refusal('claims')
-  const claims = { iss, aud: frozen(aud), sub, client_id, sid, iat, exp, jti, auth_time, acr, amr: frozen(amr) }
-  return Object.freeze(defined(claims)) as unknown as TokenClaims
+    isOptional(amr, isTextList)
+  if (!isValid) throw tokenError('claims')
+  const claims = {
+    iss,
+    aud: freezeIfArray(aud),
+    sub,
+    client_id,
+    sid,
+    iat,
+    exp,
+    jti,
+    auth_time,
+    acr,
+    amr: freezeIfArray(amr),
+  }
+  return Object.freeze(withoutUndefined(claims)) as unknown as TokenClaims
 }
 
-const frozen = (value: unknown): unknown => (Array.isArray(value) ? Object.freeze([...value]) : value)
+const freezeIfArray = (value: unknown): unknown => (Array.isArray(value) ? Object.freeze([...value]) : value)
 
 /** Removes undefined fields, as JSON would. */
-export const defined = <T extends object>(given: T): T =>
+export const withoutUndefined = <T extends object>(given: T): T =>
   Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined)) as T
 
 /**
@@ -101,12 +114,12 @@ export const checkClaims = (
   now: number,
   toleranceMs: number,
 ): void => {
-  if (exp * 1_000 <= now) throw refusal('expired')
-  if (iat * 1_000 > now + toleranceMs) throw refusal('not-yet-valid')
-  if (!isFor(aud, audiences)) throw refusal('audience')
+  if (exp * 1_000 <= now) throw tokenError('expired')
+  if (iat * 1_000 > now + toleranceMs) throw tokenError('not-yet-valid')
+  if (!matchesAudience(aud, audiences)) throw tokenError('audience')
 }
 
-const isFor = (aud: Audience, audiences: Audience): boolean => {
-  if (typeof audiences !== 'string') return audiences.some((each) => isFor(aud, each))
+const matchesAudience = (aud: Audience, audiences: Audience): boolean => {
+  if (typeof audiences !== 'string') return audiences.some((each) => matchesAudience(aud, each))
   return typeof aud === 'string' ? aud === audiences : aud.includes(audiences)
 }

@@ -4,7 +4,7 @@
  */
 import { createPublicKey, type KeyObject } from 'node:crypto'
 import { type KeyHalf, readKeyHalf } from './key-half.js'
-import { FITS, refuseKey as refuse, type TokenAlgorithm } from './token-algorithms.js'
+import { KEY_REQUIREMENTS, refuseKey as refuse, type TokenAlgorithm } from './token-algorithms.js'
 
 /** A key for tokens. Give `privateKey`, or only `publicKey` for a key that never signs. */
 export interface TokenKey {
@@ -96,14 +96,14 @@ const readKey = (given: TokenKey, path: string): VerifyingKey | SigningKey => {
   if (other !== undefined) refuse(path, 'has an unknown option; give kid, alg, and privateKey or publicKey')
   if (typeof kid !== 'string' || !KID.test(kid))
     refuse(`${path}.kid`, 'is not a valid name; give 1 to 64 letters, digits, . _ -')
-  if (!Object.hasOwn(FITS, alg))
-    refuse(`${path}.alg`, `is not a supported algorithm; give ${Object.keys(FITS).join(', ')}`)
+  if (!Object.hasOwn(KEY_REQUIREMENTS, alg))
+    refuse(`${path}.alg`, `is not a supported algorithm; give ${Object.keys(KEY_REQUIREMENTS).join(', ')}`)
   if ((privateKey === undefined) === (publicKey === undefined))
     refuse(path, 'has both halves or neither; give privateKey, or publicKey for a key that only verifies')
   const name = privateKey === undefined ? 'publicKey' : 'privateKey'
   const half = name === 'privateKey' ? 'private' : 'public'
   const key = readKeyHalf((privateKey ?? publicKey)!, { half, kid, alg, path: `${path}.${name}` })
-  const [fits, description] = FITS[alg]
+  const [fits, description] = KEY_REQUIREMENTS[alg]
   if (!fits(key)) refuse(`${path}.${name}`, `does not fit ${alg}; give ${description}, or the alg of this key`)
   return name === 'privateKey'
     ? { kid, alg, privateKey: key, publicKey: createPublicKey(key) }

@@ -12,20 +12,23 @@ export type ListenerName = (typeof LISTENERS)[number]
  * Returns the function that maps a region to the host name its certificate must have. Undefined without
  * `links.tls.bindRegion`, in which case any valid certificate is accepted for any region.
  */
-export const hostsOf = ({ links }: ServerSettings): HostOf | undefined => {
+export const regionHostResolver = ({ links }: ServerSettings): HostOf | undefined => {
   const { bindRegion } = links.tls
   return bindRegion === undefined ? undefined : (region) => hostOfRegion(bindRegion, region)
 }
 
 /** Loads the certificate files of one listener. @throws INVALID_OPTION */
-export const certificatesOf = (settings: ServerSettings, listener: ListenerName): TlsFiles => {
-  const ownHost = listener === 'links' ? hostsOf(settings)?.(settings.region) : undefined
+export const loadCertificates = (settings: ServerSettings, listener: ListenerName): TlsFiles => {
+  const ownHost = listener === 'links' ? regionHostResolver(settings)?.(settings.region) : undefined
   return new TlsFiles(`${listener}.tls`, settings[listener].tls, ownHost, listener === 'links')
 }
 
 /** Loads the certificate files of all listeners. @throws INVALID_OPTION */
-export const allCertificatesOf = (settings: ServerSettings) =>
-  Object.fromEntries(LISTENERS.map((name) => [name, certificatesOf(settings, name)])) as Record<ListenerName, TlsFiles>
+export const loadAllCertificates = (settings: ServerSettings) =>
+  Object.fromEntries(LISTENERS.map((name) => [name, loadCertificates(settings, name)])) as Record<
+    ListenerName,
+    TlsFiles
+  >
 
 /** Logs certificate warnings, and the reasons for failed handshakes, since the other side often sees only a reset. */
 export const logCertificates = (tls: { readonly [name in ListenerName]: TlsFiles }, log: LogThrottle): void => {

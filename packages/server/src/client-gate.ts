@@ -20,7 +20,7 @@ export const drainMsOf = ({ shutdownTimeout }: ServerSettings): number =>
   Math.round(shutdownTimeout * (1 - CLOSING_SHARE))
 
 /** Returns the tokens that a listener accepts. With `dangerouslyAllowAnyone`, unknown callers get write access. */
-export const tokensFor = (listener: { readonly dangerouslyAllowAnyone: boolean }, tokens: TokenBook): TokenBook =>
+export const acceptedTokens = (listener: { readonly dangerouslyAllowAnyone: boolean }, tokens: TokenBook): TokenBook =>
   listener.dangerouslyAllowAnyone
     ? { check: (presented) => tokens.check(presented) ?? { name: 'anyone', scope: 'write' } }
     : tokens
@@ -30,13 +30,13 @@ export interface ClientGateOptions {
   /** Returns true if clients can be accepted. */
   readonly mayOpen: () => boolean
   /** Starts listening. Resolves to undefined if the server has no client listener. */
-  readonly open: () => Promise<ClientListener | undefined>
+  readonly listen: () => Promise<ClientListener | undefined>
   /** Called once clients can connect. */
-  readonly opened: () => void
+  readonly onOpened: () => void
   /** The Redis and Memcached listeners, which are drained at the same time. */
   readonly others?: Pick<Part, 'stop'>
   /** Called if listening fails. */
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
   /** How long clients may take to finish their requests during a shutdown. */
   readonly drainMs: number
 }
@@ -59,15 +59,15 @@ export class ClientGate implements Part {
   }
 
   start(): void {
-    const { mayOpen, failed } = this.#options
-    if (mayOpen()) this.#task.track(this.#open()).catch(failed)
+    const { mayOpen, onError } = this.#options
+    if (mayOpen()) this.#task.track(this.#open()).catch(onError)
     else this.#task.after(POLL_MS, () => this.start())
   }
 
   async #open(): Promise<void> {
-    this.#listener = await this.#options.open()
+    this.#listener = await this.#options.listen()
     this.hasOpened = true
-    if (!this.#task.isClosed) this.#options.opened()
+    if (!this.#task.isClosed) this.#options.onOpened()
   }
 
   async stop(): Promise<void> {

@@ -20,7 +20,7 @@ export const withFormerMetrics = (text: string): string => {
 }
 
 /** Builds the deprecated field `told` of the `/members` response from its replacement, `notified`. */
-export const toldOf = (notified: { readonly [region: string]: Notice }) =>
+export const toToldField = (notified: { readonly [region: string]: Notice }) =>
   Object.fromEntries(
     Object.entries(notified).map(([region, notice]) => [region, notice === 'notified' ? 'told' : notice]),
   )

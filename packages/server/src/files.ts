@@ -4,26 +4,26 @@ import { rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
 /** True if one of the paths exists. */
-export const isThere = (...paths: readonly string[]): boolean => paths.some((path) => existsSync(path))
+export const pathExists = (...paths: readonly string[]): boolean => paths.some((path) => existsSync(path))
 
 /** Mode bits that give access to users other than the owner. */
-export const OTHERS = { all: 0o007, groupToo: 0o077 } as const
+export const ACCESS_MASK = { all: 0o007, groupToo: 0o077 } as const
 
 /**
  * Classifies the permissions of a file of secrets. `open`: others have access, and `chmod` would fix it. `mounted`:
  * others have access, but the file system is read-only or the file belongs to another user, as with secrets in
  * Kubernetes and Docker.
- * @param others the mode bits that count as access, from {@link OTHERS}
+ * @param accessMask the mode bits that count as access, from {@link ACCESS_MASK}
  * @throws the system's error
  */
-export const exposureOf = (path: string, others: number): 'private' | 'open' | 'mounted' => {
+export const exposureOf = (path: string, accessMask: number): 'private' | 'open' | 'mounted' => {
   const stats = statSync(path)
   // Windows has no mode bits.
-  if (process.platform === 'win32' || (stats.mode & others) === 0) return 'private'
-  return isOurs(stats) && !isReadOnly(path) && !isReadOnly(dirname(path)) ? 'open' : 'mounted'
+  if (process.platform === 'win32' || (stats.mode & accessMask) === 0) return 'private'
+  return isOwnedByProcess(stats) && !isReadOnly(path) && !isReadOnly(dirname(path)) ? 'open' : 'mounted'
 }
 
-const isOurs = ({ uid }: Stats): boolean => uid === process.geteuid?.()
+const isOwnedByProcess = ({ uid }: Stats): boolean => uid === process.geteuid?.()
 
 const isReadOnly = (path: string): boolean => {
   try {

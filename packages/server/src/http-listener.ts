@@ -20,15 +20,20 @@ import type { HttpLimits } from './http-limits.js'
 export interface HttpRoute {
   readonly method: 'GET' | 'POST'
   /** Also accepts `OPTIONS`, with which some load balancers probe. */
-  readonly isProbed?: boolean
+  readonly acceptsOptions?: boolean
   /** Accepts requests from web pages, so it must check their origin itself. */
-  readonly isForPages?: boolean
+  readonly acceptsWebPages?: boolean
   /**
    * Handles a request.
-   * @param authenticated call it once the caller has presented a valid token; it may throw OVERLOADED
+   * @param onAuthenticated call it once the caller has presented a valid token; it may throw OVERLOADED
    * @param closed returns a signal that aborts when the response or its connection ends; call it before any `await`
    */
-  answer(request: IncomingMessage, url: URL, authenticated: () => void, closed: () => AbortSignal): Promise<HttpAnswer>
+  answer(
+    request: IncomingMessage,
+    url: URL,
+    onAuthenticated: () => void,
+    closed: () => AbortSignal,
+  ): Promise<HttpAnswer>
 }
 
 export interface HttpListenerOptions<R extends HttpRoute> {
@@ -41,9 +46,9 @@ export interface HttpListenerOptions<R extends HttpRoute> {
   /** The routes, by path. */
   readonly routes: ReadonlyMap<string, R>
   /** Answers a request with an unknown path (`route` is undefined) or the wrong method. */
-  readonly missed: (route: R | undefined, request: IncomingMessage) => HttpAnswer
+  readonly answerUnmatched: (route: R | undefined, request: IncomingMessage) => HttpAnswer
   /** Answers a request that failed. */
-  readonly refused: (error: unknown, route: R | undefined) => HttpAnswer
+  readonly answerError: (error: unknown, route: R | undefined) => HttpAnswer
 }
 
 export interface HttpListener {
@@ -110,7 +115,7 @@ export const listenForHttp = async <R extends HttpRoute>(options: HttpListenerOp
 }
 
 const respond = async <R extends HttpRoute>(
-  { name, routes, missed, refused }: HttpListenerOptions<R>,
+  { name, routes, answerUnmatched, answerError }: HttpListenerOptions<R>,
   admitted: AdmittedConnections,
   request: IncomingMessage,
   closed: () => AbortSignal,
@@ -119,14 +124,14 @@ const respond = async <R extends HttpRoute>(
   try {
     const url = parseTarget(request.url)
     route = routes.get(url.pathname)
-    if (route === undefined || !acceptsMethod(route, request.method)) return missed(route, request)
+    if (route === undefined || !acceptsMethod(route, request.method)) return answerUnmatched(route, request)
     // A web page can send requests to any address that the browser reaches. Browsers add an Origin header to those,
     // while services and the command line do not.
-    if (request.headers.origin !== undefined && !route.isForPages)
+    if (request.headers.origin !== undefined && !route.acceptsWebPages)
       throw new SojournError('SCOPE_REFUSED', `the ${name} listener refuses requests from web pages`)
     return await route.answer(request, url, () => admitted.add(request.socket), closed)
   } catch (error) {
-    return refused(error, route)
+    return answerError(error, route)
   }
 }
 
@@ -143,8 +148,9 @@ const closeSignal = (response: ServerResponse): AbortSignal => {
   return controller.signal
 }
 
-const acceptsMethod = ({ method, isProbed }: HttpRoute, requested: string | undefined): boolean =>
-  requested === method || (method === 'GET' && (requested === 'HEAD' || (isProbed === true && requested === 'OPTIONS')))
+const acceptsMethod = ({ method, acceptsOptions }: HttpRoute, requested: string | undefined): boolean =>
+  requested === method ||
+  (method === 'GET' && (requested === 'HEAD' || (acceptsOptions === true && requested === 'OPTIONS')))
 
 /** Closes the connection after this response. */
 const closeAfter = (response: ServerResponse): void => {

@@ -2,7 +2,7 @@
 import { SojournError } from '@sojourn/core/internal'
 import { isKeyId, KEY_IDS, type KeyRing, ringKeyBytes } from '@sojourn/store/keys'
 
-export const KEY_LIST = 'id=key, where key is 32 bytes in base64url or hex, as `sojourn keygen` writes it'
+export const KEY_LIST_FORMAT = 'id=key, where key is 32 bytes in base64url or hex, as `sojourn keygen` writes it'
 
 /**
  * Parses `id=key` entries, separated by white space or commas. A `#` begins a comment up to the end of the line. Errors
@@ -25,7 +25,7 @@ export const parseKeys = (text: string, active?: string, option = 'encryptionKey
     const separator = entry.indexOf('=')
     const id = entry.slice(0, Math.max(0, separator))
     const bytes = ringKeyBytes(entry.slice(separator + 1))
-    if (separator < 0 || !isKeyId(id)) fail(`entry ${index + 1} is not ${KEY_LIST}. Ids are ${KEY_IDS}`)
+    if (separator < 0 || !isKeyId(id)) fail(`entry ${index + 1} is not ${KEY_LIST_FORMAT}. Ids are ${KEY_IDS}`)
     if (bytes === undefined) fail(`entry ${index + 1}, of key ${id}, is not 32 bytes in base64url or hex`)
     if (keys.has(id)) fail(`entry ${index + 1} has the id of another entry, ${id}`)
     keys.set(id, bytes!)

@@ -5,11 +5,16 @@
 import type { Clock, Transport } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
 import { webSocketTransport } from '@sojourn/replica'
-import { hostsOf } from './certificates.js'
+import { regionHostResolver } from './certificates.js'
 import type { ServerSettings } from './config/schema.js'
-import type { RegionList } from './members/regions.js'
+import type { MembershipPart } from './members/membership.js'
 
-export const linkTransport = (settings: ServerSettings, tls: TlsFiles, regions: RegionList, clock: Clock): Transport =>
+export const linkTransport = (
+  settings: ServerSettings,
+  tls: TlsFiles,
+  regions: MembershipPart,
+  clock: Clock,
+): Transport =>
   webSocketTransport(clock, {
     name: 'links',
     option: 'links.port',
@@ -19,5 +24,5 @@ export const linkTransport = (settings: ServerSettings, tls: TlsFiles, regions: 
         if (!regions.handle(request, response)) handler(request, response)
       }),
     tls,
-    hostOf: hostsOf(settings),
+    hostOf: regionHostResolver(settings),
   })

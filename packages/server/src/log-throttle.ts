@@ -17,12 +17,12 @@ type Level = 'info' | 'warn' | 'error'
 /** The throttling state of one name. */
 interface Bucket {
   /** The start of the current window, on the monotonic clock. */
-  since: number
+  windowStart: number
   /** The lines written in the current window. */
-  lines: number
+  writtenLines: number
   suppressed: number
   /** Writes the newest suppressed line. */
-  last: ((suppressed: number) => void) | undefined
+  writePending: ((suppressed: number) => void) | undefined
   timer: Timer | undefined
 }
 
@@ -57,11 +57,11 @@ export class LogThrottle {
   /** Writes the first line of each minute. The next written line has the number of suppressed ones. */
   write(line: LogLine): void {
     const bucket = this.#bucketOf(line.name)
-    if (bucket.lines > 0) {
+    if (bucket.writtenLines > 0) {
       bucket.suppressed++
       return
     }
-    bucket.lines++
+    bucket.writtenLines++
     this.#write(line, bucket.suppressed)
     bucket.suppressed = 0
   }
@@ -73,10 +73,10 @@ export class LogThrottle {
   writeState(line: LogLine, burst: number): void {
     const bucket = this.#bucketOf(line.name)
     bucket.suppressed++
-    bucket.last = (suppressed) => this.#write(line, suppressed - 1)
+    bucket.writePending = (suppressed) => this.#write(line, suppressed - 1)
     bucket.timer?.cancel()
-    if (bucket.lines < burst) {
-      bucket.lines++
+    if (bucket.writtenLines < burst) {
+      bucket.writtenLines++
       this.#flush(bucket)
     } else bucket.timer = this.#clock.after(STEADY_MS, () => this.#flush(bucket))
   }
@@ -90,9 +90,9 @@ export class LogThrottle {
   #flush(bucket: Bucket): void {
     bucket.timer?.cancel()
     bucket.timer = undefined
-    bucket.last?.(bucket.suppressed)
-    if (bucket.last) bucket.suppressed = 0
-    bucket.last = undefined
+    bucket.writePending?.(bucket.suppressed)
+    if (bucket.writePending) bucket.suppressed = 0
+    bucket.writePending = undefined
   }
 
   #bucketOf(name: string): Bucket {
@@ -100,11 +100,11 @@ export class LogThrottle {
     let bucket = this.#buckets.get(name)
     if (bucket === undefined) {
       if (this.#buckets.size >= MAX_NAMES) this.close()
-      bucket = { since: now, lines: 0, suppressed: 0, last: undefined, timer: undefined }
+      bucket = { windowStart: now, writtenLines: 0, suppressed: 0, writePending: undefined, timer: undefined }
       this.#buckets.set(name, bucket)
-    } else if (now - bucket.since >= WINDOW_MS) {
-      bucket.since = now
-      bucket.lines = 0
+    } else if (now - bucket.windowStart >= WINDOW_MS) {
+      bucket.windowStart = now
+      bucket.writtenLines = 0
     }
     return bucket
   }

@@ -22,7 +22,7 @@ export type Logger = { readonly [level in Level]: Write } & {
 }
 
 /** A JSON replacer for errors and bigints. By default, JSON omits an error's fields or uses only its `toJSON`. */
-function printable(this: { readonly [name: string]: unknown }, name: string, value: unknown): unknown {
+function jsonReplacer(this: { readonly [name: string]: unknown }, name: string, value: unknown): unknown {
   const original = this[name]
   if (typeof original === 'bigint') return String(original)
   if (!(original instanceof Error)) return value
@@ -33,9 +33,9 @@ function printable(this: { readonly [name: string]: unknown }, name: string, val
   return fields
 }
 
-const lineOf = (base: object, fields: object, message: object): string => {
+const serializeLine = (base: object, fields: object, message: object): string => {
   try {
-    return JSON.stringify({ ...base, ...fields, ...message }, printable)
+    return JSON.stringify({ ...base, ...fields, ...message }, jsonReplacer)
   } catch {
     // The fields are cyclic. Only stacks are shown, because other values could be secret.
     const safeFields = Object.entries(fields).map(([name, value]) => [name, value instanceof Error ? value.stack : '…'])
@@ -44,7 +44,7 @@ const lineOf = (base: object, fields: object, message: object): string => {
 }
 
 /** Splits the arguments of a log call into fields and message. A lone error supplies its own message. */
-const partsOf = (
+const splitArguments = (
   given: object | string,
   texts: readonly unknown[],
 ): readonly [fields: object, message: readonly unknown[]] => {
@@ -63,14 +63,16 @@ const partsOf = (
 export const openLog = (
   level: string,
   region: string,
-  to: { write(line: string): unknown } = process.stdout,
+  destination: { write(line: string): unknown } = process.stdout,
 ): Logger => {
   const loggerOf = (base: object, minLevel: string): Logger => {
     const write = (name: Level, given: object | string, ...texts: readonly unknown[]): void => {
       if (logger.level === 'silent' || LEVELS.indexOf(name) < LEVELS.indexOf(logger.level as Level)) return
       const common = { level: name, time: new Date(systemClock.now()).toISOString(), ...base }
-      const [fields, message] = partsOf(given, texts)
-      to.write(`${lineOf(common, fields, message[0] === undefined ? {} : { msg: format(...message) })}\n`)
+      const [fields, message] = splitArguments(given, texts)
+      destination.write(
+        `${serializeLine(common, fields, message[0] === undefined ? {} : { msg: format(...message) })}\n`,
+      )
     }
     const logger: Logger = {
       ...(Object.fromEntries(LEVELS.map((name) => [name, write.bind(undefined, name)])) as Record<Level, Write>),

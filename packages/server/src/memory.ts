@@ -10,7 +10,7 @@ const KB = 1024
 const MB = 1024 * KB
 
 /** Sizes in bytes, measured on Node 20 and rounded up. */
-const WEIGHT = {
+const ESTIMATED_BYTES = {
   /** Node.js and the code of an idle server. */
   process: 96 * MB,
   /** LevelDB: a block cache of 8 MB, and file indexes. */
@@ -34,9 +34,9 @@ const WEIGHT = {
 const GARBAGE_SHARE = 0.25
 
 /** The parts that are stored as objects on the V8 heap, rather than in buffers. */
-const ON_HEAP: readonly Part[] = ['cache', 'commits', 'quorums', 'requests', 'watches', 'protocols']
+const ON_HEAP: readonly MemoryPart[] = ['cache', 'commits', 'quorums', 'requests', 'watches', 'protocols']
 
-type Part =
+type MemoryPart =
   | 'process'
   | 'engine'
   | 'cache'
@@ -59,7 +59,7 @@ export interface MemoryNeed {
   /** The sum of all parts, in bytes. */
   readonly total: number
   /** Bytes by purpose, with the names of docs/server.md. */
-  readonly parts: { readonly [part in Part]: number }
+  readonly parts: { readonly [part in MemoryPart]: number }
   /** The part of the total that V8's heap must hold, in bytes. */
   readonly heap: number
 }
@@ -73,7 +73,8 @@ export interface MemoryNeedOptions {
   readonly peers: number
 }
 
-const recordMemory = (count: number, bytes: number): number => count * WEIGHT.record + bytes * WEIGHT.recordBytes
+const recordMemory = (count: number, bytes: number): number =>
+  count * ESTIMATED_BYTES.record + bytes * ESTIMATED_BYTES.recordBytes
 
 /** The buffers of one peer: an incoming frame, data for the socket, and unacknowledged data in both directions. */
 const linkBytes = ({ maxFrameBytes, maxBufferedBytes, maxUnackedBytes }: Limits): number =>
@@ -81,22 +82,23 @@ const linkBytes = ({ maxFrameBytes, maxBufferedBytes, maxUnackedBytes }: Limits)
 
 /** Computes the estimate (docs/server.md, "Memory"). An in-memory store needs space for its sessions on top. */
 export const memoryNeed = ({ limits, clients, protocols, peers }: MemoryNeedOptions): MemoryNeed => {
-  const kept = {
-    process: WEIGHT.process,
+  const retained = {
+    process: ESTIMATED_BYTES.process,
     // A second buffer fills while the first one is written.
-    engine: WEIGHT.engine + 2 * limits.maxWriteBufferBytes,
+    engine: ESTIMATED_BYTES.engine + 2 * limits.maxWriteBufferBytes,
     cache: recordMemory(limits.maxCacheEntries, limits.maxCacheBytes),
-    recent: limits.maxRecentCommits * WEIGHT.recent + limits.maxRecentBytes,
+    recent: limits.maxRecentCommits * ESTIMATED_BYTES.recent + limits.maxRecentBytes,
     uncheckpointed: limits.maxUncheckpointedBytes,
     commits: recordMemory(limits.maxPendingCommits, limits.maxPendingBytes),
-    quorums: limits.maxPendingQuorums * WEIGHT.quorum + recordMemory(0, limits.maxPendingQuorumBytes),
-    links: peers * linkBytes(limits) + (peers > 0 ? limits.maxHandshakes * WEIGHT.handshake : 0),
+    quorums: limits.maxPendingQuorums * ESTIMATED_BYTES.quorum + recordMemory(0, limits.maxPendingQuorumBytes),
+    links: peers * linkBytes(limits) + (peers > 0 ? limits.maxHandshakes * ESTIMATED_BYTES.handshake : 0),
     ...(clients ? clientParts(clients) : NO_CLIENTS),
     protocols: protocols ? protocolBytes(protocols) : 0,
   }
-  const sum = (parts: Partial<Record<Part, number>>) => Object.values(parts).reduce((total, bytes) => total + bytes, 0)
-  const heap = sum(Object.fromEntries(ON_HEAP.map((part) => [part, kept[part as keyof typeof kept]])))
-  const parts = { ...kept, garbage: Math.ceil(heap * GARBAGE_SHARE) }
+  const sum = (parts: Partial<Record<MemoryPart, number>>) =>
+    Object.values(parts).reduce((total, bytes) => total + bytes, 0)
+  const heap = sum(Object.fromEntries(ON_HEAP.map((part) => [part, retained[part as keyof typeof retained]])))
+  const parts = { ...retained, garbage: Math.ceil(heap * GARBAGE_SHARE) }
   return { total: sum(parts), parts, heap: heap + parts.garbage }
 }
 
@@ -112,9 +114,9 @@ const clientParts = (limits: ListenerLimits) => ({
 })
 
 const protocolBytes = ({ redis, memcached, keyspace }: NonNullable<MemoryNeedOptions['protocols']>): number => {
-  const open = [redis, memcached].filter(({ port }) => port !== undefined)
-  const shared = open.length > 0 ? keyspace.maxReadBytes : 0
-  return open.reduce(
+  const enabled = [redis, memcached].filter(({ port }) => port !== undefined)
+  const shared = enabled.length > 0 ? keyspace.maxReadBytes : 0
+  return enabled.reduce(
     (sum, { limits }) => sum + limits.maxBytesInAll + limits.maxConnections * WEIGHTS.connection,
     shared,
   )
@@ -133,20 +135,20 @@ export const describeMemory = ({ total, parts, heap }: MemoryNeed) => ({
 
 /**
  * Returns a warning for the memory and for the heap, if either is smaller than the estimate.
- * @param given the memory of the machine or container (undefined if unknown) and V8's heap limit, in bytes
+ * @param available the memory of the machine or container (undefined if unknown) and V8's heap limit, in bytes
  */
 export const memoryShortages = (
   need: MemoryNeed,
-  given: { readonly memory: number | undefined; readonly heap: number },
+  available: { readonly memory: number | undefined; readonly heap: number },
 ): string[] => {
   const shortages: string[] = []
-  if (given.memory !== undefined && given.memory < need.total)
+  if (available.memory !== undefined && available.memory < need.total)
     shortages.push(
-      `the limits allow ${megabytes(need.total)} MB of memory, but the process has ${megabytes(given.memory)} MB. Give the container more, or lower the limits with the largest parts`,
+      `the limits allow ${megabytes(need.total)} MB of memory, but the process has ${megabytes(available.memory)} MB. Give the container more, or lower the limits with the largest parts`,
     )
-  if (given.heap < need.heap)
+  if (available.heap < need.heap)
     shortages.push(
-      `the limits allow ${megabytes(need.heap)} MB of heap, but Node.js has ${megabytes(given.heap)} MB. Set NODE_OPTIONS=--max-old-space-size=${megabytes(need.heap)}`,
+      `the limits allow ${megabytes(need.heap)} MB of heap, but Node.js has ${megabytes(available.heap)} MB. Set NODE_OPTIONS=--max-old-space-size=${megabytes(need.heap)}`,
     )
   return shortages
 }

@@ -31,7 +31,7 @@ export class Metrics {
     'Reloads of files of certificates, tokens and keys, by file and outcome',
     { file: RELOADED_FILES, outcome: ['ok', 'INVALID_OPTION', 'BUG'] },
   )
-  readonly #identity = this.instruments.counter(
+  readonly #identityRequests = this.instruments.counter(
     'sojourn_identity_requests_total',
     'Requests of the identity listener, by endpoint and outcome',
     { endpoint: ['introspect', 'revoke', 'logout', 'jwks'], outcome: IDENTITY_OUTCOMES },
@@ -44,17 +44,17 @@ export class Metrics {
   }
 
   /** Counts the reload of a file, or its failure. */
-  reloaded(file: string, error?: unknown): void {
+  countReload(file: string, error?: unknown): void {
     this.#reloads.inc({ file, outcome: error === undefined ? 'ok' : isSojournError(error) ? error.code : 'BUG' })
   }
 
   /** Counts a request to the identity listener. `outcome` must come from a fixed list, because it is a label. */
   countIdentityRequest(endpoint: string, outcome: string): void {
-    this.#identity.inc({ endpoint, outcome })
+    this.#identityRequests.inc({ endpoint, outcome })
   }
 
   /** Registers all metrics. Call it once the region is open. */
-  show({ region, instruments }: Meter): void {
+  register({ region, instruments }: Meter): void {
     showMetrics(this.registry, region.region, [...instruments.all, ...this.instruments.all])
   }
 }

@@ -23,7 +23,7 @@ export interface StartedParts {
 const stopAll = async (parts: readonly Part[], deadline: Promise<void>): Promise<'done' | 'cut'> => {
   const errors: unknown[] = []
   let outcome: 'done' | 'cut' = 'done'
-  const cut = deadline.then(() => 'cut' as const)
+  const timedOut = deadline.then(() => 'cut' as const)
   for (const part of parts.toReversed()) {
     const stopping = Promise.resolve()
       .then(() => part.stop())
@@ -34,7 +34,7 @@ const stopAll = async (parts: readonly Part[], deadline: Promise<void>): Promise
           return 'done' as const
         },
       )
-    if ((await Promise.race([stopping, cut])) === 'cut') outcome = 'cut'
+    if ((await Promise.race([stopping, timedOut])) === 'cut') outcome = 'cut'
   }
   if (errors.length > 0) throw errors[0]
   return outcome

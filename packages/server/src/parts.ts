@@ -7,10 +7,10 @@ import { VERSION as BUILD } from '@sojourn/core/internal'
 export { fillRegion } from '@sojourn/region'
 export { syncDirectory, writeWhole } from '@sojourn/store'
 export { AdminClient } from './admin/client.js'
-export { type CompareOptions, compareRegions, differingText, verdictOf } from './admin/compare.js'
+export { type CompareOptions, compareRegions, differingText, toVerifyAnswer } from './admin/compare.js'
 export { checkBackup, decodeBackup } from './backup/format.js'
 export { stateEventsOf } from './backup/state-events.js'
-export { certificatesOf } from './certificates.js'
+export { loadCertificates } from './certificates.js'
 export { SETTINGS, type Setting } from './config/catalogue.js'
 export {
   type Config,
@@ -18,15 +18,15 @@ export {
   loadArchiveUrl,
   loadAttachSettings,
   loadConfig,
-  loadPart,
+  loadStoreSettings,
 } from './config/load.js'
 export { settingsTable } from './config/reference.js'
-export { shownDestination } from './config/sinks.js'
+export { redactDestination } from './config/sinks.js'
 export { unknownVariables } from './config/sources.js'
 export { dataPathsIn } from './data-paths.js'
 export { checkKeyFiles } from './identity/keys.js'
 export { openLog } from './log.js'
-export { warnOf } from './warnings.js'
+export { warnOfRiskySettings } from './warnings.js'
 
 /** The version of this build. */
 export const VERSION = BUILD

@@ -12,7 +12,7 @@ export interface ReadinessOptions {
   readonly shards?: (() => readonly Pick<ReplicaStatus, 'links'>[]) | undefined
   /** A peer without a link after this time counts as offline. */
   readonly peerWaitMs: number
-  /** True for a restored store, which must wait until every peer has reported the ends since the backup. */
+  /** True for a restored store, which must wait until every peer has reported the logouts since the backup. */
   readonly awaitsAll: boolean
   /** Returns true if this region has been removed from the member list. */
   readonly isRemoved: () => boolean
@@ -26,7 +26,7 @@ export interface ReadinessOptions {
  * Link errors that mean the peer is reachable but one side is misconfigured. If all peers fail with them, the problem
  * is on this side.
  */
-const REFUSALS: ReadonlySet<ErrorCode> = new Set([
+const MISCONFIGURATION_CODES: ReadonlySet<ErrorCode> = new Set([
   'LINK_VERSION',
   'LINK_SECRET',
   'LINK_REGION',
@@ -62,11 +62,11 @@ export class Readiness {
   /** The links that have caught up since the start, by shard and peer. */
   readonly #caughtUpLinks = new Set<string>()
   /** The sequence that each link must reach: the end of the peer's feed when the peer first reported it. */
-  readonly #goals = new Map<string, number>()
-  #caughtUp = false
+  readonly #targetSequences = new Map<string, number>()
+  #isCaughtUp = false
   /** True if another process runs as this region and holds the links. */
-  #isTaken = false
-  #stopping = false
+  #isNameTaken = false
+  #isStopping = false
 
   constructor(options: ReadinessOptions) {
     this.#options = options
@@ -74,32 +74,34 @@ export class Readiness {
   }
 
   get isCaughtUp(): boolean {
-    this.#caughtUp ||= this.#waitingFor().length === 0
-    return this.#caughtUp
+    this.#isCaughtUp ||= this.#catchUpReasons().length === 0
+    return this.#isCaughtUp
   }
 
   /** Returns the reasons why the server is not ready, or an empty list if it is. */
   reasons(): string[] {
-    if (this.#stopping) return ['the server is stopping']
+    if (this.#isStopping) return ['the server is stopping']
     if (this.#options.isRemoved()) return ['this region was removed from the others']
     if (this.#options.isMember?.() === false) return ['the storage of the region does not answer']
-    return [...this.#faults(), ...(this.isCaughtUp ? [] : this.#waitingFor())]
+    return [...this.#ownFaults(), ...(this.isCaughtUp ? [] : this.#catchUpReasons())]
   }
 
   /** True if the client listener may open for the first time. */
   get mayOpen(): boolean {
-    return !this.#options.isRemoved() && this.isCaughtUp && this.#takenBy().length === 0
+    return !this.#options.isRemoved() && this.isCaughtUp && this.#peersOfDuplicate().length === 0
   }
 
   /** Returns this replica's own faults, which make it unready even after it has caught up. */
-  #faults(): string[] {
+  #ownFaults(): string[] {
     const { clock } = this.#options.replica()
-    const taken = this.#takenBy()
+    const peersOfDuplicate = this.#peersOfDuplicate()
     const refusals = this.#refusals()
-    const off = `${clock.offBy < 0 ? 'behind' : 'ahead'} by ${Math.abs(clock.offBy / 1_000).toFixed(0)} s`
+    const clockOffset = `${clock.offBy < 0 ? 'behind' : 'ahead'} by ${Math.abs(clock.offBy / 1_000).toFixed(0)} s`
     return [
-      ...(taken.length === 0 ? [] : [`another process runs as this region, and is linked with ${taken.join(', ')}`]),
-      ...(clock.isTrusted ? [] : [`its clock is ${off}: it jumped, or most regions disagree with it`]),
+      ...(peersOfDuplicate.length === 0
+        ? []
+        : [`another process runs as this region, and is linked with ${peersOfDuplicate.join(', ')}`]),
+      ...(clock.isTrusted ? [] : [`its clock is ${clockOffset}: it jumped, or most regions disagree with it`]),
       ...(refusals.length < 2 ? [] : [`all links fail: ${refusals.join(', ')}`]),
     ]
   }
@@ -109,41 +111,43 @@ export class Readiness {
    * state lasts until all peers accept this process, so that two processes with some peers each do not both become
    * unready.
    */
-  #takenBy(): readonly string[] {
+  #peersOfDuplicate(): readonly string[] {
     const { links, takenAt } = this.#options.replica()
     const isLinked = Object.entries(links).some(([region, { state }]) => state !== 'down' && !takenAt.includes(region))
-    this.#isTaken = takenAt.length > 0 && (this.#isTaken || !isLinked)
-    return this.#isTaken ? takenAt : []
+    this.#isNameTaken = takenAt.length > 0 && (this.#isNameTaken || !isLinked)
+    return this.#isNameTaken ? takenAt : []
   }
 
   /** Returns each peer's error if all of them refuse the link, and an empty list otherwise. */
   #refusals(): readonly string[] {
     const links = Object.entries(this.#options.replica().links)
     const refusals = links.flatMap(([region, { state, lastError }]) =>
-      state === 'down' && lastError && REFUSALS.has(lastError.code) ? [`${region}: ${lastError.code}`] : [],
+      state === 'down' && lastError && MISCONFIGURATION_CODES.has(lastError.code)
+        ? [`${region}: ${lastError.code}`]
+        : [],
     )
     return refusals.length === links.length ? refusals : []
   }
 
   stop(): void {
-    this.#stopping = true
+    this.#isStopping = true
   }
 
   /** Describes what the server is still waiting for before it has caught up. */
-  #waitingFor(): string[] {
+  #catchUpReasons(): string[] {
     const { clock, replica, shards = () => [replica()], peerWaitMs, awaitsAll, owners } = this.#options
-    const others = owners?.()
-    if (others) return [...others]
+    const ownerReasons = owners?.()
+    if (ownerReasons) return [...ownerReasons]
     const waitsForOfflinePeers = awaitsAll || clock.monotonic() - this.#startedAt < peerWaitMs
-    const all = shards()
-    const peers = [...new Set(all.flatMap(({ links }) => Object.keys(links)))]
+    const shardStatuses = shards()
+    const peers = [...new Set(shardStatuses.flatMap(({ links }) => Object.keys(links)))]
     if (awaitsAll && peers.length === 0) return [RESTORED_WITHOUT_PEERS]
     return peers.flatMap((region) => {
       const name = JSON.stringify(region)
-      const behind = all.flatMap(({ links }, shard) => this.#backlogOf(`${shard} ${region}`, links[region]))
-      if (behind.length === 0) return []
-      const commits = behind.reduce((sum, { commits }) => sum + commits, 0)
-      if (!behind.some(({ isDown }) => isDown))
+      const backlogs = shardStatuses.flatMap(({ links }, shard) => this.#backlogOf(`${shard} ${region}`, links[region]))
+      if (backlogs.length === 0) return []
+      const commits = backlogs.reduce((sum, { commits }) => sum + commits, 0)
+      if (!backlogs.some(({ isDown }) => isDown))
         return `catching up with ${name}${commits ? `, ${commits} commits to come` : ''}`
       if (!waitsForOfflinePeers) return []
       return awaitsAll
@@ -157,20 +161,20 @@ export class Readiness {
    */
   #backlogOf(name: string, link: LinkStatus | undefined): { readonly isDown: boolean; readonly commits: number }[] {
     const isDown = link === undefined || link.state === 'down'
-    const commits = isDown ? undefined : this.#toGoal(name, link.toReceive, link.held)
+    const commits = isDown ? undefined : this.#commitsToTarget(name, link.toReceive, link.held)
     if (commits === 0) this.#caughtUpLinks.add(name)
     return this.#caughtUpLinks.has(name) ? [] : [{ isDown, commits: commits ?? 0 }]
   }
 
   /**
-   * Returns the number of commits left until the link's goal, or undefined if the peer has not reported yet. The goal
-   * is fixed, because under continuous writes there are always commits in flight.
+   * Returns the number of commits left until the link's target, or undefined if the peer has not reported yet. The
+   * target is fixed, because under continuous writes there are always commits in flight.
    */
-  #toGoal(name: string, toReceive: number | undefined, held = 0): number | undefined {
+  #commitsToTarget(name: string, toReceive: number | undefined, held = 0): number | undefined {
     if (toReceive === undefined) return undefined
-    // The goal drops if the peer has lost its store and started again.
-    const goal = Math.min(this.#goals.get(name) ?? Number.POSITIVE_INFINITY, held + toReceive)
-    this.#goals.set(name, goal)
-    return Math.max(0, goal - held)
+    // The target drops if the peer has lost its store and started again.
+    const target = Math.min(this.#targetSequences.get(name) ?? Number.POSITIVE_INFINITY, held + toReceive)
+    this.#targetSequences.set(name, target)
+    return Math.max(0, target - held)
   }
 }

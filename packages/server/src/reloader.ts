@@ -21,7 +21,7 @@ export interface ReloaderOptions {
   /** Key files by the name of their setting. `reload` returns true if the content has changed. */
   readonly keys: { readonly [option: string]: { reload(): boolean } }
   /** Called after the tokens have changed. */
-  readonly tokensChanged: () => void
+  readonly onTokensChanged: () => void
 }
 
 export class Reloader implements Part {
@@ -48,28 +48,28 @@ export class Reloader implements Part {
   /** Checks all files now. If a changed file is invalid, it logs an error and keeps the previous content. */
   reload(): void {
     for (const [listener, files] of Object.entries(this.#options.tls))
-      this.#attempt(listener, () => this.#reloadCertificates(listener, files))
-    this.#attempt('tokens', () => this.#reloadTokens())
+      this.#tryReload(listener, () => this.#reloadCertificates(listener, files))
+    this.#tryReload('tokens', () => this.#reloadTokens())
     for (const [option, file] of Object.entries(this.#options.keys))
-      this.#attempt(option, () => this.#reloadKeys(option, file))
+      this.#tryReload(option, () => this.#reloadKeys(option, file))
   }
 
   #reloadCertificates(listener: string, files: TlsFiles): void {
     const { log, metrics } = this.#options
     if (!files.reload()) return
     log.info({ listener, expiresAt: files.expiresAt }, 'certificates reloaded')
-    metrics.reloaded(listener)
+    metrics.countReload(listener)
   }
 
   #reloadKeys(option: string, file: { reload(): boolean }): void {
     const { log, metrics } = this.#options
     if (!file.reload()) return
     log.info({ file: option }, 'keys reloaded')
-    metrics.reloaded(option)
+    metrics.countReload(option)
   }
 
   #reloadTokens(): void {
-    const { config, tokens, tokensChanged, log, metrics } = this.#options
+    const { config, tokens, onTokensChanged, log, metrics } = this.#options
     const entries = config.readTokens()
     const text = JSON.stringify(entries)
     if (text === this.#tokenText) return
@@ -84,17 +84,17 @@ export class Reloader implements Part {
       )
     this.#tokenText = text
     tokens.replace(entries)
-    tokensChanged()
+    onTokensChanged()
     log.info({ count: tokens.size }, 'tokens reloaded')
-    metrics.reloaded('tokens')
+    metrics.countReload('tokens')
   }
 
-  #attempt(file: string, work: () => void): void {
+  #tryReload(file: string, work: () => void): void {
     const { log, metrics } = this.#options
     try {
       work()
     } catch (error) {
-      metrics.reloaded(file, error)
+      metrics.countReload(file, error)
       log.error({ file, why: isSojournError(error) ? error.message : String(error) }, 'reload failed')
     }
   }

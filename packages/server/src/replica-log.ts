@@ -34,13 +34,13 @@ export const logReplica = (
 ): ReplicaLog => {
   const throttle = new LogThrottle(log, clock)
   /** The last logged state of each link. */
-  const logged = new Map<string, string>()
+  const loggedStates = new Map<string, string>()
   const write = (peer: string, state: string, failure?: object): void => {
     const isLagState = state === 'live' || state === 'lagging'
-    const last = logged.get(peer)
+    const last = loggedStates.get(peer)
     if (state === last) return
     if (isLagState && (last ?? 'down') === 'down') write(peer, 'up')
-    logged.set(peer, state)
+    loggedStates.set(peer, state)
     const line = { name: `link ${peer}`, body: { peer, ...failure }, message: `link ${state}` }
     const level = state === 'down' ? 'warn' : 'info'
     throttle.writeState({ ...line, level }, isLagState ? LAG_CHANGES_PER_MINUTE : LINK_CHANGES_PER_MINUTE)
@@ -75,14 +75,14 @@ export const logMoves = (region: Region, log: Logger): void => {
 }
 
 /** The interval of progress lines while a store is converted, which takes long for a large one. */
-const MIGRATION_PAUSE_MS = 5_000
+const PROGRESS_INTERVAL_MS = 5_000
 
 /** Returns the default storage engine, which here logs its conversion of a version 0.1.0 directory. */
-export const loggedEngine = (log: Logger, clock: Clock): StorageEngine => {
+export const createLoggingEngine = (log: Logger, clock: Clock): StorageEngine => {
   let loggedAt = Number.NEGATIVE_INFINITY
   return reportingLevelEngine(({ state, ...body }) => {
     const now = clock.monotonic()
-    if (state === 'under way' && now - loggedAt < MIGRATION_PAUSE_MS) return
+    if (state === 'under way' && now - loggedAt < PROGRESS_INTERVAL_MS) return
     loggedAt = now
     if (state === 'begun') log.info(body, 'converting the store of version 0.1.0, which stays until that is done')
     else if (state === 'under way') log.info(body, 'converting the store')

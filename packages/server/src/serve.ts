@@ -11,8 +11,8 @@ import { IN_MEMORY, makePrivateDirectory } from '@sojourn/store'
 import type { AdminStatus } from '@sojourn/wire'
 import { ActivityPart } from './activity/part.js'
 import { listenForAdmin } from './admin/listener.js'
-import { allCertificatesOf, hostsOf, type ListenerName, logCertificates } from './certificates.js'
-import { ClientGate, drainMsOf, tokensFor } from './client-gate.js'
+import { type ListenerName, loadAllCertificates, logCertificates, regionHostResolver } from './certificates.js'
+import { acceptedTokens, ClientGate, drainMsOf } from './client-gate.js'
 import type { Config } from './config/load.js'
 import { type DataPaths, dataPathsIn } from './data-paths.js'
 import type { HttpListener } from './http-listener.js'
@@ -20,7 +20,7 @@ import { IdentityPart } from './identity/part.js'
 import { linkTransport } from './link-transport.js'
 import type { Logger } from './log.js'
 import { LogThrottle } from './log-throttle.js'
-import { RegionList } from './members/regions.js'
+import { MembershipPart } from './members/membership.js'
 import { Metrics } from './metrics.js'
 import { type Part, startParts } from './part.js'
 import { ProtocolListeners } from './protocols/listeners.js'
@@ -31,9 +31,9 @@ import { type OpenedRegion, openServedRegion } from './shards/open-region.js'
 import { OwnerAddresses } from './shards/owner-addresses.js'
 import { OwnerReadiness } from './shards/owners.js'
 import { rekeyShards } from './shards/server-calls.js'
-import { WholeStatus } from './shards/whole-status.js'
+import { ShardStatusCache } from './shards/shard-status-cache.js'
 import { StateLog } from './state-log.js'
-import { reportMemory, warnIfRestored, warnOf } from './warnings.js'
+import { reportMemory, warnIfRestored, warnOfRiskySettings } from './warnings.js'
 
 export interface ServeOptions {
   readonly config: Config
@@ -43,7 +43,7 @@ export interface ServeOptions {
   readonly failed?: (error: unknown) => void
 }
 
-export interface Running {
+export interface RunningServer {
   status(): AdminStatus
   /** Reloads certificate, token and key files. If one is invalid, the server logs an error and keeps the old one. */
   reload(): void
@@ -71,7 +71,7 @@ export const serve = async ({
   log,
   clock = systemClock,
   failed = () => {},
-}: ServeOptions): Promise<Running> => {
+}: ServeOptions): Promise<RunningServer> => {
   const server = new Server(config, log, clock, failed)
   const parts = await startParts(server.parts())
   const stop = async (): Promise<'done' | 'cut'> => {
@@ -94,7 +94,7 @@ export const serve = async ({
 }
 
 /** The state that exists only once the store is open. */
-interface Opened extends OpenedRegion {
+interface OpenState extends OpenedRegion {
   readonly readiness: Readiness
   readonly addresses: OwnerAddresses
 }
@@ -110,7 +110,7 @@ class Server {
   readonly #paths: DataPaths
   #isRestored = false
   readonly #throttle: LogThrottle
-  readonly #regions: RegionList
+  readonly #membership: MembershipPart
   readonly #metrics: Metrics
   readonly #activity: ActivityPart
   readonly #protocols: ProtocolListeners
@@ -118,7 +118,7 @@ class Server {
   readonly #identity: IdentityPart
   readonly #reloader: Reloader
   readonly #stateLog: StateLog
-  #open: Opened | undefined
+  #openState: OpenState | undefined
   #replicaLog: ReplicaLog | undefined
   #admin: HttpListener | undefined
 
@@ -128,25 +128,26 @@ class Server {
     this.#log = log
     this.#clock = clock
     this.#startedAt = clock.monotonic()
-    this.#tls = allCertificatesOf(settings)
+    this.#tls = loadAllCertificates(settings)
     this.#tokens = new Tokens(config.readTokens())
     this.#paths = dataPathsIn(config.location === undefined ? settings.data : IN_MEMORY)
-    const { members } = this.#paths
-    if (members !== undefined) makePrivateDirectory(settings.data)
-    warnOf(config, log)
+    const { membersFile } = this.#paths
+    if (membersFile !== undefined) makePrivateDirectory(settings.data)
+    warnOfRiskySettings(config, log)
     reportMemory(config, log)
     this.#throttle = new LogThrottle(log, clock)
     logCertificates(this.#tls, this.#throttle)
-    this.#regions = new RegionList({
+    this.#membership = new MembershipPart({
       config,
-      file: members,
+      file: membersFile,
       clock,
       log,
       throttle: this.#throttle,
       credentials: () => this.#tls.links.credentials,
-      hostOf: hostsOf(settings),
+      hostOf: regionHostResolver(settings),
       region: () => this.#opened.region,
-      exchange: async (entries) => [...(await this.#opened.whole.onProcesses('members', entries)).values()].flat(),
+      exchange: async (entries) =>
+        [...(await this.#opened.wholeRegion.onProcesses('members', entries)).values()].flat(),
     })
     this.#metrics = new Metrics(settings.region, () => this.#clientGate.listener?.status())
     this.#activity = this.#makeActivity()
@@ -156,9 +157,9 @@ class Server {
     this.#clientGate = new ClientGate({
       clock,
       mayOpen: () => this.#opened.readiness.mayOpen,
-      open: () => this.#openClients(),
-      opened: () => log.info({ listeners: this.status().listeners }, 'ready'),
-      failed,
+      listen: () => this.#openClients(),
+      onOpened: () => log.info({ listeners: this.status().listeners }, 'ready'),
+      onError: failed,
       drainMs: drainMsOf(settings),
       others: this.#protocols,
     })
@@ -168,8 +169,8 @@ class Server {
       createServer: this.#tls.identity.createServer,
       replica: () => this.#opened.region,
       sessions: () => this.#opened.sessions,
-      mayOpen: () => this.#opened.readiness.mayOpen,
-      failed: (error) => this.#throttle.unexpected(error),
+      isCaughtUp: () => this.#opened.readiness.mayOpen,
+      onError: (error) => this.#throttle.unexpected(error),
     })
     this.#reloader = new Reloader({
       config,
@@ -178,9 +179,9 @@ class Server {
       metrics: this.#metrics,
       tls: this.#tls,
       tokens: this.#tokens,
-      tokensChanged: () => {
+      onTokensChanged: () => {
         this.#clientGate.listener?.recheck()
-        this.#protocols.recheck()
+        this.#protocols.recheckTokens()
       },
       keys: this.#identity.files,
     })
@@ -193,7 +194,7 @@ class Server {
       // Closes the admin listener late, so that probes and metrics work until the end and the process stays alive.
       { name: 'probes', start: () => {}, stop: () => this.#admin?.close() },
       this.#replicaPart(),
-      this.#regions,
+      this.#membership,
       this.#activity,
       { name: 'admin', start: () => this.#listenForAdmin(), stop: () => {} },
       this.#identity,
@@ -227,37 +228,39 @@ class Server {
       reasons,
       uptimeSeconds: Math.round((this.#clock.monotonic() - this.#startedAt) / 1_000),
       calls: { ...meter.totals },
-      members: this.#regions.members.list(),
+      members: this.#membership.members.list(),
       replica: meter.own.status(),
       move: region.move,
       clients: listener?.status(),
       protocols: this.#protocols.status(),
-      unauthenticated: this.#unauthenticated(),
+      unauthenticated: this.#unauthenticatedStatus(),
       listeners: {
         links: region.address,
         clients: listener?.address,
         admin: this.#admin?.address,
         identity: this.#identity.listener?.address,
-        ...this.#protocols.each(({ address }) => address),
+        ...this.#protocols.mapListeners(({ address }) => address),
       },
-      certificates: Object.fromEntries(this.#certificates().map(({ listener, expiresAt }) => [listener, expiresAt])),
+      certificates: Object.fromEntries(
+        this.#certificateExpiries().map(({ listener, expiresAt }) => [listener, expiresAt]),
+      ),
     }
   }
 
   /** The open region. Only parts that start after the store has been opened may use it. */
-  get #opened(): Opened {
-    return this.#open!
+  get #opened(): OpenState {
+    return this.#openState!
   }
 
   #replicaPart(): Part {
     return {
       name: 'replica',
       start: async () => {
-        this.#open = await this.#openRegion()
-        this.#replicaLog = logReplica(this.#open.meter.own, this.#log, this.#clock)
+        this.#openState = await this.#openRegion()
+        this.#replicaLog = logReplica(this.#openState.meter.own, this.#log, this.#clock)
         this.#replicaLog.update()
-        logMoves(this.#open.region, this.#log)
-        this.#metrics.show(this.#open.meter)
+        logMoves(this.#openState.region, this.#log)
+        this.#metrics.register(this.#openState.meter)
       },
       stop: async () => {
         await this.#opened.region.close()
@@ -266,44 +269,46 @@ class Server {
     }
   }
 
-  async #openRegion(): Promise<Opened> {
+  async #openRegion(): Promise<OpenState> {
     const { settings, readKeys } = this.#config
     const clock = this.#clock
-    const { members } = this.#regions
+    const { members } = this.#membership
     const opened = await openServedRegion({
       config: this.#config,
       location: this.#config.location ?? this.#paths.store,
       peers: members.peers,
-      transport: linkTransport(settings, this.#tls.links, this.#regions, clock),
+      transport: linkTransport(settings, this.#tls.links, this.#membership, clock),
       tls: this.#tls.links,
       clock,
       log: this.#log,
       state: () => this.status(),
-      leaving: () => this.#clientGate.listener?.takeCopiesBack(),
-      changed: () => {
-        this.#open?.addresses.update()
+      onLeaving: () => this.#clientGate.listener?.takeCopiesBack(),
+      onRosterRead: () => {
+        this.#openState?.addresses.update()
         this.#stateLog.updateShards()
       },
       calls: (region) => ({
         ...this.#activity.calls,
         report: () => reportOf(region, this.status()),
-        clients: () => this.#open?.addresses.own ?? null,
+        clients: () => this.#openState?.addresses.ownAddress ?? null,
         members: (entries) => {
-          members.join(entries)
+          members.merge(entries)
           return members.entries
         },
         rekey: () => rekeyShards(region, readKeys, this.#log),
       }),
     })
-    const owners = new OwnerReadiness(opened.region, opened.whole, clock)
+    const owners = new OwnerReadiness(opened.region, opened.wholeRegion, clock)
     // A restored region must wait for all its shards to catch up, including those on other servers.
-    const allShards = (await isRestored(opened.region.storage)) ? await WholeStatus.of(opened.whole, clock) : undefined
+    const allShards = (await isRestored(opened.region.storage))
+      ? await ShardStatusCache.load(opened.wholeRegion, clock)
+      : undefined
     if (allShards) warnIfRestored(this.#config, this.#log)
     this.#isRestored = allShards !== undefined
     const readiness = new Readiness({
       clock,
       replica: () => opened.meter.own.snapshot(),
-      shards: allShards && (() => allShards.ofShards),
+      shards: allShards && (() => allShards.statuses),
       peerWaitMs: settings.readyPeerWait,
       awaitsAll: this.#isRestored && !settings.restoredDangerouslyServeAtOnce,
       isRemoved: () => members.isRemoved,
@@ -316,12 +321,12 @@ class Server {
   }
 
   async #listenForAdmin(): Promise<void> {
-    const { region, whole, sessions } = this.#opened
+    const { region, wholeRegion, sessions } = this.#opened
     this.#admin = await listenForAdmin({
       config: this.#config,
-      whole,
+      wholeRegion,
       sessions,
-      regions: this.#regions,
+      regions: this.#membership,
       activity: this.#activity,
       registry: this.#metrics.registry,
       tokens: this.#tokens,
@@ -329,7 +334,7 @@ class Server {
       clock: this.#clock,
       status: () => this.status(),
       log: this.#log,
-      failed: (error) => this.#throttle.unexpected(error),
+      onError: (error) => this.#throttle.unexpected(error),
     })
     this.#log.info(
       { version: VERSION, listeners: this.status().listeners, shards: [...region.replicas.keys()] },
@@ -339,13 +344,13 @@ class Server {
 
   async #openClients(): Promise<ClientListener | undefined> {
     if (this.#isRestored) await forgetRestored(this.#opened.region.storage)
-    await this.#protocols.open(this.#opened, () => this.#regions.members.list().length)
+    await this.#protocols.open(this.#opened, () => this.#membership.members.list().length)
     const { clients } = this.#config.settings
     if (clients.port === undefined) return undefined
     return listenForClients({
       replica: this.#opened.region,
       sessions: this.#opened.sessions,
-      tokens: tokensFor(clients, this.#tokens),
+      tokens: acceptedTokens(clients, this.#tokens),
       listen: { host: clients.host, port: clients.port },
       createServer: this.#tls.clients.createServer,
       allowedOrigins: clients.allowedOrigins,
@@ -362,7 +367,7 @@ class Server {
       takeCommands: () => this.#protocols.takeCommands(),
       paths: this.#paths,
       throttle: this.#throttle,
-      opened: () => this.#opened,
+      openedRegion: () => this.#opened,
     })
   }
 
@@ -372,18 +377,18 @@ class Server {
       throttle: this.#throttle,
       region: () => this.#opened.region,
       reasons: () => this.#opened.readiness.reasons(),
-      gaveUp: () => this.#replicaLog?.update(),
+      onShardLost: () => this.#replicaLog?.update(),
       hasOpened: () => this.#clientGate.hasOpened,
     })
   }
 
-  #certificates() {
+  #certificateExpiries() {
     return Object.entries(this.#tls).flatMap(([listener, { expiresAt }]) =>
       expiresAt === undefined ? [] : [{ listener, expiresAt }],
     )
   }
 
-  #unauthenticated() {
+  #unauthenticatedStatus() {
     const { region } = this.#opened
     const listener = this.#clientGate.listener
     return {
@@ -391,7 +396,7 @@ class Server {
       ...(listener && { clients: listener.status().unauthenticated }),
       ...(this.#admin && { admin: this.#admin.unauthenticated }),
       ...(this.#identity.listener && { identity: this.#identity.listener.unauthenticated }),
-      ...this.#protocols.each(({ unauthenticated }) => unauthenticated),
+      ...this.#protocols.mapListeners(({ unauthenticated }) => unauthenticated),
     }
   }
 }

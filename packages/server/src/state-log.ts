@@ -18,7 +18,7 @@ export interface StateLogOptions {
   /** Returns the reasons why the server is not ready, or an empty list. */
   readonly reasons: () => readonly string[]
   /** Called after this server has given up a shard. */
-  readonly gaveUp: () => void
+  readonly onShardLost: () => void
   /** Returns true once the server has logged `ready` for the first time. */
   readonly hasOpened: () => boolean
 }
@@ -31,7 +31,7 @@ export class StateLog implements Part {
   /** The other process that was last seen to run each shard. */
   readonly #formerOwners = new Map<number, string>()
   /** The last logged reasons, without their numbers, which change all the time. */
-  #reasons = ''
+  #loggedReasons = ''
   /** The result of `hasOpened` at the last poll. Becoming ready for the first time is logged elsewhere. */
   #isOpen = false
 
@@ -56,11 +56,11 @@ export class StateLog implements Part {
     if (this.#task.timer === undefined) return
     const { replicas, roster, member } = this.#options.region()
     const lost = [...this.#ownShards].filter((shard) => !replicas.has(shard))
-    const taken = [...replicas.keys()].filter((shard) => !this.#ownShards.has(shard))
+    const acquired = [...replicas.keys()].filter((shard) => !this.#ownShards.has(shard))
     this.#ownShards = new Set(replicas.keys())
     for (const shard of lost) this.#write(`shard ${shard}`, 'info', { shard }, 'shard given up')
-    if (lost.length > 0) this.#options.gaveUp()
-    for (const shard of taken)
+    if (lost.length > 0) this.#options.onShardLost()
+    for (const shard of acquired)
       this.#write(`shard ${shard}`, 'info', { shard, from: this.#formerOwners.get(shard) }, 'shard taken over')
     for (const [shard, owner] of roster.owners.entries())
       if (replicas.has(shard)) this.#formerOwners.delete(shard)
@@ -73,8 +73,8 @@ export class StateLog implements Part {
     const wasOpen = this.#isOpen
     this.#isOpen = this.#options.hasOpened()
     const summary = reasons.join().replace(/\d+ (s|commits)\b/g, '')
-    if (summary === this.#reasons) return
-    this.#reasons = summary
+    if (summary === this.#loggedReasons) return
+    this.#loggedReasons = summary
     if (reasons.length > 0) this.#write('readiness', this.#isOpen ? 'warn' : 'info', { reasons }, 'not ready')
     else if (wasOpen) this.#write('readiness', 'info', {}, 'ready again')
   }

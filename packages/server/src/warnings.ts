@@ -4,13 +4,13 @@ import { memoryLimits } from '@sojourn/region/admin'
 import { isLoopback } from './admin/hosts.js'
 import type { Config } from './config/load.js'
 import { unquote } from './config/sources.js'
-import { exposureOf, isThere, OTHERS } from './files.js'
+import { ACCESS_MASK, exposureOf, pathExists } from './files.js'
 import type { Logger } from './log.js'
 import { describeMemory, memoryNeed, memoryShortages } from './memory.js'
 import { RESTORED_WITHOUT_PEERS } from './readiness.js'
 
 /** Logs the settings that are valid but risky or have no effect. `sojourn config check` prints the same. */
-export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void => {
+export const warnOfRiskySettings = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void => {
   const { settings } = config
   const { links, clients, admin, identity, redis, memcached, restoredDangerouslyServeAtOnce } = settings
   for (const [name, { host, port, tls }] of Object.entries({ links, clients, admin, identity, redis, memcached }))
@@ -31,7 +31,7 @@ export const warnOf = (config: Config, log: Pick<Logger, 'info' | 'warn'>): void
         { option },
         'has spaces or quotes around it, which count as part of it. Give it in the same way everywhere, or leave them out everywhere',
       )
-  for (const option of openKeyFiles(settings))
+  for (const option of findExposedKeyFiles(settings))
     log.warn({ option }, 'is a file of secret keys that other users of this machine can open')
   if (restoredDangerouslyServeAtOnce) log.warn('serves a restored backup at once, so ended sessions may show again')
 }
@@ -49,14 +49,14 @@ export const warnIfRestored = ({ settings }: Config, log: Pick<Logger, 'warn'>):
 }
 
 /** Returns the settings whose key files other users can read. They are allowed if `chmod` cannot change them. */
-const openKeyFiles = ({ encryptionKeysFile, identity }: Config['settings']): string[] => {
+const findExposedKeyFiles = ({ encryptionKeysFile, identity }: Config['settings']): string[] => {
   const { keysFile, limits } = identity
-  const isOpen = (path: string | undefined, others: number) =>
-    path !== undefined && isThere(path) && exposureOf(path, others) !== 'private'
-  const open: string[] = isOpen(encryptionKeysFile, OTHERS.all) ? ['encryptionKeysFile'] : []
-  if (isOpen(keysFile, OTHERS.groupToo) && holdsPrivateKey(keysFile!, limits.maxKeysBytes))
-    open.push('identity.keysFile')
-  return open
+  const isExposed = (path: string | undefined, accessMask: number) =>
+    path !== undefined && pathExists(path) && exposureOf(path, accessMask) !== 'private'
+  const exposed: string[] = isExposed(encryptionKeysFile, ACCESS_MASK.all) ? ['encryptionKeysFile'] : []
+  if (isExposed(keysFile, ACCESS_MASK.groupToo) && holdsPrivateKey(keysFile!, limits.maxKeysBytes))
+    exposed.push('identity.keysFile')
+  return exposed
 }
 
 /** Returns false for an unreadable file, which is reported when its keys are loaded. */
@@ -71,8 +71,8 @@ const holdsPrivateKey = (path: string, maxBytes: number): boolean => {
 /** Logs the memory that the limits may need, and warns if there is less. */
 export const reportMemory = ({ settings }: Config, log: Logger): void => {
   const { limits, clients, peers } = settings
-  const served = clients.port === undefined ? undefined : clients.limits
-  const need = memoryNeed({ limits, clients: served, protocols: settings, peers: Object.keys(peers).length })
+  const clientLimits = clients.port === undefined ? undefined : clients.limits
+  const need = memoryNeed({ limits, clients: clientLimits, protocols: settings, peers: Object.keys(peers).length })
   log.info(describeMemory(need), 'memory')
   for (const shortage of memoryShortages(need, memoryLimits())) log.warn({}, shortage)
 }

@@ -5,10 +5,12 @@ import { BaseSession, type DevicesOptions, devices } from '@sojourn/middleware'
 export type { DevicesOptions, DeviceTexts } from '@sojourn/middleware'
 
 /**
- * Returns the id of the stored session, and the app's origin. It avoids `session.id` where it can, because reading that
- * would create an id, or return a field of the app.
+ * Returns the id of the stored session, and the app's origin. It avoids `session.id` where it can, because reading it
+ * would create an id, or return an app's own field named `id`.
  */
-const callerOf = (session: SessionRequest['session']): [id: string | undefined, origin?: string | undefined] => {
+const sessionIdAndOrigin = (
+  session: SessionRequest['session'],
+): [id: string | undefined, origin?: string | undefined] => {
   const owner = BaseSession.ownerOf(session)
   return owner ? [owner.id, owner.settings.cookie.origin] : [session?.id]
 }
@@ -23,10 +25,10 @@ interface SessionRequest extends IncomingMessage {
  * @throws INVALID_OPTION
  */
 export const devicesRouter = (options: DevicesOptions) => {
-  const answer = devices(options)
+  const handleRequest = devices(options)
   return (request: SessionRequest, response: ServerResponse, next: (error?: unknown) => void): void => {
     const { method, headers, url = '/' } = request
-    answer({ method, headers, url }, ...callerOf(request.session)).then(
+    handleRequest({ method, headers, url }, ...sessionIdAndOrigin(request.session)).then(
       ({ status, headers, body }) => response.writeHead(status, headers).end(body),
       next,
     )
@@ -39,9 +41,9 @@ export const devicesRouter = (options: DevicesOptions) => {
  * @throws INVALID_OPTION
  */
 export const devicesHandler = (options: DevicesOptions) => {
-  const answer = devices(options)
+  const handleRequest = devices(options)
   return async (request: Request, session: { readonly id?: string | undefined } | undefined): Promise<Response> => {
-    const { status, headers, body } = await answer(request, ...callerOf(session))
+    const { status, headers, body } = await handleRequest(request, ...sessionIdAndOrigin(session))
     return new Response(status === 303 ? null : body, { status, headers })
   }
 }

@@ -40,8 +40,8 @@ class FastifySession extends BaseSession {
   }
 
   set(key: string, value: unknown) {
-    const isMember = key in this && !Object.hasOwn(this, key)
-    if (isMember) Object.defineProperty(this, key, { value, configurable: true, enumerable: true, writable: true })
+    const isInherited = key in this && !Object.hasOwn(this, key)
+    if (isInherited) Object.defineProperty(this, key, { value, configurable: true, enumerable: true, writable: true })
     else (this as Fields)[key] = value
   }
 }
@@ -51,9 +51,9 @@ class FastifySession extends BaseSession {
  * already replied, and would reply again for a handler that does not return its reply.
  * @returns a function that restores the reply
  */
-const showAsSent = (reply: FastifyReply): (() => void) => {
-  const waiting: Parameters<FastifyReply['then']>[] = []
-  const then = (...callbacks: Parameters<FastifyReply['then']>) => void waiting.push(callbacks)
+const pretendSent = (reply: FastifyReply): (() => void) => {
+  const deferredThens: Parameters<FastifyReply['then']>[] = []
+  const then = (...callbacks: Parameters<FastifyReply['then']>) => void deferredThens.push(callbacks)
   Object.defineProperties(reply, {
     sent: { value: true, configurable: true },
     // biome-ignore lint/suspicious/noThenProperty: a reply is a thenable.
@@ -62,7 +62,7 @@ const showAsSent = (reply: FastifyReply): (() => void) => {
   return () => {
     Reflect.deleteProperty(reply, 'then')
     Reflect.deleteProperty(reply, 'sent')
-    for (const callbacks of waiting) reply.then(...callbacks)
+    for (const callbacks of deferredThens) reply.then(...callbacks)
   }
 }
 
@@ -73,25 +73,26 @@ const createSaveHook = (
   reply: FastifyReply,
 ): ((done: Done) => void) => {
   let isInHook = false
+  /** Saves the session and returns its cookies. `isLate` is true if the headers have already been sent. */
   const close = (isLate: boolean) => {
     const cookies = requestSession.close(request.session ?? null, isLate)
     if ((isInHook && !isLate) || !types.isPromise(cookies)) return cookies
     // The save was started through `reply.raw`, which waits for it.
-    const restore = showAsSent(reply)
+    const restore = pretendSent(reply)
     return cookies.finally(() => systemClock.soon(restore))
   }
   const report = (error: unknown) => request.log.error(error)
   // Fastify does not handle the errors of a request that the app has hijacked.
-  const failed = (error: unknown) => {
+  const onError = (error: unknown) => {
     report(error)
     answerFailure(reply.raw, error)
   }
-  const save = holdResponse(reply.raw, close, failed, () => requestSession.failureCookies(), report)
+  const save = holdResponse(reply.raw, close, onError, () => requestSession.failureCookies(), report)
   return (done) => {
     isInHook = true
     const saved = save()
     if (!types.isPromise(saved)) return done()
-    const restore = showAsSent(reply)
+    const restore = pretendSent(reply)
     const proceed = (error?: unknown) => {
       restore()
       done(error as Error | undefined)
@@ -104,17 +105,17 @@ type Done = (error?: Error) => void
 
 const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) => {
   const middleware = new SessionMiddleware(options, FastifySession)
-  const saves = new WeakMap<FastifyRequest, ReturnType<typeof createSaveHook>>()
+  const saveHooks = new WeakMap<FastifyRequest, ReturnType<typeof createSaveHook>>()
   // If @fastify/session is registered too, this fails with Fastify's own error.
   if (!app.hasRequestDecorator('session') || app.hasRequestDecorator('sessionStore')) app.decorateRequest('session')
   app.addHook('onRequest', async (request, reply) => {
     if (!middleware.tagOnce(request.raw)) return
     const requestSession = await middleware.open(request.raw, (session) => Object.assign(request, { session }))
-    saves.set(request, createSaveHook(requestSession, request, reply))
+    saveHooks.set(request, createSaveHook(requestSession, request, reply))
   })
   // Not async, so that a reply without a save is sent before `send` returns.
   app.addHook('onSend', (request, _reply, _payload, done) => {
-    const save = saves.get(request)
+    const save = saveHooks.get(request)
     if (save) save(done)
     else done()
   })

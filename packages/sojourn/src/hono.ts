@@ -16,7 +16,7 @@ export interface SessionVariables<T extends object = { [key: string]: AnyData }>
   session: AppSession<T>
 }
 
-const refused = (res: Response, cause: Error): never => {
+const throwHttpException = (res: Response, cause: Error): never => {
   throw new HTTPException(res.status as 403 | 503, { res, message: cause.message, cause })
 }
 
@@ -39,7 +39,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(
         await next()
         return c.res
       },
-      { context: c, held: () => c.get('session'), refused },
+      { context: c, held: () => c.get('session'), refused: throwHttpException },
     )
     if (response === c.res) return
     // Clear it first. Otherwise, Hono copies the headers of the old response into the new one.

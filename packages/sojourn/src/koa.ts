@@ -25,10 +25,12 @@ export const session = <T extends object = { [key: string]: AnyData }>(
 ): Middleware<DefaultState, { session: AppSession<T> }> => {
   const middleware = new SessionMiddleware(options)
   return async (ctx, next) => {
+    // Skip a request that already has a session, as when the middleware is mounted twice.
     if (!middleware.tagOnce(ctx.req)) return next()
     const requestSession = await middleware.open(ctx.req, (session) => {
       ctx.session = session as AppSession<T>
     })
+    // Delays the response until the session is saved. `isLate` is true if the headers have already been sent.
     const save = holdResponse(
       ctx.res,
       (isLate) => requestSession.close(ctx.session ?? null, isLate),

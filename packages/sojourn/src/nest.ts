@@ -16,9 +16,11 @@ checkPeer('@nestjs/core')
  */
 export const SESSIONS = 'sojourn sessions'
 
-const OPTIONS = 'sojourn options'
+const OPTIONS_TOKEN = 'sojourn options'
 
-const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOptions>({ optionsInjectionToken: OPTIONS })
+const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOptions>({
+  optionsInjectionToken: OPTIONS_TOKEN,
+})
   .setClassMethodName('forRoot')
   .setExtras({}, (definition) => ({
     ...definition,
@@ -27,7 +29,7 @@ const { ConfigurableModuleClass } = new ConfigurableModuleBuilder<MiddlewareOpti
       ...(definition.providers ?? []),
       {
         provide: SESSIONS,
-        inject: [OPTIONS],
+        inject: [OPTIONS_TOKEN],
         useFactory: ({ sessions }: MiddlewareOptions) => (typeof sessions === 'function' ? sessions() : sessions),
       },
     ],
@@ -78,5 +80,5 @@ export class SessionModule extends ConfigurableModuleClass implements NestModule
 }
 
 // Applies the constructor's parameter decorators by hand, because this package is compiled without them.
-for (const [index, token] of [OPTIONS, SESSIONS, HttpAdapterHost].entries())
+for (const [index, token] of [OPTIONS_TOKEN, SESSIONS, HttpAdapterHost].entries())
   Inject(token)(SessionModule, undefined, index)

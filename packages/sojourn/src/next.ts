@@ -28,17 +28,17 @@ export interface NextSessions<T extends object> {
   proxy(request: Request): Promise<Response>
 }
 
-type Open = () => SessionApi | Promise<SessionApi>
+type OpenSessions = () => SessionApi | Promise<SessionApi>
 
 /** The open replicas, by their directory. */
 const replicas = new Map<string, SessionApi>()
 
 /**
- * Opens the sessions for one copy of the app's module. Bundlers load that module several times, and a copy cannot be
- * told from another tenant, so each calls its own function. A region or a client can be opened twice. A replica cannot,
- * so the one that already has the directory open is reused.
+ * Opens the sessions for one copy of the app's module. Bundlers load that module several times, and each copy calls its
+ * own `open`, because it could belong to a different app. A region or a client can be opened twice. A replica locks its
+ * directory, so the replica that is already open is reused.
  */
-const openCopy = async (open: Open): Promise<SessionApi> => {
+const openOrReuse = async (open: OpenSessions): Promise<SessionApi> => {
   try {
     const sessions = await open()
     const location = (sessions as Partial<Replica> | undefined)?.runtime?.settings.location
@@ -53,18 +53,19 @@ const openCopy = async (open: Open): Promise<SessionApi> => {
 }
 
 /** Wraps `open`, but keeps its source text, by which a hot reload recognizes the function. */
-const forEachCopy = (open: Open): Open => Object.assign(() => openCopy(open), { toString: () => String(open) })
+const withReplicaReuse = (open: OpenSessions): OpenSessions =>
+  Object.assign(() => openOrReuse(open), { toString: () => String(open) })
 
 /** Matches Next.js's own static files, and those in `public` by their usual extensions. */
 const STATIC_FILE =
   /\/_next\/(?:static\/|image$)|\.(?:avif|css|gif|ico|jpe?g|m?js|map|mp4|png|svg|txt|webm(?:anifest)?|webp|woff2?|xml)$/
 
 /** True for a static file. The proxy runs before the response exists, so only the request shows if it is cacheable. */
-const isForFile = ({ method, url }: Request): boolean =>
+const isStaticFileRequest = ({ method, url }: Request): boolean =>
   (method === 'GET' || method === 'HEAD') && STATIC_FILE.test(new URL(url).pathname)
 
 /** Parses a Set-Cookie header into the object that Next.js expects, because it writes the header itself. */
-const cookieIn = (header: string): object => {
+const parseSetCookie = (header: string): object => {
   const [pair = '', ...attributes] = header.split('; ')
   const [name, value] = pair.split('=')
   const given = Object.fromEntries(attributes.map((attribute) => attribute.split('=')))
@@ -86,7 +87,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
   const { sessions } = options
   const middleware = new SessionMiddleware({
     ...options,
-    sessions: typeof sessions === 'function' ? forEachCopy(sessions) : sessions,
+    sessions: typeof sessions === 'function' ? withReplicaReuse(sessions) : sessions,
   })
   const sessionsByCookies = new WeakMap<Cookies, Promise<AppSession>>()
 
@@ -98,16 +99,16 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
 
   const open = async (cookies: Cookies, headers: Headers) => {
     const cookie = cookies.getAll().map(({ name, value }) => `${name}=${value}`)
-    // The method is not known here. `proxy` checks the origin of writes.
+    // The method is not known here, so `proxy` checks the origin of writes.
     const request = { headers: { get: (name: string) => (name === 'cookie' ? cookie.join('; ') : headers.get(name)) } }
-    const send = (changed: readonly string[]) => {
-      for (const header of changed) cookies.set(cookieIn(header))
+    const setCookies = (changed: readonly string[]) => {
+      for (const header of changed) cookies.set(parseSetCookie(header))
     }
-    const isExempt = lockRequested.has(headers)
+    const skipsLock = lockRequested.has(headers)
     lockRequested.add(headers)
-    const requestSession = await middleware.open(request, undefined, send, isExempt)
-    if (options.lock && !isExempt) {
-      // @ts-expect-error: the app has it.
+    const requestSession = await middleware.open(request, undefined, setCookies, skipsLock)
+    if (options.lock && !skipsLock) {
+      // @ts-expect-error: the app installs `next`, and this package does not.
       const { after } = await import('next/server.js')
       after(() => requestSession.leave())
     }
@@ -116,7 +117,7 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
 
   return {
     async getSession() {
-      // @ts-expect-error: the app has it.
+      // @ts-expect-error: the app installs `next`, and this package does not.
       const next = await import('next/headers.js')
       const [cookies, headers] = [await next.cookies(), await next.headers()]
       const found = sessionsByCookies.get(cookies) ?? open(cookies, headers)
@@ -124,9 +125,9 @@ export const session = <T extends object = { [key: string]: AnyData }>(options: 
       return (await found) as AppSession<T>
     },
     async proxy(request) {
-      // @ts-expect-error: the app has it.
+      // @ts-expect-error: the app installs `next`, and this package does not.
       const { NextResponse } = await import('next/server.js')
-      if (isForFile(request)) return NextResponse.next()
+      if (isStaticFileRequest(request)) return NextResponse.next()
       const response = await respond(middleware, request, () => NextResponse.next(), { isExempt: true })
       // Keep the cookie out of shared caches. This header replaces the one that Next.js would give the page.
       if (response.headers.has('set-cookie')) response.headers.set('cache-control', 'private, no-store')

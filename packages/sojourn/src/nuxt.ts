@@ -34,7 +34,7 @@ interface SocketlessResponse extends ServerResponse {
 const isStream = (body: unknown) => typeof body === 'object' && body !== null && ('pipe' in body || 'pipeTo' in body)
 
 /** Returns a body that starts once the session is saved, and fails if the save fails. */
-const afterSave = (body: unknown, saved: Promise<void>): ReadableStream => {
+const delayUntilSaved = (body: unknown, saved: Promise<void>): ReadableStream => {
   const { readable, writable } = new TransformStream()
   saved
     .then(
@@ -58,23 +58,23 @@ const saveInBackground = (
 ): void => {
   let [body, isClosed] = [response._data, false]
   const { end } = response
-  const begin = () => {
+  const startSave = () => {
     if (isClosed) return
     isClosed = true
     const { cookies, saved } = close()
     addCookies(response, cookies)
-    if (types.isPromise(saved) && body !== undefined && body !== null) body = afterSave(body, saved)
+    if (types.isPromise(saved) && body !== undefined && body !== null) body = delayUntilSaved(body, saved)
   }
-  const set = (data: unknown) => {
+  const setBody = (data: unknown) => {
     body = data
     if (!isStream(data)) return
-    begin()
+    startSave()
     if (body instanceof ReadableStream) body = savingAtEnd(body, closeLate)
   }
-  Object.defineProperty(response, '_data', { configurable: true, get: () => body, set })
+  Object.defineProperty(response, '_data', { configurable: true, get: () => body, set: setBody })
   response.end = (...args: unknown[]) => {
     Reflect.apply(end, response, args)
-    begin()
+    startSave()
     return response
   }
 }
@@ -89,13 +89,13 @@ const saveInBackground = (
 export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options)
   /** Saves whose responses have already been sent, at most one for each request. Later requests must wait for them. */
-  const saving = new Set<Promise<unknown>>()
+  const pendingSaves = new Set<Promise<unknown>>()
   /** In a server with sockets, a socketless call comes from the app itself, whose outer request may hold the lock. */
   let hasSockets = false
   return async (event: RequestEvent): Promise<void> => {
     const { node, context } = event
     if (!middleware.tagOnce(node.req)) return
-    if (saving.size > 0 && node.req.headers.cookie) await Promise.all(saving)
+    if (pendingSaves.size > 0 && node.req.headers.cookie) await Promise.all(pendingSaves)
     const isSocketless = '__unenv__' in node.res
     hasSockets ||= !isSocketless
     const attach = (session: object) => Object.assign(context, { session })
@@ -111,17 +111,17 @@ export const session = (options: MiddlewareOptions) => {
       const closeAhead = () => {
         const closed = requestSession.closeAhead(context.session ?? null)
         if (!types.isPromise(closed.saved)) return closed
-        const pendingSave: Promise<unknown> = closed.saved.catch(report).finally(() => saving.delete(pendingSave))
-        saving.add(pendingSave)
+        const pendingSave: Promise<unknown> = closed.saved.catch(report).finally(() => pendingSaves.delete(pendingSave))
+        pendingSaves.add(pendingSave)
         event.waitUntil?.(pendingSave)
         return closed
       }
       return saveInBackground(node.res, closeAhead, () => close(true))
     }
-    const failed = (error: unknown) => {
+    const onError = (error: unknown) => {
       report(error)
       answerFailure(node.res, error)
     }
-    holdResponse(node.res, close, failed, () => requestSession.failureCookies(), report)
+    holdResponse(node.res, close, onError, () => requestSession.failureCookies(), report)
   }
 }

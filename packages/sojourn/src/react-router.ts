@@ -100,8 +100,8 @@ export const createSojournSessionStorage = <Data = SessionData, FlashData = Data
       requestSession.resendCookie()
       const cookies = await requestSession.close(session.data)
       // A response that only reads the session cannot renew its cookie, so the cookie must last for the whole lifetime.
-      const isLasting = maxAge === undefined && expires === undefined && requestSession.id !== undefined
-      return (isLasting ? requestSession.lastingCookies() : cookies).at(-1) ?? ''
+      const needsFullLifetime = maxAge === undefined && expires === undefined && requestSession.id !== undefined
+      return (needsFullLifetime ? requestSession.lastingCookies() : cookies).at(-1) ?? ''
     },
     async destroySession(session: Session<Data, FlashData>): Promise<string> {
       // A later commit, such as for a flash message, must not log the user in again.

@@ -36,6 +36,7 @@ export const session = (options: MiddlewareOptions) => {
       },
       {
         context: event.locals,
+        // A sub-request must not wait for the lock that its outer request holds.
         isExempt: event.isSubRequest,
         mayStream: true,
         held: () => (event.locals as { session?: unknown }).session,

@@ -2,8 +2,8 @@
 import { Readable } from 'node:stream'
 import { isSojournError } from '@sojourn/core'
 import { COMMANDS } from '../../../packages/cli/src/commands/table.js'
-import { exitOf } from '../../../packages/cli/src/exit-codes.js'
-import { programOf } from '../../../packages/cli/src/program.js'
+import { exitCodeOfError } from '../../../packages/cli/src/exit-codes.js'
+import { createProgram } from '../../../packages/cli/src/program.js'
 import type { Output } from '../../../packages/cli/src/terminal/output.js'
 import { NO_PROGRESS } from '../../../packages/cli/src/terminal/progress.js'
 
@@ -15,23 +15,30 @@ export const commandHere = async (args: readonly string[], env: NodeJS.ProcessEn
   const out: Output = {
     text: writing('stdout'),
     json: (value) => out.text(JSON.stringify(value)),
-    aside: writing('stderr'),
-    isLive: false,
+    notice: writing('stderr'),
+    isRedrawable: false,
     paint: (_, text) => text,
-    paintAside: (_, text) => text,
+    paintNotice: (_, text) => text,
     onReaderClosed() {},
-    isLog() {},
+    markAsLog() {},
     progress: () => NO_PROGRESS,
   }
   const done = (code: number) => {
     ran.code = code
   }
   const context = { env, input: Readable.from([]), out }
-  const program = programOf({ entries: COMMANDS, about: '', version: '0', more: '', context, done })
+  const program = createProgram({
+    entries: COMMANDS,
+    about: '',
+    version: '0',
+    helpFooter: '',
+    context,
+    onExitCode: done,
+  })
   await program.parseAsync(['node', 'sojourn', ...args]).catch((error: unknown) => {
     if (!isSojournError(error)) throw error
-    out.aside(error.message)
-    done(exitOf(error))
+    out.notice(error.message)
+    done(exitCodeOfError(error))
   })
   return ran
 }

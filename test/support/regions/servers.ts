@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Clock, systemClock } from '@sojourn/core/internal'
-import { loadConfig, openLog, type Running, serve } from '@sojourn/server'
+import { loadConfig, openLog, type RunningServer, serve } from '@sojourn/server'
 import { until } from '../until.js'
 import { openProxy, type TcpProxy } from './proxy.js'
 import { SECRET } from './region.js'
@@ -17,7 +17,7 @@ const TOKEN_LIST = Object.entries(TOKENS).map(([scope, token]) => `${scope}-bear
 
 export type Flags = { readonly [path: string]: string }
 
-export interface Server extends Running {
+export interface Server extends RunningServer {
   readonly region: string
   readonly data: string
   /** The lines of its log. */

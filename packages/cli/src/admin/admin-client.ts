@@ -8,14 +8,15 @@ export type { AdminClient }
 export const DEFAULT_ADMIN_URL = 'http://127.0.0.1:7402'
 
 /** The flags and variables that the client's error messages point to. */
-export const NAMES = {
+export const FLAG_NAMES = {
   address: '--admin',
   authorities: '--ca-file',
-  noServer:
+  noServerAdvice:
     'Start the server, or give --admin. For a region inside an app, give --location with its directory or database',
   token: { variable: 'SOJOURN_TOKEN', flag: '--token-file' },
 }
 
+/** The flags that say where the admin listeners are, and how to authenticate to them. */
 export interface AdminFlags {
   readonly admin?: readonly string[] | undefined
   readonly tokenFile?: string | undefined
@@ -38,26 +39,27 @@ const parseUrl = (text: string): URL => {
 }
 
 /** Reads the token and the certificates that the flags or the environment name. @throws INVALID_OPTION */
-export const credentialsOf = (
+export const readCredentials = (
   flags: Omit<AdminFlags, 'admin'>,
   env: NodeJS.ProcessEnv,
 ): { readonly token: string | undefined; readonly tls: TlsOptions } => {
   const token = flags.tokenFile === undefined ? env.SOJOURN_TOKEN : readText(flags.tokenFile, '--token-file').trim()
-  const file = (path: string | undefined, flag: string) => (path === undefined ? undefined : readText(path, flag))
+  const readOptionalFile = (path: string | undefined, flag: string) =>
+    path === undefined ? undefined : readText(path, flag)
   const [ca, cert, key] = [
-    file(flags.caFile, '--ca-file'),
-    file(flags.certFile, '--cert-file'),
-    file(flags.keyFile, '--key-file'),
+    readOptionalFile(flags.caFile, '--ca-file'),
+    readOptionalFile(flags.certFile, '--cert-file'),
+    readOptionalFile(flags.keyFile, '--key-file'),
   ]
   return { token: token || undefined, tls: { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) } }
 }
 
 /** Returns a client for each `--admin` address, in the given order. @throws INVALID_OPTION */
-export const adminClients = (flags: AdminFlags, env: NodeJS.ProcessEnv): [AdminClient, ...AdminClient[]] => {
+export const createAdminClients = (flags: AdminFlags, env: NodeJS.ProcessEnv): [AdminClient, ...AdminClient[]] => {
   const urls = flags.admin ?? env.SOJOURN_ADMIN_URL?.split(',') ?? [DEFAULT_ADMIN_URL]
-  const { token, tls } = credentialsOf(flags, env)
+  const { token, tls } = readCredentials(flags, env)
   // A user who lists several servers knows that they exist, and needs no advice to start one.
-  const names = urls.length > 1 ? { ...NAMES, noServer: undefined } : NAMES
+  const names = urls.length > 1 ? { ...FLAG_NAMES, noServerAdvice: undefined } : FLAG_NAMES
   const [first, ...rest] = urls.map((url) => new AdminClient(parseUrl(url.trim()), token, tls, names))
   return [first!, ...rest]
 }

@@ -15,8 +15,8 @@ let switchCount = 0
 const accessError = (directory: string, why: string): SojournError =>
   new SojournError('STORE_FAILED', `${directory} ${why}. Run the command as the app's user, where the app runs`)
 
-/** Returns the stats that name the owner; undefined if the directory is missing. @throws STORE_FAILED without access */
-const ownerOf = (directory: string): Stats | undefined => {
+/** Returns stats with the owner's uid, or undefined for a missing directory. @throws STORE_FAILED without access */
+const statOwner = (directory: string): Stats | undefined => {
   for (const name of OWNER_PROBES)
     try {
       return statSync(join(directory, name))
@@ -37,13 +37,13 @@ const mayWrite = (directory: string): boolean => {
 
 /**
  * Switches to the directory's owner if this process is root, and otherwise checks that it can write there. Load all
- * other code and open all other files first, because the app's user may not be allowed to.
+ * modules and open all files first, because the app's user may not be allowed to read them.
  * @returns a function that makes this process root again
  * @throws STORE_FAILED if the process cannot act as that user
  */
 export const actAsOwner = async (directory: string): Promise<() => void> => {
   await (await import('@sojourn/store')).loadLevel()
-  const owner = ownerOf(directory)
+  const owner = statOwner(directory)
   if (owner === undefined || process.getuid === undefined) return () => {}
   if (process.getuid() !== 0) {
     if (mayWrite(directory)) return () => {}
@@ -63,7 +63,7 @@ export const actAsOwner = async (directory: string): Promise<() => void> => {
   }
   // Check that the new user can reach the directory.
   try {
-    ownerOf(directory)
+    statOwner(directory)
   } catch {
     restore()
     throw accessError(directory, `lies in a directory that its owner, the user ${owner.uid}, cannot enter`)

@@ -10,13 +10,13 @@ import { AdminClient, dataPathsIn, loadAttachSettings } from '@sojourn/server/pa
 import { holdsSessions } from '@sojourn/store'
 import type { AdminCall, AdminRequest } from '@sojourn/wire'
 import type { Invocation } from '../commands/command.js'
-import { refused } from '../flags/flags.js'
+import { invalidFlagError } from '../flags/flags.js'
 import { isDatabase, type LOCATION_FLAGS, rethrowWithFlagHint } from '../flags/location-flags.js'
 import { configInput } from '../flags/settings-flags.js'
-import { type AdminFlags, credentialsOf, NAMES } from './admin-client.js'
+import { type AdminFlags, FLAG_NAMES, readCredentials } from './admin-client.js'
 import { actAsOwner } from './directory-owner.js'
 
-export interface LocationCall extends Pick<Invocation, 'env' | 'out'> {
+export interface LocationInvocation extends Pick<Invocation, 'env' | 'out'> {
   readonly flags: Invocation<typeof LOCATION_FLAGS>['flags'] & AdminFlags & { readonly showData?: string | undefined }
 }
 
@@ -24,13 +24,13 @@ export interface LocationCall extends Pick<Invocation, 'env' | 'out'> {
 const FOREVER_MS = 2 ** 31 - 1
 
 /** Returns the path of the store if the location is a server's data directory, and otherwise the location itself. */
-const storeAt = (location: string): string => {
+const resolveStorePath = (location: string): string => {
   const { store } = dataPathsIn(location)
   return !isDatabase(location) && holdsSessions(store) ? store : location
 }
 
 /** Reads the region's secrets, keys and certificates from flags and variables. @throws INVALID_OPTION */
-export const secretsOf = ({ flags, env }: { readonly flags: AdminFlags; readonly env: NodeJS.ProcessEnv }) => {
+export const readRegionSecrets = ({ flags, env }: { readonly flags: AdminFlags; readonly env: NodeJS.ProcessEnv }) => {
   const { certFile, keyFile, caFile } = flags
   const settings = loadAttachSettings(configInput({ ...flags }, env))
   return { ...settings, tls: certFile === undefined ? undefined : { certFile, keyFile, caFile } }
@@ -38,36 +38,36 @@ export const secretsOf = ({ flags, env }: { readonly flags: AdminFlags; readonly
 
 export class LocationClient extends AdminClient {
   readonly #location: string
-  readonly #options: Parameters<typeof AttachedRegion.join>[0]
-  #joining: Promise<AttachedRegion> | undefined
+  readonly #options: Parameters<typeof AttachedRegion.attach>[0]
+  #attaching: Promise<AttachedRegion> | undefined
   #attached: AttachedRegion | undefined
   readonly #cleanups: (() => void)[] = []
 
-  /** @param all the clients of the command, to which this one is added later */
-  private constructor(location: string, call: LocationCall, all: readonly LocationClient[]) {
-    const { token, tls } = credentialsOf(call.flags, call.env)
+  /** @param clients the command's clients so far. The caller appends this one to the list */
+  private constructor(location: string, invocation: LocationInvocation, clients: readonly LocationClient[]) {
+    const { token, tls } = readCredentials(invocation.flags, invocation.env)
     // This URL is never requested. It only distinguishes the clients of one command.
-    super(pathToFileURL(`/${all.length}`), token, tls, NAMES)
+    super(pathToFileURL(`/${clients.length}`), token, tls, FLAG_NAMES)
     this.#location = location
     this.#options = {
-      attachTo: { ...secretsOf(call), location: storeAt(location) },
-      showData: call.flags.showData?.split(',').map((pointer) => pointer.trim()) ?? [],
-      others: () => all.flatMap((client) => client.#attached ?? []),
-      failed: (error) => call.out.aside(`sojourn: ${error instanceof Error ? error.stack : error}`),
+      attachTo: { ...readRegionSecrets(invocation), location: resolveStorePath(location) },
+      showData: invocation.flags.showData?.split(',').map((pointer) => pointer.trim()) ?? [],
+      otherRegions: () => clients.flatMap((client) => client.#attached ?? []),
+      onError: (error) => invocation.out.notice(`sojourn: ${error instanceof Error ? error.stack : error}`),
     }
   }
 
   /** Creates a client for each location in the flags. @throws INVALID_OPTION */
-  static allOf(call: LocationCall): LocationClient[] {
-    const { location = [], locationFile } = call.flags
+  static createAll(invocation: LocationInvocation): LocationClient[] {
+    const { location = [], locationFile } = invocation.flags
     const inFile =
       locationFile === undefined ? [] : [readText(locationFile, '--location-file').trim().replace(/\s+/g, ',')]
-    const all: LocationClient[] = []
+    const clients: LocationClient[] = []
     for (const each of [...location, ...inFile]) {
-      if (each.trim() === '') throw refused('--location', each, 'a directory, or the address of a database')
-      all.push(new LocationClient(each, call, all))
+      if (each.trim() === '') throw invalidFlagError('--location', each, 'a directory, or the address of a database')
+      clients.push(new LocationClient(each, invocation, clients))
     }
-    return all
+    return clients
   }
 
   /** The name in messages. A database address is not shown, because it may contain a password. */
@@ -76,30 +76,30 @@ export class LocationClient extends AdminClient {
   }
 
   /** Attaches to the region, once. */
-  join(): Promise<AttachedRegion> {
-    this.#joining ??= this.#join().catch(rethrowWithFlagHint)
-    return this.#joining
+  attach(): Promise<AttachedRegion> {
+    this.#attaching ??= this.#attach().catch(rethrowWithFlagHint)
+    return this.#attaching
   }
 
-  async #join(): Promise<AttachedRegion> {
+  async #attach(): Promise<AttachedRegion> {
     const { AttachedRegion } = await import('@sojourn/server')
     // The timers and sockets of a region do not keep a process alive, so hold a timer that does.
-    const alive = systemClock.after(FOREVER_MS, () => {})
-    alive.hold()
-    this.#cleanups.push(alive.cancel)
+    const keepAlive = systemClock.after(FOREVER_MS, () => {})
+    keepAlive.hold()
+    this.#cleanups.push(keepAlive.cancel)
     if (!isDatabase(this.#location)) this.#cleanups.push(await actAsOwner(String(this.#options.attachTo.location)))
-    this.#attached = await AttachedRegion.join(this.#options)
+    this.#attached = await AttachedRegion.attach(this.#options)
     return this.#attached
   }
 
-  override async open<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AsyncIterable<Buffer>> {
-    return bodyOf(await (await this.join()).answer(name, request).catch(rethrowWithFlagHint))
+  override async askRaw<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AsyncIterable<Buffer>> {
+    return bodyOf(await (await this.attach()).answer(name, request).catch(rethrowWithFlagHint))
   }
 
   /** Detaches from the region, hands back any shards that this command ran, and restores the user. */
   override async close(): Promise<void> {
     try {
-      await (await this.#joining?.catch(() => undefined))?.close()
+      await (await this.#attaching?.catch(() => undefined))?.close()
     } finally {
       for (const cleanup of this.#cleanups.splice(0)) cleanup()
     }

@@ -1,4 +1,4 @@
-/** Finds the regions that a command asks, and describes those that do not answer. */
+/** Collects the status of every region for commands such as `sojourn status`, or the reason why it is missing. */
 import { SojournError } from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { AdminClient } from './admin-client.js'
@@ -13,18 +13,18 @@ export interface RegionReport {
   readonly why: string | undefined
 }
 
-const whyOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+const errorText = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 interface RegionAnswer extends RegionReport {
   readonly error?: unknown
 }
 
-const ask = async (client: AdminClient): Promise<RegionAnswer> => {
+const fetchStatus = async (client: AdminClient): Promise<RegionAnswer> => {
   try {
     const status = await client.ask('status', {})
     return { region: status.region, client, status, why: undefined }
   } catch (error) {
-    return { region: client.name, client, status: undefined, why: whyOf(error), error }
+    return { region: client.name, client, status: undefined, why: errorText(error), error }
   }
 }
 
@@ -32,36 +32,37 @@ const ask = async (client: AdminClient): Promise<RegionAnswer> => {
  * Asks the given regions, and those whose admin address the first answer contains, for their status.
  * @throws UNAVAILABLE, or the error of a single region, if none answered
  */
-export const askRegions = async (clients: readonly AdminClient[]): Promise<RegionReport[]> => {
-  const given = await Promise.all(clients.map(ask))
-  const answered = new Map(given.flatMap((each) => (each.status ? [[each.region, each] as const] : [])))
-  const silent = given.filter(({ status }) => status === undefined)
+export const fetchRegionReports = async (clients: readonly AdminClient[]): Promise<RegionReport[]> => {
+  const answers = await Promise.all(clients.map(fetchStatus))
+  const answered = new Map(answers.flatMap((each) => (each.status ? [[each.region, each] as const] : [])))
+  const unreachable = answers.filter(({ status }) => status === undefined)
   const [first] = answered.values()
-  if (first === undefined) throw silent.length === 1 ? silent[0]!.error : noneOf(silent)
-  const others = first.status!.members.filter(({ region }) => !answered.has(region))
-  const named = await Promise.all(
-    others.map(async ({ region, admin }): Promise<RegionReport> => {
+  if (first === undefined) throw unreachable.length === 1 ? unreachable[0]!.error : noAnswerError(unreachable)
+  const otherMembers = first.status!.members.filter(({ region }) => !answered.has(region))
+  const memberReports = await Promise.all(
+    otherMembers.map(async ({ region, admin }): Promise<RegionReport> => {
       if (admin === undefined)
-        return { region, client: undefined, status: undefined, why: whyUnasked(first.client!, silent) }
-      const client = first.client!.at(admin)
-      const before = silent.find((each) => each.client?.url.href === client.url.href)
-      return { ...(before ?? (await ask(client))), region }
+        return { region, client: undefined, status: undefined, why: explainNotQueried(first.client!, unreachable) }
+      const client = first.client!.withUrl(admin)
+      const earlierFailure = unreachable.find((each) => each.client?.url.href === client.url.href)
+      return { ...(earlierFailure ?? (await fetchStatus(client))), region }
     }),
   )
-  const isNamed = (each: RegionReport) => named.some(({ client }) => client?.url.href === each.client?.url.href)
-  const nameless = silent.filter((each) => !isNamed(each))
-  return [...answered.values(), ...named, ...nameless].sort((a, b) => (a.region < b.region ? -1 : 1))
+  const isMember = (each: RegionReport) =>
+    memberReports.some(({ client }) => client?.url.href === each.client?.url.href)
+  const unidentified = unreachable.filter((each) => !isMember(each))
+  return [...answered.values(), ...memberReports, ...unidentified].sort((a, b) => (a.region < b.region ? -1 : 1))
 }
 
-/** True for the client of `--location`, whose user may have no server. */
-export const isLocation = ({ url }: AdminClient): boolean => url.protocol === 'file:'
+/** True if the client attaches to a region by `--location`, instead of calling a server. */
+export const isLocationClient = ({ url }: AdminClient): boolean => url.protocol === 'file:'
 
-/** Explains why a region was not asked. It may be one of the given regions that did not answer. */
-const whyUnasked = (client: AdminClient, silent: readonly RegionReport[]): string => {
-  const addresses = silent.map(({ region }) => region).join(', ')
-  const maybe = silent.length > 0 ? `, unless it has the address ${addresses}, which did not answer` : ''
-  return `${isLocation(client) ? 'its --location was not given' : 'its admin address is not known here (--admin, admin.peers)'}${maybe}`
+/** Explains why a member was not queried. Its address is unknown, so it may be one of the unreachable addresses. */
+const explainNotQueried = (client: AdminClient, unreachable: readonly RegionReport[]): string => {
+  const addresses = unreachable.map(({ region }) => region).join(', ')
+  const caveat = unreachable.length > 0 ? `, unless it has the address ${addresses}, which did not answer` : ''
+  return `${isLocationClient(client) ? 'its --location was not given' : 'its admin address is not known here (--admin, admin.peers)'}${caveat}`
 }
 
-const noneOf = (silent: readonly RegionReport[]): SojournError =>
-  new SojournError('UNAVAILABLE', `no region answered: ${silent.map(({ why }) => why).join('; ')}`)
+const noAnswerError = (unreachable: readonly RegionReport[]): SojournError =>
+  new SojournError('UNAVAILABLE', `no region answered: ${unreachable.map(({ why }) => why).join('; ')}`)

@@ -36,18 +36,18 @@ const loadAge = (): Promise<typeof import('age-encryption')> => {
 }
 
 /** Reads the lines of a key file with their line numbers, without comments and empty lines. */
-const linesOf = (path: string, flag: string): { readonly line: string; readonly number: number }[] =>
+const readKeyLines = (path: string, flag: string): { readonly line: string; readonly number: number }[] =>
   readText(path, flag)
     .split(/\r?\n/)
     .map((line, index) => ({ line: line.trim(), number: index + 1 }))
     .filter(({ line }) => line !== '' && !line.startsWith('#'))
 
 /** Builds an error that quotes neither the value nor the library's error, because either may contain an identity. */
-const refused = (flag: string, where: string, allowed: string): SojournError =>
+const keyFlagError = (flag: string, where: string, allowed: string): SojournError =>
   new SojournError('INVALID_OPTION', `${flag}: ${where}. Give ${allowed}`, { option: flag.slice(2) })
 
-const RECIPIENT = 'public keys of age, such as age1…, which `age-keygen` shows'
-const IDENTITY = 'a file of age identities (AGE-SECRET-KEY-1…), which `age-keygen` writes'
+const RECIPIENT_HINT = 'public keys of age, such as age1…, which `age-keygen` shows'
+const IDENTITY_HINT = 'a file of age identities (AGE-SECRET-KEY-1…), which `age-keygen` writes'
 
 interface GivenKey {
   readonly key: string
@@ -64,12 +64,12 @@ const isPostQuantum = ({ key }: GivenKey): boolean => /^age1(tag)?pq1/.test(key)
  * command does the same, but the library does not.
  * @throws INVALID_OPTION
  */
-const refuseMixed = (all: readonly GivenKey[]): void => {
-  const [safe, classic] = [all.find(isPostQuantum), all.find((given) => !isPostQuantum(given))]
-  if (safe && classic)
-    throw refused(
+const refuseMixedKeyTypes = (givenKeys: readonly GivenKey[]): void => {
+  const [postQuantum, classic] = [givenKeys.find(isPostQuantum), givenKeys.find((given) => !isPostQuantum(given))]
+  if (postQuantum && classic)
+    throw keyFlagError(
       classic.flag,
-      `${safe.where} of ${safe.flag} is a post-quantum key (age1pq1…), and ${classic.where} of ${classic.flag} is a classic one (age1…). ` +
+      `${postQuantum.where} of ${postQuantum.flag} is a post-quantum key (age1pq1…), and ${classic.where} of ${classic.flag} is a classic one (age1…). ` +
         'One file cannot have both: a quantum computer would open it by the classic key',
       'keys of one kind, or take a backup for each kind',
     )
@@ -93,19 +93,19 @@ export class AgeRecipients {
    * @returns undefined if neither is given
    * @throws INVALID_OPTION
    */
-  static async of(keys: readonly string[] = [], files: readonly string[] = []): Promise<AgeRecipients | undefined> {
+  static async load(keys: readonly string[] = [], files: readonly string[] = []): Promise<AgeRecipients | undefined> {
     if (keys.length + files.length === 0) return undefined
     const { Encrypter } = await loadAge()
     const encrypter = new Encrypter()
-    const all = keys.map((key, index) => ({ key, flag: '--age-recipient', where: `value ${index + 1}` }))
+    const givenKeys = keys.map((key, index) => ({ key, flag: '--age-recipient', where: `value ${index + 1}` }))
     for (const file of files) {
       const flag = '--age-recipients-file'
-      const lines = linesOf(file, flag)
-      if (lines.length === 0) throw refused(flag, `${file} holds no key`, RECIPIENT)
-      all.push(...lines.map(({ line, number }) => ({ key: line, flag, where: `line ${number} of ${file}` })))
+      const lines = readKeyLines(file, flag)
+      if (lines.length === 0) throw keyFlagError(flag, `${file} holds no key`, RECIPIENT_HINT)
+      givenKeys.push(...lines.map(({ line, number }) => ({ key: line, flag, where: `line ${number} of ${file}` })))
     }
-    refuseMixed(all)
-    for (const { key, flag, where } of all)
+    refuseMixedKeyTypes(givenKeys)
+    for (const { key, flag, where } of givenKeys)
       try {
         // The library detects some invalid keys only when it encrypts with them.
         const probe = new Encrypter()
@@ -113,9 +113,9 @@ export class AgeRecipients {
         await probe.encrypt(new Uint8Array())
         encrypter.addRecipient(key)
       } catch {
-        throw refused(flag, `${where} is not a public key of age`, RECIPIENT)
+        throw keyFlagError(flag, `${where} is not a public key of age`, RECIPIENT_HINT)
       }
-    return new AgeRecipients(encrypter, all.length)
+    return new AgeRecipients(encrypter, givenKeys.length)
   }
 
   /** Encrypts a stream in chunks of 64 KiB, with backpressure. */
@@ -138,26 +138,26 @@ export class AgeIdentities {
    * @returns undefined if no file is given
    * @throws INVALID_OPTION, with a message that shows no identity
    */
-  static async of(files: readonly string[] = []): Promise<AgeIdentities | undefined> {
+  static async load(files: readonly string[] = []): Promise<AgeIdentities | undefined> {
     if (files.length === 0) return undefined
     const { Decrypter } = await loadAge()
     const decrypter = new Decrypter()
     const flag = '--age-identity'
     for (const file of files) {
-      const lines = linesOf(file, flag)
-      if (lines.length === 0) throw refused(flag, `${file} holds no identity`, IDENTITY)
+      const lines = readKeyLines(file, flag)
+      if (lines.length === 0) throw keyFlagError(flag, `${file} holds no identity`, IDENTITY_HINT)
       for (const { line, number } of lines)
         try {
           decrypter.addIdentity(line)
         } catch {
-          throw refused(flag, `line ${number} of ${file} is not an identity`, IDENTITY)
+          throw keyFlagError(flag, `line ${number} of ${file} is not an identity`, IDENTITY_HINT)
         }
     }
-    // The library tries this one last, when no real identity has matched. It gives that case a clear error.
+    // The library tries this one last, when no real identity has matched. It only throws a clear error.
     decrypter.addIdentity({
       unwrapFileKey: () => {
         throw keyRefused(
-          `the backup is encrypted to other age recipients than the identities in ${files.join(', ')}. Give --age-identity ${IDENTITY}`,
+          `the backup is encrypted to other age recipients than the identities in ${files.join(', ')}. Give --age-identity ${IDENTITY_HINT}`,
         )
       },
     })
@@ -202,7 +202,7 @@ export class AgeIdentities {
  * Yields the backup in a file, and decrypts it if the file is in the `age` format.
  * @throws ENCRYPTION_KEY if identities are missing or wrong; INVALID_OPTION if the file needs none; STORE_CORRUPT
  */
-export const openAge = async function* (
+export const decryptIfAge = async function* (
   stream: Bytes,
   identities: AgeIdentities | undefined,
 ): AsyncGenerator<Uint8Array> {
@@ -213,7 +213,7 @@ export const openAge = async function* (
     if (next.done) throw new SojournError('STORE_CORRUPT', 'the backup is damaged: it is truncated')
     head = Buffer.concat([head, next.value])
   }
-  const whole = async function* (): AsyncGenerator<Uint8Array> {
+  const withHead = async function* (): AsyncGenerator<Uint8Array> {
     yield head
     yield* { [Symbol.asyncIterator]: () => source }
   }
@@ -222,9 +222,15 @@ export const openAge = async function* (
     throw new SojournError('STORE_FORMAT', 'the file is an armored age file. Decrypt it with `age --decrypt` first')
   if (!startsWith(MAGIC)) {
     if (identities !== undefined)
-      throw refused('--age-identity', 'the backup is not encrypted with age', 'a backup that is, or leave the flag out')
-    yield* whole()
+      throw keyFlagError(
+        '--age-identity',
+        'the backup is not encrypted with age',
+        'a backup that is, or leave the flag out',
+      )
+    yield* withHead()
   } else if (identities === undefined)
-    throw keyRefused(`the backup is encrypted with age, and no identity was given. Give --age-identity ${IDENTITY}`)
-  else yield* identities.decrypt(whole())
+    throw keyRefused(
+      `the backup is encrypted with age, and no identity was given. Give --age-identity ${IDENTITY_HINT}`,
+    )
+  else yield* identities.decrypt(withHead())
 }

@@ -10,34 +10,34 @@ import { checkBackup } from '@sojourn/server/parts'
 import type { AgeRecipients } from './age.js'
 
 type Bytes = AsyncIterable<Uint8Array>
-type Checked = Awaited<ReturnType<typeof checkBackup>>
+type BackupSummary = Awaited<ReturnType<typeof checkBackup>>
 
 export interface BackupCopy {
   /** Turns the stream from the region into the content of the file. */
-  written(from: Bytes): Bytes
+  toFileContent(source: Bytes): Bytes
   /** Verifies the file after it was written. @throws STORE_CORRUPT */
-  check(file: Bytes): Promise<Checked>
+  verify(file: Bytes): Promise<BackupSummary>
 }
 
 /** Writes the backup unchanged. */
 export const plainCopy: BackupCopy = {
-  written: (from) => from,
-  check: (file) => checkBackup(file, 'closed'),
+  toFileContent: (source) => source,
+  verify: (file) => checkBackup(file, 'closed'),
 }
 
-/** Passes chunks through, and feeds them to a second reader, with backpressure. `done` gets that reader's result. */
-const tee = async function* <T>(from: Bytes, read: (copy: Bytes) => Promise<T>, done: (result: T) => void) {
+/** Passes chunks through, and feeds them to a second reader, with backpressure. `onResult` gets its result. */
+const tee = async function* <T>(source: Bytes, read: (copy: Bytes) => Promise<T>, onResult: (result: T) => void) {
   const copy = new PassThrough()
   const reading = read(copy)
   // If the stream fails, the reader fails too, and nobody awaits it.
   reading.catch(() => {})
   try {
-    for await (const chunk of from) {
+    for await (const chunk of source) {
       if (!copy.write(chunk)) await Promise.race([once(copy, 'drain'), reading])
       yield chunk
     }
     copy.end()
-    done(await reading)
+    onResult(await reading)
   } finally {
     copy.destroy()
   }
@@ -49,27 +49,28 @@ const tee = async function* <T>(from: Bytes, read: (copy: Bytes) => Promise<T>, 
  */
 export const encryptedCopy = (recipients: AgeRecipients): BackupCopy => {
   const writtenHash = createHash('sha256')
-  let checked: Checked | undefined
+  let summary: BackupSummary | undefined
   return {
-    async *written(from) {
+    async *toFileContent(source) {
       const read = (copy: Bytes) => checkBackup(copy, 'closed')
-      const onChecked = (result: Checked): void => {
+      // `header.sealed` is set if the server has encrypted the stream itself.
+      const onChecked = (result: BackupSummary): void => {
         if (result.header.sealed)
           throw new SojournError(
             'UNAVAILABLE',
             'the server is older than --age-recipient, and encrypted the backup with its key ring. Update the server first',
           )
-        checked = result
+        summary = result
       }
-      for await (const chunk of recipients.encrypt(tee(from, read, onChecked))) {
+      for await (const chunk of recipients.encrypt(tee(source, read, onChecked))) {
         writtenHash.update(chunk)
         yield chunk
       }
     },
-    async check(file) {
+    async verify(file) {
       const fileHash = createHash('sha256')
       for await (const chunk of file) fileHash.update(chunk)
-      if (checked !== undefined && fileHash.digest().equals(writtenHash.digest())) return checked
+      if (summary !== undefined && fileHash.digest().equals(writtenHash.digest())) return summary
       throw new SojournError(
         'STORE_CORRUPT',
         'the file differs from the data that was written. Check the disk, and back up again',

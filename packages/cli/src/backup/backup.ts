@@ -10,7 +10,7 @@ import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { syncDirectory } from '@sojourn/server/parts'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
-import { counted, failed, megabytes, percent, readCounted } from '../terminal/counted.js'
+import { countBytes, formatMegabytes, formatPercent, readWithProgress, rethrowIoError } from '../terminal/counted.js'
 import type { Output } from '../terminal/output.js'
 import type { AgeRecipients } from './age.js'
 import { encryptedCopy, plainCopy } from './backup-copy.js'
@@ -26,7 +26,7 @@ export interface BackupOptions {
   readonly isQuiet: boolean
 }
 
-const BROKEN_OFF = 'the backup broke off, because the connection was lost or the server could not read a shard'
+const INTERRUPTED_MESSAGE = 'the backup broke off, because the connection was lost or the server could not read a shard'
 
 /** Returns the number of corrupt records that the region has not repaired, or 0 if it does not answer. */
 const countCorrupt = async (client: AdminClient): Promise<number> => {
@@ -38,10 +38,10 @@ const countCorrupt = async (client: AdminClient): Promise<number> => {
  * Throws the reason why a backup stream broke off. The stream cannot carry an error, so this asks for the status.
  * @throws STORE_CORRUPT, CONNECTION_LOST, or `cause`
  */
-export const explainBreak = async (client: AdminClient, cause: unknown): Promise<never> => {
+export const rethrowBackupFailure = async (client: AdminClient, cause: unknown): Promise<never> => {
   const isReset = (cause as NodeJS.ErrnoException).code === 'ECONNRESET'
   const corrupt = isReset || isSojournError(cause, 'STORE_CORRUPT') ? await countCorrupt(client) : 0
-  if (corrupt <= 0) throw isReset ? new SojournError('CONNECTION_LOST', BROKEN_OFF, { cause }) : cause
+  if (corrupt <= 0) throw isReset ? new SojournError('CONNECTION_LOST', INTERRUPTED_MESSAGE, { cause }) : cause
   const remedy = 'Try again when peers have repaired them, or save the others with `sojourn backup --skip-corrupt`'
   throw new SojournError('STORE_CORRUPT', `the backup would lack corrupt records: ${corrupt}. ${remedy}`, { cause })
 }
@@ -60,29 +60,30 @@ export const backUp = async (
   const copy = recipients ? encryptedCopy(recipients) : plainCopy
   const progress = out.progress(isQuiet)
   const output = createWriteStream(tempFile, { flags: 'wx', mode: 0o600, flush: true })
-  const writeFailed = failed(`${tempFile} cannot be written`)
+  const onWriteError = rethrowIoError(`${tempFile} cannot be written`)
   try {
     // Open the file first, because a client with `--location` may switch to another user until it is closed.
-    await once(output, 'open').catch(writeFailed)
-    const input = await client.open('backup', {
+    await once(output, 'open').catch(onWriteError)
+    // `seal: 'none'` asks the region not to encrypt the stream with its key ring.
+    const input = await client.askRaw('backup', {
       seal: recipients && 'none',
       corrupt: skipsCorrupt ? 'skip' : undefined,
     })
-    const copied = (bytes: number) => progress.report(() => `${file}: ${megabytes(bytes)} copied`)
-    await pipeline(input, (stream) => copy.written(counted(stream, copied)), output)
-      .catch((error) => explainBreak(client, error))
-      .catch(writeFailed)
+    const onCopied = (bytes: number) => progress.report(() => `${file}: ${formatMegabytes(bytes)} copied`)
+    await pipeline(input, (stream) => copy.toFileContent(countBytes(stream, onCopied)), output)
+      .catch((error) => rethrowBackupFailure(client, error))
+      .catch(onWriteError)
     const corrupt = skipsCorrupt ? await countCorrupt(client) : 0
     await client.close()
-    const readBack = (bytes: number) =>
-      progress.report(() => `${file}: ${percent(bytes, output.bytesWritten)} read back`)
+    const onReadBack = (bytes: number) =>
+      progress.report(() => `${file}: ${formatPercent(bytes, output.bytesWritten)} read back`)
     const { header, rows } = await copy
-      .check(readCounted(tempFile, readBack))
-      .catch(failed(`${tempFile} cannot be read back`))
+      .verify(readWithProgress(tempFile, onReadBack))
+      .catch(rethrowIoError(`${tempFile} cannot be read back`))
     progress.end()
     renameSync(tempFile, file)
     syncDirectory(dirname(file))
-    if (corrupt > 0) out.aside(`the backup lacks corrupt records: ${corrupt}`)
+    if (corrupt > 0) out.notice(`the backup lacks corrupt records: ${corrupt}`)
     if (isJson)
       out.json({
         file,

@@ -15,27 +15,28 @@ import {
 import { actAsCreator } from '../admin/directory-owner.js'
 import { EXIT } from '../exit-codes.js'
 import { isDatabase } from '../flags/location-flags.js'
-import { failed, percent, readCounted } from '../terminal/counted.js'
+import { formatPercent, readWithProgress, rethrowIoError } from '../terminal/counted.js'
 import type { Output } from '../terminal/output.js'
-import { type AgeIdentities, openAge } from './age.js'
+import { type AgeIdentities, decryptIfAge } from './age.js'
 
 export interface RestoreTarget {
   readonly region: string
+  /** The data directory of a server. */
   readonly data: string
   /** A database, or the directory of an app, instead of `data`. */
   readonly location?: string | readonly string[] | undefined
   /** Decrypts the backup and encrypts the store. */
   readonly keys: KeyRing | undefined
-  /** Default: as in the backup. */
+  /** The number of shards. Default: as in the backup. */
   readonly shards?: number | undefined
-  /** The region of the backup, if it is another one. */
+  /** The region that the backup was taken of, if it differs from `region`. */
   readonly fromRegion?: string | undefined
   /** True if the operator accepts that sessions which ended since the backup are live again. */
   readonly servesAtOnce?: boolean | undefined
 }
 
 export interface RestoreOptions {
-  /** For a backup with age recipients. */
+  /** The private keys for a backup that is encrypted with `age`. */
   readonly identities?: AgeIdentities | undefined
   readonly isJson: boolean
   readonly isQuiet: boolean
@@ -45,20 +46,20 @@ export interface RestoreOptions {
  * Reads the region from a backup's header, which needs no key ring. @throws STORE_FAILED, STORE_CORRUPT,
  * ENCRYPTION_KEY
  */
-export const regionOf = async (file: string, identities: AgeIdentities | undefined): Promise<string> => {
+export const readBackupRegion = async (file: string, identities: AgeIdentities | undefined): Promise<string> => {
   const stream = createReadStream(file)
   try {
-    return (await decodeBackup(openAge(stream, identities), 'closed')).header.region
+    return (await decodeBackup(decryptIfAge(stream, identities), 'closed')).header.region
   } catch (error) {
-    return failed(`${file} cannot be read`)(error as Error)
+    return rethrowIoError(`${file} cannot be read`)(error as Error)
   } finally {
     stream.destroy()
   }
 }
 
 /**
- * Creates a data directory from a backup, or fills a database. `sojourn serve` then accepts clients only after every peer has reported
- * which sessions have ended since.
+ * Creates a data directory from a backup, or fills a database. `sojourn serve` then accepts clients only after every
+ * peer has reported which sessions have ended since.
  */
 export const restore = async (
   file: string,
@@ -71,13 +72,13 @@ export const restore = async (
   const progress = out.progress(isQuiet)
   // Read now, because the command may act as another user later.
   const size = tried(() => statSync(file).size) ?? 0
-  const read = (what: string) =>
-    openAge(
-      readCounted(file, (bytes) => progress.report(() => `${file}: ${percent(bytes, size)} ${what}`)),
+  const readBackup = (phase: string) =>
+    decryptIfAge(
+      readWithProgress(file, (bytes) => progress.report(() => `${file}: ${formatPercent(bytes, size)} ${phase}`)),
       identities,
     )
-  const { header, rows } = await checkBackup(read('checked'), keys)
-    .catch(failed(`${file} cannot be read`))
+  const { header, rows } = await checkBackup(readBackup('checked'), keys)
+    .catch(rethrowIoError(`${file} cannot be read`))
     .finally(progress.end)
   if (header.region !== fromRegion)
     throw new SojournError(
@@ -88,28 +89,28 @@ export const restore = async (
       { option: 'region' },
     )
   const { shards = 1, takenAt } = header
-  const copy = await decodeBackup(read('restored'), keys)
+  const copy = await decodeBackup(readBackup('restored'), keys)
   const isForeign = fromRegion !== region
-  const place = await fillTarget(target, { isForeign, shards, takenAt }, copy.rows).finally(progress.end)
+  const destination = await fillTarget(target, { isForeign, shards, takenAt }, copy.rows).finally(progress.end)
   if (isJson) out.json({ ...(location === undefined && { data }), ...header, rows })
-  else out.text(`${place}: ${rows} rows of ${JSON.stringify(region)}, as of ${new Date(takenAt).toISOString()}`)
+  else out.text(`${destination}: ${rows} rows of ${JSON.stringify(region)}, as of ${new Date(takenAt).toISOString()}`)
   return EXIT.ok
 }
 
 /** Advises an app's operator on the sessions that were logged out since the backup, which a restore revives. */
-export const nextStep = (location: string, servesAtOnce: boolean): string => {
-  const at = isDatabase(location) ? '<address>' : location
+export const nextStepText = (location: string, servesAtOnce: boolean): string => {
+  const shownLocation = isDatabase(location) ? '<address>' : location
   if (servesAtOnce)
     return [
       'You can start the app. Sessions that were logged out after the backup are live again.',
-      `To log everybody out, run \`sojourn end --all --location ${at}\`.`,
+      `To log everybody out, run \`sojourn end --all --location ${shownLocation}\`.`,
     ].join('\n')
   const [serve, accept] = isDatabase(location)
     ? [
         'SOJOURN_LOCATION=<address> sojourn serve',
         'restore again into an empty location, with --dangerously-serve-at-once',
       ]
-    : [`sojourn serve --data ${at}`, `remove ${restoredNoteOf(location)}`]
+    : [`sojourn serve --data ${shownLocation}`, `remove ${restoredNoteOf(location)}`]
   return [
     'The app cannot open this region yet, because sessions that were logged out after the backup would be live again.',
     `- With peers, fetch their logouts: run \`${serve}\` with the app's region, secret and peers. Stop it when it logs "ready", and start the app.`,
@@ -123,33 +124,34 @@ export const fillTarget = async (
   copy: { readonly isForeign: boolean; readonly shards: number; readonly takenAt: number },
   rows: AsyncIterable<readonly Row[]>,
 ): Promise<string> => {
-  const around = (engine: StorageEngine) => new EncryptedEngine(engine, { encryption: keys, random: systemRandom })
+  const withEncryption = (engine: StorageEngine) =>
+    new EncryptedEngine(engine, { encryption: keys, random: systemRandom })
   const fill = async (into: string | readonly string[]) =>
     void (await fillRegion(into, rows, {
       ...copy,
       newShards,
       region,
-      around,
+      around: withEncryption,
       isNoted: location !== undefined,
       servesAtOnce,
     }))
   const directory = isDatabase(`${location}`) ? undefined : `${location ?? data}`
   const restoreUser = directory === undefined ? undefined : await actAsCreator(directory)
   const takenAt = servesAtOnce ? undefined : copy.takenAt
-  await (location === undefined ? intoDirectory(data, takenAt, fill) : fill(location)).finally(restoreUser)
+  await (location === undefined ? restoreDataDirectory(data, takenAt, fill) : fill(location)).finally(restoreUser)
   // The address of a database contains a password.
   return directory ?? 'the database'
 }
 
 /** Checks the destination of a restore. @throws INVALID_OPTION if it cannot be restored into */
 export const checkTarget = ({ data, location }: RestoreTarget): void => {
-  if (location === undefined) checkData(data)
+  if (location === undefined) checkDataDirectory(data)
   else checkLocation(`${location}`)
 }
 
-const checkData = (data: string): void => {
-  const { restored, store } = dataPathsIn(data)
-  if (restored === undefined)
+const checkDataDirectory = (data: string): void => {
+  const { restoredMarker, store } = dataPathsIn(data)
+  if (restoredMarker === undefined)
     throw new SojournError('INVALID_OPTION', 'data is :memory:, which keeps nothing. Give a directory', {
       option: 'data',
     })
@@ -165,19 +167,23 @@ const checkLocation = (location: string): void => {
   try {
     if (readdirSync(location).every((name) => name === 'lost+found')) return
   } catch (cause) {
-    failed(`${location} cannot be read as a directory`)(cause as Error)
+    rethrowIoError(`${location} cannot be read as a directory`)(cause as Error)
   }
   refuseOption('location', `${location} is not empty. Stop the app, and move it away first`)
 }
 
-/** @param takenAt undefined for no note */
-const intoDirectory = async (
+/**
+ * Fills a draft directory and renames it to the store, so that a failed restore leaves no partial store.
+ * @param takenAt the time of the backup, for the marker file that makes the server wait for its peers. If undefined,
+ * no marker is written
+ */
+const restoreDataDirectory = async (
   data: string,
   takenAt: number | undefined,
   fill: (draft: string) => Promise<void>,
 ): Promise<void> => {
-  const { restored, store } = dataPathsIn(data)
-  makeData(data)
+  const { restoredMarker, store } = dataPathsIn(data)
+  createDataDirectory(data)
   // Concurrent restores would use the same draft.
   const lock = lockDirectory(data)
   try {
@@ -186,13 +192,13 @@ const intoDirectory = async (
     const draft = join(data, 'store.restoring')
     rmSync(draft, { recursive: true, force: true })
     await fill(draft)
-    // The note comes first, so that the store never exists without it.
-    if (takenAt === undefined) rmSync(restored!, { force: true })
-    else writeWhole(restored!, `${JSON.stringify({ takenAt })}\n`)
+    // The marker is written first, so that the store never exists without it.
+    if (takenAt === undefined) rmSync(restoredMarker!, { force: true })
+    else writeWhole(restoredMarker!, `${JSON.stringify({ takenAt })}\n`)
     try {
       renameSync(draft, store)
     } catch (cause) {
-      failed(`${store} was created by another process meanwhile`)(cause as Error)
+      rethrowIoError(`${store} was created by another process meanwhile`)(cause as Error)
     }
     syncDirectory(data)
   } finally {
@@ -200,10 +206,10 @@ const intoDirectory = async (
   }
 }
 
-const makeData = (data: string): void => {
+const createDataDirectory = (data: string): void => {
   try {
     makePrivateDirectory(data)
   } catch (cause) {
-    failed(`data is ${JSON.stringify(data)}, which cannot be written`)(cause as Error)
+    rethrowIoError(`data is ${JSON.stringify(data)}, which cannot be written`)(cause as Error)
   }
 }

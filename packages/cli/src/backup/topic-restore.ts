@@ -25,11 +25,11 @@ import type { Output } from '../terminal/output.js'
 import { checkTarget, fillTarget, type RestoreOptions, type RestoreTarget } from './restore.js'
 
 /** The default shard counts of a new region. A topic does not record the count. */
-const SHARDS = { directory: 1, database: 16 }
+const DEFAULT_SHARDS = { directory: 1, database: 16 }
 
 /**
- * Merges the record of an event as regions do, so an end wins in any order.
- * @throws STORE_CORRUPT for an invalid record, which must not be skipped because it may be an end
+ * Merges the record of an event as regions do, so a logout wins in any order.
+ * @throws STORE_CORRUPT for an invalid record, which must not be skipped because it may be a logout
  */
 const mergeEvent = (
   records: Map<SessionKey, Uint8Array>,
@@ -49,7 +49,7 @@ const mergeEvent = (
 }
 
 /** Groups the records by shard, and yields them as the rows of a backup. */
-const copiesOf = async function* (records: Iterable<EncodedRecord>, shards: number) {
+const toBackupRows = async function* (records: Iterable<EncodedRecord>, shards: number) {
   const byShard = Array.from({ length: shards }, (): EncodedRecord[] => [])
   for (const record of records) byShard[shardOf(record[0], shards)]!.push(record)
   for (const shardRecords of byShard) yield* copyOfRecords(shardRecords)
@@ -62,7 +62,11 @@ export const restoreTopic = async (
   out: Output,
 ): Promise<number> => {
   checkTarget(target)
-  const { region, location, shards = isDatabase(`${location}`) ? SHARDS.database : SHARDS.directory } = target
+  const {
+    region,
+    location,
+    shards = isDatabase(`${location}`) ? DEFAULT_SHARDS.database : DEFAULT_SHARDS.directory,
+  } = target
   const takenAt = systemClock.now()
   const records = new Map<SessionKey, Uint8Array>()
   const progress = out.progress(isQuiet)
@@ -77,7 +81,7 @@ export const restoreTopic = async (
     progress.end()
   }
   if (events === 0) refuseOption('from', 'the topic is empty')
-  const destination = await fillTarget(target, { isForeign: true, shards, takenAt }, copiesOf(records, shards))
+  const destination = await fillTarget(target, { isForeign: true, shards, takenAt }, toBackupRows(records, shards))
   const ended = [...records.values()].filter(isEndedRecord).length
   const sessions = records.size - ended
   if (isJson) out.json({ region, shards, events, sessions, ended })

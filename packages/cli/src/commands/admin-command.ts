@@ -2,10 +2,10 @@
  * Declares admin commands, which talk to a running region. Such a command either calls servers over HTTP (`--admin`),
  * or attaches to the region itself (`--location`). This file adds those flags and creates the clients.
  */
-import { type AdminClient, adminClients } from '../admin/admin-client.js'
+import { type AdminClient, createAdminClients } from '../admin/admin-client.js'
 import { rethrowWithUserHint } from '../admin/directory-owner.js'
-import type { LocationCall, LocationClient } from '../admin/location-client.js'
-import { exitOfSignal } from '../exit-codes.js'
+import type { LocationClient, LocationInvocation } from '../admin/location-client.js'
+import { exitCodeOfSignal } from '../exit-codes.js'
 import { ADMIN_FLAGS } from '../flags/admin-flags.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
 import { type CliCommand, command, type Flags, type Invocation } from './command.js'
@@ -15,24 +15,24 @@ const SIGNALS = ['SIGINT', 'SIGTERM'] as const
 
 /** Runs a command with a client for each `--location`, and detaches afterwards, even after a signal. */
 export const withLocationClients = async <T>(
-  call: LocationCall,
+  invocation: LocationInvocation,
   run: (clients: LocationClient[]) => Promise<T>,
 ): Promise<T> => {
   const { LocationClient } = await import('../admin/location-client.js')
-  const clients = LocationClient.allOf(call)
+  const clients = LocationClient.createAll(invocation)
   const detach = () => Promise.all(clients.map((client) => client.close()))
-  let interrupted: Promise<never> | undefined
-  const interrupt = (signal: (typeof SIGNALS)[number]) => {
-    const exit = () => process.exit(exitOfSignal(signal))
-    interrupted = interrupted ? exit() : detach().then(exit, exit)
+  let exiting: Promise<never> | undefined
+  const onSignal = (signal: (typeof SIGNALS)[number]) => {
+    const exit = () => process.exit(exitCodeOfSignal(signal))
+    exiting = exiting ? exit() : detach().then(exit, exit)
   }
-  for (const signal of SIGNALS) process.on(signal, interrupt)
+  for (const signal of SIGNALS) process.on(signal, onSignal)
   try {
     return await run(clients).catch(rethrowWithUserHint)
   } finally {
     // After a signal this never resolves, so calls that were aborted by detaching are not reported as errors.
-    await (interrupted ?? detach())
-    for (const signal of SIGNALS) process.off(signal, interrupt)
+    await (exiting ?? detach())
+    for (const signal of SIGNALS) process.off(signal, onSignal)
   }
 }
 
@@ -42,16 +42,18 @@ type Clients = readonly [AdminClient, ...AdminClient[]]
 export const adminCommand = <const F extends Flags>(
   declared: Omit<Parameters<typeof command>[0], 'flags' | 'run'> & {
     readonly flags: F
-    run(call: Invocation<F & typeof FLAGS>, clients: Clients): Promise<number>
+    run(invocation: Invocation<F & typeof FLAGS>, clients: Clients): Promise<number>
   },
 ): CliCommand =>
   command({
     ...declared,
     flags: { ...FLAGS, ...declared.flags } as typeof FLAGS,
-    run(call) {
-      const { flags, env } = call
-      const run = (clients: readonly AdminClient[]) => declared.run(call as never, clients as Clients)
-      if (flags.location === undefined && flags.locationFile === undefined) return run(adminClients(flags, env))
-      return withLocationClients(call, (clients) => run([...clients, ...(flags.admin ? adminClients(flags, env) : [])]))
+    run(invocation) {
+      const { flags, env } = invocation
+      const run = (clients: readonly AdminClient[]) => declared.run(invocation as never, clients as Clients)
+      if (flags.location === undefined && flags.locationFile === undefined) return run(createAdminClients(flags, env))
+      return withLocationClients(invocation, (clients) =>
+        run([...clients, ...(flags.admin ? createAdminClients(flags, env) : [])]),
+      )
     },
   })

@@ -8,27 +8,28 @@ import { type Archive, type ArchiveEntry, openArchive } from '@sojourn/events'
 import { loadArchiveUrl } from '@sojourn/server/parts'
 import { timeIn } from '@sojourn/wire'
 import { EXIT } from '../exit-codes.js'
-import { count, handle, JSON_FLAG, refused, secretText, text } from '../flags/flags.js'
+import { countFlag, handleFlag, invalidFlagError, JSON_FLAG, secretFlag, textFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput } from '../flags/settings-flags.js'
 import { printable } from '../terminal/output.js'
-import { table } from '../terminal/table.js'
-import { command, type Flag, type Group, type Invocation } from './command.js'
+import { formatTable } from '../terminal/table.js'
+import { type CommandGroup, command, type Flag, type Invocation } from './command.js'
 import { readSubject } from './session-commands.js'
 
 const FLAGS = {
   ...CONFIG_FLAG,
-  archive: text({ about: 'The archive, if it is not `archive.to` of the settings [SOJOURN_ARCHIVE_TO]' }, '<url>'),
-  subject: secretText({ about: 'The user. Without a value, it is read from standard input' }, 'subject'),
+  archive: textFlag({ about: 'The archive, if it is not `archive.to` of the settings [SOJOURN_ARCHIVE_TO]' }, '<url>'),
+  subject: secretFlag({ about: 'The user. Without a value, it is read from standard input' }, 'subject'),
   ...JSON_FLAG,
 }
 
 const timeFlag = (about: string): Flag<Date | undefined> => ({
   about: `${about}: a date, a time in RFC 3339, or an age such as 7d`,
-  value: '<time>',
+  placeholder: '<time>',
   read(given, name) {
     if (typeof given !== 'string') return undefined
     const time = timeIn(given.trim(), systemClock.now())
-    if (time === undefined) throw refused(name, given, '2026-03-01, 2026-03-01T12:00:00Z, or an age such as 7d')
+    if (time === undefined)
+      throw invalidFlagError(name, given, '2026-03-01, 2026-03-01T12:00:00Z, or an age such as 7d')
     return new Date(time)
   },
 })
@@ -42,7 +43,7 @@ const withArchive = async <T>(
   return use(archive).finally(archive.close)
 }
 
-const cellsOf = ({ time, type, reason, subject, handle, region, device }: ArchiveEntry) =>
+const toTableRow = ({ time, type, reason, subject, handle, region, device }: ArchiveEntry) =>
   [time, type, reason, subject, handle, region, device].map((cell) => cell && printable(cell))
 
 const find = command({
@@ -50,20 +51,20 @@ const find = command({
   about: 'List archived sessions, the latest first',
   flags: {
     ...FLAGS,
-    handle: handle({ about: 'Only this session' }),
+    handle: handleFlag({ about: 'Only this session' }),
     since: timeFlag('Only sessions that ended at or after this'),
     until: timeFlag('Only sessions that ended before this'),
-    limit: count({ about: 'The most entries to list', default: '100' }, 50_000),
+    limit: countFlag({ about: 'The most entries to list', default: '100' }, 50_000),
   },
   example: {
     line: 'sojourn archive find --subject ada --since 30d -c sojourn.yaml',
     does: 'The command lists when and why her sessions ended',
   },
-  async run(call) {
-    const { flags, input, out } = call
+  async run(invocation) {
+    const { flags, input, out } = invocation
     const { handle, since, until, limit } = flags
     const bySubject = flags.subject !== undefined && { subject: await readSubject(flags.subject, input) }
-    const found = await withArchive(call, (archive) =>
+    const found = await withArchive(invocation, (archive) =>
       archive.find({ ...bySubject, handle, since, until, limit: limit + 1 }),
     )
     const entries = found.slice(0, limit)
@@ -71,9 +72,13 @@ const find = command({
     if (flags.json) out.json({ entries, more })
     else
       out.text(
-        table(['TIME', 'TYPE', 'REASON', 'SUBJECT', 'HANDLE', 'REGION', 'DEVICE'], entries.map(cellsOf), out.paint),
+        formatTable(
+          ['TIME', 'TYPE', 'REASON', 'SUBJECT', 'HANDLE', 'REGION', 'DEVICE'],
+          entries.map(toTableRow),
+          out.paint,
+        ),
       )
-    if (more && !flags.json) out.aside('sojourn: there are older entries. Raise --limit, or give --until')
+    if (more && !flags.json) out.notice('sojourn: there are older entries. Raise --limit, or give --until')
     return EXIT.ok
   },
 })
@@ -86,18 +91,18 @@ const forget = command({
     line: 'sojourn archive forget --subject ada -c sojourn.yaml',
     does: 'Her entries are deleted, and her logins up to now will not be archived',
   },
-  async run(call) {
-    const { flags, input, out } = call
+  async run(invocation) {
+    const { flags, input, out } = invocation
     if (flags.subject === undefined) return refuseOption('subject', 'give --subject')
     const subject = await readSubject(flags.subject, input)
-    const erased = await withArchive(call, (archive) => archive.forget(subject))
+    const erased = await withArchive(invocation, (archive) => archive.forget(subject))
     if (flags.json) out.json({ erased })
     else out.text(`entries erased: ${erased}`)
     return EXIT.ok
   },
 })
 
-export const archive: Group = {
+export const archive: CommandGroup = {
   name: 'archive',
   about: 'Search the archive of ended sessions, or erase a user',
   commands: [find, forget],

@@ -1,9 +1,9 @@
 /** Declares `sojourn backup` and `sojourn restore`. The folder backup/ implements them. */
 import { refuseOption } from '@sojourn/core/internal'
-import { loadPart } from '@sojourn/server/parts'
+import { loadStoreSettings } from '@sojourn/server/parts'
 import { AgeIdentities, AgeRecipients } from '../backup/age.js'
 import { backUp } from '../backup/backup.js'
-import { JSON_FLAG, QUIET_FLAG, text, texts, toggle } from '../flags/flags.js'
+import { JSON_FLAG, QUIET_FLAG, repeatedTextFlag, switchFlag, textFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 import { adminCommand } from './admin-command.js'
 import { command } from './command.js'
@@ -14,19 +14,19 @@ export const backup = adminCommand({
   arguments: [{ name: 'file', about: 'The file to write, which must not exist yet', files: 'file' }],
   flags: {
     ...QUIET_FLAG,
-    ageRecipient: texts(
+    ageRecipient: repeatedTextFlag(
       { about: 'A public key of age: only its identity opens the backup. The flag can be given several times' },
       '<age1…>',
     ),
-    ageRecipientsFile: texts({ about: 'A file of such keys, one a line', files: 'file' }, '<file>'),
-    skipCorrupt: toggle('Leave out corrupt records, instead of failing. If one is a logout, a restore may undo it'),
+    ageRecipientsFile: repeatedTextFlag({ about: 'A file of such keys, one a line', files: 'file' }, '<file>'),
+    skipCorrupt: switchFlag('Leave out corrupt records, instead of failing. If one is a logout, a restore may undo it'),
   },
   example: {
     line: 'sojourn backup eu.backup',
     does: 'The command copies the region, reads the file back, and then gives it its name',
   },
   async run({ args, flags, out }, [client]) {
-    const recipients = await AgeRecipients.of(flags.ageRecipient, flags.ageRecipientsFile)
+    const recipients = await AgeRecipients.load(flags.ageRecipient, flags.ageRecipientsFile)
     const options = {
       file: args[0]!,
       recipients,
@@ -44,14 +44,17 @@ export const restoreCommand = command({
   arguments: [{ name: 'file', about: 'A backup that `sojourn backup` wrote', files: 'file', isOptional: true }],
   flags: {
     ...CONFIG_FLAG,
-    from: text({ about: 'A Kafka topic with records, instead of a file: kafka://broker:9092/sessions' }, '<url>'),
-    shards: text(
+    from: textFlag({ about: 'A Kafka topic with records, instead of a file: kafka://broker:9092/sessions' }, '<url>'),
+    shards: textFlag(
       { about: 'The number of shards, as in the other regions. Default: that of the backup [SOJOURN_SHARDS]' },
       '<number>',
     ),
-    region: text({ about: 'The region to restore, if it is not the region of the backup [SOJOURN_REGION]' }, '<name>'),
+    region: textFlag(
+      { about: 'The region to restore, if it is not the region of the backup [SOJOURN_REGION]' },
+      '<name>',
+    ),
     data: SETTING_FLAGS.data!,
-    location: text(
+    location: textFlag(
       {
         about: 'Instead of --data: the directory or database address that an app opens. It must be empty',
         files: 'directory',
@@ -59,13 +62,13 @@ export const restoreCommand = command({
       '<location>',
     ),
     locationFile: SETTING_FLAGS.locationFile!,
-    dangerouslyServeAtOnce: toggle(
+    dangerouslyServeAtOnce: switchFlag(
       'For a region without peers: let it open at once, although sessions that ended since the backup are live again',
     ),
     encryptionKeysFile: SETTING_FLAGS.encryptionKeysFile!,
     encryptionActive: SETTING_FLAGS.encryptionActive!,
-    fromRegion: text({ about: 'The region of the backup, if it is not the region of the settings' }, '<name>'),
-    ageIdentity: texts(
+    fromRegion: textFlag({ about: 'The region of the backup, if it is not the region of the settings' }, '<name>'),
+    ageIdentity: repeatedTextFlag(
       { about: 'A file of age identities, for a backup that is encrypted to one of their recipients', files: 'file' },
       '<file>',
     ),
@@ -77,30 +80,30 @@ export const restoreCommand = command({
     does: 'The region has the sessions of the backup at its next start',
   },
   async run({ args, flags, env, out }) {
-    const { nextStep, regionOf, restore } = await import('../backup/restore.js')
+    const { nextStepText, readBackupRegion, restore } = await import('../backup/restore.js')
     const { fromRegion, json, quiet, location, dangerouslyServeAtOnce: servesAtOnce } = flags
     const source = args[0] ?? flags.from
     if (source === undefined || (args[0] !== undefined && flags.from !== undefined))
       return refuseOption('file', 'give the file of a backup, or --from kafka://…')
     if (location !== undefined && (flags.data ?? flags.locationFile) !== undefined)
       return refuseOption('location', 'give only one of --location, --location-file and --data')
-    const targetOf = (region?: string) => {
-      const settings = loadPart(configInput(flags, env), region)
+    const loadTarget = (region?: string) => {
+      const settings = loadStoreSettings(configInput(flags, env), region)
       return { ...settings, location: location ?? settings.location, servesAtOnce }
     }
     const printNextStep = (code: number): number => {
-      if (location !== undefined && !json) out.text(nextStep(location, servesAtOnce))
+      if (location !== undefined && !json) out.text(nextStepText(location, servesAtOnce))
       return code
     }
     const options = { isJson: json, isQuiet: quiet }
     if (/^\w+:\/\//.test(source)) {
       const { restoreTopic } = await import('../backup/topic-restore.js')
-      return printNextStep(await restoreTopic(source, targetOf(), options, out))
+      return printNextStep(await restoreTopic(source, loadTarget(), options, out))
     }
-    const identities = await AgeIdentities.of(flags.ageIdentity)
-    const backupRegion = fromRegion === undefined ? await regionOf(source, identities) : undefined
+    const identities = await AgeIdentities.load(flags.ageIdentity)
+    const backupRegion = fromRegion === undefined ? await readBackupRegion(source, identities) : undefined
     return printNextStep(
-      await restore(source, { ...targetOf(backupRegion), fromRegion }, { ...options, identities }, out),
+      await restore(source, { ...loadTarget(backupRegion), fromRegion }, { ...options, identities }, out),
     )
   },
 })

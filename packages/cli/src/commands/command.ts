@@ -5,16 +5,16 @@
 import type { Output } from '../terminal/output.js'
 
 /** The values that shell completion suggests for a flag or argument. */
-export interface Offer {
+export interface Completions {
   readonly choices?: readonly string[]
   readonly files?: 'file' | 'directory'
 }
 
 /** A flag and the parser of its value. */
-export interface Flag<T = unknown> extends Offer {
+export interface Flag<T = unknown> extends Completions {
   readonly about: string
-  /** The placeholder in the help, such as `<duration>`. Without one, the flag is a switch. */
-  readonly value?: string
+  /** The value's name in the help, such as `<duration>`. Without one, the flag is a switch. */
+  readonly placeholder?: string
   /** The one-letter form, without its dash. */
   readonly short?: string
   /** The value if the flag is missing. */
@@ -32,7 +32,7 @@ export interface Flags {
   readonly [name: string]: Flag
 }
 
-export interface Argument extends Offer {
+export interface Argument extends Completions {
   readonly name: string
   readonly isOptional?: true
   readonly about: string
@@ -61,28 +61,28 @@ export interface CliCommand extends Described {
   /** A command line that can be pasted, and its effect. */
   readonly example: { readonly line: string; readonly does: string }
   /** The last lines of the help. */
-  readonly more?: string
+  readonly helpFooter?: string
   /** Runs the command. @returns a code of `exit-codes.ts`, or undefined if the command ends the process itself */
-  run(call: Invocation): Promise<number | undefined>
+  run(invocation: Invocation): Promise<number | undefined>
 }
 
 /** Commands with a common first word, such as `sojourn region add`. */
-export interface Group extends Described {
+export interface CommandGroup extends Described {
   readonly commands: readonly CliCommand[]
 }
 
-export type CommandEntry = CliCommand | Group
+export type CommandEntry = CliCommand | CommandGroup
 
-export const isGroup = (entry: CommandEntry): entry is Group => 'commands' in entry
+export const isGroup = (entry: CommandEntry): entry is CommandGroup => 'commands' in entry
 
 /** Declares a command. The types of `call.flags` are inferred from the declared flags. */
 export const command = <const F extends Flags>(
   declared: Omit<CliCommand, 'flags' | 'arguments' | 'run'> & {
     readonly arguments?: readonly Argument[]
     readonly flags: F
-    run(call: Invocation<F>): Promise<number | undefined>
+    run(invocation: Invocation<F>): Promise<number | undefined>
   },
-): CliCommand => ({ arguments: [], ...declared, run: (call) => declared.run(call as Invocation<F>) })
+): CliCommand => ({ arguments: [], ...declared, run: (invocation) => declared.run(invocation as Invocation<F>) })
 
 /** Formats an argument for a usage line: `<id>`, or `[id]` if it is optional. */
 export const argumentName = ({ name, isOptional }: Argument): string => (isOptional ? `[${name}]` : `<${name}>`)

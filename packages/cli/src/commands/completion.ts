@@ -6,11 +6,11 @@ import {
   type Argument,
   type CliCommand,
   type CommandEntry,
+  type Completions,
   commandPaths,
   type Flag,
   flagName,
   isGroup,
-  type Offer,
 } from './command.js'
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const
@@ -24,7 +24,7 @@ const HELP: readonly [names: readonly string[], flag: Pick<Flag, 'about'>] = [
 /** A flag with its spellings, such as `-c` and `--config`. */
 type NamedFlag = readonly [
   names: readonly string[],
-  flag: Pick<Flag, 'about' | 'value' | 'choices' | 'files' | 'repeats'>,
+  flag: Pick<Flag, 'about' | 'placeholder' | 'choices' | 'files' | 'repeats'>,
 ]
 
 const flagsOf = ({ flags }: CliCommand): readonly NamedFlag[] => [
@@ -37,7 +37,7 @@ const flagsOf = ({ flags }: CliCommand): readonly NamedFlag[] => [
 const groupsOf = (entries: readonly CommandEntry[]) => entries.filter(isGroup)
 
 /** Returns the first clause of a help text. */
-const brief = (about: string): string => about.split(/[.;:](?: |$)/)[0]!
+const firstClause = (about: string): string => about.split(/[.;:](?: |$)/)[0]!
 
 /** Quotes a text for bash and zsh. */
 const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
@@ -45,7 +45,7 @@ const quote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
 const INDENT = '        '
 
 /** Returns the bash statement that suggests words, files or nothing. */
-const bashOffer = ({ choices, files }: Offer): string => {
+const bashCompletions = ({ choices, files }: Completions): string => {
   if (choices !== undefined) return `words=${quote(choices.join(' '))}`
   if (files !== undefined) return `_sojourn_files ${files === 'directory' ? '-d' : '-f'}; return`
   return 'return'
@@ -57,22 +57,22 @@ const completableArgument = ({ arguments: args }: CliCommand): Argument | undefi
 
 /** Returns the `case` branches for flag values. Flags with the same suggestions share one, to keep the script short. */
 const bashValues = (flags: readonly NamedFlag[]): string[] => {
-  const byOffer = new Map<string, string[]>()
+  const namesByAction = new Map<string, string[]>()
   for (const [names, flag] of flags) {
-    if (flag.value === undefined) continue
-    const isOptional = flag.value.startsWith('[')
-    const offer = isOptional
-      ? `if [[ $current == -* ]]; then words=$flags; else ${bashOffer(flag)}; fi`
-      : bashOffer(flag)
-    byOffer.set(offer, [...(byOffer.get(offer) ?? []), ...names])
+    if (flag.placeholder === undefined) continue
+    const isOptional = flag.placeholder.startsWith('[')
+    const action = isOptional
+      ? `if [[ $current == -* ]]; then words=$flags; else ${bashCompletions(flag)}; fi`
+      : bashCompletions(flag)
+    namesByAction.set(action, [...(namesByAction.get(action) ?? []), ...names])
   }
-  return [...byOffer].map(([offer, names]) => `${INDENT}    ${names.join('|')}) ${offer} ;;`)
+  return [...namesByAction].map(([action, names]) => `${INDENT}    ${names.join('|')}) ${action} ;;`)
 }
 
 const bashCase = (path: readonly string[], command: CliCommand): string => {
   const flags = flagsOf(command)
-  const offered = completableArgument(command)
-  const rest = `if [[ $current == -* ]]; then words=$flags; else ${offered === undefined ? 'return' : bashOffer(offered)}; fi`
+  const argument = completableArgument(command)
+  const rest = `if [[ $current == -* ]]; then words=$flags; else ${argument === undefined ? 'return' : bashCompletions(argument)}; fi`
   return `${INDENT}${quote(path.join(' '))})
 ${INDENT}  flags=${quote(flags.map(([names]) => names.at(-1)!).join(' '))}
 ${INDENT}  case "$previous" in
@@ -121,29 +121,29 @@ complete -F _sojourn sojourn
 }
 
 /** Escapes the characters that are special to `_arguments` and `_describe`. */
-const zshText = (text: string): string => text.replace(/[[\]\\:]/g, '\\$&').replaceAll('\n', ' ')
+const zshEscape = (text: string): string => text.replace(/[[\]\\:]/g, '\\$&').replaceAll('\n', ' ')
 
-const zshOffer = ({ choices, files }: Offer): string => {
+const zshCompletions = ({ choices, files }: Completions): string => {
   if (choices !== undefined) return `(${choices.join(' ')})`
   return files === undefined ? ' ' : files === 'directory' ? '_files -/' : '_files'
 }
 
 const zshFlag = ([names, flag]: NamedFlag): string => {
-  const isOptional = flag.value?.startsWith('[') === true
-  const message = zshText((flag.value ?? '').replace(/[<>[\]]/g, ''))
-  const valueSpec = flag.value === undefined ? '' : `${isOptional ? '::' : ':'}${message}:${zshOffer(flag)}`
+  const isOptional = flag.placeholder?.startsWith('[') === true
+  const message = zshEscape((flag.placeholder ?? '').replace(/[<>[\]]/g, ''))
+  const valueSpec = flag.placeholder === undefined ? '' : `${isOptional ? '::' : ':'}${message}:${zshCompletions(flag)}`
   const repetition = flag.repeats ? '*' : names.length === 1 ? '' : `(${names.join(' ')})`
   // A trailing `=` lets the value follow either after an equals sign or as the next word.
-  const sign = (name: string) => (flag.value !== undefined && name.startsWith('--') ? '=' : '')
+  const equalsSign = (name: string) => (flag.placeholder !== undefined && name.startsWith('--') ? '=' : '')
   return names
-    .map((name) => quote(`${repetition}${name}${sign(name)}[${zshText(brief(flag.about))}]${valueSpec}`))
+    .map((name) => quote(`${repetition}${name}${equalsSign(name)}[${zshEscape(firstClause(flag.about))}]${valueSpec}`))
     .join(' ')
 }
 
 const zshFunction = (path: readonly string[]): string => ['_sojourn', ...path].join('_')
 
 const zshCommand = (path: readonly string[], command: CliCommand): string => {
-  const args = command.arguments.map((each) => quote(`:${zshText(each.name)}:${zshOffer(each)}`))
+  const args = command.arguments.map((each) => quote(`:${zshEscape(each.name)}:${zshCompletions(each)}`))
   return `${zshFunction(path)}() {
   _arguments -s -S \\
     ${[...flagsOf(command).map(zshFlag), ...args].join(' \\\n    ')}
@@ -152,7 +152,7 @@ const zshCommand = (path: readonly string[], command: CliCommand): string => {
 
 /** Returns a function that completes the name of a subcommand, and then delegates to that subcommand's function. */
 const zshList = (path: readonly string[], entries: readonly CommandEntry[]): string => {
-  const described = entries.map(({ name, about }) => quote(`${zshText(name)}:${zshText(about)}`))
+  const described = entries.map(({ name, about }) => quote(`${zshEscape(name)}:${zshEscape(about)}`))
   const cases = entries.map(({ name }) => `        ${name}) ${zshFunction([...path, name])} ;;`)
   const isRoot = path.length === 0
   return `${zshFunction(path)}() {
@@ -186,17 +186,19 @@ if [[ $funcstack[1] == _sojourn ]]; then _sojourn "$@"; else compdef _sojourn so
 
 const fishQuote = (text: string): string => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
 
-const fishValue = ({ choices, files }: Offer): string => {
+const fishCompletions = ({ choices, files }: Completions): string => {
   if (choices !== undefined) return `-x -a ${fishQuote(choices.join(' '))}`
   return files === undefined ? '-x' : files === 'directory' ? "-x -a '(__fish_complete_directories)'" : '-r -F'
 }
 
 const fishFlag = (condition: string, [names, flag]: NamedFlag): string => {
   const options = names.map((name) => (name.startsWith('--') ? `-l ${name.slice(2)}` : `-s ${name.slice(1)}`))
-  const isOptional = flag.value?.startsWith('[') === true
+  const isOptional = flag.placeholder?.startsWith('[') === true
   const valueSpec =
-    flag.value === undefined ? '' : ` ${isOptional ? fishValue(flag).replace('-x', '-f') : fishValue(flag)}`
-  return `complete -c sojourn -n ${condition} ${options.join(' ')}${valueSpec} -d ${fishQuote(brief(flag.about))}`
+    flag.placeholder === undefined
+      ? ''
+      : ` ${isOptional ? fishCompletions(flag).replace('-x', '-f') : fishCompletions(flag)}`
+  return `complete -c sojourn -n ${condition} ${options.join(' ')}${valueSpec} -d ${fishQuote(firstClause(flag.about))}`
 }
 
 const fishList = (path: readonly string[], entries: readonly CommandEntry[]): string[] =>
@@ -207,11 +209,13 @@ const fishList = (path: readonly string[], entries: readonly CommandEntry[]): st
 
 const fishCommand = (path: readonly string[], command: CliCommand): string[] => {
   const condition = fishQuote(`__sojourn_below ${path.join(' ')}`)
-  const offered = completableArgument(command)
+  const argument = completableArgument(command)
   const args =
-    offered === undefined
+    argument === undefined
       ? []
-      : [`complete -c sojourn -n ${condition} ${offered.choices ? `-a ${fishQuote(offered.choices.join(' '))}` : '-F'}`]
+      : [
+          `complete -c sojourn -n ${condition} ${argument.choices ? `-a ${fishQuote(argument.choices.join(' '))}` : '-F'}`,
+        ]
   return [...flagsOf(command).map((each) => fishFlag(condition, each)), ...args]
 }
 

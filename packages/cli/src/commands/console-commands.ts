@@ -5,8 +5,8 @@
 
 import { pointerFault, refuseOption, systemPause } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
-import { ADMIN_FLAGS, clientsOf } from '../flags/admin-flags.js'
-import { count, refused, text } from '../flags/flags.js'
+import { ADMIN_FLAGS, adminClientsOf } from '../flags/admin-flags.js'
+import { countFlag, invalidFlagError, textFlag } from '../flags/flags.js'
 import { LOCATION_FLAGS } from '../flags/location-flags.js'
 import { inspectSession } from '../sessions/session.js'
 import { activityText, historyText } from '../status/activity.js'
@@ -21,7 +21,7 @@ export const activity = adminCommand({
   about: 'Show rate and latency by call, memory and disk',
   flags: {},
   example: { line: 'sojourn activity', does: 'A table shows each call that the region answered in the last minute' },
-  more: '\nAn app measures its calls from the first question on, so the first table covers three seconds.',
+  helpFooter: '\nAn app measures its calls from the first question on, so the first table covers three seconds.',
   async run({ flags, out }, [client]) {
     let answer = await client.ask('activity', {})
     if (answer.samples.length === 0 && (flags.location || flags.locationFile))
@@ -38,7 +38,7 @@ export const history = command({
   flags: ADMIN_FLAGS,
   example: { line: 'sojourn history', does: 'A table shows live, created, ended and expired sessions of 24 hours' },
   async run({ flags, env, out }) {
-    const answer = await clientsOf({ flags, env })[0].ask('history', {})
+    const answer = await adminClientsOf({ flags, env })[0].ask('history', {})
     if (flags.json) out.json(answer)
     else out.text(historyText(answer, out.paint))
     return EXIT.ok
@@ -52,8 +52,8 @@ export const webConsole = command({
   about: 'Serve the console for a region inside an app',
   flags: {
     ...LOCATION_FLAGS,
-    port: count({ about: 'The port on 127.0.0.1 (default: a free one)' }, 65_535),
-    showData: text({ about: 'The fields of session data to show, such as /cart,/locale' }, '<pointers>'),
+    port: countFlag({ about: 'The port on 127.0.0.1 (default: a free one)' }, 65_535),
+    showData: textFlag({ about: 'The fields of session data to show, such as /cart,/locale' }, '<pointers>'),
     caFile,
     certFile,
     keyFile,
@@ -62,20 +62,20 @@ export const webConsole = command({
     line: 'sojourn console --location ./data/eu',
     does: 'The command prints a link that signs in once, and serves the console until Ctrl-C',
   },
-  run: (call) =>
-    withLocationClients(call, async (clients) => {
-      const { flags, out } = call
+  run: (invocation) =>
+    withLocationClients(invocation, async (clients) => {
+      const { flags, out } = invocation
       if (clients.length === 0)
         refuseOption(
           'location',
           'give the directory or database of the app. A server has its console at /console/ on its admin port',
         )
       const invalid = flags.showData?.split(',').find((pointer) => pointerFault(pointer.trim()))
-      if (invalid !== undefined) throw refused('--show-data', invalid, 'JSON pointers, such as /cart,/locale')
+      if (invalid !== undefined) throw invalidFlagError('--show-data', invalid, 'JSON pointers, such as /cart,/locale')
       const { serveConsole } = await import('@sojourn/server')
-      const join = async () => (await Promise.all(clients.map((client) => client.join())))[0]!
-      const { link } = await serveConsole(join, flags.port ?? 0, (error) => out.aside(`sojourn: ${error}`))
-      out.aside('This link signs in once. Ctrl-C stops the console.')
+      const attachAll = async () => (await Promise.all(clients.map((client) => client.attach())))[0]!
+      const { link } = await serveConsole(attachAll, flags.port ?? 0, (error) => out.notice(`sojourn: ${error}`))
+      out.notice('This link signs in once. Ctrl-C stops the console.')
       out.text(link)
       return new Promise<never>(() => {})
     }),

@@ -3,18 +3,18 @@
  * while. These commands erase it early, or return the region to it.
  */
 import { refuseOption } from '@sojourn/core/internal'
-import { dataPathsIn, loadPart } from '@sojourn/server/parts'
+import { dataPathsIn, loadStoreSettings } from '@sojourn/server/parts'
 import { actAsOwner } from '../admin/directory-owner.js'
 import { EXIT } from '../exit-codes.js'
-import { text, toggle } from '../flags/flags.js'
+import { switchFlag, textFlag } from '../flags/flags.js'
 import { isDatabase } from '../flags/location-flags.js'
 import { CONFIG_FLAG, configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
-import { command, type Group, type Invocation } from './command.js'
+import { type CommandGroup, command, type Invocation } from './command.js'
 
 const CURRENT_LOCATION_FLAGS = {
   ...CONFIG_FLAG,
   data: SETTING_FLAGS.data!,
-  location: text(
+  location: textFlag(
     { about: 'Instead of --data: the directory or database address of an app', files: 'directory' },
     '<location>',
   ),
@@ -23,19 +23,19 @@ const CURRENT_LOCATION_FLAGS = {
 
 const ORIGIN_FLAGS = { movedFrom: SETTING_FLAGS.movedFrom!, movedFromFile: SETTING_FLAGS.movedFromFile! } as const
 
-const settle = async (
+const releaseOrUndo = async (
   { flags, env }: Invocation<typeof CURRENT_LOCATION_FLAGS>,
-  choice: 'release' | 'undo',
+  action: 'release' | 'undo',
 ): Promise<void> => {
   const { settleMove } = await import('@sojourn/region')
   // The name of the region is a placeholder, because the real one is stored in the location.
-  const settings = loadPart(configInput(flags, env), 'any')
+  const settings = loadStoreSettings(configInput(flags, env), 'any')
   const location = flags.location ?? (flags.data ? undefined : settings.location) ?? dataPathsIn(settings.data).store
-  const { data, location: origin } = (choice === 'undo' && settings.readMovedFrom()) || {}
+  const { data, location: origin } = (action === 'undo' && settings.readMovedFrom()) || {}
   const movedFrom = origin ?? (data && dataPathsIn(data).store)
   const directory = [movedFrom, location].find((each) => each !== undefined && !isDatabase(`${each}`))
   const restoreUser = directory === undefined ? undefined : await actAsOwner(`${directory}`)
-  await settleMove(location, choice, movedFrom).finally(restoreUser)
+  await settleMove(location, action, movedFrom).finally(restoreUser)
 }
 
 const release = command({
@@ -43,9 +43,9 @@ const release = command({
   about: 'Let a region erase its old location now, instead of an hour after the switch',
   flags: CURRENT_LOCATION_FLAGS,
   example: { line: 'sojourn move release --location-file new.url', does: 'The move is done, and cannot be undone' },
-  async run(call) {
-    await settle(call, 'release')
-    call.out.text(
+  async run(invocation) {
+    await releaseOrUndo(invocation, 'release')
+    invocation.out.text(
       'The old location is released. The processes of the region erase it, and then report the move as done',
     )
     return EXIT.ok
@@ -58,25 +58,25 @@ const undo = command({
   flags: {
     ...CURRENT_LOCATION_FLAGS,
     ...ORIGIN_FLAGS,
-    dangerouslyDropChanges: toggle('Accept that the logins, writes and logouts since the switch are lost'),
+    dangerouslyDropChanges: switchFlag('Accept that the logins, writes and logouts since the switch are lost'),
   },
   example: {
     line: 'sojourn move undo --location-file new.url --moved-from ./data/eu --dangerously-drop-changes',
     does: 'The old location opens again, with the sessions of the switch',
   },
-  async run(call) {
-    if (!call.flags.dangerouslyDropChanges)
+  async run(invocation) {
+    if (!invocation.flags.dangerouslyDropChanges)
       refuseOption(
         '--dangerously-drop-changes',
         'is required, because sessions that ended since the switch are live again. Stop all processes of the region first',
       )
-    await settle(call, 'undo')
-    call.out.text('The region is in its old location again. Start it there, or move it to an empty location')
+    await releaseOrUndo(invocation, 'undo')
+    invocation.out.text('The region is in its old location again. Start it there, or move it to an empty location')
     return EXIT.ok
   },
 })
 
-export const move: Group = {
+export const move: CommandGroup = {
   name: 'move',
   about: 'Release the old location of a move, or return to it',
   commands: [release, undo],

@@ -1,7 +1,7 @@
 /** Declares the commands that inspect and change a cluster of regions: `status`, `top`, `verify` and `region`. */
 import { SojournError } from '@sojourn/core/internal'
-import { ADMIN_FLAGS, clientsOf, REAL_TIME } from '../flags/admin-flags.js'
-import { count, duration, QUIET_FLAG, text, toggle } from '../flags/flags.js'
+import { ADMIN_FLAGS, adminClientsOf, REAL_TIME } from '../flags/admin-flags.js'
+import { countFlag, durationFlag, QUIET_FLAG, switchFlag, textFlag } from '../flags/flags.js'
 import { changeRegions } from '../operations/region.js'
 import { showStatus, showTop } from '../status/status.js'
 import { verify } from '../status/verify.js'
@@ -12,9 +12,9 @@ export const status = adminCommand({
   name: 'status',
   about: 'Show the regions, their links and lags',
   flags: {
-    watch: toggle('Refresh the status until Ctrl-C'),
-    interval: duration({ about: 'With --watch, how often to refresh', default: '2s' }),
-    times: count({ about: 'With --watch, how many times to refresh (default: until Ctrl-C)' }),
+    watch: switchFlag('Refresh the status until Ctrl-C'),
+    interval: durationFlag({ about: 'With --watch, how often to refresh', default: '2s' }),
+    times: countFlag({ about: 'With --watch, how many times to refresh (default: until Ctrl-C)' }),
   },
   example: { line: 'sojourn status --watch', does: 'A live table shows each region, and each link with its lag' },
   run: ({ flags, out }, clients) => {
@@ -32,8 +32,8 @@ export const top = adminCommand({
   name: 'top',
   about: 'Show calls, errors and traffic per second',
   flags: {
-    interval: duration({ about: 'How often', default: '1s' }),
-    times: count({ about: 'How many times to refresh (default: until Ctrl-C)' }),
+    interval: durationFlag({ about: 'How often', default: '1s' }),
+    times: countFlag({ about: 'How many times to refresh (default: until Ctrl-C)' }),
   },
   example: { line: 'sojourn top --times 1', does: 'One table shows calls, errors and bytes of the next second' },
   run: ({ flags, out }, clients) =>
@@ -45,8 +45,8 @@ export const verifyCommand = adminCommand({
   about: 'Compare the records of all regions',
   flags: {
     ...QUIET_FLAG,
-    wait: duration({ about: 'How long to wait for commits in flight before a difference counts', default: '10s' }),
-    repair: toggle('First make every region compare all keys with its peers and repair the records that differ'),
+    wait: durationFlag({ about: 'How long to wait for commits in flight before a difference counts', default: '10s' }),
+    repair: switchFlag('First make every region compare all keys with its peers and repair the records that differ'),
   },
   example: {
     line: 'sojourn verify --repair',
@@ -68,8 +68,8 @@ const regionAdd = command({
   ],
   flags: {
     ...ADMIN_FLAGS,
-    adminUrl: text({ about: 'The address of its admin listener, for status and verify' }, '<url>'),
-    force: toggle('Add the region although nobody answers at its address'),
+    adminUrl: textFlag({ about: 'The address of its admin listener, for status and verify' }, '<url>'),
+    force: switchFlag('Add the region although nobody answers at its address'),
   },
   example: {
     line: 'sojourn region add sa wss://sessions.sa.example.net:7400',
@@ -77,14 +77,14 @@ const regionAdd = command({
   },
   run: ({ args: [region, url], flags, env, out }) => {
     const { adminUrl: admin, force, json } = flags
-    const call = {
+    const request = {
       call: 'add' as const,
       region: region!,
       url: url === 'null' ? null : url!,
       ...(admin && { admin }),
       ...(!force && { check: true }),
     }
-    return changeRegions(clientsOf({ flags, env })[0], call, json, out)
+    return changeRegions(adminClientsOf({ flags, env })[0], request, json, out)
   },
 })
 
@@ -98,7 +98,7 @@ const regionRemove = command({
     does: 'The other regions stop counting sa in majorities and close their links to it',
   },
   run: ({ args, flags, env, out }) =>
-    changeRegions(clientsOf({ flags, env })[0], { call: 'remove', region: args[0]! }, flags.json, out),
+    changeRegions(adminClientsOf({ flags, env })[0], { call: 'remove', region: args[0]! }, flags.json, out),
 })
 
 export const region = {

@@ -3,17 +3,17 @@ import { refuseOption, systemClock } from '@sojourn/core/internal'
 import { settingsTable } from '@sojourn/server/parts'
 import { parseRegions } from '../dev/plan.js'
 import { EXIT } from '../exit-codes.js'
-import { count, directory, JSON_FLAG, text, toggle } from '../flags/flags.js'
-import { CONFIG_FLAG, configInput, SECRETS, SETTING_FLAGS } from '../flags/settings-flags.js'
+import { countFlag, directoryFlag, JSON_FLAG, switchFlag, textFlag } from '../flags/flags.js'
+import { CONFIG_FLAG, configInput, SECRETS_HELP, SETTING_FLAGS } from '../flags/settings-flags.js'
 import { checkConfig } from '../serve/config-check.js'
 import { command } from './command.js'
 
-const SERVE_MORE = `
+const SERVE_FOOTER = `
 Every setting is, in this order of precedence, a flag, an environment variable (in brackets), or an entry of sojourn.yaml (--clients-port
 is port below clients).
 
 Secrets come from the environment, or from the files that settings name; never from flags, which every user of a machine can read:
-${SECRETS}
+${SECRETS_HELP}
 
 Signals:
   SIGTERM, SIGINT   The server accepts no connections, answers requests in flight, sends its last commits to the peers, and stops.
@@ -37,10 +37,10 @@ export const serve = command({
     line: 'sojourn serve --config sojourn.yaml',
     does: 'The server runs in the foreground until a signal ends it',
   },
-  more: SERVE_MORE,
+  helpFooter: SERVE_FOOTER,
   async run({ flags, env, out }) {
     const { runServer } = await import('../serve/serve-command.js')
-    out.isLog()
+    out.markAsLog()
     await runServer(configInput(flags, env))
     return undefined
   },
@@ -51,23 +51,23 @@ export const dev = command({
   about: 'Run a cluster with sample visitors on this machine',
   flags: {
     regions: {
-      ...text({ about: 'The number of regions, or their names, such as eu,us,ap', default: '3' }, '<regions>'),
+      ...textFlag({ about: 'The number of regions, or their names, such as eu,us,ap', default: '3' }, '<regions>'),
       read: (given, name) => parseRegions(given as string, name),
     },
-    data: directory({
+    data: directoryFlag({
       about: 'The directory of data, ports and tokens (default: a temporary one, removed at the end)',
     }),
-    port: count({ about: 'The first of three ports for each region (default: the system chooses)' }, 65_535),
-    idle: toggle('Run no sample visitors, which is the default with --json'),
-    visitors: toggle('Run sample visitors even with --json'),
-    verbose: toggle('Show the whole log of the regions instead of warnings only'),
+    port: countFlag({ about: 'The first of three ports for each region (default: the system chooses)' }, 65_535),
+    idle: switchFlag('Run no sample visitors, which is the default with --json'),
+    visitors: switchFlag('Run sample visitors even with --json'),
+    verbose: switchFlag('Show the whole log of the regions instead of warnings only'),
     ...JSON_FLAG,
   },
   example: {
     line: 'sojourn dev --regions 3',
     does: 'Three regions start; the command prints how an app connects to each',
   },
-  more: `
+  helpFooter: `
 Secrets and tokens are made anew and stand in the directory, for its owner alone. The first line of --json says how to reach each region.
 Type cut, heal, stop, kill, start or restart with the name of a region, or write such lines to standard input.
 When a region cannot start, or all have ended by themselves, the command ends with 7, or with the region's own 2, 3 or 4.`,
@@ -101,7 +101,7 @@ export const configCheck = command({
   arguments: [{ name: 'file', isOptional: true, about: 'The file of settings, as --config names it', files: 'file' }],
   flags: {
     ...JSON_FLAG,
-    given: toggle('Hide settings that nobody set'),
+    given: switchFlag('Hide settings that nobody set'),
     ...CONFIG_FLAG,
     ...SETTING_FLAGS,
   },
@@ -109,7 +109,7 @@ export const configCheck = command({
     line: 'sojourn config check --config sojourn.yaml',
     does: 'A table shows each setting, its value, and where that comes from',
   },
-  more: `
+  helpFooter: `
 The command reads the file, the environment and the flags, and the files of secrets, tokens and certificates, and opens nothing else.
 It ends with 2 where something is wrong, and never shows a secret.`,
   run: async ({ args, flags, env, out }) =>

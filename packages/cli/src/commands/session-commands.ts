@@ -6,16 +6,16 @@
 import { END_REASONS, MAX_ID_CHARS, MAX_SUBJECT_CHARS, SojournError } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, MAX_ADMIN_WAIT_MS, RECENT_SESSIONS } from '@sojourn/wire'
 import {
-  choice,
-  count,
-  duration,
-  handle,
-  handles,
-  level,
+  choiceFlag,
+  countFlag,
+  durationFlag,
+  handleFlag,
+  handleListFlag,
+  levelFlag,
   QUIET_FLAG,
-  secretText,
-  text,
-  toggle,
+  secretFlag,
+  switchFlag,
+  textFlag,
 } from '../flags/flags.js'
 import { endAll, endHandle, endSubject } from '../sessions/ends.js'
 import { listRecent } from '../sessions/recent-sessions.js'
@@ -25,53 +25,55 @@ import { argumentOrStdin } from '../terminal/standard-input.js'
 import { adminCommand } from './admin-command.js'
 import { type CliCommand, flagName, type Invocation } from './command.js'
 
-const ID_MORE = `
+const ID_FOOTER = `
 The id is a bearer secret, and every user of this machine can read the arguments of a process: give - and the id on standard input.
 No log repeats it, here or at the server.`
 
-const SUBJECT_MORE = `
+const SUBJECT_FOOTER = `
 Every user of this machine can read the arguments of a process, and a shell keeps them: leave the subject out, or give -, and it is read
 from standard input. No log and no metric repeats it, here or at the server.`
 
-const ID = { name: 'id', about: 'The id of the session, or - to read it from standard input' } as const
+const ID_ARGUMENT = { name: 'id', about: 'The id of the session, or - to read it from standard input' } as const
 
-const SUBJECT = {
-  subject: secretText(
+const SUBJECT_FLAG = {
+  subject: secretFlag(
     { about: 'Whose sessions: the subject as the app gives it; without one, or with -, it comes from standard input' },
     'subject',
   ),
 } as const
 
-const exampleOf = (name: string, does: string) => ({ line: `printf %s "$ID" | sojourn ${name} -`, does })
+const pipedIdExample = (name: string, does: string) => ({ line: `printf %s "$ID" | sojourn ${name} -`, does })
 
 const readId = (given: string, input: Invocation['input']): Promise<string> =>
-  argumentOrStdin(given, input, { what: 'session id', option: 'id', maxChars: MAX_ID_CHARS })
+  argumentOrStdin(given, input, { description: 'session id', option: 'id', maxChars: MAX_ID_CHARS })
 
 export const readSubject = (given: string, input: Invocation['input']): Promise<string> =>
-  argumentOrStdin(given, input, { what: 'subject', option: 'subject', maxChars: MAX_SUBJECT_CHARS })
+  argumentOrStdin(given, input, { description: 'subject', option: 'subject', maxChars: MAX_SUBJECT_CHARS })
 
 export const get = adminCommand({
   name: 'get',
   about: 'Show a session',
-  arguments: [ID],
-  flags: { read: level({ about: 'How many regions to ask: local, majority, all, or a number' }) },
-  example: exampleOf('get', 'The command shows the data of the session, whose it is, and when it expires'),
-  more: ID_MORE,
+  arguments: [ID_ARGUMENT],
+  flags: { read: levelFlag({ about: 'How many regions to ask: local, majority, all, or a number' }) },
+  example: pipedIdExample('get', 'The command shows the data of the session, whose it is, and when it expires'),
+  helpFooter: ID_FOOTER,
   run: async ({ args, flags, input, out }, [client]) => {
     const id = await readId(args[0]!, input)
     return callSession(client, { call: 'get', id, level: flags.read }, flags.json, out)
   },
 })
 
-const WRITE = { write: level({ about: 'How many regions must hold the write: local, majority, all, or a number' }) }
+const WRITE_FLAG = {
+  write: levelFlag({ about: 'How many regions must hold the write: local, majority, all, or a number' }),
+}
 
 export const touch = adminCommand({
   name: 'touch',
   about: 'Renew the idle deadline of a session',
-  arguments: [ID],
-  flags: { ...WRITE },
-  example: exampleOf('touch', 'The session lives for another idle timeout'),
-  more: ID_MORE,
+  arguments: [ID_ARGUMENT],
+  flags: { ...WRITE_FLAG },
+  example: pipedIdExample('touch', 'The session lives for another idle timeout'),
+  helpFooter: ID_FOOTER,
   run: async ({ args, flags, input, out }, [client]) => {
     const id = await readId(args[0]!, input)
     return callSession(client, { call: 'touch', id, level: flags.write }, flags.json, out)
@@ -82,19 +84,19 @@ export const sessions = adminCommand({
   name: 'sessions',
   about: 'List the sessions of a subject, or the recent ones',
   flags: {
-    ...SUBJECT,
-    recent: toggle('List a page of the sessions that were written last'),
-    limit: count(
+    ...SUBJECT_FLAG,
+    recent: switchFlag('List a page of the sessions that were written last'),
+    limit: countFlag(
       { about: `With --recent, the sessions in a page (default: ${RECENT_SESSIONS.usual})` },
       RECENT_SESSIONS.max,
     ),
-    before: text({ about: 'With --recent, the position that the previous page has given' }, '<position>'),
+    before: textFlag({ about: 'With --recent, the position that the previous page has given' }, '<position>'),
   },
   example: {
     line: `printf %s "$USER_NAME" | sojourn sessions --subject`,
     does: 'A table shows handle, device, times and region of each session of the user',
   },
-  more: SUBJECT_MORE,
+  helpFooter: SUBJECT_FOOTER,
   run: async ({ flags, input, out }, [client]) => {
     const { recent, before, limit } = flags
     if (recent && flags.subject !== undefined) throw usageError('recent', 'give --subject or --recent, not both')
@@ -107,20 +109,20 @@ export const sessions = adminCommand({
 })
 
 const END_FLAGS = {
-  ...SUBJECT,
-  except: handles({ about: 'With --subject, handles of sessions that live on, separated by commas' }),
-  handle: handle({ about: 'The handle of the session, which `sojourn sessions` lists' }),
-  all: toggle('Every session that the region holds'),
-  ...WRITE,
-  reason: choice(END_REASONS, { about: `One of ${END_REASONS.join(', ')}`, default: ADMIN_END_REASON }, '<reason>'),
-  wait: duration({ about: 'How long to wait until pending regions hold the end, at most 1h' }),
+  ...SUBJECT_FLAG,
+  except: handleListFlag({ about: 'With --subject, handles of sessions that live on, separated by commas' }),
+  handle: handleFlag({ about: 'The handle of the session, which `sojourn sessions` lists' }),
+  all: switchFlag('Every session that the region holds'),
+  ...WRITE_FLAG,
+  reason: choiceFlag(END_REASONS, { about: `One of ${END_REASONS.join(', ')}`, default: ADMIN_END_REASON }, '<reason>'),
+  wait: durationFlag({ about: 'How long to wait until pending regions hold the end, at most 1h' }),
   ...QUIET_FLAG,
 } as const
 
 const usageError = (option: string, why: string): SojournError => new SojournError('INVALID_OPTION', why, { option })
 
 /** Returns the kind of target of `sojourn end`. @throws INVALID_OPTION unless exactly one is given */
-const targetOf = ({ args, flags }: Invocation<typeof END_FLAGS>): 'id' | 'subject' | 'handle' | 'all' => {
+const endTargetOf = ({ args, flags }: Invocation<typeof END_FLAGS>): 'id' | 'subject' | 'handle' | 'all' => {
   const given = (['subject', 'handle', 'all'] as const).filter(
     (name) => flags[name] !== undefined && flags[name] !== false,
   )
@@ -137,20 +139,20 @@ const targetOf = ({ args, flags }: Invocation<typeof END_FLAGS>): 'id' | 'subjec
 export const end: CliCommand = adminCommand({
   name: 'end',
   about: 'Log out a session, a subject, or everybody',
-  arguments: [{ ...ID, isOptional: true }],
+  arguments: [{ ...ID_ARGUMENT, isOptional: true }],
   flags: END_FLAGS,
   example: {
     line: `printf %s "$USER_NAME" | sojourn end --subject`,
     does: 'No region shows a session of the user that began before',
   },
-  more: `
+  helpFooter: `
 The end of a subject, a handle or all gives a receipt: how many sessions ended in this region, and which regions hold that.
 The command ends with 1 where a region does not hold it yet, or where no session has the id or the handle.
-${ID_MORE.trimStart()}
-${SUBJECT_MORE.trimStart()}`,
-  run: async (call, [client]) => {
-    const target = targetOf(call)
-    const { args, flags, input, out } = call
+${ID_FOOTER.trimStart()}
+${SUBJECT_FOOTER.trimStart()}`,
+  run: async (invocation, [client]) => {
+    const target = endTargetOf(invocation)
+    const { args, flags, input, out } = invocation
     const { json, write, reason, except } = flags
     const options = { isJson: json, isQuiet: flags.quiet, waitMs: flags.wait }
     if (target === 'subject') {

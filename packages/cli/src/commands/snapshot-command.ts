@@ -5,16 +5,19 @@
 import { refuseOption, SojournError, systemClock } from '@sojourn/core/internal'
 import { kafkaSink } from '@sojourn/events'
 import { decodeBackup, stateEventsOf } from '@sojourn/server/parts'
-import { explainBreak } from '../backup/backup.js'
+import { rethrowBackupFailure } from '../backup/backup.js'
 import { EXIT } from '../exit-codes.js'
-import { QUIET_FLAG, text } from '../flags/flags.js'
+import { QUIET_FLAG, textFlag } from '../flags/flags.js'
 import { adminCommand } from './admin-command.js'
 
 export const snapshot = adminCommand({
   name: 'snapshot',
   about: 'Copy all sessions into a compacted Kafka topic',
   flags: {
-    sink: text({ about: 'The topic. It gets all session data unencrypted, also from an encrypted region' }, '<url>'),
+    sink: textFlag(
+      { about: 'The topic. It gets all session data unencrypted, also from an encrypted region' },
+      '<url>',
+    ),
     ...QUIET_FLAG,
   },
   example: {
@@ -30,7 +33,7 @@ export const snapshot = adminCommand({
     const summary = () => `${counts.live} live sessions, ${counts.expired} expired ones and ${counts.ended} ends`
     try {
       await sink.open({ region, clock: systemClock })
-      const { header, rows } = await decodeBackup(await client.open('backup', { seal: 'none' }))
+      const { header, rows } = await decodeBackup(await client.askRaw('backup', { seal: 'none' }))
       for await (const batch of rows) {
         const events = stateEventsOf(batch, header)
         const [rejected] = (await sink.send(events)) ?? []
@@ -39,7 +42,7 @@ export const snapshot = adminCommand({
         progress.report(summary)
       }
     } catch (error) {
-      await explainBreak(client, error)
+      await rethrowBackupFailure(client, error)
     } finally {
       progress.end()
       await sink.close()

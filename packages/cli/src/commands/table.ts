@@ -26,7 +26,7 @@ const completion = command({
     line: 'source <(sojourn completion bash)',
     does: 'This bash completes sojourn; put the line into ~/.bashrc to keep it',
   },
-  more: `
+  helpFooter: `
   zsh:   put \`source <(sojourn completion zsh)\` after compinit in ~/.zshrc
   fish:  sojourn completion fish > ~/.config/fish/completions/sojourn.fish`,
   async run({ args, out }) {

@@ -8,8 +8,8 @@ import type { Output } from '../terminal/output.js'
 import { readControls } from './controls.js'
 import { type ClusterDirectory, openClusterDirectory } from './files.js'
 import { guideJson, guideText } from './guide.js'
-import { freePorts, planFrom, portsFrom, type RegionPlan } from './plan.js'
-import { endText, type OutputLine, type ProcessExit, ServerProcess } from './region-process.js'
+import { consecutivePorts, createPlan, findFreePorts, type RegionPlan } from './plan.js'
+import { describeExit, type OutputLine, type ProcessExit, ServerProcess } from './region-process.js'
 import { LocalCluster } from './regions.js'
 import { Workload } from './workload.js'
 
@@ -29,7 +29,7 @@ export interface DevOptions {
 
 /** Startup is retried, because another process may take a port between choosing it and listening on it. */
 const MAX_TRIES = 3
-const STYLES = ['cyan', 'yellow', 'magenta', 'green'] as const
+const REGION_COLOURS = ['cyan', 'yellow', 'magenta', 'green'] as const
 
 /** Assigns ports to the regions: those from `--port`, those of the last run in this directory, or free ones. */
 const choosePlan = async (
@@ -37,14 +37,14 @@ const choosePlan = async (
   { lastPlan }: ClusterDirectory,
   tries: number,
 ): Promise<readonly RegionPlan[]> => {
-  if (port !== undefined) return planFrom(regions, portsFrom(port, regions.length))
-  const isSame = lastPlan?.map(({ name }) => name).join() === regions.join()
-  return isSame && tries === 0 ? lastPlan! : planFrom(regions, await freePorts(regions.length))
+  if (port !== undefined) return createPlan(regions, consecutivePorts(port, regions.length))
+  const hasSameRegions = lastPlan?.map(({ name }) => name).join() === regions.join()
+  return hasSameRegions && tries === 0 ? lastPlan! : createPlan(regions, await findFreePorts(regions.length))
 }
 
-/** Returns the exit code after a region has exited on its own. Its own code is kept if it names a cause. */
-const codeOf = ({ code }: ProcessExit): number =>
-  code === EXIT.usage || code === EXIT.store || code === EXIT.listen ? code : EXIT.child
+/** Returns this command's exit code after a region has exited. The region's code is passed on if it names a cause. */
+const clusterExitCode = ({ code }: ProcessExit): number =>
+  code === EXIT.usage || code === EXIT.store || code === EXIT.listen ? code : EXIT.childExited
 
 /**
  * Runs the cluster until a signal arrives, the output is closed, or all regions have exited.
@@ -55,14 +55,14 @@ export const runCluster = async (options: DevOptions, out: Output): Promise<numb
   try {
     for (let tries = 0; ; tries++) {
       const plan = await choosePlan(options, directory, tries)
-      const ended = await runPlan(plan, directory, options, out)
-      if (ended === undefined) return EXIT.ok
-      const { end, wasReady } = ended
+      const failure = await runPlan(plan, directory, options, out)
+      if (failure === undefined) return EXIT.ok
+      const { end, wasReady } = failure
       const isPortTaken = end.code === EXIT.listen && !wasReady && options.port === undefined
       if (isPortTaken && tries + 1 < MAX_TRIES) continue
       const name = JSON.stringify(end.region)
-      out.aside(out.paintAside('red', `sojourn: region ${name} ${endText(end)}. All regions were stopped.`))
-      return codeOf(end)
+      out.notice(out.paintNotice('red', `sojourn: region ${name} ${describeExit(end)}. All regions were stopped.`))
+      return clusterExitCode(end)
     }
   } finally {
     await directory.close()
@@ -80,21 +80,22 @@ const runPlan = async (
   out: Output,
 ): Promise<{ readonly end: ProcessExit; readonly wasReady: boolean } | undefined> => {
   const { isIdle, isJson, isVerbose, clock, env } = options
-  directory.write(plan)
+  directory.writeConfigs(plan)
   const width = Math.max(...plan.map(({ name }) => name.length))
   let isUp = false
-  const printLine = ({ region, text, brief, weight }: OutputLine): void => {
+  const printLine = ({ region, text, summary, severity }: OutputLine): void => {
     // Regions cannot reach each other while they start and stop, so warnings are hidden then.
-    if (!isVerbose && (weight === 'news' || (weight === 'warning' && !isUp))) return
-    const style = STYLES[plan.findIndex(({ name }) => name === region) % STYLES.length]!
-    out.aside(`${out.paintAside(style, region.padEnd(width))}  ${isVerbose ? text : brief}`)
+    if (!isVerbose && (severity === 'news' || (severity === 'warning' && !isUp))) return
+    const style = REGION_COLOURS[plan.findIndex(({ name }) => name === region) % REGION_COLOURS.length]!
+    out.notice(`${out.paintNotice(style, region.padEnd(width))}  ${isVerbose ? text : summary}`)
   }
   const regions = new LocalCluster({
     names: plan.map(({ name }) => name),
-    spawn: (name) => new ServerProcess(name, directory.settingsOf(name), env, printLine),
+    spawn: (name) => new ServerProcess(name, directory.configPathOf(name), env, printLine),
     clock,
-    lost: (end) => {
-      if (isUp) out.aside(out.paintAside('red', `${end.region} ${endText(end)}. "start ${end.region}" brings it back.`))
+    onUnexpectedExit: (end) => {
+      if (isUp)
+        out.notice(out.paintNotice('red', `${end.region} ${describeExit(end)}. "start ${end.region}" brings it back.`))
     },
   })
   const starting = regions.startAll()
@@ -109,9 +110,9 @@ const runPlan = async (
       if (!isIdle) workload = new Workload({ ...ports, plan, token: directory.tokens.app })
       if (isJson) out.json(guideJson(plan, directory, regions.pids))
       else out.text(guideText(plan, directory, isIdle, out.paint))
-      stopReading = readControls(regions, out.aside)
+      stopReading = readControls(regions, out.notice)
     }
-    const end = started === 'ready' ? await Promise.race([regions.lastEnd, stopRequest.promise]) : started
+    const end = started === 'ready' ? await Promise.race([regions.lastExit, stopRequest.promise]) : started
     if (end === 'asked') return undefined
     return { end, wasReady: started === 'ready' }
   } finally {

@@ -8,19 +8,19 @@ import type { LocalCluster } from './regions.js'
 /** Runs a command on a region. Resolves with a message that is printed after the region's name. */
 type Control = (regions: LocalCluster, name: string) => Promise<string>
 
-const whileUp =
+const requireRunning =
   (control: Control): Control =>
   async (regions, name) =>
     regions.isUp(name) ? control(regions, name) : `is not running. Type "start ${name}"`
 
-const stopping = (how: 'stop' | 'kill', outcome: string) =>
-  whileUp(async (regions, name) => {
+const stopControl = (how: 'stop' | 'kill', outcome: string) =>
+  requireRunning(async (regions, name) => {
     await regions.stop(name, how)
     return `${outcome}. "start ${name}" brings it back with its data`
   })
 
-const isolating = (isCutOff: boolean, outcome: (name: string) => string) =>
-  whileUp(async (regions, name) => {
+const isolationControl = (isCutOff: boolean, outcome: (name: string) => string) =>
+  requireRunning(async (regions, name) => {
     await regions.isolate(name, isCutOff)
     return outcome(name)
   })
@@ -29,10 +29,10 @@ const start: Control = async (regions, name) =>
   regions.isUp(name) ? `is already ${regions.stateOf(name)}` : ((await regions.start(name)) ?? 'is running')
 
 const CONTROLS = new Map<string, Control>([
-  ['cut', isolating(true, (name) => `is cut off, and still serves its clients. "heal ${name}" links it again`)],
-  ['heal', isolating(false, () => 'links with the other regions again')],
-  ['stop', stopping('stop', 'has stopped')],
-  ['kill', stopping('kill', 'was killed')],
+  ['cut', isolationControl(true, (name) => `is cut off, and still serves its clients. "heal ${name}" links it again`)],
+  ['heal', isolationControl(false, () => 'links with the other regions again')],
+  ['stop', stopControl('stop', 'has stopped')],
+  ['kill', stopControl('kill', 'was killed')],
   ['start', start],
   [
     'restart',

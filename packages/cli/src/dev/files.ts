@@ -34,48 +34,49 @@ export interface ClusterDirectory {
   /** The plan of the previous run in this directory. */
   readonly lastPlan: readonly RegionPlan[] | undefined
   /** Writes the settings of each region. @throws STORE_FAILED */
-  write(plan: readonly RegionPlan[]): void
+  writeConfigs(plan: readonly RegionPlan[]): void
   /** Returns the path of a region's config file. */
-  settingsOf(region: string): string
+  configPathOf(region: string): string
   /** Unlocks the directory, or removes a temporary one. */
   close(): Promise<void>
 }
 
 /** Reads a secret, or creates it on first use. It is kept, so that clients of a previous run still work. */
-const ensureSecret = (file: string): string => {
-  if (!existsSync(file)) writeWhole(file, `${Buffer.from(systemRandom.bytes(SECRET_BYTES)).toString('base64url')}\n`)
-  return readText(file, 'data').trim()
+const ensureSecret = (quotedPath: string): string => {
+  if (!existsSync(quotedPath))
+    writeWhole(quotedPath, `${Buffer.from(systemRandom.bytes(SECRET_BYTES)).toString('base64url')}\n`)
+  return readText(quotedPath, 'data').trim()
 }
 
-const hashed = (token: string): string => `sha256:${createHash('sha256').update(token).digest('hex')}`
+const hashToken = (token: string): string => `sha256:${createHash('sha256').update(token).digest('hex')}`
 
-const settingsText = (plan: readonly RegionPlan[], own: RegionPlan, directory: string): string => {
+const renderConfig = (plan: readonly RegionPlan[], own: RegionPlan, directory: string): string => {
   const others = plan.filter(({ name }) => name !== own.name)
-  const addresses = (addressOf: (region: RegionPlan) => string) => {
+  const peerMap = (addressOf: (region: RegionPlan) => string) => {
     const entries = others.map((region) => `${region.name}: ${addressOf(region)}`)
     return `{ ${entries.join(', ')} }`.replace('{  }', '{}')
   }
-  const file = (name: string) => JSON.stringify(join(directory, name))
+  const quotedPath = (name: string) => JSON.stringify(join(directory, name))
   return `# Written by \`sojourn dev\` at each start.
 region: ${own.name}
-data: ${file(own.name)}
-secretFile: ${file('link.secret')}
-tokensFile: ${file('tokens')}
-peers: ${addresses(({ links }) => `'ws://${HOST}:${links}'`)}
+data: ${quotedPath(own.name)}
+secretFile: ${quotedPath('link.secret')}
+tokensFile: ${quotedPath('tokens')}
+peers: ${peerMap(({ links }) => `'ws://${HOST}:${links}'`)}
 links: { host: ${HOST}, port: ${own.links} }
 clients: { host: ${HOST}, port: ${own.clients} }
 admin:
   host: ${HOST}
   port: ${own.admin}
-  peers: ${addresses(({ admin }) => `'http://${HOST}:${admin}'`)}
+  peers: ${peerMap(({ admin }) => `'http://${HOST}:${admin}'`)}
 console: { showData: [${SHOWN_DATA.join(', ')}] }
 shutdownTimeout: ${SHUTDOWN_TIMEOUT}
 `
 }
 
-const readPlan = (file: string): readonly RegionPlan[] | undefined => {
+const readPlan = (quotedPath: string): readonly RegionPlan[] | undefined => {
   try {
-    return JSON.parse(readFileSync(file, 'utf8')) as readonly RegionPlan[]
+    return JSON.parse(readFileSync(quotedPath, 'utf8')) as readonly RegionPlan[]
   } catch {
     // The file is missing or damaged, so new ports are chosen.
     return undefined
@@ -96,16 +97,16 @@ export const openClusterDirectory = async (given: string | undefined): Promise<C
   ensureSecret(join(path, 'link.secret'))
   const tokens = { app: ensureSecret(join(path, 'app.token')), ops: ensureSecret(join(path, 'ops.token')) }
   const planFile = join(path, 'ports.json')
-  writeWhole(join(path, 'tokens'), `app:write:${hashed(tokens.app)}\nops:admin:${hashed(tokens.ops)}\n`)
-  const settingsOf = (region: string): string => join(path, `${region}.yaml`)
+  writeWhole(join(path, 'tokens'), `app:write:${hashToken(tokens.app)}\nops:admin:${hashToken(tokens.ops)}\n`)
+  const configPathOf = (region: string): string => join(path, `${region}.yaml`)
   return {
     path,
     isTemporary,
     tokens,
     lastPlan: readPlan(planFile),
-    settingsOf,
-    write(plan) {
-      for (const own of plan) writeWhole(settingsOf(own.name), settingsText(plan, own, path))
+    configPathOf,
+    writeConfigs(plan) {
+      for (const own of plan) writeWhole(configPathOf(own.name), renderConfig(plan, own, path))
       writeWhole(planFile, `${JSON.stringify(plan)}\n`)
     },
     async close() {

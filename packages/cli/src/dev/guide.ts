@@ -1,11 +1,11 @@
 /** The instructions that `sojourn dev` prints once its cluster is up: addresses, tokens and code to copy. */
 import type { Paint } from '../terminal/colour.js'
-import { table } from '../terminal/table.js'
+import { formatTable } from '../terminal/table.js'
 import { controlsText } from './controls.js'
 import type { ClusterDirectory } from './files.js'
 import { HOST, type RegionPlan } from './plan.js'
 
-/** Kept apart from the module name, so that the tests that scan imports do not take it for a real one. */
+/** The start of the printed import line. It is split off so that tests that scan for imports do not match it. */
 const IMPORT = 'import { connect } from'
 
 const urlsOf = ({ links, clients, admin }: RegionPlan) => ({
@@ -14,7 +14,7 @@ const urlsOf = ({ links, clients, admin }: RegionPlan) => ({
   links: `ws://${HOST}:${links}`,
 })
 
-const pagesOf = (region: RegionPlan) => ({
+const pageUrlsOf = (region: RegionPlan) => ({
   console: `${urlsOf(region).admin}/console/`,
   demo: `${urlsOf(region).admin}/demo/`,
 })
@@ -28,12 +28,12 @@ export const guideJson = (
   directory: path,
   isTemporary,
   tokens,
-  ...pagesOf(plan[0]!),
+  ...pageUrlsOf(plan[0]!),
   regions: Object.fromEntries(plan.map((region) => [region.name, { ...urlsOf(region), pid: pids.get(region.name) }])),
 })
 
 /** Returns the line that connects an app to one region, with the other regions as fallbacks. */
-const snippet = (plan: readonly RegionPlan[], own: RegionPlan, token: string): string => {
+const connectSnippet = (plan: readonly RegionPlan[], own: RegionPlan, token: string): string => {
   const urls = [own, ...plan.filter((each) => each !== own)].map((each) => `'${urlsOf(each).clients}'`)
   const address = urls.length === 1 ? `url: ${urls[0]}` : `urls: [${urls.join(', ')}]`
   return `  const sessions = await connect({ ${address}, token: '${token}' }) // in ${own.name}`
@@ -50,16 +50,16 @@ export const guideText = (
     return [region.name, clients, admin, links]
   })
   const [first] = plan
-  return `${table(['REGION', 'CLIENTS', 'ADMIN', 'PEERS'], rows, paint)}
+  return `${formatTable(['REGION', 'CLIENTS', 'ADMIN', 'PEERS'], rows, paint)}
 
 ${paint('bold', 'In a browser:')}
-  Console  ${pagesOf(first!).console}  (sign in with ${tokens.ops})
-  Demo     ${pagesOf(first!).demo}
-  Manual   ${pagesOf(first!).demo}manual.html
+  Console  ${pageUrlsOf(first!).console}  (sign in with ${tokens.ops})
+  Demo     ${pageUrlsOf(first!).demo}
+  Manual   ${pageUrlsOf(first!).demo}manual.html
 
 ${paint('bold', 'An app connects to its own region first, with one of these lines:')}
   ${IMPORT} 'sojourn'
-${plan.map((own) => snippet(plan, own, tokens.app)).join('\n')}
+${plan.map((own) => connectSnippet(plan, own, tokens.app)).join('\n')}
 
 ${paint('bold', 'You look at the cluster from another terminal:')}
   export SOJOURN_ADMIN_URL=${urlsOf(first!).admin} SOJOURN_TOKEN=${tokens.ops}

@@ -3,7 +3,7 @@ import { type AddressInfo, createServer, type Server } from 'node:net'
 import { SojournError } from '@sojourn/core/internal'
 
 const MAX_REGIONS = 9
-const NAMES = ['eu', 'us', 'ap', 'sa', 'af', 'me', 'ca', 'in', 'oc']
+const DEFAULT_NAMES = ['eu', 'us', 'ap', 'sa', 'af', 'me', 'ca', 'in', 'oc']
 export const HOST = '127.0.0.1'
 /** Each region needs a port for links, one for clients and one for admin. */
 const PORTS_PER_REGION = 3
@@ -21,7 +21,7 @@ const REGIONS_ALLOWED = `a number from 1 to ${MAX_REGIONS}, or as many names of 
 
 /** Parses `--regions`, a number or a list, into region names. @throws INVALID_OPTION */
 export const parseRegions = (text: string, flag: string): readonly string[] => {
-  if (/^[1-9]$/.test(text)) return NAMES.slice(0, Number(text))
+  if (/^[1-9]$/.test(text)) return DEFAULT_NAMES.slice(0, Number(text))
   const names = text.split(',').map((name) => name.trim())
   // The pattern is strict, because the names become file names.
   const areNames = names.every((name) => /^[a-z][a-z0-9-]{0,31}$/.test(name))
@@ -31,14 +31,14 @@ export const parseRegions = (text: string, flag: string): readonly string[] => {
   })
 }
 
-export const planFrom = (names: readonly string[], ports: readonly number[]): RegionPlan[] =>
+export const createPlan = (names: readonly string[], ports: readonly number[]): RegionPlan[] =>
   names.map((name, index) => {
     const [links, clients, admin] = ports.slice(index * PORTS_PER_REGION)
     return { name, links: links!, clients: clients!, admin: admin! }
   })
 
 /** Returns consecutive ports for all regions. @throws INVALID_OPTION if they exceed 65535 */
-export const portsFrom = (first: number, regions: number): number[] => {
+export const consecutivePorts = (first: number, regions: number): number[] => {
   const ports = Array.from({ length: regions * PORTS_PER_REGION }, (_, index) => first + index)
   if (ports.at(-1)! <= MAX_PORT) return ports
   throw new SojournError(
@@ -49,15 +49,15 @@ export const portsFrom = (first: number, regions: number): number[] => {
 }
 
 /** Returns ports that are free now. Another process may still take one before it is used. */
-export const freePorts = async (regions: number): Promise<number[]> => {
+export const findFreePorts = async (regions: number): Promise<number[]> => {
   // Hold all ports at the same time, so that none is chosen twice.
-  const servers = await Promise.all(Array.from({ length: regions * PORTS_PER_REGION }, listen))
+  const servers = await Promise.all(Array.from({ length: regions * PORTS_PER_REGION }, listenOnFreePort))
   const ports = servers.map((server) => (server.address() as AddressInfo).port)
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
   return ports
 }
 
-const listen = (): Promise<Server> =>
+const listenOnFreePort = (): Promise<Server> =>
   new Promise((resolve, reject) => {
     const server = createServer()
     server.once('error', reject)

@@ -15,11 +15,11 @@ export interface ProcessExit {
   readonly code: number | null
   readonly signal: NodeJS.Signals | null
   /** The last error that it printed. */
-  readonly why: string | undefined
+  readonly lastError: string | undefined
 }
 
-export const endText = ({ code, signal, why }: ProcessExit): string =>
-  `ended ${signal === null ? `with exit code ${code}` : `by ${signal}`}${why === undefined ? '' : `: ${why}`}`
+export const describeExit = ({ code, signal, lastError }: ProcessExit): string =>
+  `ended ${signal === null ? `with exit code ${code}` : `by ${signal}`}${lastError === undefined ? '' : `: ${lastError}`}`
 
 /** A line of a region's output. */
 export interface OutputLine {
@@ -27,9 +27,9 @@ export interface OutputLine {
   /** The original text. */
   readonly text: string
   /** A short, human-readable form. */
-  readonly brief: string
+  readonly summary: string
   /** The severity, which decides whether the line is shown without `--verbose`. */
-  readonly weight: 'news' | 'warning' | 'fault'
+  readonly severity: 'news' | 'warning' | 'fault'
 }
 
 interface LogLine {
@@ -39,10 +39,14 @@ interface LogLine {
   readonly peer?: string
 }
 
-const WEIGHT: { readonly [level: string]: OutputLine['weight'] } = { warn: 'warning', error: 'fault', fatal: 'fault' }
+const SEVERITIES: { readonly [level: string]: OutputLine['severity'] } = {
+  warn: 'warning',
+  error: 'fault',
+  fatal: 'fault',
+}
 
 /** Summarizes a log line. Control characters are replaced, because parts of the text come from peers. */
-const briefOf = ({ msg, peer, why }: LogLine): string =>
+const summarize = ({ msg, peer, why }: LogLine): string =>
   [msg, ...(peer === undefined ? [] : [JSON.stringify(peer)]), ...(why === undefined ? [] : [`(${why})`])]
     .join(' ')
     .replace(/\p{C}/gu, '?')
@@ -65,12 +69,12 @@ export class ServerProcess {
   readonly region: string
   /** Resolves when the region accepts clients, and never if it ends before that. */
   readonly ready: Promise<void>
-  readonly ended: Promise<ProcessExit>
+  readonly exited: Promise<ProcessExit>
   readonly #child: ChildProcess
   #lastError: string | undefined
   #resolveReady = () => {}
 
-  constructor(region: string, settings: string, env: NodeJS.ProcessEnv, onLine: (line: OutputLine) => void) {
+  constructor(region: string, configFile: string, env: NodeJS.ProcessEnv, onLine: (line: OutputLine) => void) {
     this.region = region
     this.ready = new Promise((resolve) => {
       this.#resolveReady = resolve
@@ -78,19 +82,19 @@ export class ServerProcess {
     // The child gets its own process group, so that Ctrl-C reaches only this process, which then stops each region
     // once. The IPC channel closes when this process ends, which stops the child.
     const options = { env: childEnv(env), detached: true, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] as const }
-    this.#child = spawn(process.execPath, [BIN, 'serve', '--config', settings], {
+    this.#child = spawn(process.execPath, [BIN, 'serve', '--config', configFile], {
       ...options,
       stdio: [...options.stdio],
     })
     createInterface({ input: this.#child.stdout! }).on('line', (text) => this.#handleLog(text, onLine))
     createInterface({ input: this.#child.stderr! }).on('line', (text) => {
       this.#lastError = text.replace(/^sojourn: /, '')
-      onLine({ region, text, brief: text, weight: 'fault' })
+      onLine({ region, text, summary: text, severity: 'fault' })
     })
     // Sending to a child that has just exited fails. That can be ignored, because `close` reports the exit.
     this.#child.on('error', () => {})
-    this.ended = new Promise((resolve) => {
-      this.#child.once('close', (code, signal) => resolve({ region, code, signal, why: this.#lastError }))
+    this.exited = new Promise((resolve) => {
+      this.#child.once('close', (code, signal) => resolve({ region, code, signal, lastError: this.#lastError }))
     })
   }
 
@@ -111,14 +115,19 @@ export class ServerProcess {
   async isolate(isCutOff: boolean): Promise<void> {
     const done = new Promise((resolve) => this.#child.once('message', resolve))
     this.#child.send({ isCutOff } satisfies ParentMessage)
-    await Promise.race([done, this.ended])
+    await Promise.race([done, this.exited])
   }
 
   #handleLog(text: string, onLine: (line: OutputLine) => void): void {
     const line = parseLog(text)
-    if (line?.level === 'fatal') this.#lastError = briefOf(line)
-    const brief = line === undefined ? text : briefOf(line)
-    onLine({ region: this.region, text, brief, weight: line === undefined ? 'fault' : (WEIGHT[line.level] ?? 'news') })
+    if (line?.level === 'fatal') this.#lastError = summarize(line)
+    const summary = line === undefined ? text : summarize(line)
+    onLine({
+      region: this.region,
+      text,
+      summary,
+      severity: line === undefined ? 'fault' : (SEVERITIES[line.level] ?? 'news'),
+    })
     if (line?.msg === 'ready') this.#resolveReady()
   }
 }

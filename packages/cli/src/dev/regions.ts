@@ -3,15 +3,15 @@
  * off from the others.
  */
 import { type Clock, deferred } from '@sojourn/core/internal'
-import { endText, type ProcessExit, type ServerProcess } from './region-process.js'
+import { describeExit, type ProcessExit, type ServerProcess } from './region-process.js'
 
 /** How long a region may take to stop before it is killed. It is longer than the regions' shutdownTimeout. */
-const STOP_MS = 8_000
+const STOP_TIMEOUT_MS = 8_000
 
 /** A region is `stopped` if that was requested, and `ended` if it exited on its own. */
 type State = 'starting' | 'running' | 'cut off' | 'stopped' | 'ended'
 
-interface Region {
+interface SupervisedRegion {
   readonly process: ServerProcess
   state: State
 }
@@ -21,13 +21,13 @@ export interface LocalClusterOptions {
   readonly spawn: (name: string) => ServerProcess
   readonly clock: Clock
   /** Called when a running region ends on its own, and others remain. */
-  readonly lost: (end: ProcessExit) => void
+  readonly onUnexpectedExit: (exit: ProcessExit) => void
 }
 
 export class LocalCluster {
   readonly #options: LocalClusterOptions
-  readonly #regions = new Map<string, Region>()
-  readonly #lastEnd = deferred<ProcessExit>()
+  readonly #regions = new Map<string, SupervisedRegion>()
+  readonly #lastExit = deferred<ProcessExit>()
   #isStopping = false
 
   constructor(options: LocalClusterOptions) {
@@ -47,8 +47,8 @@ export class LocalCluster {
   }
 
   /** Resolves with the last exit, once all regions have exited on their own. */
-  get lastEnd(): Promise<ProcessExit> {
-    return this.#lastEnd.promise
+  get lastExit(): Promise<ProcessExit> {
+    return this.#lastExit.promise
   }
 
   stateOf(name: string): State {
@@ -64,30 +64,30 @@ export class LocalCluster {
     const all = this.names.map((name) => this.#spawn(name))
     return Promise.race([
       Promise.all(all.map(({ ready }) => ready)).then(() => 'ready' as const),
-      ...all.map(({ ended }) => ended),
+      ...all.map(({ exited }) => exited),
     ])
   }
 
   /** Starts a stopped region again with its data and ports. @returns the reason if it could not start */
   async start(name: string): Promise<string | undefined> {
     if (this.#isStopping) return 'is not started, because all regions stop'
-    const { ready, ended } = this.#spawn(name)
-    return Promise.race([ready.then(() => undefined), ended.then(endText)])
+    const { ready, exited } = this.#spawn(name)
+    return Promise.race([ready.then(() => undefined), exited.then(describeExit)])
   }
 
   #spawn(name: string): ServerProcess {
-    const region: Region = { process: this.#options.spawn(name), state: 'starting' }
+    const region: SupervisedRegion = { process: this.#options.spawn(name), state: 'starting' }
     this.#regions.set(name, region)
     void region.process.ready.then(() => {
       if (region.state === 'starting') region.state = 'running'
     })
-    void region.process.ended.then((end) => {
+    void region.process.exited.then((exit) => {
       const { state } = region
       if (state === 'stopped') return
       region.state = 'ended'
       if (state === 'starting') return
-      if (this.names.every((each) => this.stateOf(each) === 'ended')) this.#lastEnd.resolve(end)
-      else this.#options.lost(end)
+      if (this.names.every((each) => this.stateOf(each) === 'ended')) this.#lastExit.resolve(exit)
+      else this.#options.onUnexpectedExit(exit)
     })
     return region.process
   }
@@ -97,8 +97,8 @@ export class LocalCluster {
     const region = this.#regions.get(name)!
     region.state = 'stopped'
     region.process[how]()
-    const timer = this.#options.clock.after(STOP_MS, () => region.process.kill())
-    await region.process.ended
+    const timer = this.#options.clock.after(STOP_TIMEOUT_MS, () => region.process.kill())
+    await region.process.exited
     timer.cancel()
   }
 

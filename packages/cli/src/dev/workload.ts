@@ -7,10 +7,10 @@ import { type Clock, isSojournError, type Random, Task } from '@sojourn/core/int
 import { HOST, type RegionPlan } from './plan.js'
 
 /** The interval between requests, across all visitors. */
-const REQUEST_MS = 40
+const REQUEST_INTERVAL_MS = 40
 /** The number of visitors swings between `min` and `max` once per period. */
 const VISITORS = { min: 30, max: 60, periodMs: 240_000 }
-/** Short, so that a user can watch sessions expire, and so that they soon leave a directory that is kept. */
+/** Short, so that a user can watch sessions expire, and sample sessions do not linger in a `--data` directory. */
 const IDLE_TIMEOUT = '1m'
 
 /** The probability of each action in a request, in addition to touching the session. */
@@ -46,9 +46,9 @@ export class Workload {
   readonly #clients: ReadonlyMap<string, Client>
   readonly #task: Task
   /** Visitors without a request in flight. */
-  readonly #waiting: Visitor[] = []
+  readonly #idleVisitors: Visitor[] = []
   /** Counts visitors with a request in flight, too, so that requests cannot pile up at a hung region. */
-  #visitors = 0
+  #visitorCount = 0
 
   constructor(options: WorkloadOptions) {
     const { plan, token, clock } = options
@@ -58,7 +58,7 @@ export class Workload {
       plan.map(({ name, clients }) => [name, openClient({ url: `ws://${HOST}:${clients}`, token, connection })]),
     )
     this.#task = new Task(clock)
-    this.#task.every(REQUEST_MS, () => this.#step())
+    this.#task.every(REQUEST_INTERVAL_MS, () => this.#sendNextRequest())
   }
 
   async close(): Promise<void> {
@@ -66,37 +66,39 @@ export class Workload {
   }
 
   /** Returns a random number from 0 up to, but not including, 1. */
-  #roll(): number {
+  #randomFraction(): number {
     const [high, low] = this.#options.random.bytes(2)
     return (high! * 256 + low!) / 65_536
   }
 
   #pick<T>(choices: readonly T[]): T {
-    return choices[Math.floor(this.#roll() * choices.length)]!
+    return choices[Math.floor(this.#randomFraction() * choices.length)]!
   }
 
   /** Sends one request, from a new visitor or from a random waiting one. */
-  #step(): void {
+  #sendNextRequest(): void {
     const { clock, isUp } = this.#options
-    const up = [...this.#clients.keys()].filter(isUp)
-    if (up.length === 0) return
+    const runningRegions = [...this.#clients.keys()].filter(isUp)
+    if (runningRegions.length === 0) return
     const wave = (1 + Math.sin((2 * Math.PI * clock.monotonic()) / VISITORS.periodMs)) / 2
-    const isNew = this.#visitors < VISITORS.min + wave * (VISITORS.max - VISITORS.min)
-    const [visitor] = isNew ? [] : this.#waiting.splice(Math.floor(this.#roll() * this.#waiting.length), 1)
-    if (isNew) this.#visitors++
+    const isNew = this.#visitorCount < VISITORS.min + wave * (VISITORS.max - VISITORS.min)
+    const [visitor] = isNew
+      ? []
+      : this.#idleVisitors.splice(Math.floor(this.#randomFraction() * this.#idleVisitors.length), 1)
+    if (isNew) this.#visitorCount++
     else if (visitor === undefined) return
-    const isAtHome = visitor && up.includes(visitor.home) && this.#roll() >= CHANCE.travel
-    const region = isAtHome ? visitor.home : this.#pick(up)
-    const request = visitor ? this.#request(visitor, this.#clients.get(region)!) : this.#arrive(region)
+    const isAtHome = visitor && runningRegions.includes(visitor.home) && this.#randomFraction() >= CHANCE.travel
+    const region = isAtHome ? visitor.home : this.#pick(runningRegions)
+    const request = visitor ? this.#simulateRequest(visitor, this.#clients.get(region)!) : this.#createVisitor(region)
     // The region has stopped, or an operator has ended the session. Either way, the visitor gives up.
-    const failed = (error: unknown) => (isSojournError(error) ? undefined : Promise.reject(error))
-    void this.#task.track(request.catch(failed)).then((staying) => {
-      if (staying) this.#waiting.push(staying)
-      else this.#visitors--
+    const dropVisitor = (error: unknown) => (isSojournError(error) ? undefined : Promise.reject(error))
+    void this.#task.track(request.catch(dropVisitor)).then((remainingVisitor) => {
+      if (remainingVisitor) this.#idleVisitors.push(remainingVisitor)
+      else this.#visitorCount--
     })
   }
 
-  async #arrive(home: string): Promise<Visitor> {
+  async #createVisitor(home: string): Promise<Visitor> {
     const device = this.#pick(DEVICES)
     const data = { locale: this.#pick(LOCALES), cart: {} }
     const { id } = await this.#clients.get(home)!.create(data, { device, idleTimeout: IDLE_TIMEOUT })
@@ -104,9 +106,9 @@ export class Workload {
   }
 
   /** Makes one request of a visitor. Returns the visitor, or undefined if it has left. */
-  async #request(visitor: Visitor, sessions: Client): Promise<Visitor | undefined> {
+  async #simulateRequest(visitor: Visitor, sessions: Client): Promise<Visitor | undefined> {
     const { id, device, isLoggedIn } = visitor
-    const happens = (chance: number) => this.#roll() < chance
+    const happens = (chance: number) => this.#randomFraction() < chance
     if (happens(CHANCE.leave) || (await sessions.touch(id)) === undefined) return undefined
     if (happens(CHANCE.logout)) return void (await sessions.end(id))
     if (happens(CHANCE.order)) await sessions.increment(id, `/cart/${this.#pick(PRODUCTS)}`)

@@ -1,25 +1,25 @@
 /** The flags that select and authenticate to admin listeners, shared by all commands that query running regions. */
 import { systemClock, systemPause } from '@sojourn/core/internal'
-import { adminClients, DEFAULT_ADMIN_URL } from '../admin/admin-client.js'
+import { createAdminClients, DEFAULT_ADMIN_URL } from '../admin/admin-client.js'
 import type { Invocation } from '../commands/command.js'
-import { file, JSON_FLAG, texts } from './flags.js'
+import { fileFlag, JSON_FLAG, repeatedTextFlag } from './flags.js'
 
 export const ADMIN_FLAGS = {
   ...JSON_FLAG,
-  admin: texts(
+  admin: repeatedTextFlag(
     {
       about: `The address of an admin listener, which can be given several times [SOJOURN_ADMIN_URL] (default: ${DEFAULT_ADMIN_URL})`,
     },
     '<url>',
   ),
-  tokenFile: file({ about: 'A file with the token [SOJOURN_TOKEN: the token itself]' }),
-  caFile: file({ about: 'PEM certificates of the authorities to trust' }),
-  certFile: file({ about: 'The PEM certificate to show' }),
-  keyFile: file({ about: 'The PEM private key of that certificate' }),
+  tokenFile: fileFlag({ about: 'A file with the token [SOJOURN_TOKEN: the token itself]' }),
+  caFile: fileFlag({ about: 'PEM certificates of the authorities to trust' }),
+  certFile: fileFlag({ about: 'The PEM certificate to show' }),
+  keyFile: fileFlag({ about: 'The PEM private key of that certificate' }),
 } as const
 
 /** Returns a client for each `--admin` address, in the given order. @throws INVALID_OPTION */
-export const clientsOf = ({ flags, env }: Pick<Invocation<typeof ADMIN_FLAGS>, 'flags' | 'env'>) =>
-  adminClients(flags, env)
+export const adminClientsOf = ({ flags, env }: Pick<Invocation<typeof ADMIN_FLAGS>, 'flags' | 'env'>) =>
+  createAdminClients(flags, env)
 /** The real clock and sleep function, for commands that take them as options. */
 export const REAL_TIME = { clock: systemClock, pause: systemPause }

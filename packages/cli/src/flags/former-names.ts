@@ -1,20 +1,20 @@
 /** Keeps renamed flags working. A former name is replaced before parsing, with a deprecation warning. */
 import { SojournError } from '@sojourn/core/internal'
 
-const SETTINGS = { '--clients-limits-max-walks': '--clients-limits-max-scans' }
+const RENAMED_SETTINGS = { '--clients-limits-max-walks': '--clients-limits-max-scans' }
 
-/** The current name of each former flag, by the first word of the command. */
-const FORMER: { readonly [command: string]: { readonly [flag: string]: string } } = {
+/** For each command, maps the former name of a flag to its current name. */
+const RENAMED_FLAGS: { readonly [command: string]: { readonly [flag: string]: string } } = {
   get: { '--level': '--read' },
   touch: { '--level': '--write' },
   end: { '--level': '--write' },
-  serve: SETTINGS,
-  config: SETTINGS,
+  serve: RENAMED_SETTINGS,
+  config: RENAMED_SETTINGS,
 }
 
 /** Replaces the former names of flags, and calls `warn` for each. @throws INVALID_OPTION if both names are given */
 export const withCurrentFlags = (argv: readonly string[], warn: (text: string) => void): readonly string[] => {
-  const flags = FORMER[argv[2] ?? ''] ?? {}
+  const flags = RENAMED_FLAGS[argv[2] ?? ''] ?? {}
   const nameOf = (arg: string): string => arg.split('=')[0]!
   return argv.map((arg) => {
     const former = nameOf(arg)

@@ -1,7 +1,7 @@
 /** Generates a flag for each setting of the server, and turns parsed flags back into input for the config loader. */
 import { type ConfigInput, SETTINGS, type Setting } from '@sojourn/server/parts'
 import type { Flag, Flags } from '../commands/command.js'
-import { file } from './flags.js'
+import { fileFlag } from './flags.js'
 
 /** The variable that `sojourn dev` sets to make a server stop when its parent process ends. */
 export const ENDS_WITH_PARENT = 'SOJOURN_ENDS_WITH_PARENT'
@@ -12,10 +12,10 @@ export interface ParentMessage {
 }
 
 /** The `SOJOURN_` variables that are not settings, and must not be reported as misspelt. */
-export const OTHER_VARIABLES = ['SOJOURN_CONFIG', 'SOJOURN_TOKEN', 'SOJOURN_ADMIN_URL', ENDS_WITH_PARENT]
+export const NON_SETTING_VARIABLES = ['SOJOURN_CONFIG', 'SOJOURN_TOKEN', 'SOJOURN_ADMIN_URL', ENDS_WITH_PARENT]
 
 export const CONFIG_FLAG = {
-  config: file({ about: 'A file of settings in YAML [SOJOURN_CONFIG]', short: 'c' }),
+  config: fileFlag({ about: 'A file of settings in YAML [SOJOURN_CONFIG]', short: 'c' }),
 }
 
 const helpOf = ({ about, allowed, env, default: fallback }: Setting): string =>
@@ -36,7 +36,7 @@ const CHOICES: { readonly [kind in Setting['kind']]?: readonly string[] } = {
   level: ['local', 'majority', 'all'],
 }
 
-const offerOf = ({ kind, path, allowed }: Setting): Pick<Flag, 'choices' | 'files'> => {
+const completionsOf = ({ kind, path, allowed }: Setting): Pick<Flag, 'choices' | 'files'> => {
   const choices = CHOICES[kind] ?? /^one of ([\w-]+(?:, [\w-]+)+)$/.exec(allowed)?.[1]?.split(', ')
   if (choices !== undefined) return { choices }
   return path.endsWith('File')
@@ -49,31 +49,33 @@ const offerOf = ({ kind, path, allowed }: Setting): Pick<Flag, 'choices' | 'file
 /** Converts a flag to its name in code: `--clients-tls-cert-file` → `clientsTlsCertFile`. */
 const codeName = (flag: string): string => flag.slice(2).replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 
-const withFlags = SETTINGS.filter((setting): setting is Setting & { flag: string } => setting.flag !== undefined)
+const settingsWithFlags = SETTINGS.filter(
+  (setting): setting is Setting & { flag: string } => setting.flag !== undefined,
+)
 
 /** Concatenates the values of a repeated list flag. An empty value discards those before it. */
-const joined = (lists: readonly string[]): string => lists.slice(lists.lastIndexOf('') + 1).join(',')
+const joinLists = (lists: readonly string[]): string => lists.slice(lists.lastIndexOf('') + 1).join(',')
 
 /** Creates the flag of a setting. Its value stays text, because the config loader validates all settings together. */
 const flagOf = (setting: Setting): Flag<string | undefined> => {
   const group = setting.path.split('.').slice(0, -1).join('.')
   return {
     about: helpOf(setting),
-    value: PLACEHOLDERS[setting.kind],
+    placeholder: PLACEHOLDERS[setting.kind],
     group: group === '' ? 'Settings:' : `Settings of ${group}:`,
-    ...offerOf(setting),
+    ...completionsOf(setting),
     ...((setting.kind === 'list' || setting.kind === 'map') && { repeats: true }),
-    read: (given) => (typeof given === 'object' ? joined(given) : given?.toString()),
+    read: (given) => (typeof given === 'object' ? joinLists(given) : given?.toString()),
   }
 }
 
 /** The flags of all settings that are not secret, grouped in the help as in sojourn.yaml. */
 export const SETTING_FLAGS: { readonly [name: string]: Flag<string | undefined> } = Object.fromEntries(
-  withFlags.map((setting) => [codeName(setting.flag), flagOf(setting)]),
+  settingsWithFlags.map((setting) => [codeName(setting.flag), flagOf(setting)]),
 )
 
 /** The help text for the secret settings, which have variables but no flags. */
-export const SECRETS = SETTINGS.filter(({ secret }) => secret)
+export const SECRETS_HELP = SETTINGS.filter(({ secret }) => secret)
   .map((setting) => `  ${setting.env}\n      ${setting.about}. Give ${setting.allowed}.`)
   .join('\n')
 
@@ -85,7 +87,7 @@ export const configInput = (
   file: (given.config as string | undefined) ?? (env.SOJOURN_CONFIG || undefined),
   env,
   flags: new Map(
-    withFlags.flatMap(({ flag, path }): [string, string][] => {
+    settingsWithFlags.flatMap(({ flag, path }): [string, string][] => {
       const value = given[codeName(flag)] as string | undefined
       return value === undefined ? [] : [[path, value]]
     }),

@@ -15,8 +15,8 @@ import {
 } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
-import { type ImportedSession, normalizeSession } from './moved-session.js'
-import type { Foreign, ImportSource } from './source.js'
+import { type ImportedSession, normalizeSession } from './imported-session.js'
+import type { ForeignSession, ImportSource } from './source.js'
 
 export interface ImportOptions {
   /** A JSON pointer to the id of the user. */
@@ -34,14 +34,14 @@ export interface ImportOptions {
 
 /** The limit of concurrent `create` calls. */
 const MAX_IN_FLIGHT = 256
-/** Further problems are only counted. */
+/** The number of problems that the summary lists. Further ones are only counted. */
 const MAX_SHOWN_PROBLEMS = 10
 /** A placeholder actor id for the documents that a dry run builds and discards. */
 const DRY_RUN_ACTOR = '0'.repeat(32)
 
 const DAY_MS = 86_400_000
 
-/** The outcome for a session. A shortened one counts as imported, too. */
+/** The outcome for a session. `shortened`: it was imported, but its lifetime was cut to `session.maxLifetime`. */
 type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'failed'
 
 /**
@@ -57,14 +57,14 @@ export const importSessions = async (
 ): Promise<number> => {
   const counts = { imported: 0, shortened: 0, existing: 0, ended: 0, expired: 0, failed: 0 }
   const problems: string[] = []
-  const importOne = async (entry: Foreign): Promise<Outcome> => {
+  const importOne = async (entry: ForeignSession): Promise<Outcome> => {
     try {
-      const moved = normalizeSession(entry, subject, clock.now())
-      if (moved.leftMs !== undefined && moved.leftMs <= 0) return 'expired'
-      if (sessions === undefined) return check(moved, limits)
-      const lifeMs = moved.leftMs ?? idleTimeout
-      if (isLifetimeGuessed) await checkLifetime(sessions, moved.id, lifeMs)
-      return await create(sessions, moved, lifeMs && Math.ceil(lifeMs))
+      const session = normalizeSession(entry, subject, clock.now())
+      if (session.remainingMs !== undefined && session.remainingMs <= 0) return 'expired'
+      if (sessions === undefined) return checkDryRun(session, limits)
+      const lifetimeMs = session.remainingMs ?? idleTimeout
+      if (isLifetimeGuessed) await checkLifetime(sessions, session.id, lifetimeMs)
+      return await createSession(sessions, session, lifetimeMs && Math.ceil(lifetimeMs))
     } catch (error) {
       if (!isSojournError(error) || !PER_SESSION_ERRORS.includes(error.code)) throw error
       const { position = typeof entry.id === 'string' ? `session ${sessionKey(entry.id)}` : 'a session' } = entry
@@ -73,18 +73,18 @@ export const importSessions = async (
     }
   }
   const progress = out.progress(isQuiet)
-  let read = 0
+  let readCount = 0
   try {
     await forEachConcurrently(foreign, async (entry) => {
-      read++
-      progress.report(() => `${read}${total === undefined ? '' : ` of about ${total}`} sessions read`)
+      readCount++
+      progress.report(() => `${readCount}${total === undefined ? '' : ` of about ${total}`} sessions read`)
       const outcome = await importOne(entry)
       counts[outcome]++
       if (outcome === 'shortened') counts.imported++
     })
   } catch (error) {
     if (counts.imported > 0 && sessions)
-      out.aside(
+      out.notice(
         `${counts.imported} sessions were imported before the error. Run the command again to import the others`,
       )
     throw error
@@ -93,7 +93,7 @@ export const importSessions = async (
   }
   if (isJson) out.json({ dryRun: sessions === undefined, ...counts, problems })
   else out.text(summaryText(counts, problems, sessions === undefined))
-  return counts.failed > 0 ? EXIT.no : EXIT.ok
+  return counts.failed > 0 ? EXIT.negative : EXIT.ok
 }
 
 /** Calls `call` for each value, with bounded concurrency. @throws the first error, once running calls have ended */
@@ -129,17 +129,17 @@ const forEachConcurrently = async <T>(values: AsyncIterable<T>, call: (value: T)
 const PER_SESSION_ERRORS: readonly string[] = ['INVALID_DATA', 'SESSION_TOO_LARGE', 'SUBJECT_LIMIT']
 
 /** @throws INVALID_DATA if the region would shorten a session that it does not have yet */
-const checkLifetime = async (sessions: SessionApi, id: string, lifeMs = 0): Promise<void> => {
+const checkLifetime = async (sessions: SessionApi, id: string, lifetimeMs = 0): Promise<void> => {
   const { maxLifetimeMs } = sessions.lifetimes()
-  if (lifeMs <= maxLifetimeMs || (await sessions.get(id))) return
-  const [days, limit] = [Math.ceil(lifeMs / DAY_MS), maxLifetimeMs / DAY_MS]
+  if (lifetimeMs <= maxLifetimeMs || (await sessions.get(id))) return
+  const [days, limit] = [Math.ceil(lifetimeMs / DAY_MS), maxLifetimeMs / DAY_MS]
   throw new SojournError(
     'INVALID_DATA',
     `it has ${days} days left, and the default lifetime is ${limit} days. Give the app's session.maxLifetime as --max-lifetime`,
   )
 }
 
-const create = async (
+const createSession = async (
   sessions: SessionApi,
   { id, data, subject }: ImportedSession,
   idleTimeout: number | undefined,
@@ -155,7 +155,7 @@ const create = async (
 }
 
 /** Checks a session as a region with these limits would, for a dry run. @throws INVALID_DATA, SESSION_TOO_LARGE */
-const check = ({ data }: ImportedSession, limits: ImportOptions['limits']): Outcome => {
+const checkDryRun = ({ data }: ImportedSession, limits: ImportOptions['limits']): Outcome => {
   const { maxDepth, maxKeyBytes, maxSessionBytes: maxBytes } = { ...DEFAULT_LIMITS, ...limits }
   const { length } = createDocument(data, DRY_RUN_ACTOR, { maxDepth, maxKeyBytes, maxBytes })
   if (length <= maxBytes) return 'imported'
@@ -165,11 +165,11 @@ const check = ({ data }: ImportedSession, limits: ImportOptions['limits']): Outc
 const summaryText = (
   { imported, shortened, existing, ended, expired, failed }: { readonly [outcome in Outcome]: number },
   problems: readonly string[],
-  isDry: boolean,
+  isDryRun: boolean,
 ): string => {
   const unlisted = failed - problems.length
   return [
-    isDry ? `can be imported: ${imported}. Nothing was written` : `imported: ${imported}`,
+    isDryRun ? `can be imported: ${imported}. Nothing was written` : `imported: ${imported}`,
     shortened > 0 && `  of these, shortened to session.maxLifetime: ${shortened}`,
     existing > 0 && `there already: ${existing}`,
     ended > 0 && `ended or expired in Sojourn since, and left so: ${ended}`,

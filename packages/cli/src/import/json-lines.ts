@@ -9,8 +9,8 @@ import { createGunzip } from 'node:zlib'
 import { isPlainObject, SojournError } from '@sojourn/core/internal'
 import { encodingOf, jsonIn } from '@sojourn/net'
 import { STANDARD_INPUT } from '../flags/flags.js'
-import { failed } from '../terminal/counted.js'
-import type { Foreign, ImportSource } from './source.js'
+import { rethrowIoError } from '../terminal/counted.js'
+import type { ForeignSession, ImportSource } from './source.js'
 
 /** The accepted names of each field, as various stores and export tools write them. */
 const FIELD_NAMES = {
@@ -21,29 +21,29 @@ const FIELD_NAMES = {
 
 const MAX_LINE_CHARS = 16 * 1024 * 1024
 /** The first byte of a gzip file, which no text begins with. */
-const GZIP = 0x1f
+const GZIP_FIRST_BYTE = 0x1f
 
 export const openJsonLines = async (file: string, input: AsyncIterable<Uint8Array>): Promise<ImportSource> => {
-  if (file === STANDARD_INPUT) return { sessions: read(input, 'standard input'), close: async () => {} }
+  if (file === STANDARD_INPUT) return { sessions: readSessions(input, 'standard input'), close: async () => {} }
   // Open the file now, because the command may switch to another user later.
-  const opened = await open(file).catch(failed(`${file} cannot be read`))
-  return { sessions: read(opened.createReadStream({ autoClose: false }), file), close: () => opened.close() }
+  const opened = await open(file).catch(rethrowIoError(`${file} cannot be read`))
+  return { sessions: readSessions(opened.createReadStream({ autoClose: false }), file), close: () => opened.close() }
 }
 
-const read = async function* (bytes: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<Foreign> {
-  let number = 0
+const readSessions = async function* (bytes: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<ForeignSession> {
+  let lineNumber = 0
   try {
-    for await (const line of linesOf(unzipped(bytes))) {
-      number++
-      if (line.trim() !== '') yield parseLine(line, `line ${number}`)
+    for await (const line of splitLines(gunzipIfNeeded(bytes))) {
+      lineNumber++
+      if (line.trim() !== '') yield parseLine(line, `line ${lineNumber}`)
     }
   } catch (error) {
-    failed(`${name} cannot be read after line ${number}`)(error as Error)
+    rethrowIoError(`${name} cannot be read after line ${lineNumber}`)(error as Error)
   }
 }
 
 /** Decompresses the stream if it is in the gzip format. */
-const unzipped = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+const gunzipIfNeeded = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const chunks = bytes[Symbol.asyncIterator]()
   const first = await chunks.next()
   if (first.done) return
@@ -52,34 +52,34 @@ const unzipped = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenera
     yield* { [Symbol.asyncIterator]: () => chunks }
   }
   // The callback can ignore errors, because the reader of the stream gets them too.
-  yield* first.value[0] === GZIP ? pipeline(Readable.from(all()), createGunzip(), () => {}) : all()
+  yield* first.value[0] === GZIP_FIRST_BYTE ? pipeline(Readable.from(all()), createGunzip(), () => {}) : all()
 }
 
 /** Decodes and splits lines. The decoder drops a byte-order mark, and throws on invalid bytes. */
-const linesOf = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+const splitLines = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   let decoder: TextDecoder | undefined
-  let rest = ''
+  let partialLine = ''
   /** True if the last chunk ended in CR, so that an LF at the start of the next belongs to the same line break. */
-  let isAfterReturn = false
+  let endedWithCr = false
   for await (const chunk of bytes) {
     decoder ??= new TextDecoder(encodingOf(chunk), { fatal: true })
     const text = decoder.decode(chunk, { stream: true })
-    const lines = (isAfterReturn ? text.replace(/^\n/, '') : text).split(/\r\n?|\n/)
-    isAfterReturn = text.endsWith('\r')
-    lines[0] = rest + lines[0]
-    rest = lines.pop()!
+    const lines = (endedWithCr ? text.replace(/^\n/, '') : text).split(/\r\n?|\n/)
+    endedWithCr = text.endsWith('\r')
+    lines[0] = partialLine + lines[0]
+    partialLine = lines.pop()!
     yield* lines
-    if (rest.length > MAX_LINE_CHARS)
+    if (partialLine.length > MAX_LINE_CHARS)
       throw new SojournError('INVALID_DATA', `the next line has more than ${MAX_LINE_CHARS} characters`)
   }
-  yield rest + (decoder?.decode() ?? '')
+  yield partialLine + (decoder?.decode() ?? '')
 }
 
-const parseLine = (line: string, position: string): Foreign => {
+const parseLine = (line: string, position: string): ForeignSession => {
   const value = jsonIn(line)
   const fields = isPlainObject(value) ? value : {}
   const find = (names: readonly string[]) => fields[names.find((name) => fields[name] !== undefined) ?? '']
-  const fault = fields === value ? undefined : faultOf(line)
+  const fault = fields === value ? undefined : explainInvalidLine(line)
   return {
     id: find(FIELD_NAMES.id),
     data: find(FIELD_NAMES.data),
@@ -90,7 +90,7 @@ const parseLine = (line: string, position: string): Foreign => {
 }
 
 /** Explains why a line is invalid. The parser's own message is not used, because it quotes the line. */
-const faultOf = (line: string): string =>
+const explainInvalidLine = (line: string): string =>
   line.trimStart().startsWith('[')
     ? "it begins an array; give one JSON object a line, as jq -c '.[]' writes them"
     : 'it is not a complete JSON object; give one a line, with nothing after it'

@@ -5,54 +5,54 @@
 import type { Clock } from '@sojourn/core/internal'
 import { checkIdentityOr } from '@sojourn/net'
 import type { Redis } from 'ioredis'
-import { driver, type Foreign, hostOf, type ImportSource, unavailable } from './source.js'
+import { type ForeignSession, hostOf, type ImportSource, loadDriver, rethrowAsUnavailable } from './source.js'
 
 /** The number of keys per SCAN. Their values are in memory together. */
 const BATCH_SIZE = 200
-/** The number of probe keys. This many are spread over more than one node of any cluster. */
-const PROBES = 64
+/** The number of keys read to detect a cluster. With this many, at least one belongs to another node. */
+const PROBE_KEY_COUNT = 64
 
 /** A range of cluster slots, and the address of its primary. */
 type SlotRange = readonly [first: number, last: number, host: string, port: number]
 
 interface Server {
   readonly redis: Redis
-  readonly failed: (error: unknown) => never
+  readonly onError: (error: unknown) => never
 }
 
 export const openRedis = async (address: string, prefix: string, clock: Clock): Promise<ImportSource> => {
-  const { Redis } = await driver('ioredis', import('ioredis'))
-  const opened: Redis[] = []
+  const { Redis } = await loadDriver('ioredis', import('ioredis'))
+  const connections: Redis[] = []
   const close = async () => {
-    for (const redis of opened) redis.disconnect()
+    for (const redis of connections) redis.disconnect()
   }
   const connect = async (redis: Redis, name: string): Promise<Server> => {
-    opened.push(redis)
-    const failed = unavailable(`Redis at ${name}`)
+    connections.push(redis)
+    const onError = rethrowAsUnavailable(`Redis at ${name}`)
     // Keep the error of this event, because `connect` may reject with a less specific one.
     let lastError: unknown
     redis.on('error', (error) => {
       lastError = error
     })
-    await redis.connect().catch((error) => failed(lastError ?? error))
-    return { redis, failed }
+    await redis.connect().catch((error) => onError(lastError ?? error))
+    return { redis, onError }
   }
   try {
     const seed = await connect(new Redis(address, { lazyConnect: true, retryStrategy: () => null }), hostOf(address))
-    const ranges = await rangesOf(seed, prefix)
+    const ranges = await fetchSlotRanges(seed, prefix)
     // A cluster may announce addresses that its certificate lacks, so also accept the host name that was given.
     const tls = seed.redis.options.tls && { checkServerIdentity: checkIdentityOr([seed.redis.options.host!]) }
     const servers = ranges.length === 0 ? [seed] : []
     for (const [name, node] of new Map(ranges.map(([, , host, port]) => [`${host}:${port}`, { host, port }])))
       servers.push(await connect(seed.redis.duplicate({ ...node, ...(tls && { tls }) }), name))
-    const sizes = await Promise.all(servers.map(({ redis, failed }) => redis.dbsize().catch(failed)))
-    const all = async function* () {
-      for (const server of servers) yield* read(server, prefix, clock)
+    const sizes = await Promise.all(servers.map(({ redis, onError }) => redis.dbsize().catch(onError)))
+    const readAllServers = async function* () {
+      for (const server of servers) yield* readSessions(server, prefix, clock)
       // If slots have moved, a key may have gone to a node that was already scanned.
-      if (ranges.length > 0 && String(await rangesOf(seed, prefix)) !== String(ranges))
-        seed.failed(new Error('slots of the cluster have moved, so sessions may be missing. Import again'))
+      if (ranges.length > 0 && String(await fetchSlotRanges(seed, prefix)) !== String(ranges))
+        seed.onError(new Error('slots of the cluster have moved, so sessions may be missing. Import again'))
     }
-    return { total: sizes.reduce((sum, size) => sum + size), sessions: all(), close }
+    return { total: sizes.reduce((sum, size) => sum + size), sessions: readAllServers(), close }
   } catch (error) {
     await close()
     throw error
@@ -60,7 +60,7 @@ export const openRedis = async (address: string, prefix: string, clock: Clock): 
 }
 
 /** Returns the slot ranges of the cluster, or an empty list for a standalone server. */
-const rangesOf = async ({ redis, failed }: Server, prefix: string): Promise<SlotRange[]> => {
+const fetchSlotRanges = async ({ redis, onError }: Server, prefix: string): Promise<SlotRange[]> => {
   try {
     const slots = await redis.cluster('SLOTS')
     return slots
@@ -69,28 +69,32 @@ const rangesOf = async ({ redis, failed }: Server, prefix: string): Promise<Slot
   } catch (error) {
     // A cluster may refuse the command too, so probe for redirects before assuming a standalone server.
     const probes = await Promise.allSettled(
-      Array.from({ length: PROBES }, (_, index) => redis.pttl(`${prefix}${index}`)),
+      Array.from({ length: PROBE_KEY_COUNT }, (_, index) => redis.pttl(`${prefix}${index}`)),
     )
-    return probes.some((probe) => 'reason' in probe && /^MOVED/.test(probe.reason.message)) ? failed(error) : []
+    return probes.some((probe) => 'reason' in probe && /^MOVED/.test(probe.reason.message)) ? onError(error) : []
   }
 }
 
-const read = async function* ({ redis, failed }: Server, prefix: string, clock: Clock): AsyncGenerator<Foreign> {
+const readSessions = async function* (
+  { redis, onError }: Server,
+  prefix: string,
+  clock: Clock,
+): AsyncGenerator<ForeignSession> {
   const pattern = `${prefix.replace(/[*?[\]\\]/g, '\\$&')}*`
   let cursor = '0'
   do {
-    const [next, keys] = await redis.scan(cursor, 'MATCH', pattern, 'COUNT', BATCH_SIZE).catch(failed)
+    const [next, keys] = await redis.scan(cursor, 'MATCH', pattern, 'COUNT', BATCH_SIZE).catch(onError)
     cursor = next
     const calls = redis.pipeline()
     for (const key of keys) calls.get(key).pttl(key)
-    const answers = (await calls.exec().catch(failed)) ?? []
+    const answers = (await calls.exec().catch(onError)) ?? []
     for (const [index, key] of keys.entries()) {
       const [error, data] = answers[2 * index]!
-      const leftMs = Number(answers[2 * index + 1]![1])
+      const remainingMs = Number(answers[2 * index + 1]![1])
       // A value of another type, such as a hash, is reported later as invalid data. An expired key is skipped.
-      if (error !== null && !error.message.startsWith('WRONGTYPE')) failed(error)
+      if (error !== null && !error.message.startsWith('WRONGTYPE')) onError(error)
       if (error === null && data === null) continue
-      yield { id: key.slice(prefix.length), data, expiresAt: leftMs < 0 ? undefined : clock.now() + leftMs }
+      yield { id: key.slice(prefix.length), data, expiresAt: remainingMs < 0 ? undefined : clock.now() + remainingMs }
     }
   } while (cursor !== '0')
 }

@@ -2,7 +2,7 @@
 import { SojournError } from '@sojourn/core/internal'
 
 /** A session as it was read from another store, not yet validated. */
-export interface Foreign {
+export interface ForeignSession {
   readonly id: unknown
   /** An object, or its JSON. */
   readonly data: unknown
@@ -18,12 +18,12 @@ export interface ImportSource {
   /** The approximate number of sessions, for progress reports; undefined if it is not known in advance. */
   readonly total?: number
   /** Yields the sessions, which are read a few hundred at a time. @throws UNAVAILABLE, STORE_FAILED */
-  readonly sessions: AsyncIterable<Foreign>
+  readonly sessions: AsyncIterable<ForeignSession>
   close(): Promise<void>
 }
 
 /** Loads the driver of a database, which only this command needs. @throws INVALID_OPTION if it is not installed */
-export const driver = async <T>(name: string, load: Promise<T>): Promise<T> => {
+export const loadDriver = async <T>(name: string, load: Promise<T>): Promise<T> => {
   try {
     return await load
   } catch (cause) {
@@ -35,7 +35,7 @@ export const driver = async <T>(name: string, load: Promise<T>): Promise<T> => {
 export const hostOf = (address: string): string => (URL.canParse(address) && new URL(address).host) || 'its address'
 
 /** Returns an error handler that rethrows a driver's error as UNAVAILABLE. */
-export const unavailable =
+export const rethrowAsUnavailable =
   (source: string) =>
   (cause: unknown): never => {
     const { code, message } = cause as NodeJS.ErrnoException

@@ -2,46 +2,49 @@
  * Opens the target of `sojourn import`: a running server (`--url`), or an app's directory or database (`--location`).
  */
 import { type Limits, type SessionApi, SojournError } from '@sojourn/core/internal'
-import { loadPart } from '@sojourn/server/parts'
-import { credentialsOf } from '../admin/admin-client.js'
+import { loadStoreSettings } from '@sojourn/server/parts'
+import { readCredentials } from '../admin/admin-client.js'
 import { actAsCreator } from '../admin/directory-owner.js'
-import { secretsOf } from '../admin/location-client.js'
+import { readRegionSecrets } from '../admin/location-client.js'
 import type { Invocation } from '../commands/command.js'
 import { ADMIN_FLAGS } from '../flags/admin-flags.js'
-import { directory, duration, text } from '../flags/flags.js'
+import { directoryFlag, durationFlag, textFlag } from '../flags/flags.js'
 import { isDatabase, rethrowWithFlagHint, SECRET_FLAGS } from '../flags/location-flags.js'
 import { configInput, SETTING_FLAGS } from '../flags/settings-flags.js'
 
 const { tokenFile, caFile, certFile, keyFile } = ADMIN_FLAGS
 
 export const TARGET_FLAGS = {
-  url: text({ about: 'The clients port of the server to fill, such as ws://127.0.0.1:7401' }, '<url>'),
+  url: textFlag({ about: 'The clients port of the server to fill, such as ws://127.0.0.1:7401' }, '<url>'),
   tokenFile,
   caFile,
   certFile,
   keyFile,
-  location: directory({
+  location: directoryFlag({
     about: 'Instead of --url: the directory or database that an app opens, also while it runs',
   }),
-  region: text({ about: 'With --location: the name of a region that does not exist yet [SOJOURN_REGION]' }, '<name>'),
-  maxLifetime: duration({ about: 'With --location: session.maxLifetime of an app that has never opened it' }),
+  region: textFlag(
+    { about: 'With --location: the name of a region that does not exist yet [SOJOURN_REGION]' },
+    '<name>',
+  ),
+  maxLifetime: durationFlag({ about: 'With --location: session.maxLifetime of an app that has never opened it' }),
   ...SECRET_FLAGS,
   encryptionActive: SETTING_FLAGS.encryptionActive!,
 }
 
 export interface ImportTarget {
   readonly sessions: SessionApi
-  /** True if the command runs shards with the default of `session.maxLifetime`, which may not be the app's. */
+  /** True if the app's `session.maxLifetime` is unknown, so that this command applies the default. */
   readonly isLifetimeGuessed?: boolean
   close(): Promise<void>
 }
 
 /** Reads the limits that the app has recorded at `--location`, without opening the region. */
-export const limitsAt = async (location: string | undefined): Promise<Partial<Limits> | undefined> =>
+export const readAppLimits = async (location: string | undefined): Promise<Partial<Limits> | undefined> =>
   location === undefined ? undefined : (await (await import('@sojourn/region')).notedOptions(location)).app?.limits
 
 /** The timeout of each write. It is long enough for a restart of the server. */
-const TIMEOUT = '30s'
+const WRITE_TIMEOUT = '30s'
 
 /** Opens the target that the flags name. @throws INVALID_OPTION, and the errors of `connect` and `openRegion` */
 export const openTarget = async ({
@@ -55,19 +58,22 @@ export const openTarget = async ({
     })
   if (url !== undefined) {
     const { connect } = await import('@sojourn/client')
-    const { token, tls } = credentialsOf(flags, env)
-    const sessions = await connect({ url, token, tls, timeout: TIMEOUT, whenUnavailable: 'wait' })
+    const { token, tls } = readCredentials(flags, env)
+    const sessions = await connect({ url, token, tls, timeout: WRITE_TIMEOUT, whenUnavailable: 'wait' })
     return { sessions, close: () => sessions.close() }
   }
   const { notedOptions, regionAt, visitRegion } = await import('@sojourn/region')
   const { maxLifetime } = flags
-  const options = { ...secretsOf({ flags, env }), session: maxLifetime === undefined ? undefined : { maxLifetime } }
+  const options = {
+    ...readRegionSecrets({ flags, env }),
+    session: maxLifetime === undefined ? undefined : { maxLifetime },
+  }
   const restoreUser = isDatabase(location!) ? () => {} : await actAsCreator(location!)
   try {
     // A region is only created if its name was given. An existing region needs no name.
     const needsName =
       flags.region !== undefined || env.SOJOURN_REGION || env.SOJOURN_CONFIG || !(await regionAt(location!))
-    const { region, keys = options.encryption } = needsName ? loadPart(configInput(flags, env)) : {}
+    const { region, keys = options.encryption } = needsName ? loadStoreSettings(configInput(flags, env)) : {}
     const sessions = await visitRegion({ ...options, encryption: keys, region, location: location! }).catch(
       rethrowWithFlagHint,
     )

@@ -29,7 +29,7 @@ interface EventFlags {
   readonly json: boolean
 }
 
-const lineOf = (event: CloudEvent): string => {
+const formatEvent = (event: CloudEvent): string => {
   const { subject, state, reason, since, session } = event.data
   const details = [
     subject,
@@ -42,7 +42,7 @@ const lineOf = (event: CloudEvent): string => {
 }
 
 /** Parses Server-Sent Events. It relies on the server writing `data` last, and on one line. */
-const messagesOf = async function* (lines: AsyncIterable<string>) {
+const parseServerSentEvents = async function* (lines: AsyncIterable<string>) {
   let fields: { id?: string; event?: string } = {}
   for await (const line of lines) {
     const [, name, value = ''] = /^(id|event|data): ?(.*)$/s.exec(line) ?? []
@@ -68,12 +68,12 @@ export const tailEvents = async (
   for (;;) {
     let wasConnected = false
     try {
-      for await (const { id, event, data } of messagesOf(
-        readLines(await client.open('events', { from: position ?? from, types }), MAX_EVENT_BYTES),
+      for await (const { id, event, data } of parseServerSentEvents(
+        readLines(await client.askRaw('events', { from: position ?? from, types }), MAX_EVENT_BYTES),
       )) {
         wasConnected = true
         position = id
-        if (event === undefined) out.text(json ? JSON.stringify(data) : lineOf(data as CloudEvent))
+        if (event === undefined) out.text(json ? JSON.stringify(data) : formatEvent(data as CloudEvent))
       }
     } catch (error) {
       const isRefusal = (['TOKEN_REFUSED', 'SCOPE_REFUSED', 'INVALID_OPTION', 'FRAME_TOO_LARGE'] as const).some(
@@ -81,7 +81,7 @@ export const tailEvents = async (
       )
       if (position === undefined || isRefusal) throw error
     }
-    if (wasConnected) out.aside(`lost the connection to ${client.name}; reconnecting`)
+    if (wasConnected) out.notice(`lost the connection to ${client.name}; reconnecting`)
     await systemPause(RECONNECT_MS)
   }
 }
@@ -120,22 +120,22 @@ export const replayEvents = async (
       types: types ?? localSink?.types?.join(),
       sink: localSink || isPrinted ? undefined : target,
     }
-    for await (const line of client.lines('replay', request, MAX_EVENT_BYTES))
+    for await (const line of client.askLines('replay', request, MAX_EVENT_BYTES))
       if ('position' in line)
         totals = { ...line, rejected: totals.rejected + (localSink ? await sendAll(localSink, batch) : 0) }
       else if (localSink) batch.push(line.event as CloudEvent)
       else out.json(line.event)
   } catch (error) {
-    if (totals.events > 0) out.aside(`${totals.events} events were replayed. Continue with --from ${totals.position}`)
+    if (totals.events > 0) out.notice(`${totals.events} events were replayed. Continue with --from ${totals.position}`)
     throw error
   } finally {
     await localSink?.close()
   }
   if (!isPrinted) out.text(json ? JSON.stringify(totals) : `replayed ${totals.events} events`)
-  if (totals.rejected > 0) out.aside(`the sink rejected ${totals.rejected} events`)
+  if (totals.rejected > 0) out.notice(`the sink rejected ${totals.rejected} events`)
   if (totals.gaps > 0)
-    out.aside(
+    out.notice(
       'the journal does not reach back that far, so earlier events are missing (events.retainBytes, events.retainFor)',
     )
-  return totals.gaps + totals.rejected > 0 ? EXIT.no : EXIT.ok
+  return totals.gaps + totals.rejected > 0 ? EXIT.negative : EXIT.ok
 }

@@ -7,7 +7,7 @@ import type { AdminRequest, Notice } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
 import type { Output } from '../terminal/output.js'
-import { table } from '../terminal/table.js'
+import { formatTable } from '../terminal/table.js'
 
 const NOTICE_TEXTS: { readonly [notice in Notice]: string } = {
   notified: 'knows',
@@ -16,29 +16,30 @@ const NOTICE_TEXTS: { readonly [notice in Notice]: string } = {
   'dials this region': 'dials this region, and learns of the change then',
 }
 
-const START_FIRST =
+const START_FIRST_HINT =
   'Start the new region first, or add it with --force: from then on it counts in majorities, also while it is down'
 
 export const changeRegions = async (
   client: AdminClient,
-  call: AdminRequest<'members'>,
+  request: AdminRequest<'members'>,
   isJson: boolean,
   out: Output,
 ): Promise<number> => {
-  const answer = await client.ask('members', call).catch((error: unknown) => {
+  const answer = await client.ask('members', request).catch((error: unknown) => {
     // `option` is `url` if the new region did not answer, and unset if the server itself is unavailable.
     if (isSojournError(error, 'UNAVAILABLE') && error.option === 'url')
-      throw new SojournError('UNAVAILABLE', `${messageOf(error)}. ${START_FIRST}`, { cause: error })
+      throw new SojournError('UNAVAILABLE', `${messageOf(error)}. ${START_FIRST_HINT}`, { cause: error })
     // An older server rejects the field `check`, so retry without it.
-    if (call.call !== 'add' || !call.check || !isSojournError(error, 'INVALID_OPTION') || error.option) throw error
-    const { check: _, ...unchecked } = call
+    if (request.call !== 'add' || !request.check || !isSojournError(error, 'INVALID_OPTION') || error.option)
+      throw error
+    const { check: _, ...unchecked } = request
     return client.ask('members', unchecked)
   })
   if (isJson) out.json(answer)
   else {
-    if (!answer.changed) out.text(`${JSON.stringify(call.region)} is not a region here`)
+    if (!answer.changed) out.text(`${JSON.stringify(request.region)} is not a region here`)
     out.text(
-      table(
+      formatTable(
         ['REGION', 'ADDRESS', 'NEWS'],
         answer.members.map(({ region, url }) => [
           region,
@@ -48,5 +49,5 @@ export const changeRegions = async (
       ),
     )
   }
-  return answer.changed ? EXIT.ok : EXIT.no
+  return answer.changed ? EXIT.ok : EXIT.negative
 }

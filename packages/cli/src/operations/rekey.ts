@@ -41,12 +41,12 @@ export const rekey = async (
       progress.end()
       const { active, ringKeys } = encryption
       const otherKeys = ringKeys.filter((key) => key !== active).join(', ')
-      const rest = otherKeys
+      const otherKeysNote = otherKeys
         ? `but still needs ${otherKeys}. An app that runs shards must call rekey, too`
         : 'and needs no other key'
       if (isJson) out.json({ region, active, ringKeys })
-      else out.text(`${JSON.stringify(region)} is encrypted with key ${active}, ${rest}`)
-      return otherKeys ? EXIT.no : EXIT.ok
+      else out.text(`${JSON.stringify(region)} is encrypted with key ${active}, ${otherKeysNote}`)
+      return otherKeys ? EXIT.negative : EXIT.ok
     }
   } finally {
     progress.end()

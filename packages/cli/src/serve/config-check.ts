@@ -14,19 +14,19 @@ import {
 import {
   type Config,
   type ConfigInput,
-  certificatesOf,
   checkKeyFiles,
+  loadCertificates,
   loadConfig,
+  redactDestination,
   SETTINGS,
   type Setting,
-  shownDestination,
   unknownVariables,
-  warnOf,
+  warnOfRiskySettings,
 } from '@sojourn/server/parts'
 import { EXIT } from '../exit-codes.js'
-import { OTHER_VARIABLES } from '../flags/settings-flags.js'
+import { NON_SETTING_VARIABLES } from '../flags/settings-flags.js'
 import type { Output } from '../terminal/output.js'
-import { table } from '../terminal/table.js'
+import { formatTable } from '../terminal/table.js'
 
 export interface CheckOptions {
   readonly isJson: boolean
@@ -34,7 +34,7 @@ export interface CheckOptions {
   readonly isGivenOnly: boolean
 }
 
-/** An effective setting. */
+/** A setting with the value that the server would use. */
 interface EffectiveSetting {
   readonly path: string
   /** The value, or a placeholder if it is secret. */
@@ -46,7 +46,7 @@ interface EffectiveSetting {
 const valueAt = (settings: object, path: string): unknown =>
   path.split('.').reduce<unknown>((node, name) => (node as Record<string, unknown> | undefined)?.[name], settings)
 
-/** Redacts the passwords in a value. An address may contain that of a proxy. */
+/** Redacts the passwords in a value. An address may contain a proxy's password. */
 const withoutPasswords = (value: unknown): unknown => {
   if (typeof value === 'string') return withoutPassword(value)
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
@@ -70,49 +70,49 @@ const effectiveSetting = ({ settings, from }: Config, { path, secret, kind }: Se
   const value = valueAt(settings, path)
   if (value === undefined) return { path, value, from: undefined }
   const source = from.get(path) ?? 'default'
-  if (path === 'events.sinks') return { path, value: settings.events.sinks.map(shownDestination), from: source }
-  if (path === 'archive.to') return { path, value: shownDestination(value), from: source }
+  if (path === 'events.sinks') return { path, value: settings.events.sinks.map(redactDestination), from: source }
+  if (path === 'archive.to') return { path, value: redactDestination(value), from: source }
   if (secret || (path === 'movedFrom' && String(value).includes('://')))
     return { path, value: 'set, and not shown', from: source }
   return { path, value: kind === 'duration' ? durationText(value as number) : withoutPasswords(value), from: source }
 }
 
-const WARNING = 'no setting has this variable'
+const UNKNOWN_VARIABLE = 'no setting has this variable'
 
 /** Warns about `SOJOURN_` variables that are not settings, and suggests the closest name. */
-const warningsOf = (env: NodeJS.ProcessEnv): string[] =>
-  unknownVariables(env, OTHER_VARIABLES).map((name) => {
+const unknownVariableWarnings = (env: NodeJS.ProcessEnv): string[] =>
+  unknownVariables(env, NON_SETTING_VARIABLES).map((name) => {
     const closest = nearestName(
       name,
       SETTINGS.map((setting) => setting.env),
     )
-    return `${name}: ${WARNING}${closest === undefined ? '' : `; did you mean ${closest}?`}`
+    return `${name}: ${UNKNOWN_VARIABLE}${closest === undefined ? '' : `; did you mean ${closest}?`}`
   })
 
 const LISTENERS = ['links', 'clients', 'admin', 'identity', 'redis', 'memcached'] as const
 
 /** Collects the warnings that a server would log at startup. */
-const startWarnings = (config: Config): string[] => {
+const startupWarnings = (config: Config): string[] => {
   const warnings: string[] = []
   const warn = (about: object | string, message?: unknown): void => {
     warnings.push(typeof about === 'string' ? about : `${Object.values(about).join()} ${message}`)
   }
-  warnOf(config, { info: () => {}, warn })
-  const short = shortTimeout(config.settings.session)
-  if (short !== undefined) warnings.push(`session.${short}`)
-  const period = shortPeriod(config.settings)
-  if (period !== undefined) warnings.push(period)
-  return [...warnings, ...LISTENERS.flatMap((name) => certificatesOf(config.settings, name).warning ?? [])]
+  warnOfRiskySettings(config, { info: () => {}, warn })
+  const timeoutWarning = shortTimeout(config.settings.session)
+  if (timeoutWarning !== undefined) warnings.push(`session.${timeoutWarning}`)
+  const periodWarning = shortPeriod(config.settings)
+  if (periodWarning !== undefined) warnings.push(periodWarning)
+  return [...warnings, ...LISTENERS.flatMap((name) => loadCertificates(config.settings, name).warning ?? [])]
 }
 
 /** Returns the checks of the certificate and key files that the settings name. */
-const checksOf = (settings: Config['settings']): (() => unknown)[] => [
-  ...LISTENERS.map((name) => () => certificatesOf(settings, name)),
+const fileChecksOf = (settings: Config['settings']): (() => unknown)[] => [
+  ...LISTENERS.map((name) => () => loadCertificates(settings, name)),
   () => checkKeyFiles(settings),
 ]
 
 /** Splits an error about settings into its problems, which have one line each. */
-const faultsOf = (error: SojournError): string[] =>
+const splitProblems = (error: SojournError): string[] =>
   messageOf(error)
     .trim()
     .split('\n')
@@ -135,16 +135,16 @@ const valueText = (value: unknown): string => {
  * programs may use the prefix.
  */
 export const checkConfig = (input: ConfigInput, { isJson, isGivenOnly }: CheckOptions, out: Output): number => {
-  const warnings = warningsOf(input.env)
+  const warnings = unknownVariableWarnings(input.env)
   let config: Config
   try {
-    config = loadConfig({ ...input, checks: checksOf })
+    config = loadConfig({ ...input, checks: fileChecksOf })
   } catch (error) {
     if (!isJson || !isSojournError(error, 'INVALID_OPTION')) throw error
-    out.json({ valid: false, faults: faultsOf(error), warnings })
+    out.json({ valid: false, faults: splitProblems(error), warnings })
     return EXIT.usage
   }
-  warnings.push(...startWarnings(config))
+  warnings.push(...startupWarnings(config))
   const all = SETTINGS.map((setting) => effectiveSetting(config, setting))
   const rows = all.filter(({ path }) => !isGivenOnly || config.from.has(path))
   if (isJson) {
@@ -152,8 +152,8 @@ export const checkConfig = (input: ConfigInput, { isJson, isGivenOnly }: CheckOp
     out.json({ valid: true, settings, warnings })
   } else {
     const cells = rows.map(({ path, value, from }) => [path, valueText(value), from])
-    out.text(table(['SETTING', 'VALUE', 'FROM'], cells, out.paint))
-    for (const warning of warnings) out.aside(out.paintAside('yellow', `sojourn: ${warning}`))
+    out.text(formatTable(['SETTING', 'VALUE', 'FROM'], cells, out.paint))
+    for (const warning of warnings) out.notice(out.paintNotice('yellow', `sojourn: ${warning}`))
   }
   return EXIT.ok
 }

@@ -3,10 +3,10 @@
  * stops into an exit code.
  */
 import { isSojournError } from '@sojourn/core/internal'
-import type { Running } from '@sojourn/server'
+import type { RunningServer } from '@sojourn/server'
 import { type ConfigInput, loadConfig, openLog, unknownVariables } from '@sojourn/server/parts'
-import { EXIT, exitOf, exitOfSignal } from '../exit-codes.js'
-import { ENDS_WITH_PARENT, OTHER_VARIABLES, type ParentMessage } from '../flags/settings-flags.js'
+import { EXIT, exitCodeOfError, exitCodeOfSignal } from '../exit-codes.js'
+import { ENDS_WITH_PARENT, NON_SETTING_VARIABLES, type ParentMessage } from '../flags/settings-flags.js'
 import { logWarnings } from './process-warnings.js'
 
 /** Starts the server, and resolves once its store is open. A signal stops it later. @throws the errors of `serve` */
@@ -25,22 +25,23 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
   // Runs before the command line's own listener, so that the error reaches the log.
   process.prependListener('uncaughtException', crash)
   process.on('unhandledRejection', crash)
-  for (const name of unknownVariables(input.env, OTHER_VARIABLES)) log.warn({ name }, 'no setting has this variable')
+  for (const name of unknownVariables(input.env, NON_SETTING_VARIABLES))
+    log.warn({ name }, 'no setting has this variable')
 
   let isStopRequested = false
-  let running: Running | undefined
-  const stopFailed = (error: unknown): never => {
+  let running: RunningServer | undefined
+  const onStopError = (error: unknown): never => {
     // The disk may be full, for example. Acknowledged writes are safe; only the store's final bookkeeping is missing.
     if (!isSojournError(error)) return crash(error)
     log.fatal({ why: error.message }, 'cannot close the store')
-    return exit(exitOf(error))
+    return exit(exitCodeOfError(error))
   }
   const stop = (): void => {
-    void running?.stop().then((outcome) => exit(outcome === 'cut' ? EXIT.cut : EXIT.ok), stopFailed)
+    void running?.stop().then((outcome) => exit(outcome === 'cut' ? EXIT.stopTimedOut : EXIT.ok), onStopError)
   }
   for (const signal of ['SIGTERM', 'SIGINT'] as const)
     process.on(signal, () => {
-      if (isStopRequested) exit(exitOfSignal(signal))
+      if (isStopRequested) exit(exitCodeOfSignal(signal))
       isStopRequested = true
       stop()
     })
@@ -59,15 +60,15 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
     process.channel?.unref()
   }
 
-  const opened = await serve({
+  const server = await serve({
     config,
     log,
     failed: (error) => {
       log.fatal({ why: isSojournError(error) ? error.message : String(error) }, 'cannot serve clients')
-      exit(exitOf(error))
+      exit(exitCodeOfError(error))
     },
   })
-  running = opened
+  running = server
   // A signal arrived while the store was opening.
   if (isStopRequested) stop()
 }

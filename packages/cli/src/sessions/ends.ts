@@ -1,6 +1,6 @@
 /**
  * Implements `sojourn end` for a subject, a handle or all sessions. Each prints a receipt: the number of sessions
- * ended, the regions that have the end (`held`), and those that do not have it yet (`pending`).
+ * ended, the regions that have received the logout (`held`), and those that have not yet (`pending`).
  */
 import { SojournError } from '@sojourn/core/internal'
 import { type AdminReceipt, type AdminRequest, fillReceipt } from '@sojourn/wire'
@@ -9,7 +9,8 @@ import { EXIT } from '../exit-codes.js'
 import type { Output } from '../terminal/output.js'
 
 /** Exits with 1 while a region is pending, because the session may still be live there. */
-const exitOf = ({ regions }: AdminReceipt): number => (Object.values(regions).includes('pending') ? EXIT.no : EXIT.ok)
+const exitCodeOfReceipt = ({ regions }: AdminReceipt): number =>
+  Object.values(regions).includes('pending') ? EXIT.negative : EXIT.ok
 
 const regionsWith = ({ regions }: AdminReceipt, state: 'held' | 'pending'): string =>
   Object.keys(regions)
@@ -17,7 +18,7 @@ const regionsWith = ({ regions }: AdminReceipt, state: 'held' | 'pending'): stri
     .sort()
     .join(', ')
 
-const showReceipt = (receipt: AdminReceipt, out: Output): void => {
+const printReceipt = (receipt: AdminReceipt, out: Output): void => {
   const pending = regionsWith(receipt, 'pending')
   const rows = [
     `ended    ${receipt.ended}`,
@@ -35,27 +36,27 @@ interface ReceiptOptions {
 }
 
 /** Waits for pending regions if `--wait` is given, prints the receipt, and returns the exit code. */
-const showEnd = async (
+const awaitAndPrintReceipt = async (
   client: AdminClient,
-  first: AdminReceipt,
+  initialReceipt: AdminReceipt,
   { isJson, isQuiet, waitMs }: ReceiptOptions,
   out: Output,
 ): Promise<number> => {
-  let receipt = first
+  let receipt = initialReceipt
   const progress = out.progress(isQuiet)
   try {
-    if (waitMs !== undefined && exitOf(first) !== EXIT.ok)
-      for await (const line of client.lines('receipt', { waitMs })) {
+    if (waitMs !== undefined && exitCodeOfReceipt(initialReceipt) !== EXIT.ok)
+      for await (const line of client.askLines('receipt', { waitMs })) {
         receipt = fillReceipt(receipt, line)
-        if (exitOf(receipt) === EXIT.ok) break
+        if (exitCodeOfReceipt(receipt) === EXIT.ok) break
         progress.report(() => `waiting for ${regionsWith(receipt, 'pending')}`)
       }
   } finally {
     progress.end()
   }
   if (isJson) out.json(receipt)
-  else showReceipt(receipt, out)
-  return exitOf(receipt)
+  else printReceipt(receipt, out)
+  return exitCodeOfReceipt(receipt)
 }
 
 /** Ends the sessions of a subject, including those that have not arrived in this region. */
@@ -64,7 +65,8 @@ export const endSubject = async (
   request: Omit<Extract<AdminRequest<'end'>, { readonly call: 'subject' }>, 'call'>,
   options: ReceiptOptions,
   out: Output,
-): Promise<number> => showEnd(client, await client.ask('end', { call: 'subject', ...request }), options, out)
+): Promise<number> =>
+  awaitAndPrintReceipt(client, await client.ask('end', { call: 'subject', ...request }), options, out)
 
 /** Ends the session with a handle. Exits with 1 if there is none. */
 export const endHandle = async (
@@ -74,8 +76,8 @@ export const endHandle = async (
   out: Output,
 ): Promise<number> => {
   const receipt = await client.ask('end', { call: 'handle', ...request })
-  const code = await showEnd(client, receipt, options, out)
-  return receipt.ended === 0 ? EXIT.no : code
+  const code = await awaitAndPrintReceipt(client, receipt, options, out)
+  return receipt.ended === 0 ? EXIT.negative : code
 }
 
 /** Ends all sessions of the region, and reports the progress. */
@@ -88,7 +90,7 @@ export const endAll = async (
   const progress = out.progress(options.isQuiet)
   let receipt: AdminReceipt | undefined
   try {
-    for await (const line of client.lines('endAll', request)) {
+    for await (const line of client.askLines('endAll', request)) {
       if ('left' in line) progress.report(() => `${line.left} sessions are left`)
       else receipt = line
     }
@@ -97,5 +99,5 @@ export const endAll = async (
   }
   if (receipt === undefined)
     throw new SojournError('UNAVAILABLE', `${client.name} did not report the result. Run the command again`)
-  return showEnd(client, receipt, options, out)
+  return awaitAndPrintReceipt(client, receipt, options, out)
 }

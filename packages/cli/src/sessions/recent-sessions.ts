@@ -4,7 +4,7 @@ import type { AdminRequest } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
-import { table } from '../terminal/table.js'
+import { formatTable } from '../terminal/table.js'
 import { dateText } from './subject-sessions.js'
 
 export const listRecent = async (
@@ -25,7 +25,7 @@ export const listRecent = async (
   const isEmpty = rows.length === 0 && next === undefined
   if (isJson) out.json({ sessions, next })
   else if (isEmpty) out.text('no live sessions')
-  else out.text(table(['HANDLE', 'SUBJECT', 'DEVICE', 'LAST USED', 'EXPIRES', 'REGION'], rows, out.paint))
-  if (!isJson && next !== undefined) out.aside(`For older sessions, add --before ${printable(next)}`)
-  return isEmpty ? EXIT.no : EXIT.ok
+  else out.text(formatTable(['HANDLE', 'SUBJECT', 'DEVICE', 'LAST USED', 'EXPIRES', 'REGION'], rows, out.paint))
+  if (!isJson && next !== undefined) out.notice(`For older sessions, add --before ${printable(next)}`)
+  return isEmpty ? EXIT.negative : EXIT.ok
 }

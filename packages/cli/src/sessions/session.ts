@@ -35,7 +35,7 @@ export const inspectSession = async (
     out.text(detailsText(session))
     if (session.data) out.text(JSON.stringify(session.data, undefined, 2))
   }
-  return session.state === 'unknown' || session.state === 'corrupt' ? EXIT.no : EXIT.ok
+  return session.state === 'unknown' || session.state === 'corrupt' ? EXIT.negative : EXIT.ok
 }
 
 /** Gets, touches or ends a session by its id. Exits with 1 if no live session has the id. */
@@ -53,5 +53,5 @@ export const callSession = async (
     out.text(detailsText(session))
     if (call.call === 'get') out.text(JSON.stringify(session.data, undefined, 2))
   }
-  return found ? EXIT.ok : EXIT.no
+  return found ? EXIT.ok : EXIT.negative
 }

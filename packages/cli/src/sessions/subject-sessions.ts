@@ -4,7 +4,7 @@ import type { AdminLine } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
-import { table } from '../terminal/table.js'
+import { formatTable } from '../terminal/table.js'
 
 type ListedSession = AdminLine<'sessions'>
 
@@ -26,12 +26,12 @@ export const listSessions = async (
   out: Output,
 ): Promise<number> => {
   const sessions: ListedSession[] = []
-  for await (const session of client.lines('sessions', { subject })) sessions.push(session)
+  for await (const session of client.askLines('sessions', { subject })) sessions.push(session)
   if (isJson) out.json({ sessions })
   else if (sessions.length === 0) out.text('no live session has this subject')
   else
     out.text(
-      table(
+      formatTable(
         ['HANDLE', 'DEVICE', 'CREATED', 'LAST USED', 'EXPIRES', 'LOGIN', 'REGION'],
         sessions.map(({ handle, device, createdAt, lastUsedAt, expiresAt, auth, region }) => [
           handle,
@@ -45,5 +45,5 @@ export const listSessions = async (
         out.paint,
       ),
     )
-  return sessions.length === 0 ? EXIT.no : EXIT.ok
+  return sessions.length === 0 ? EXIT.negative : EXIT.ok
 }

@@ -4,7 +4,7 @@
 import { type AdminStatus, connectionsOf, rangesOf } from '@sojourn/wire'
 import type { RegionReport } from '../admin/regions.js'
 import type { Paint } from '../terminal/colour.js'
-import { table, time } from '../terminal/table.js'
+import { formatDuration, formatTable } from '../terminal/table.js'
 
 /** Formats a table of the servers and their shards. Undefined if every region has a single server. */
 export const serverTable = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
@@ -17,35 +17,39 @@ export const serverTable = (reports: readonly RegionReport[], paint: Paint): str
       rangesOf(shards) || undefined,
       sessions,
       clients,
-      time(uptimeSeconds * 1_000),
+      formatDuration(uptimeSeconds * 1_000),
     ]),
   )
-  return rows.length === 0 ? undefined : table(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], rows, paint)
+  return rows.length === 0
+    ? undefined
+    : formatTable(['SERVER', 'STATE', 'SHARDS', 'SESSIONS', 'CLIENTS', 'UP'], rows, paint)
 }
 
 /** Formats a warning about shards that no server runs. Undefined if there are none. */
-export const freeShardText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+export const unownedShardText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
   const lines = reports.flatMap(({ region, status }) => {
     const { shards = 1, servers } = status ?? {}
-    const taken = new Set(servers?.flatMap((server) => server.shards))
-    const free = Array.from({ length: shards }, (_, shard) => shard).filter((shard) => !taken.has(shard))
-    return servers && free.length > 0 ? [paint('yellow', `${region}: no server runs the shards ${rangesOf(free)}`)] : []
+    const owned = new Set(servers?.flatMap((server) => server.shards))
+    const unowned = Array.from({ length: shards }, (_, shard) => shard).filter((shard) => !owned.has(shard))
+    return servers && unowned.length > 0
+      ? [paint('yellow', `${region}: no server runs the shards ${rangesOf(unowned)}`)]
+      : []
   })
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
 /** Counts the clients that are connected to any server of a region. */
-export const clientsOf = (status: AdminStatus): number | undefined =>
+export const countClients = (status: AdminStatus): number | undefined =>
   status.servers?.some(({ role }) => !role)
     ? status.servers.reduce((sum, server) => sum + (server.clients ?? 0), 0)
     : connectionsOf(status)
 
 /** Sums the calls of a region's servers between two status reports. Servers are matched by id, as they may change. */
-export const callsBetween = (now: AdminStatus, before: AdminStatus): AdminStatus['calls'] => {
+export const callsBetween = (current: AdminStatus, previous: AdminStatus): AdminStatus['calls'] => {
   const serversOf = ({ servers, calls }: AdminStatus) => servers ?? [{ id: undefined, calls }]
   const sum = { requests: 0, errors: 0, seconds: 0 }
-  for (const { id, calls } of serversOf(now)) {
-    const old = serversOf(before).find((server) => server.id === id)?.calls
+  for (const { id, calls } of serversOf(current)) {
+    const old = serversOf(previous).find((server) => server.id === id)?.calls
     sum.requests += calls.requests - (old?.requests ?? 0)
     sum.errors += calls.errors - (old?.errors ?? 0)
     sum.seconds += calls.seconds - (old?.seconds ?? 0)

@@ -3,9 +3,9 @@
 import type { RegionReport } from '../admin/regions.js'
 import type { Paint } from '../terminal/colour.js'
 import { printable } from '../terminal/output.js'
-import { type Cell, table, time } from '../terminal/table.js'
+import { type Cell, formatDuration, formatTable } from '../terminal/table.js'
 
-const stateOf = (lastError: string | undefined): Cell =>
+const stateCell = (lastError: string | undefined): Cell =>
   lastError === undefined ? { text: 'ok', style: 'green' } : { text: printable(lastError), style: 'red' }
 
 /** Returns the table and the warnings, or undefined if no region has a sink. */
@@ -15,16 +15,16 @@ export const sinkText = (reports: readonly RegionReport[], paint: Paint): string
       `${region} → ${name}`,
       sink.delivered,
       sink.behind,
-      time(sink.lagMs),
+      formatDuration(sink.lagMs),
       sink.failures,
       sink.deadLetters,
       sink.gaps,
-      stateOf(sink.lastError),
+      stateCell(sink.lastError),
     ]),
   )
   if (rows.length === 0) return undefined
   const lines = [
-    table(['SINK', 'DELIVERED', 'BEHIND', 'LAG', 'FAILURES', 'DEAD LETTERS', 'GAPS', 'STATE'], rows, paint),
+    formatTable(['SINK', 'DELIVERED', 'BEHIND', 'LAG', 'FAILURES', 'DEAD LETTERS', 'GAPS', 'STATE'], rows, paint),
   ]
   for (const { region, status } of reports) {
     const { purgeDelayMs, maxPurgeDelayMs, purgedUnarchived } = status?.replica.events?.archive ?? {}
@@ -32,7 +32,7 @@ export const sinkText = (reports: readonly RegionReport[], paint: Paint): string
       lines.push(
         paint(
           'yellow',
-          `${region}: the purge has waited ${time(purgeDelayMs)} of at most ${time(maxPurgeDelayMs)} for the archive`,
+          `${region}: the purge has waited ${formatDuration(purgeDelayMs)} of at most ${formatDuration(maxPurgeDelayMs)} for the archive`,
         ),
       )
     if (purgedUnarchived)

@@ -2,30 +2,32 @@
 import { type Clock, isSojournError } from '@sojourn/core/internal'
 import { moveText } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
-import { askRegions, isLocation, type RegionReport } from '../admin/regions.js'
+import { fetchRegionReports, isLocationClient, type RegionReport } from '../admin/regions.js'
 import { EXIT } from '../exit-codes.js'
 import type { Paint, Style } from '../terminal/colour.js'
 import type { Output } from '../terminal/output.js'
-import { type Cell, table, time } from '../terminal/table.js'
-import { callsBetween, clientsOf, freeShardText, serverTable } from './servers.js'
+import { type Cell, formatDuration, formatTable } from '../terminal/table.js'
+import { callsBetween, countClients, serverTable, unownedShardText } from './servers.js'
 import { sinkText } from './sink-status.js'
 
-const painted = (text: string | undefined, style: Style): Cell => text && { text, style }
+const styledCell = (text: string | undefined, style: Style): Cell => text && { text, style }
 
-const regionTable = (asked: readonly RegionReport[], paint: Paint): string =>
-  table(
+const regionTable = (reports: readonly RegionReport[], paint: Paint): string =>
+  formatTable(
     ['REGION', 'STATE', 'SESSIONS', 'ENDED', 'COMMITS', 'CLIENTS', 'UP'],
-    asked.map(({ region, status, why }) =>
+    reports.map(({ region, status, why }) =>
       status === undefined
-        ? [region, painted(why, 'red')]
+        ? [region, styledCell(why, 'red')]
         : [
             region,
-            status.ready ? painted('ready', 'green') : painted(`not ready: ${status.reasons.join('; ')}`, 'yellow'),
+            status.ready
+              ? styledCell('ready', 'green')
+              : styledCell(`not ready: ${status.reasons.join('; ')}`, 'yellow'),
             status.replica.sessions,
             status.replica.tombstones,
             status.replica.head,
-            clientsOf(status),
-            time(status.uptimeSeconds * 1_000),
+            countClients(status),
+            formatDuration(status.uptimeSeconds * 1_000),
           ],
     ),
     paint,
@@ -34,7 +36,7 @@ const regionTable = (asked: readonly RegionReport[], paint: Paint): string =>
 type Link = NonNullable<RegionReport['status']>['replica']['links'][string]
 
 /** Describes a broken link and its next attempt. */
-const stateOf = ({ state, lastError, nextTryAt }: Link): string => {
+const linkStateText = ({ state, lastError, nextTryAt }: Link): string => {
   if (state !== 'down' || lastError === undefined) return state
   const next = nextTryAt === undefined ? '' : `, next try at ${new Date(nextTryAt).toISOString().slice(11, 19)}`
   // Peers choose this text, and it is printed to a terminal.
@@ -43,91 +45,91 @@ const stateOf = ({ state, lastError, nextTryAt }: Link): string => {
 
 const hasLinks = ({ status }: RegionReport): boolean => Object.keys(status?.replica.links ?? {}).length > 0
 
-const linkTable = (asked: readonly RegionReport[], paint: Paint): string =>
-  table(
+const linkTable = (reports: readonly RegionReport[], paint: Paint): string =>
+  formatTable(
     ['LINK', 'STATE', 'UNACKED', 'LAG', 'TO RECEIVE', 'ROUND TRIP', 'SKEW', 'VERSION'],
-    asked.flatMap(({ region, status }) =>
+    reports.flatMap(({ region, status }) =>
       Object.entries(status?.replica.links ?? {}).map(([peer, link]) => [
         `${region} → ${peer}`,
-        painted(stateOf(link), link.state === 'live' ? 'green' : link.state === 'down' ? 'red' : 'yellow'),
+        styledCell(linkStateText(link), link.state === 'live' ? 'green' : link.state === 'down' ? 'red' : 'yellow'),
         link.unacked,
-        link.state === 'down' ? undefined : time(link.lag),
+        link.state === 'down' ? undefined : formatDuration(link.lag),
         link.toReceive,
-        time(link.rtt),
-        link.state === 'down' ? undefined : time(link.skew),
+        formatDuration(link.rtt),
+        link.state === 'down' ? undefined : formatDuration(link.skew),
         link.version,
       ]),
     ),
     paint,
   )
 
-const jsonOf = (asked: readonly RegionReport[]) => ({
-  regions: Object.fromEntries(asked.map(({ region, status, why }) => [region, status ?? { error: why }])),
+const statusJson = (reports: readonly RegionReport[]) => ({
+  regions: Object.fromEntries(reports.map(({ region, status, why }) => [region, status ?? { error: why }])),
 })
 
-/** A region with an unknown address is not a failure. */
-const exitOf = (asked: readonly RegionReport[]): number =>
-  asked.some(({ client, status }) => client !== undefined && status === undefined) ? EXIT.unreachable : EXIT.ok
+/** Returns the exit code. A region that was skipped because its address is unknown does not count as a failure. */
+const exitCodeOfReports = (reports: readonly RegionReport[]): number =>
+  reports.some(({ client, status }) => client !== undefined && status === undefined) ? EXIT.unreachable : EXIT.ok
 
 /** Names the regions that were not asked, so that the tables do not look complete. JSON output contains them. */
-export const nameUnasked = (asked: readonly RegionReport[], out: Pick<Output, 'aside'>): void => {
-  const names = asked.flatMap(({ region, client }) => (client === undefined ? [region] : []))
-  const remedy = asked.some(({ client }) => client && isLocation(client))
+export const warnOfSkippedRegions = (reports: readonly RegionReport[], out: Pick<Output, 'notice'>): void => {
+  const names = reports.flatMap(({ region, client }) => (client === undefined ? [region] : []))
+  const remedy = reports.some(({ client }) => client && isLocationClient(client))
     ? 'To include a region, repeat --location with its directory or database'
     : 'Set admin.peers of the server, or give --admin for each region'
-  if (names.length > 0) out.aside(`sojourn: not asked: ${names.join(', ')}. ${remedy}`)
+  if (names.length > 0) out.notice(`sojourn: not asked: ${names.join(', ')}. ${remedy}`)
 }
 
-export interface Repeated {
+export interface PollingOptions {
   readonly intervalMs: number
-  /** Default: until it is interrupted. */
+  /** The number of refreshes. Default: until the command is interrupted. */
   readonly times: number | undefined
   readonly clock: Clock
   readonly pause: (ms: number) => Promise<void>
 }
 
-export interface StatusOptions extends Repeated {
+export interface StatusOptions extends PollingOptions {
   readonly isJson: boolean
 }
 
-const CLEAR = '\u001b[H\u001b[2J'
+const CLEAR_SCREEN = '\u001b[H\u001b[2J'
 
 /** Overwrites the previous output on a terminal, and appends to it elsewhere. */
-const showLook = (text: string, isFirst: boolean, out: Output): void =>
-  out.text(`${out.isLive ? CLEAR : isFirst ? '' : '\n'}${text}`)
+const printRefresh = (text: string, isFirst: boolean, out: Output): void =>
+  out.text(`${out.isRedrawable ? CLEAR_SCREEN : isFirst ? '' : '\n'}${text}`)
 
 /** Describes the encryption of the regions; undefined if none is encrypted. */
-const encryptionTable = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
-  const sealed = asked.flatMap(({ region, status }) => {
+const encryptionTable = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+  const encrypted = reports.flatMap(({ region, status }) => {
     const encryption = status?.replica.encryption
     return encryption ? [{ region, ...encryption }] : []
   })
-  if (sealed.length === 0) return undefined
-  return table(
+  if (encrypted.length === 0) return undefined
+  return formatTable(
     ['ENCRYPTED', 'ACTIVE KEY', 'KEYS NEEDED', 'DATA KEYS', 'WAITING', 'REKEY'],
-    sealed.map(({ region, active, ringKeys, dataKeys, waiting, isRekeying, failure }) => [
+    encrypted.map(({ region, active, ringKeys, dataKeys, waiting, isRekeying, failure }) => [
       region,
       active,
       ringKeys.join(', '),
       dataKeys,
-      painted(String(waiting), waiting === 0 ? 'green' : 'yellow'),
-      failure === undefined ? (isRekeying ? 'running' : undefined) : painted(failure, 'red'),
+      styledCell(String(waiting), waiting === 0 ? 'green' : 'yellow'),
+      failure === undefined ? (isRekeying ? 'running' : undefined) : styledCell(failure, 'red'),
     ]),
     paint,
   )
 }
 
 /** Describes lost sessions; undefined if there are none. */
-const lossText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
-  const lines = asked.flatMap(({ region, status }) =>
+const lossText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+  const lines = reports.flatMap(({ region, status }) =>
     (status?.replica.losses ?? []).map((loss) => paint('red', `${region}: ${loss.replace(/\p{C}/gu, '?')}`)),
   )
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
 /** Names the options that must be the same in all regions, and are not; undefined if there are none. */
-const differenceText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
-  const lines = asked.flatMap(({ region, status }) =>
+const differenceText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+  const lines = reports.flatMap(({ region, status }) =>
     Object.entries(status?.replica.links ?? {}).flatMap(([peer, { differingOptions = [] }]) =>
       differingOptions.length === 0
         ? []
@@ -141,8 +143,8 @@ const differenceText = (asked: readonly RegionReport[], paint: Paint): string | 
 }
 
 /** Names the regions that do not have the newest format, and why; undefined if there are none. */
-const formatText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
-  const lines = asked.flatMap(({ region, status }) => {
+const oldFormatText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+  const lines = reports.flatMap(({ region, status }) => {
     const { current, reasons = [] } = status?.replica.format ?? {}
     const why = reasons.join('; ').replace(/\p{C}/gu, '?')
     return why === '' ? [] : paint('yellow', `${region} keeps format ${current}, in which arrays do not merge: ${why}`)
@@ -151,8 +153,8 @@ const formatText = (asked: readonly RegionReport[], paint: Paint): string | unde
 }
 
 /** Describes the moves in progress; undefined if there are none. */
-const movesText = (asked: readonly RegionReport[], paint: Paint): string | undefined => {
-  const lines = asked.flatMap(({ region, status: { move } = {} }) =>
+const movesText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
+  const lines = reports.flatMap(({ region, status: { move } = {} }) =>
     move
       ? paint(move.state === 'done' ? 'green' : 'yellow', `${region}: ${moveText(move).replace(/\p{C}/gu, '?')}`)
       : [],
@@ -160,18 +162,18 @@ const movesText = (asked: readonly RegionReport[], paint: Paint): string | undef
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
-const statusText = (asked: readonly RegionReport[], { paint }: Output): string =>
+const statusText = (reports: readonly RegionReport[], { paint }: Output): string =>
   [
-    regionTable(asked, paint),
-    serverTable(asked, paint),
-    freeShardText(asked, paint),
-    asked.some(hasLinks) ? linkTable(asked, paint) : undefined,
-    sinkText(asked, paint),
-    encryptionTable(asked, paint),
-    differenceText(asked, paint),
-    formatText(asked, paint),
-    movesText(asked, paint),
-    lossText(asked, paint),
+    regionTable(reports, paint),
+    serverTable(reports, paint),
+    unownedShardText(reports, paint),
+    reports.some(hasLinks) ? linkTable(reports, paint) : undefined,
+    sinkText(reports, paint),
+    encryptionTable(reports, paint),
+    differenceText(reports, paint),
+    oldFormatText(reports, paint),
+    movesText(reports, paint),
+    lossText(reports, paint),
   ]
     .filter((part) => part !== undefined)
     .join('\n\n')
@@ -186,87 +188,91 @@ export const showStatus = async (
   out: Output,
 ): Promise<number> => {
   for (let round = 1; ; round++) {
-    const asked = await askRegions(clients).catch((error: unknown) => {
+    const reports = await fetchRegionReports(clients).catch((error: unknown) => {
       if (round === 1 || !isSojournError(error, 'UNAVAILABLE')) throw error
       return error.message
     })
-    if (round === 1 && !isJson && typeof asked !== 'string') nameUnasked(asked, out)
-    if (isJson) out.json(typeof asked === 'string' ? { error: asked } : jsonOf(asked))
+    if (round === 1 && !isJson && typeof reports !== 'string') warnOfSkippedRegions(reports, out)
+    if (isJson) out.json(typeof reports === 'string' ? { error: reports } : statusJson(reports))
     else {
-      const text = typeof asked === 'string' ? out.paint('red', asked) : statusText(asked, out)
+      const text = typeof reports === 'string' ? out.paint('red', reports) : statusText(reports, out)
       if (times === 1) out.text(text)
-      else showLook(text, round === 1, out)
+      else printRefresh(text, round === 1, out)
     }
-    if (round === times) return typeof asked === 'string' ? EXIT.unreachable : exitOf(asked)
+    if (round === times) return typeof reports === 'string' ? EXIT.unreachable : exitCodeOfReports(reports)
     await pause(intervalMs)
   }
 }
 
-export interface TopOptions extends Repeated {
+export interface TopOptions extends PollingOptions {
   readonly isJson: boolean
 }
 
 /** Computes rates per second from two consecutive answers. */
-const rates = (now: RegionReport, before: RegionReport | undefined, seconds: number) => {
-  const [status, old] = [now.status, before?.status]
+const computeRates = (current: RegionReport, previous: RegionReport | undefined, seconds: number) => {
+  const [status, old] = [current.status, previous?.status]
   if (status === undefined || old === undefined || status.uptimeSeconds < old.uptimeSeconds) return undefined
-  const { requests, errors, seconds: busy } = callsBetween(status, old)
+  const { requests, errors, seconds: busySeconds } = callsBetween(status, old)
   const links = Object.values(status.replica.links)
-  const sum = (of: typeof status, direction: 'sent' | 'received') =>
-    Object.values(of.replica.links).reduce((total, { bytes }) => total + bytes[direction], 0)
+  const linkBytes = (regionStatus: typeof status, direction: 'sent' | 'received') =>
+    Object.values(regionStatus.replica.links).reduce((total, { bytes }) => total + bytes[direction], 0)
   return {
     requests: requests / seconds,
     errors: errors / seconds,
-    meanMs: requests === 0 ? 0 : (busy / requests) * 1_000,
+    meanMs: requests === 0 ? 0 : (busySeconds / requests) * 1_000,
     commits: (status.replica.totals.commits - old.replica.totals.commits) / seconds,
-    sentBytes: (sum(status, 'sent') - sum(old, 'sent')) / seconds,
-    receivedBytes: (sum(status, 'received') - sum(old, 'received')) / seconds,
+    sentBytes: (linkBytes(status, 'sent') - linkBytes(old, 'sent')) / seconds,
+    receivedBytes: (linkBytes(status, 'received') - linkBytes(old, 'received')) / seconds,
     lagMs: Math.max(0, ...links.map(({ lag }) => lag)),
   }
 }
 
 interface TopRow {
-  readonly asked: RegionReport
-  readonly rate: ReturnType<typeof rates>
+  readonly report: RegionReport
+  readonly rate: ReturnType<typeof computeRates>
 }
 
 const topText = (rows: readonly TopRow[], { paint }: Output): string =>
-  table(
+  formatTable(
     ['REGION', 'CALLS/S', 'ERRORS/S', 'MEAN', 'COMMITS/S', 'SENT KB/S', 'RECEIVED KB/S', 'SESSIONS', 'LAG'],
-    rows.map(({ asked, rate }) => [
-      asked.region,
+    rows.map(({ report, rate }) => [
+      report.region,
       rate && Math.round(rate.requests),
       rate && Math.round(rate.errors),
-      time(rate?.meanMs),
+      formatDuration(rate?.meanMs),
       rate && Math.round(rate.commits),
       rate && Math.round(rate.sentBytes / 1_024),
       rate && Math.round(rate.receivedBytes / 1_024),
-      asked.status?.replica.sessions,
-      rate ? time(rate.lagMs) : painted(asked.why, 'red'),
+      report.status?.replica.sessions,
+      rate ? formatDuration(rate.lagMs) : styledCell(report.why, 'red'),
     ]),
     paint,
   )
 
 export const showTop = async (clients: readonly AdminClient[], options: TopOptions, out: Output): Promise<number> => {
   const { intervalMs, times, isJson, clock, pause } = options
-  let before: readonly RegionReport[] = await askRegions(clients)
-  let at = clock.monotonic()
+  let previous: readonly RegionReport[] = await fetchRegionReports(clients)
+  let sampledAt = clock.monotonic()
   for (let round = 0; times === undefined || round < times; round++) {
     await pause(intervalMs)
-    const now = await askRegions(clients)
-    const seconds = (clock.monotonic() - at) / 1_000
-    at = clock.monotonic()
-    const rows = now.map((asked): TopRow => {
-      const old = before.find(({ region }) => region === asked.region)
-      return { asked, rate: rates(asked, old, seconds) }
+    const current = await fetchRegionReports(clients)
+    const seconds = (clock.monotonic() - sampledAt) / 1_000
+    sampledAt = clock.monotonic()
+    const rows = current.map((report): TopRow => {
+      const old = previous.find(({ region }) => region === report.region)
+      return { report, rate: computeRates(report, old, seconds) }
     })
     if (isJson)
       out.json({
-        regions: Object.fromEntries(rows.map(({ asked, rate }) => [asked.region, rate ?? { error: asked.why }])),
+        regions: Object.fromEntries(rows.map(({ report, rate }) => [report.region, rate ?? { error: report.why }])),
       })
     else
-      showLook(`${topText(rows, out)}${now.some(hasLinks) ? `\n\n${linkTable(now, out.paint)}` : ''}`, round === 0, out)
-    before = now
+      printRefresh(
+        `${topText(rows, out)}${current.some(hasLinks) ? `\n\n${linkTable(current, out.paint)}` : ''}`,
+        round === 0,
+        out,
+      )
+    previous = current
   }
-  return exitOf(before)
+  return exitCodeOfReports(previous)
 }

@@ -2,21 +2,21 @@
  * `sojourn verify` checks that all regions hold the same records, and prints those that differ. The comparison itself
  * is in @sojourn/server, because the console uses it too.
  */
-import { type CompareOptions, compareRegions, differingText, verdictOf } from '@sojourn/server/parts'
+import { type CompareOptions, compareRegions, differingText, toVerifyAnswer } from '@sojourn/server/parts'
 import type { AdminAnswer } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
-import { askRegions, type RegionReport } from '../admin/regions.js'
+import { fetchRegionReports, type RegionReport } from '../admin/regions.js'
 import { EXIT } from '../exit-codes.js'
 import type { Output } from '../terminal/output.js'
-import { table } from '../terminal/table.js'
-import { nameUnasked } from './status.js'
+import { formatTable } from '../terminal/table.js'
+import { warnOfSkippedRegions } from './status.js'
 
 export interface VerifyCommandOptions extends CompareOptions {
   readonly isJson: boolean
   readonly isQuiet: boolean
 }
 
-/** Further keys are only counted. */
+/** The number of differing keys that are listed. Further ones are only counted. */
 const MAX_SHOWN_KEYS = 20
 
 const printVerdict = (
@@ -26,7 +26,7 @@ const printVerdict = (
 ): void => {
   const names = Object.keys(records)
   out.text(
-    table(
+    formatTable(
       ['REGION', 'RECORDS'],
       reports.map(({ region, why }) => [region, records[region] ?? why]),
     ),
@@ -49,13 +49,13 @@ export const verify = async (
   options: VerifyCommandOptions,
   out: Output,
 ): Promise<number> => {
-  const reports = await askRegions(clients)
-  if (!options.isJson) nameUnasked(reports, out)
+  const reports = await fetchRegionReports(clients)
+  if (!options.isJson) warnOfSkippedRegions(reports, out)
   const regions = reports.flatMap(({ region, client, status }) => (client && status ? [{ region, client }] : []))
   const progress = out.progress(options.isQuiet)
-  const verdict = verdictOf(await compareRegions(regions, options, progress).finally(progress.end), reports)
+  const verdict = toVerifyAnswer(await compareRegions(regions, options, progress).finally(progress.end), reports)
   if (options.isJson) out.json(verdict)
   else printVerdict(reports, verdict, out)
-  if (!verdict.agree) return EXIT.no
+  if (!verdict.agree) return EXIT.negative
   return verdict.complete ? EXIT.ok : EXIT.unreachable
 }

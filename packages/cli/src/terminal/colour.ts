@@ -11,12 +11,13 @@ interface Stream {
 }
 
 /** True for a terminal whose lines can be overwritten. */
-export const isLive = ({ isTTY }: Stream, env: NodeJS.ProcessEnv): boolean => isTTY === true && env.TERM !== 'dumb'
+export const isRedrawable = ({ isTTY }: Stream, env: NodeJS.ProcessEnv): boolean =>
+  isTTY === true && env.TERM !== 'dumb'
 
 /** `NO_COLOR` wins over `FORCE_COLOR`, as in commander's help. Otherwise, terminals get colours. */
 export const hasColours = (stream: Stream, env: NodeJS.ProcessEnv): boolean => {
   if (env.NO_COLOR || env.FORCE_COLOR === '0' || env.FORCE_COLOR === 'false') return false
-  return env.FORCE_COLOR !== undefined || isLive(stream, env)
+  return env.FORCE_COLOR !== undefined || isRedrawable(stream, env)
 }
 
 export const paintFor = (stream: Stream, env: NodeJS.ProcessEnv): Paint =>

@@ -5,7 +5,7 @@ import { createReadStream } from 'node:fs'
 import { SojournError } from '@sojourn/core/internal'
 
 /** Passes chunks through, and reports the running total of bytes. */
-export const counted = async function* (
+export const countBytes = async function* (
   stream: AsyncIterable<Uint8Array>,
   onBytes: (bytes: number) => void,
 ): AsyncGenerator<Uint8Array> {
@@ -17,18 +17,18 @@ export const counted = async function* (
   }
 }
 
-export const readCounted = (file: string, onBytes: (bytes: number) => void): AsyncGenerator<Uint8Array> =>
-  counted(createReadStream(file) as AsyncIterable<Buffer>, onBytes)
+export const readWithProgress = (file: string, onBytes: (bytes: number) => void): AsyncGenerator<Uint8Array> =>
+  countBytes(createReadStream(file) as AsyncIterable<Buffer>, onBytes)
 
 /** Formats a size, such as `12.3 MB`. */
-export const megabytes = (bytes: number): string => `${(bytes / 1_000_000).toFixed(1)} MB`
+export const formatMegabytes = (bytes: number): string => `${(bytes / 1_000_000).toFixed(1)} MB`
 
 /** Formats a share, such as `38 %`. */
-export const percent = (bytes: number, total: number): string =>
+export const formatPercent = (bytes: number, total: number): string =>
   `${total === 0 ? 100 : Math.floor((bytes / total) * 100)} %`
 
 /** Returns an error handler that rethrows an I/O error as STORE_FAILED. A Sojourn error passes through unchanged. */
-export const failed =
+export const rethrowIoError =
   (description: string) =>
   (cause: Error): never => {
     if (cause instanceof SojournError) throw cause

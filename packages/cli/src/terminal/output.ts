@@ -3,25 +3,25 @@
  * escaped so that session data cannot control the terminal, and a closed pipe ends the command quietly.
  */
 import { SojournError, systemClock } from '@sojourn/core/internal'
-import { isLive, type Paint, paintFor } from './colour.js'
+import { isRedrawable, type Paint, paintFor } from './colour.js'
 import { NO_PROGRESS, openProgress, type ProgressReporter } from './progress.js'
 
 /** The interface through which a command prints: text for people, or JSON with `--json`. */
 export interface Output {
   text(text: string): void
   json(value: unknown): void
-  /** Writes to standard error. */
-  aside(text: string): void
+  /** Writes a hint or warning to standard error. */
+  notice(text: string): void
   /** True for a terminal whose lines can be overwritten. */
-  readonly isLive: boolean
+  readonly isRedrawable: boolean
   /** Colours for {@link text}. */
   readonly paint: Paint
-  /** Colours for {@link aside}. */
-  readonly paintAside: Paint
+  /** Colours for {@link notice}. */
+  readonly paintNotice: Paint
   /** Sets the handler for when the reader closes the output. By default, the command then exits successfully. */
-  onReaderClosed(then: () => void): void
+  onReaderClosed(listener: () => void): void
   /** Marks the output as a log: the command continues if it cannot be written. */
-  isLog(): void
+  markAsLog(): void
   /** Reports the progress of a long command. */
   progress(isQuiet: boolean): ProgressReporter
 }
@@ -39,28 +39,28 @@ const UNPRINTABLE = /(?![\u200c\u200d])[\p{C}\u2028\u2029]/gu
 /** Replaces unprintable characters with `?`. Use it for any text that a user has chosen. */
 export const printable = (text: string): string => text.replace(UNPRINTABLE, '?')
 
-const escaped = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
+const escapeCodeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
 
 /**
  * Ends a line, and escapes its unprintable characters as `\uXXXX`, so that JSON keeps its value. ASCII control
  * characters pass, because line breaks and colours need them and `JSON.stringify` has escaped those in data.
  */
-const lineOf = (text: string): string =>
-  `${text.replace(UNPRINTABLE, (found) => (found < ' ' ? found : found.split('').map(escaped).join('')))}\n`
+const toSafeLine = (text: string): string =>
+  `${text.replace(UNPRINTABLE, (found) => (found < ' ' ? found : found.split('').map(escapeCodeUnit).join('')))}\n`
 
-export const processOutput = (env: NodeJS.ProcessEnv): Output => {
+export const createProcessOutput = (env: NodeJS.ProcessEnv): Output => {
   const { stdout, stderr } = process
   return {
-    text: (text) => void stdout.write(lineOf(text)),
-    json: (value) => void stdout.write(lineOf(JSON.stringify(value))),
-    aside: (text) => void stderr.write(lineOf(text)),
-    isLive: isLive(stdout, env),
+    text: (text) => void stdout.write(toSafeLine(text)),
+    json: (value) => void stdout.write(toSafeLine(JSON.stringify(value))),
+    notice: (text) => void stderr.write(toSafeLine(text)),
+    isRedrawable: isRedrawable(stdout, env),
     paint: paintFor(stdout, env),
-    paintAside: paintFor(stderr, env),
-    onReaderClosed: (then) => {
-      onPipeClosed = then
+    paintNotice: paintFor(stderr, env),
+    onReaderClosed: (listener) => {
+      onPipeClosed = listener
     },
-    isLog: () => {
+    markAsLog: () => {
       isLog = true
     },
     progress: (isQuiet) =>
@@ -68,7 +68,7 @@ export const processOutput = (env: NodeJS.ProcessEnv): Output => {
         ? NO_PROGRESS
         : openProgress(
             {
-              isLive: isLive(stderr, env),
+              isRedrawable: isRedrawable(stderr, env),
               columns: stderr.columns || DEFAULT_COLUMNS,
               write: (text) => void stderr.write(text),
             },
@@ -84,26 +84,26 @@ export const processOutput = (env: NodeJS.ProcessEnv): Output => {
  */
 export const exitOnClosedPipe = (): (() => Promise<void>) => {
   const { stdout, stderr } = process
-  const stdoutFailed = (error: NodeJS.ErrnoException): void => {
+  const onStdoutError = (error: NodeJS.ErrnoException): void => {
     if (isLog) return
     if (error.code !== 'EPIPE')
       throw new SojournError('STORE_FAILED', `standard output cannot be written: ${error.message}`, { cause: error })
     onPipeClosed()
   }
-  const stderrFailed = (error: NodeJS.ErrnoException): void => {
+  const onStderrError = (error: NodeJS.ErrnoException): void => {
     if (!isLog && error.code !== 'EPIPE') throw error
   }
-  stdout.on('error', stdoutFailed)
-  stderr.on('error', stderrFailed)
+  stdout.on('error', onStdoutError)
+  stderr.on('error', onStderrError)
   return async () => {
-    await Promise.all([stdout, stderr].map(flushed))
-    stdout.off('error', stdoutFailed)
-    stderr.off('error', stderrFailed)
+    await Promise.all([stdout, stderr].map(waitForFlush))
+    stdout.off('error', onStdoutError)
+    stderr.off('error', onStderrError)
     onPipeClosed = exit
     isLog = false
   }
 }
 
 /** Resolves one tick after a stream is flushed, because its write errors are emitted asynchronously. */
-const flushed = (stream: NodeJS.WriteStream): Promise<void> =>
+const waitForFlush = (stream: NodeJS.WriteStream): Promise<void> =>
   new Promise((resolve) => stream.write('', () => systemClock.soon(resolve)))

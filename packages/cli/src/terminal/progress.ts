@@ -7,40 +7,40 @@ import type { Clock } from '@sojourn/core/internal'
 export interface ProgressReporter {
   /** Reports the current state. It can be called for every change, because the output is throttled. */
   report(text: () => string): void
-  /** Clears the live line. */
+  /** Clears the progress line on a terminal. */
   end(): void
 }
 
 export interface ProgressSink {
-  readonly isLive: boolean
+  readonly isRedrawable: boolean
   /** Width of the terminal. */
   readonly columns: number
   write(text: string): void
 }
 
-const LIVE_EVERY_MS = 100
-const PLAIN_EVERY_MS = 5_000
+const REDRAW_INTERVAL_MS = 100
+const PLAIN_INTERVAL_MS = 5_000
 const CLEAR_LINE = '\r\u001b[K'
 
 export const NO_PROGRESS: ProgressReporter = { report() {}, end() {} }
 
 /** Creates a reporter. In a pipe, the first line comes after five seconds, so that short commands print nothing. */
 export const openProgress = (sink: ProgressSink, clock: Pick<Clock, 'monotonic'>): ProgressReporter => {
-  const everyMs = sink.isLive ? LIVE_EVERY_MS : PLAIN_EVERY_MS
-  // A live line is cleared at the end, so it may appear at once.
-  let shownAt = sink.isLive ? Number.NEGATIVE_INFINITY : clock.monotonic()
+  const intervalMs = sink.isRedrawable ? REDRAW_INTERVAL_MS : PLAIN_INTERVAL_MS
+  // A terminal's line is cleared at the end, so it may appear at once.
+  let shownAt = sink.isRedrawable ? Number.NEGATIVE_INFINITY : clock.monotonic()
   let isShown = false
   return {
     report(text) {
       const now = clock.monotonic()
-      if (now - shownAt < everyMs) return
+      if (now - shownAt < intervalMs) return
       shownAt = now
       isShown = true
       // Truncate the line, because a wrapped one could not be cleared.
-      sink.write(sink.isLive ? `${CLEAR_LINE}${text().slice(0, sink.columns - 1)}` : `${text()}\n`)
+      sink.write(sink.isRedrawable ? `${CLEAR_LINE}${text().slice(0, sink.columns - 1)}` : `${text()}\n`)
     },
     end() {
-      if (sink.isLive && isShown) sink.write(CLEAR_LINE)
+      if (sink.isRedrawable && isShown) sink.write(CLEAR_LINE)
       isShown = false
     },
   }

@@ -7,7 +7,7 @@ const MAX_BYTES_PER_CHAR = 4
 
 export interface StdinValue {
   /** Names the value in errors, such as `session id`. */
-  readonly what: string
+  readonly description: string
   /** The option that the error names. */
   readonly option: string
   readonly maxChars: number
@@ -20,7 +20,7 @@ export interface StdinValue {
 export const argumentOrStdin = async (
   given: string,
   input: AsyncIterable<Uint8Array>,
-  { what, option, maxChars }: StdinValue,
+  { description, option, maxChars }: StdinValue,
 ): Promise<string> => {
   if (given !== STANDARD_INPUT) return given
   const chunks: Uint8Array[] = []
@@ -32,6 +32,6 @@ export const argumentOrStdin = async (
   }
   const line = Buffer.concat(chunks).toString('utf8').split(/\r?\n/)[0]!
   if (line.trim() === '' || line.length > maxChars)
-    throw new SojournError('INVALID_OPTION', `standard input holds no ${what} in its first line`, { option })
+    throw new SojournError('INVALID_OPTION', `standard input holds no ${description} in its first line`, { option })
   return line
 }

@@ -6,29 +6,30 @@ export type Cell = string | number | undefined | { readonly text: string; readon
 const textOf = (cell: Cell): string => String((typeof cell === 'object' ? cell.text : cell) ?? '–')
 
 /** Aligns columns, numbers to the right. The last cell of a short row spans the rest of the line. */
-export const table = (
-  head: readonly string[],
+export const formatTable = (
+  headings: readonly string[],
   rows: readonly (readonly Cell[])[],
   paint: Paint = (_, text) => text,
 ): string => {
-  const text = [head, ...rows].map((row) => row.map(textOf))
-  const painted = (text: string, row: number, column: number): string => {
+  const text = [headings, ...rows].map((row) => row.map(textOf))
+  const paintCell = (text: string, row: number, column: number): string => {
     const cell = rows[row - 1]?.[column]
     return row === 0 ? paint('bold', text) : typeof cell === 'object' ? paint(cell.style, text) : text
   }
-  const spansRest = (row: readonly string[], column: number) => row.length < head.length && column === row.length - 1
-  const widths = head.map((_, column) =>
+  const spansRest = (row: readonly string[], column: number) =>
+    row.length < headings.length && column === row.length - 1
+  const widths = headings.map((_, column) =>
     Math.max(...text.map((row) => (spansRest(row, column) ? 0 : (row[column]?.length ?? 0)))),
   )
-  const isNumeric = head.map((_, column) => rows.some((row) => typeof row[column] === 'number'))
+  const isNumeric = headings.map((_, column) => rows.some((row) => typeof row[column] === 'number'))
   return text
     .map((row, index) =>
       row
         .map((cell, column) => {
-          if (spansRest(row, column)) return painted(cell, index, column)
-          const space = ' '.repeat(widths[column]! - cell.length)
-          const shown = painted(cell, index, column)
-          return isNumeric[column] ? `${space}${shown}` : `${shown}${space}`
+          if (spansRest(row, column)) return paintCell(cell, index, column)
+          const padding = ' '.repeat(widths[column]! - cell.length)
+          const shown = paintCell(cell, index, column)
+          return isNumeric[column] ? `${padding}${shown}` : `${shown}${padding}`
         })
         .join('  ')
         .trimEnd(),
@@ -37,7 +38,7 @@ export const table = (
 }
 
 /** Formats a duration, such as `350 ms`, `1.2 s` or `3 h`. */
-export const time = (ms: number | undefined): string | undefined => {
+export const formatDuration = (ms: number | undefined): string | undefined => {
   if (ms === undefined) return undefined
   const abs = Math.abs(ms)
   if (abs < 10) return `${ms.toFixed(1)} ms`

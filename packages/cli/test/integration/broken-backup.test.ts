@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { adminClients } from '../../src/admin/admin-client.js'
+import { createAdminClients } from '../../src/admin/admin-client.js'
 import { backUp } from '../../src/backup/backup.js'
-import { processOutput } from '../../src/terminal/output.js'
+import { createProcessOutput } from '../../src/terminal/output.js'
 
 it('[BACKUP-2] a backup that breaks off reports the lost connection, and leaves no file', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'sojourn-broken-'))
@@ -18,9 +18,9 @@ it('[BACKUP-2] a backup that breaks off reports the lost connection, and leaves 
     rmSync(directory, { recursive: true })
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
-  const [client] = adminClients({ admin: [`127.0.0.1:${(server.address() as AddressInfo).port}`] }, {})
+  const [client] = createAdminClients({ admin: [`127.0.0.1:${(server.address() as AddressInfo).port}`] }, {})
 
   const options = { file: join(directory, 'eu.backup'), isJson: false, isQuiet: true }
-  await expect(backUp(client, options, processOutput({}))).rejects.toMatchObject({ code: 'CONNECTION_LOST' })
+  await expect(backUp(client, options, createProcessOutput({}))).rejects.toMatchObject({ code: 'CONNECTION_LOST' })
   expect(readdirSync(directory)).toEqual([])
 })

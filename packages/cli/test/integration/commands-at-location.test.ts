@@ -49,7 +49,7 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     const { folder, location, enter } = await place()
     const old = await enter()
     const guest = opened.add(
-      await AttachedRegion.join({ attachTo: { location }, showData: [], others: () => [], failed() {} }),
+      await AttachedRegion.attach({ attachTo: { location }, showData: [], otherRegions: () => [], onError() {} }),
     )
     const status = async () => guest.handlers.status({}, undefined as never)
     const next = await enter({ location: join(folder, 'new'), movedFrom: location })

@@ -33,7 +33,7 @@ const importing = async (
   const file = join(directory, 'sessions.jsonl')
   await writeFile(file, lines)
   const printed: unknown[] = []
-  const out = { json: (value: unknown) => void printed.push(value), aside() {}, progress: () => NO_PROGRESS }
+  const out = { json: (value: unknown) => void printed.push(value), notice() {}, progress: () => NO_PROGRESS }
   const options = { subject, isJson: true, isQuiet: true, clock }
   const source = await openJsonLines(file, process.stdin)
   const code = await importSessions(source, sessions, options, out as never).finally(source.close)

@@ -11,7 +11,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { ringOf } from '../../../../test/support/stores/encrypted.js'
 import { BackupCipher } from '../../../server/src/backup/cipher.js'
 import { checkBackup, encodeBackup } from '../../../server/src/backup/format.js'
-import { AgeIdentities, AgeRecipients, openAge } from '../../src/backup/age.js'
+import { AgeIdentities, AgeRecipients, decryptIfAge } from '../../src/backup/age.js'
 import { encryptedCopy } from '../../src/backup/backup-copy.js'
 
 const ABOUT = { region: 'eu', takenAt: 1_700_000_000_000, version: '0.1.0' }
@@ -52,8 +52,8 @@ const keyPair = async (make: () => Promise<string> = generateX25519Identity) => 
   const file = join(directory, 'key')
   writeFileSync(file, `${identity}\n`)
   const [recipients, identities] = [
-    await AgeRecipients.of([await identityToRecipient(identity)]),
-    await AgeIdentities.of([file]),
+    await AgeRecipients.load([await identityToRecipient(identity)]),
+    await AgeIdentities.load([file]),
   ]
   return { recipients: recipients!, identities: identities! }
 }
@@ -66,16 +66,16 @@ describe('[CRYPT-8] an age file', () => {
     const { recipients, identities } = await keyPair(make)
     const backup = await all(encodeBackup(ABOUT, rows()))
     const file = await all(recipients.encrypt(chunksOf(backup)))
-    expect(await all(openAge(chunksOf(file, 7), identities))).toEqual(backup)
+    expect(await all(decryptIfAge(chunksOf(file, 7), identities))).toEqual(backup)
     const other = await keyPair(make)
-    await expect(all(openAge(chunksOf(file), other.identities))).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
-    await expect(all(openAge(chunksOf(file), undefined))).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
+    await expect(all(decryptIfAge(chunksOf(file), other.identities))).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
+    await expect(all(decryptIfAge(chunksOf(file), undefined))).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
   })
 
   it('can be decrypted if the age command wrote it', async () => {
     const { identities } = await keyPair(async () => OF_AGE.identity)
     const header = { region: 'eu', takenAt: 1_764_000_000_000, version: '1.0.0' }
-    expect(await checkBackup(openAge(chunksOf(OF_AGE.file), identities))).toEqual({ header, rows: 0 })
+    expect(await checkBackup(decryptIfAge(chunksOf(OF_AGE.file), identities))).toEqual({ header, rows: 0 })
   })
 
   it('is rejected if it is truncated at any offset or has trailing bytes', async () => {
@@ -84,11 +84,13 @@ describe('[CRYPT-8] an age file', () => {
     const places = [...Array(260).keys(), 65_000, 66_000, file.length - 17, file.length - 16, file.length - 1]
     for (const place of places)
       await expect(
-        checkBackup(openAge(chunksOf(file.subarray(0, place)), identities)),
+        checkBackup(decryptIfAge(chunksOf(file.subarray(0, place)), identities)),
         `${place}`,
       ).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
     const longer = Buffer.concat([file, Buffer.alloc(1)])
-    await expect(checkBackup(openAge(chunksOf(longer), identities))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
+    await expect(checkBackup(decryptIfAge(chunksOf(longer), identities))).rejects.toMatchObject({
+      code: 'STORE_CORRUPT',
+    })
   })
 
   it('is rejected before it exhausts memory if its header never ends', async () => {
@@ -101,21 +103,21 @@ describe('[CRYPT-8] an age file', () => {
         yield Buffer.alloc(65_536, 'x')
       }
     }
-    await expect(all(openAge(endless(), identities))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
+    await expect(all(decryptIfAge(endless(), identities))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
     expect(given).toBeLessThan(2 * 1024 * 1024)
   })
 
   it('fails with STORE_FORMAT if it is armored, and with the read error if it cannot be read', async () => {
     const { recipients, identities } = await keyPair()
     const armored = chunksOf(Buffer.from('-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n'))
-    await expect(all(openAge(armored, identities))).rejects.toMatchObject({ code: 'STORE_FORMAT' })
+    await expect(all(decryptIfAge(armored, identities))).rejects.toMatchObject({ code: 'STORE_FORMAT' })
     const file = await all(recipients.encrypt(encodeBackup(ABOUT, rows())))
     const fault = new Error('EIO')
     const failing = async function* () {
       yield file.subarray(0, 70_000)
       throw fault
     }
-    await expect(all(openAge(failing(), identities))).rejects.toBe(fault)
+    await expect(all(decryptIfAge(failing(), identities))).rejects.toBe(fault)
   })
 
   it('is encrypted with backpressure, and closes its source when the reader stops', async () => {
@@ -150,17 +152,17 @@ describe('[CRYPT-8] a backup encrypted to recipients whose identities are not av
   it('contains the rows that the region sent, and reports their number', async () => {
     const { recipients, identities } = await keyPair()
     const copy = encryptedCopy(recipients)
-    const file = await all(copy.written(encodeBackup(ABOUT, rows())))
-    expect(await copy.check(chunksOf(file))).toEqual({ header: ABOUT, rows: 3 })
-    expect((await checkBackup(openAge(chunksOf(file), identities))).rows).toBe(3)
+    const file = await all(copy.toFileContent(encodeBackup(ABOUT, rows())))
+    expect(await copy.verify(chunksOf(file))).toEqual({ header: ABOUT, rows: 3 })
+    expect((await checkBackup(decryptIfAge(chunksOf(file), identities))).rows).toBe(3)
   })
 
   it('fails its check if the bytes read back from disk differ', async () => {
     const { recipients } = await keyPair()
     const copy = encryptedCopy(recipients)
-    const file = await all(copy.written(encodeBackup(ABOUT, rows())))
+    const file = await all(copy.toFileContent(encodeBackup(ABOUT, rows())))
     file[70_000]! ^= 1
-    await expect(copy.check(chunksOf(file))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
+    await expect(copy.verify(chunksOf(file))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
   })
 
   it('fails if the stream from the region is truncated, altered or interrupted', async () => {
@@ -170,7 +172,7 @@ describe('[CRYPT-8] a backup encrypted to recipients whose identities are not av
     altered[50_000]! ^= 1
     const early = Buffer.concat([Buffer.from('sojourn-backup 9\n'), Buffer.alloc(1_000_000)])
     for (const bytes of [altered, backup.subarray(0, -1), backup.subarray(0, 40_000), early])
-      await expect(all(encryptedCopy(recipients).written(chunksOf(bytes)))).rejects.toMatchObject({
+      await expect(all(encryptedCopy(recipients).toFileContent(chunksOf(bytes)))).rejects.toMatchObject({
         code: expect.stringMatching(/^STORE_(CORRUPT|FORMAT)$/),
       })
     const fault = new Error('socket hang up')
@@ -178,7 +180,7 @@ describe('[CRYPT-8] a backup encrypted to recipients whose identities are not av
       yield backup.subarray(0, 40_000)
       throw fault
     }
-    await expect(all(encryptedCopy(recipients).written(failing()))).rejects.toBe(fault)
+    await expect(all(encryptedCopy(recipients).toFileContent(failing()))).rejects.toBe(fault)
   })
 
   it('fails with the disk error if it cannot be written, and closes the stream from the region', async () => {
@@ -197,16 +199,16 @@ describe('[CRYPT-8] a backup encrypted to recipients whose identities are not av
         end()
       }
     }
-    const copied = pipeline(endless(), (from) => encryptedCopy(recipients).written(from), disk)
+    const copied = pipeline(endless(), (from) => encryptedCopy(recipients).toFileContent(from), disk)
     await expect(copied).rejects.toBe(full)
     await ended
   })
 
   it('fails if an older server sends a backup that is already encrypted', async () => {
     const { recipients } = await keyPair()
-    const seal = await BackupCipher.begin(ringOf('a'), systemRandom, ABOUT)
+    const seal = await BackupCipher.create(ringOf('a'), systemRandom, ABOUT)
     const sent = encodeBackup(ABOUT, rows(), seal)
-    await expect(all(encryptedCopy(recipients).written(sent))).rejects.toMatchObject({ code: 'UNAVAILABLE' })
+    await expect(all(encryptedCopy(recipients).toFileContent(sent))).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
 })
 
@@ -219,9 +221,9 @@ it('[CRYPT-8] rejects a mix of post-quantum and classic recipients, and names on
     [safe, classic],
     [classic, safe],
   ])
-    await expect(AgeRecipients.of(keys)).rejects.toMatchObject({
+    await expect(AgeRecipients.load(keys)).rejects.toMatchObject({
       code: 'INVALID_OPTION',
       message: expect.stringMatching(/value [12] of --age-recipient is a post-quantum key.* value [12] of .* classic/),
     })
-  expect((await AgeRecipients.of([safe, safe]))?.count).toBe(2)
+  expect((await AgeRecipients.load([safe, safe]))?.count).toBe(2)
 })

@@ -17,7 +17,7 @@ const show = async (status: object) => {
   const written = { text: [] as string[], aside: [] as string[] }
   const out = {
     text: (text: string) => void written.text.push(text),
-    aside: (text: string) => void written.aside.push(text),
+    notice: (text: string) => void written.aside.push(text),
     paint: (_: string, text: string) => text,
   } as unknown as Output
   const client = { url: new URL('http://eu:7402'), ask: async () => status } as unknown as AdminClient

@@ -21,7 +21,7 @@ describe('[CLI-8] the table of commands', () => {
       ...command.arguments.map(({ about }) => about),
       // Settings are described in their schema.
       ...Object.entries(command.flags).flatMap(([name, { about }]) => (name in SETTING_FLAGS ? [] : [about])),
-      ...(command.more ?? '')
+      ...(command.helpFooter ?? '')
         .split('\n')
         .filter((line) => path[0] !== 'serve' && /^\S/.test(line))
         .join(' ')
@@ -74,7 +74,10 @@ describe('[CLI-7] the progress display', () => {
     let now = 0
     const written: string[] = []
     const clock = { monotonic: () => now }
-    const progress = openProgress({ isLive, columns: 10, write: (text) => void written.push(text) }, clock)
+    const progress = openProgress(
+      { isRedrawable: isLive, columns: 10, write: (text) => void written.push(text) },
+      clock,
+    )
     const at = (ms: number, text: string): void => {
       now = ms
       progress.report(() => text)

@@ -15,7 +15,7 @@ const MAX_STEPS = (WEEK_MS + DAY_MS + WINDOW_MS) / STEP_MS + 1
 export type HistoryEntry = readonly [at: number, figures: SessionFigures]
 
 /** Returns the end of the last step that is complete at `time`. */
-export const stepBefore = (time: number): number => time - (time % STEP_MS)
+export const lastStepEnd = (time: number): number => time - (time % STEP_MS)
 
 const stepsBetween = (first: number, last: number): number[] =>
   Array.from({ length: (last - first) / STEP_MS + 1 }, (_, index) => first + index * STEP_MS)
@@ -48,14 +48,14 @@ export class ActivityHistory {
 
   /** Returns the steps of the last 24 hours, each with last week's range where there is data for it. */
   lastDay(now: number): AdminAnswer<'history'> {
-    const last = stepBefore(now)
+    const last = lastStepEnd(now)
     const steps = stepsBetween(last - DAY_MS + STEP_MS, last).map((at) => {
       const weekAgo = at - WEEK_MS
-      const around = stepsBetween(weekAgo - WINDOW_MS, weekAgo + WINDOW_MS).flatMap(
+      const nearby = stepsBetween(weekAgo - WINDOW_MS, weekAgo + WINDOW_MS).flatMap(
         (each) => this.#steps.get(each) ?? [],
       )
       const lastWeek =
-        around.length > 0 ? { low: combine(around, Math.min), high: combine(around, Math.max) } : undefined
+        nearby.length > 0 ? { low: combine(nearby, Math.min), high: combine(nearby, Math.max) } : undefined
       return { at, figures: this.#steps.get(at), lastWeek }
     })
     return { stepMs: STEP_MS, steps }

@@ -13,7 +13,7 @@ import type { LogThrottle } from '../log-throttle.js'
 import type { Part } from '../part.js'
 import type { OpenedRegion } from '../shards/open-region.js'
 import type { ServerCalls } from '../shards/server-calls.js'
-import { ActivityHistory, STEP_MS, stepBefore } from './history.js'
+import { ActivityHistory, lastStepEnd, STEP_MS } from './history.js'
 
 /** A step is recorded this long after its end, so that every server has taken its last sample. */
 const SETTLE_MS = 3_000
@@ -25,7 +25,7 @@ export interface ActivityOptions {
   readonly paths: DataPaths
   readonly throttle: LogThrottle
   /** Returns the open region. It is only called once the region is open. */
-  readonly opened: () => OpenedRegion
+  readonly openedRegion: () => OpenedRegion
 }
 
 export class ActivityPart implements Part {
@@ -39,16 +39,16 @@ export class ActivityPart implements Part {
     this.#options = options
   }
 
-  /** Handlers for the requests of the region's other servers. */
+  /** Answers the region's other servers when they request this one's samples or history. */
   readonly calls: Pick<ServerCalls, 'activity' | 'history'> = {
     activity: async (after) => this.#recorder?.after(after) ?? { samples: [], servers: [] },
     history: () => this.#history.entries,
   }
 
   start(): void {
-    this.#recorder = new ActivityRecorder(this.#options.opened().meter, this.#options)
+    this.#recorder = new ActivityRecorder(this.#options.openedRegion().meter, this.#options)
     this.#recorder.start()
-    this.#load().catch(this.#logFailure)
+    this.#loadHistory().catch(this.#logFailure)
     this.#scheduleNextStep()
   }
 
@@ -62,34 +62,34 @@ export class ActivityPart implements Part {
   }
 
   /** Servers on a database have no history file. They load it from each other, so it survives a rolling restart. */
-  async #load(): Promise<void> {
-    const { paths, opened } = this.#options
-    if (paths.history !== undefined) this.#history.add(jsonIn(readIfThere(paths.history) ?? ''))
-    else this.#history.add([...(await opened().whole.onProcesses('history')).values()].flat())
+  async #loadHistory(): Promise<void> {
+    const { paths, openedRegion } = this.#options
+    if (paths.historyFile !== undefined) this.#history.add(jsonIn(readIfThere(paths.historyFile) ?? ''))
+    else this.#history.add([...(await openedRegion().wholeRegion.onProcesses('history')).values()].flat())
   }
 
   #scheduleNextStep(): void {
     const { clock } = this.#options
-    const at = stepBefore(clock.now()) + STEP_MS
-    this.#timer = clock.after(at + SETTLE_MS - clock.now(), () => {
+    const stepEnd = lastStepEnd(clock.now()) + STEP_MS
+    this.#timer = clock.after(stepEnd + SETTLE_MS - clock.now(), () => {
       this.#scheduleNextStep()
-      this.#record(at).catch(this.#logFailure)
+      this.#recordStep(stepEnd).catch(this.#logFailure)
     })
   }
 
-  async #record(at: number): Promise<void> {
-    const { paths, opened } = this.#options
-    const { whole, region } = opened()
-    const { samples } = joinActivities([...(await whole.onProcesses('activity', 0)).values()])
-    const step = samples.filter((sample) => sample.at > at - STEP_MS && sample.at <= at)
+  async #recordStep(stepEnd: number): Promise<void> {
+    const { paths, openedRegion } = this.#options
+    const { wholeRegion, region } = openedRegion()
+    const { samples } = joinActivities([...(await wholeRegion.onProcesses('activity', 0)).values()])
+    const stepSamples = samples.filter((sample) => sample.at > stepEnd - STEP_MS && sample.at <= stepEnd)
     // Skip a step that was only partly sampled, because it would look like a drop in traffic.
-    if (step.length === 0 || samples[0]!.at > at - STEP_MS + SAMPLE_MS) return
-    const { created, ended, expired } = addUp(step)
-    const live = addUp([...(await whole.onShards('status', [])).values()].map(({ sessions }) => sessions))
-    this.#history.add([[at, { live, created, ended, expired }]])
+    if (stepSamples.length === 0 || samples[0]!.at > stepEnd - STEP_MS + SAMPLE_MS) return
+    const { created, ended, expired } = addUp(stepSamples)
+    const live = addUp([...(await wholeRegion.onShards('status', [])).values()].map(({ sessions }) => sessions))
+    this.#history.add([[stepEnd, { live, created, ended, expired }]])
     // Servers may share the directory, so only the owner of the first shard writes.
-    if (paths.history !== undefined && region.replicas.has(0))
-      await writeUnsynced(paths.history, JSON.stringify(this.#history.entries))
+    if (paths.historyFile !== undefined && region.replicas.has(0))
+      await writeUnsynced(paths.historyFile, JSON.stringify(this.#history.entries))
   }
 
   readonly #logFailure = (error: unknown): void => {

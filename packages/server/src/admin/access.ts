@@ -8,22 +8,26 @@ import { allows, type Bearer, type TokenBook, type TokenScope } from '@sojourn/r
 import type { ServerSettings } from '../config/schema.js'
 import { isLocalHostHeader, isLoopback } from './hosts.js'
 
-interface Admission {
+interface Authorization {
   /** False if the call passes only because the listener is on loopback. It then still counts as unauthenticated. */
-  readonly isAdmitted: boolean
+  readonly isAuthenticated: boolean
   readonly token?: string
   readonly bearer?: Bearer
 }
 
 /** Authorizes a request for a scope. @throws TOKEN_REFUSED, SCOPE_REFUSED */
-export type Admit = (scope: TokenScope, headers: IncomingHttpHeaders) => Admission
+export type Authorize = (scope: TokenScope, headers: IncomingHttpHeaders) => Authorization
 
 /** Returns the bearer token of the `Authorization` header, if there is one. */
-export const tokenIn = ({ authorization = '' }: IncomingHttpHeaders): string | undefined =>
+export const bearerTokenOf = ({ authorization = '' }: IncomingHttpHeaders): string | undefined =>
   /^Bearer (\S+)$/i.exec(authorization)?.[1]
 
 /** Checks that a token is known and has the scope. @throws TOKEN_REFUSED, SCOPE_REFUSED */
-export const admitToken = (tokens: TokenBook, token: string | undefined, scope: TokenScope): Required<Admission> => {
+export const authorizeToken = (
+  tokens: TokenBook,
+  token: string | undefined,
+  scope: TokenScope,
+): Required<Authorization> => {
   if (token === undefined)
     throw new SojournError(
       'TOKEN_REFUSED',
@@ -31,7 +35,7 @@ export const admitToken = (tokens: TokenBook, token: string | undefined, scope: 
     )
   const bearer = tokens.check(token)
   if (bearer === undefined) throw new SojournError('TOKEN_REFUSED', 'the server does not know the token')
-  if (allows(bearer.scope, scope)) return { isAdmitted: true, token, bearer }
+  if (allows(bearer.scope, scope)) return { isAuthenticated: true, token, bearer }
   throw new SojournError(
     'SCOPE_REFUSED',
     `the token of ${bearer.name} has the scope ${bearer.scope}. This request needs ${scope}`,
@@ -39,15 +43,15 @@ export const admitToken = (tokens: TokenBook, token: string | undefined, scope: 
 }
 
 /** Authorizes API clients by their `Authorization` header, or without a token if the settings allow it. */
-export const admitApiClients =
-  (tokens: TokenBook, admin: ServerSettings['admin']): Admit =>
+export const createApiAuthorizer =
+  (tokens: TokenBook, admin: ServerSettings['admin']): Authorize =>
   (scope, headers) => {
     try {
-      return admitToken(tokens, tokenIn(headers), scope)
+      return authorizeToken(tokens, bearerTokenOf(headers), scope)
     } catch (error) {
       if (!admin.dangerouslyAllowAnyone && !(scope === 'read' && isLoopback(admin.host))) throw error
       checkHost(headers.host, admin)
-      return { isAdmitted: admin.dangerouslyAllowAnyone }
+      return { isAuthenticated: admin.dangerouslyAllowAnyone }
     }
   }
 

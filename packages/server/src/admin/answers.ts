@@ -23,8 +23,8 @@ export interface ServerSentEvent {
 interface EventStreamOptions {
   readonly clock: Clock
   /** Throws if the caller is no longer authorized. It runs before each event. */
-  readonly check: () => void
-  readonly failed: ErrorHandler
+  readonly checkAccess: () => void
+  readonly onError: ErrorHandler
 }
 
 const encodeEvent = ({ id, event, data }: ServerSentEvent): Uint8Array =>
@@ -38,12 +38,12 @@ const withKeepAlives = async function* <T>(values: AsyncIterable<T>, clock: Cloc
     for (;;) {
       // `Promise.race` would leak: it adds a reaction to `next` for each idle period.
       let isSettled = false
-      const settled = () => {
+      const onSettled = () => {
         isSettled = true
         wake()
       }
       const next = source.next()
-      next.then(settled, settled)
+      next.then(onSettled, onSettled)
       while (!isSettled) {
         const idle = pause(clock, KEEP_ALIVE_MS)
         wake = idle.end
@@ -63,20 +63,20 @@ const withKeepAlives = async function* <T>(values: AsyncIterable<T>, clock: Cloc
 /** Streams Server-Sent Events. An error becomes the last event, with the name `failed`. */
 export const answerEvents = (
   events: AsyncIterable<ServerSentEvent>,
-  { clock, check, failed }: EventStreamOptions,
+  { clock, checkAccess, onError }: EventStreamOptions,
 ): HttpAnswer => {
   const encode = async function* (): AsyncGenerator<Uint8Array> {
     yield Buffer.from(`retry: ${RETRY_MS}\n\n`)
-    for await (const event of checked()) yield event ? encodeEvent(event) : Buffer.from(':\n\n')
+    for await (const event of authorizedEvents()) yield event ? encodeEvent(event) : Buffer.from(':\n\n')
   }
-  const checked = async function* (): AsyncGenerator<ServerSentEvent | undefined> {
+  const authorizedEvents = async function* (): AsyncGenerator<ServerSentEvent | undefined> {
     try {
       for await (const event of withKeepAlives(events, clock)) {
-        check()
+        checkAccess()
         yield event
       }
     } catch (error) {
-      yield { event: 'failed', data: refusal(error, failed).json }
+      yield { event: 'failed', data: toErrorAnswer(error, onError).json }
     }
   }
   return { stream: encode(), type: 'text/event-stream', headers: UNBUFFERED }
@@ -89,11 +89,12 @@ const UNBUFFERED = { 'x-accel-buffering': 'no' }
  * Streams JSON lines. An error before the first line is thrown, so it gets a normal error response. A later error
  * becomes the last line.
  */
-export const answerLines = async (lines: AsyncIterable<unknown>, failed: ErrorHandler): Promise<HttpAnswer> => {
+export const answerLines = async (lines: AsyncIterable<unknown>, onError: ErrorHandler): Promise<HttpAnswer> => {
   const source = lines[Symbol.asyncIterator]()
   const first = await source.next()
   // An iterator that has thrown is done, so the error is the last line.
-  const next = () => source.next().catch((error: unknown) => ({ done: false, value: refusal(error, failed).json }))
+  const next = () =>
+    source.next().catch((error: unknown) => ({ done: false, value: toErrorAnswer(error, onError).json }))
   const encode = async function* (): AsyncGenerator<Uint8Array> {
     try {
       for (let result: { done?: boolean; value: unknown } = first; !result.done; result = await next())
@@ -105,10 +106,10 @@ export const answerLines = async (lines: AsyncIterable<unknown>, failed: ErrorHa
   return { stream: encode(), type: 'application/x-ndjson', headers: UNBUFFERED }
 }
 
-/** Converts an error to a response. An unexpected error is passed to `failed`, and its details are not sent. */
-export const refusal = (error: unknown, failed: ErrorHandler): HttpAnswer & { readonly json: unknown } => {
+/** Converts an error to a response. An unexpected error is passed to `onError`, and its details are not sent. */
+export const toErrorAnswer = (error: unknown, onError: ErrorHandler): HttpAnswer & { readonly json: unknown } => {
   if (!isSojournError(error)) {
-    failed(error)
+    onError(error)
     return { status: 500, json: { error: { code: 'BUG', message: 'the server failed. Its log has the error' } } }
   }
   const { name: _, cause: __, ...fields } = error

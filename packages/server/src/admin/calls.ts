@@ -15,7 +15,7 @@ import {
   adminRequest,
 } from '@sojourn/wire'
 import type { HttpRoute } from '../http-listener.js'
-import type { Admit } from './access.js'
+import type { Authorize } from './access.js'
 import { answerEvents, answerLines, type ServerSentEvent } from './answers.js'
 
 export interface AdminCaller {
@@ -63,9 +63,9 @@ export interface AdminCallOptions {
   readonly clock: Clock
   readonly maxStreams: number
   /** Called with the audit entry of each finished request to a logged route. */
-  readonly called: (made: AuditEntry) => void
+  readonly onAudit: (entry: AuditEntry) => void
   /** Called with unexpected errors. */
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 /** Encodes the result of a handler in the format of its route. @throws any error before the first streamed line */
@@ -76,41 +76,41 @@ export const answerCall = async (
 ): Promise<HttpAnswer> => {
   if (kind === 'events') return answerEvents(answer as RawAnswers['events'], options)
   if (typeof kind === 'string') return answer as HttpAnswer
-  return 'line' in kind ? answerLines(answer as AsyncIterable<unknown>, options.failed) : { json: answer }
+  return 'line' in kind ? answerLines(answer as AsyncIterable<unknown>, options.onError) : { json: answer }
 }
 
 /** Creates the HTTP routes of admin calls, and limits the number of open event streams across them. */
 export class AdminCalls {
   readonly #options: AdminCallOptions
-  #streams = 0
+  #openStreams = 0
 
   constructor(options: AdminCallOptions) {
     this.#options = options
   }
 
-  route(name: AdminCall, admit: Admit, handlers: AdminHandlers): HttpRoute {
+  createRoute(name: AdminCall, authorize: Authorize, handlers: AdminHandlers): HttpRoute {
     const route: AdminRoute = ADMIN_ROUTES[name]
     const { method, scope } = route
     const handle = handlers[name] as (request: unknown, caller: AdminCaller) => unknown
-    const { called } = this.#options
+    const { onAudit } = this.#options
     return {
       method,
-      isProbed: scope === 'open',
-      answer: async (request, url, authenticated, closed) => {
+      acceptsOptions: scope === 'open',
+      answer: async (request, url, onAuthenticated, closeSignal) => {
         const { headers, socket } = request
-        const check = () => (scope === 'open' ? undefined : admit(scope, headers))
-        const { isAdmitted, bearer, token } = check() ?? {}
-        if (isAdmitted) authenticated()
-        const caller = { token, lastEventId: headers['last-event-id']?.toString(), signal: closed() }
+        const checkAccess = () => (scope === 'open' ? undefined : authorize(scope, headers))
+        const { isAuthenticated, bearer, token } = checkAccess() ?? {}
+        if (isAuthenticated) onAuthenticated()
+        const caller = { token, lastEventId: headers['last-event-id']?.toString(), signal: closeSignal() }
         const body = method === 'POST' ? parseJson(await readBody(request), 'the body') : undefined
         const input = adminRequest(route, url.searchParams, body)
-        const answering = this.#answer(route, () => handle(input, caller), caller.signal, check)
+        const answering = this.#answer(route, () => handle(input, caller), caller.signal, checkAccess)
         if (route.isLogged) {
           const what = (input as { call?: string }).call
           const entry = { call: name, what, by: bearer?.name, address: socket.remoteAddress }
           answering.then(
-            () => called(entry),
-            (error: unknown) => called({ ...entry, code: isSojournError(error) ? error.code : 'BUG' }),
+            () => onAudit(entry),
+            (error: unknown) => onAudit({ ...entry, code: isSojournError(error) ? error.code : 'BUG' }),
           )
         }
         return answering
@@ -118,17 +118,22 @@ export class AdminCalls {
     }
   }
 
-  async #answer(route: AdminRoute, handle: () => unknown, closed: AbortSignal, check: () => void): Promise<HttpAnswer> {
-    if (route.answer === 'events') this.#countStream(closed)
-    return answerCall(route, await handle(), { ...this.#options, check })
+  async #answer(
+    route: AdminRoute,
+    handle: () => unknown,
+    closeSignal: AbortSignal,
+    checkAccess: () => void,
+  ): Promise<HttpAnswer> {
+    if (route.answer === 'events') this.#countStream(closeSignal)
+    return answerCall(route, await handle(), { ...this.#options, checkAccess })
   }
 
   /** Counts an event stream until it closes. @throws OVERLOADED at the limit */
-  #countStream(closed: AbortSignal): void {
+  #countStream(closeSignal: AbortSignal): void {
     const { maxStreams: limit } = this.#options
-    if (this.#streams >= limit)
+    if (this.#openStreams >= limit)
       throw new SojournError('OVERLOADED', `${limit} streams are open, which is admin.limits.maxStreams`, { limit })
-    this.#streams++
-    closed.addEventListener('abort', () => this.#streams--)
+    this.#openStreams++
+    closeSignal.addEventListener('abort', () => this.#openStreams--)
   }
 }

@@ -27,7 +27,7 @@ export interface SettingNames {
   readonly address: string
   readonly authorities: string
   /** Advice to add if the connection is refused. */
-  readonly noServer?: string | undefined
+  readonly noServerAdvice?: string | undefined
   /** Undefined if the token is not from a setting. */
   readonly token?: { readonly variable: string; readonly flag: string }
 }
@@ -55,8 +55,8 @@ export class AdminClient {
   async close(): Promise<void> {}
 
   /** Returns a client for another address, with the same token and certificates. */
-  at(url: string): AdminClient {
-    return new AdminClient(new URL(url), this.#token, this.#credentials, { ...this.#names, noServer: undefined })
+  withUrl(url: string): AdminClient {
+    return new AdminClient(new URL(url), this.#token, this.#credentials, { ...this.#names, noServerAdvice: undefined })
   }
 
   /**
@@ -66,7 +66,7 @@ export class AdminClient {
    */
   async ask<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AdminAnswer<N>> {
     const { path, answer: shape } = ADMIN_ROUTES[name]
-    const answer = parseJson(await readBody(await this.open(name, request), MAX_BODY_BYTES), 'the answer')
+    const answer = parseJson(await readBody(await this.askRaw(name, request), MAX_BODY_BYTES), 'the answer')
     return this.#validate(path, shape as JsonShape<unknown>, answer) as AdminAnswer<N>
   }
 
@@ -75,15 +75,16 @@ export class AdminClient {
    * @example for await (const { handle } of client.lines('sessions', { subject })) console.log(handle)
    * @throws UNAVAILABLE, or the error that the region returned, possibly after some lines
    */
-  async *lines<N extends AdminLines>(
+  async *askLines<N extends AdminLines>(
     name: N,
     request: AdminRequest<N>,
     maxBytes?: number,
   ): AsyncGenerator<AdminLine<N>> {
     const { path, answer: shape } = ADMIN_ROUTES[name]
-    for await (const text of readLines(await this.open(name, request), maxBytes)) {
+    for await (const text of readLines(await this.askRaw(name, request), maxBytes)) {
       const line = parseJson(text, 'a line of the answer')
-      if (adminError.fault(line) === undefined) throw errorOf(text, this.name, this.#token !== undefined, this.#names)
+      if (adminError.fault(line) === undefined)
+        throw parseErrorBody(text, this.name, this.#token !== undefined, this.#names)
       yield this.#validate(path, shape.line, line) as AdminLine<N>
     }
   }
@@ -96,7 +97,7 @@ export class AdminClient {
   }
 
   /** Makes a call and returns its unread body. @throws UNAVAILABLE, or the error that the region returned */
-  async open<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AsyncIterable<Buffer>> {
+  async askRaw<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AsyncIterable<Buffer>> {
     const { url } = this
     const { method } = ADMIN_ROUTES[name]
     const answer = await askHttp(url, {
@@ -111,7 +112,7 @@ export class AdminClient {
       throw new SojournError('UNAVAILABLE', `${why}${adviceFor(cause.code ?? '', url, this.#names)}`, { cause })
     })
     if (answer.statusCode === 200) return answer
-    throw errorOf(await readBody(answer, MAX_BODY_BYTES), this.name, this.#token !== undefined, this.#names)
+    throw parseErrorBody(await readBody(answer, MAX_BODY_BYTES), this.name, this.#token !== undefined, this.#names)
   }
 }
 
@@ -119,7 +120,7 @@ export class AdminClient {
 const adviceFor = (code: string, { protocol }: URL, names: SettingNames): string => {
   if (/^(UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_|CERT_)/.test(code))
     return `. Its certificate is not trusted here: give ${names.authorities}`
-  if (code === 'ECONNREFUSED' && names.noServer) return `. ${names.noServer}`
+  if (code === 'ECONNREFUSED' && names.noServerAdvice) return `. ${names.noServerAdvice}`
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID')
     return `. Its certificate has another name: use that one in ${names.address}`
   if (protocol === 'https:' && /^(EPROTO|ERR_SSL_)/.test(code)) return '. Is it http:// rather than https://?'
@@ -127,17 +128,17 @@ const adviceFor = (code: string, { protocol }: URL, names: SettingNames): string
   return ''
 }
 
-const tokenFault = (hasToken: boolean, { token }: SettingNames): string =>
+const describeTokenError = (hasToken: boolean, { token }: SettingNames): string =>
   hasToken
     ? `does not know the token${token ? ` from ${token.variable} or ${token.flag}` : ''}`
     : `needs a token${token ? `. Set ${token.variable}, or give ${token.flag}` : ''}`
 
 /** Rebuilds the error from the body of an error response. */
-const errorOf = (text: string, origin: string, hasToken: boolean, names: SettingNames): SojournError => {
+const parseErrorBody = (text: string, origin: string, hasToken: boolean, names: SettingNames): SojournError => {
   try {
     const { error } = checkJson(adminError, JSON.parse(text), 'FRAME_INVALID', 'the answer')
     const { code, message, ...details } = error
-    if (code === 'TOKEN_REFUSED') return new SojournError(code, `${origin} ${tokenFault(hasToken, names)}`)
+    if (code === 'TOKEN_REFUSED') return new SojournError(code, `${origin} ${describeTokenError(hasToken, names)}`)
     const known = parseError(message, details)
     if (known !== undefined) return known
     if (code === 'NOT_FOUND')

@@ -6,21 +6,24 @@ import { type Clock, isSojournError, messageOf, SojournError, sleep } from '@soj
 import type { TlsOptions } from '@sojourn/net'
 import type { AdminAnswer, AdminRequest, MemberStatus, RegionUpdate } from '@sojourn/wire'
 import { AdminClient, type SettingNames } from './client.js'
-import { compareRegions, type RegionTarget, verdictOf } from './compare.js'
+import { compareRegions, type RegionTarget, toVerifyAnswer } from './compare.js'
 
-const NAMES: SettingNames = { address: 'admin.peers', authorities: 'admin.tls.caFile' }
+const SETTING_NAMES: SettingNames = { address: 'admin.peers', authorities: 'admin.tls.caFile' }
 /** How long `verify` waits by default for differences that may only be writes in flight. */
 const VERIFY_WAIT_MS = 10_000
 
 /** Returns a client for each other region. Each region checks the token itself. */
-export const otherRegions = (
+export const createPeerTargets = (
   members: readonly MemberStatus[],
   token: string | undefined,
   tls: TlsOptions,
 ): RegionTarget[] =>
   members.map(({ region, admin }) => ({
     region,
-    client: admin === undefined ? NO_ADDRESS : peerClient(region, new AdminClient(new URL(admin), token, tls, NAMES)),
+    client:
+      admin === undefined
+        ? CLIENT_WITHOUT_ADDRESS
+        : peerClient(region, new AdminClient(new URL(admin), token, tls, SETTING_NAMES)),
   }))
 
 /** Reports a peer's errors as UNAVAILABLE. Otherwise a token refused by a peer would sign the console out. */
@@ -32,7 +35,7 @@ const peerClient = (region: string, client: AdminClient): RegionTarget['client']
     }),
 })
 
-const NO_ADDRESS = {
+const CLIENT_WITHOUT_ADDRESS = {
   ask: () => Promise.reject(new SojournError('UNAVAILABLE', 'its admin address is not known here. Set admin.peers')),
 }
 
@@ -57,5 +60,5 @@ export const verifyCluster = async (
   const statuses = await Promise.all(regions.map(askStatus))
   const reachable = regions.filter((_, index) => index === 0 || statuses[index]!.status)
   const options = { repair, waitMs, clock, pause: (ms: number) => sleep(clock, ms) }
-  return verdictOf(await compareRegions(reachable, options, { report: () => {} }), statuses)
+  return toVerifyAnswer(await compareRegions(reachable, options, { report: () => {} }), statuses)
 }

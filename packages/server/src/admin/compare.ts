@@ -41,13 +41,13 @@ const MAX_SLICES = 64
 
 const compareOnce = async (regions: readonly RegionTarget[], progress: Progress): Promise<Pass> => {
   const [first, ...rest] = regions
-  const own = await first!.client.ask('digests', {})
-  const others = await Promise.all(rest.map(({ client }) => client.ask('digests', { asOf: own.asOf })))
-  const all = [own, ...others]
+  const reference = await first!.client.ask('digests', {})
+  const others = await Promise.all(rest.map(({ client }) => client.ask('digests', { asOf: reference.asOf })))
+  const all = [reference, ...others]
   const records = Object.fromEntries(
     regions.map(({ region }, index) => [region, all[index]!.slices.reduce((sum, slice) => sum + slice.records, 0)]),
   )
-  const slices = own.slices.flatMap(({ digest }, slice) =>
+  const slices = reference.slices.flatMap(({ digest }, slice) =>
     all.some((each) => each.slices[slice]?.digest !== digest) ? [slice] : [],
   )
   const differing = new Map<string, Map<string, string>>()
@@ -58,7 +58,7 @@ const compareOnce = async (regions: readonly RegionTarget[], progress: Progress)
     const versionsByKey = new Map<string, Map<string, string>>()
     await Promise.all(
       regions.map(async ({ region, client }) => {
-        const { versions } = await client.ask('versions', { slice, asOf: own.asOf })
+        const { versions } = await client.ask('versions', { slice, asOf: reference.asOf })
         for (const { key, version } of versions)
           versionsByKey.set(key, (versionsByKey.get(key) ?? new Map()).set(region, version))
       }),
@@ -69,7 +69,7 @@ const compareOnce = async (regions: readonly RegionTarget[], progress: Progress)
   return { records, differing }
 }
 
-const isSame = (a: Versions, b: Versions | undefined): boolean =>
+const haveSameVersions = (a: Versions, b: Versions | undefined): boolean =>
   a.size === b?.size && [...a].every(([region, version]) => b.get(region) === version)
 
 /** The records that stayed different, the number that are still changing (`moving`), and each region's total. */
@@ -98,14 +98,14 @@ export const compareRegions = async (
   const first = last
   while (last.differing.size > 0 && clock.monotonic() < deadline) {
     progress.report(() => {
-      const left = Math.ceil((deadline - clock.monotonic()) / 1_000)
-      return `${differingText(last.differing.size)}; looking again for ${left} s`
+      const secondsLeft = Math.ceil((deadline - clock.monotonic()) / 1_000)
+      return `${differingText(last.differing.size)}; looking again for ${secondsLeft} s`
     })
     await pause(PAUSE_MS)
     last = await compareOnce(regions, progress)
   }
   const stuck = [...last.differing].filter(
-    ([key, versions]) => last !== first && isSame(versions, first.differing.get(key)),
+    ([key, versions]) => last !== first && haveSameVersions(versions, first.differing.get(key)),
   )
   // A single comparison cannot tell which records are still changing.
   const differ = last === first ? [...last.differing] : stuck
@@ -115,12 +115,12 @@ export const compareRegions = async (
 export const differingText = (records: number): string =>
   records === 1 ? '1 record differs' : `${records} records differ`
 
-/** Builds the response of `verify`. @param asked all regions; `why` is set for those that did not answer */
-export const verdictOf = (
+/** Builds the response of `verify`. @param reports all regions; `why` is set for those that did not answer */
+export const toVerifyAnswer = (
   { differ, moving, records }: Comparison,
-  asked: readonly { readonly region: string; readonly why?: string | undefined }[],
+  reports: readonly { readonly region: string; readonly why?: string | undefined }[],
 ): AdminAnswer<'verify'> => {
-  const absent = asked.flatMap(({ region, why }) => (why === undefined ? [] : [[region, why] as const]))
+  const absent = reports.flatMap(({ region, why }) => (why === undefined ? [] : [[region, why] as const]))
   return {
     agree: differ.length === 0,
     complete: absent.length === 0,

@@ -9,12 +9,12 @@ import type { HttpAnswer } from '@sojourn/net'
 import type { TokenBook } from '@sojourn/region/clients'
 import { ADMIN_ROUTES, CONSOLE_CALLS, type ConsoleUser } from '@sojourn/wire'
 import type { HttpRoute } from '../http-listener.js'
-import { type Admit, admitToken, tokenIn } from './access.js'
+import { type Authorize, authorizeToken, bearerTokenOf } from './access.js'
 import type { ServerSentEvent } from './answers.js'
 import type { AdminCallOptions, AdminCalls, AdminHandlers } from './calls.js'
 import type { SignIns } from './sign-ins.js'
 
-const API = '/console/api'
+const API_PREFIX = '/console/api'
 
 export const NOT_FOUND = {
   status: 404,
@@ -25,7 +25,7 @@ export const NOT_FOUND = {
 export const pageOr404 = ({ method, url = '', headers }: IncomingMessage): HttpAnswer =>
   ((method === 'GET' || method === 'HEAD') && pageAnswer(url, headers['accept-encoding'])) || NOT_FOUND
 
-export interface ConsoleOptions extends Pick<AdminCallOptions, 'called'> {
+export interface ConsoleOptions extends Pick<AdminCallOptions, 'onAudit'> {
   readonly region: string
   readonly handlers: AdminHandlers
   readonly tokens: TokenBook
@@ -40,7 +40,7 @@ export interface ConsoleOptions extends Pick<AdminCallOptions, 'called'> {
  */
 const sameOriginOnly = (route: HttpRoute): HttpRoute => ({
   method: route.method,
-  isForPages: true,
+  acceptsWebPages: true,
   async answer(request, ...rest) {
     if (request.headers['sec-fetch-site'] === 'same-origin') return route.answer(request, ...rest)
     throw new SojournError('SCOPE_REFUSED', 'only the console may use this path: Sec-Fetch-Site must be same-origin')
@@ -56,7 +56,7 @@ const withoutSessionData = async function* (messages: AsyncIterable<ServerSentEv
 }
 
 export const consoleRoutes = (calls: AdminCalls, options: ConsoleOptions): [path: string, route: HttpRoute][] => {
-  const { region, tokens, signIns, called, redeem } = options
+  const { region, tokens, signIns, onAudit, redeem } = options
   const handlers: AdminHandlers = {
     ...options.handlers,
     events: async (...call) => withoutSessionData(await options.handlers.events(...call)),
@@ -66,20 +66,26 @@ export const consoleRoutes = (calls: AdminCalls, options: ConsoleOptions): [path
     if (token === undefined) throw new SojournError('TOKEN_REFUSED', 'this browser is not signed in. Sign in again')
     return token
   }
-  const admit: Admit = (scope, headers) => admitToken(tokens, requireToken(headers), scope)
+  const authorize: Authorize = (scope, headers) => authorizeToken(tokens, requireToken(headers), scope)
   const routes: { readonly [path: string]: HttpRoute } = {
-    ...Object.fromEntries(CONSOLE_CALLS.map((name) => [ADMIN_ROUTES[name].path, calls.route(name, admit, handlers)])),
+    ...Object.fromEntries(
+      CONSOLE_CALLS.map((name) => [ADMIN_ROUTES[name].path, calls.createRoute(name, authorize, handlers)]),
+    ),
     '/sign-in': {
       method: 'POST',
       async answer({ headers, socket }) {
-        const { token, bearer } = admitToken(tokens, redeem ? redeem(tokenIn(headers) ?? '') : tokenIn(headers), 'read')
-        called({ call: 'signIn', by: bearer.name, address: socket.remoteAddress })
-        return { json: {}, headers: { 'set-cookie': signIns.open(headers, token, bearer.name) } }
+        const { token, bearer } = authorizeToken(
+          tokens,
+          redeem ? redeem(bearerTokenOf(headers) ?? '') : bearerTokenOf(headers),
+          'read',
+        )
+        onAudit({ call: 'signIn', by: bearer.name, address: socket.remoteAddress })
+        return { json: {}, headers: { 'set-cookie': signIns.signIn(headers, token, bearer.name) } }
       },
     },
     '/sign-out': {
       method: 'POST',
-      answer: async ({ headers }) => ({ json: {}, headers: { 'set-cookie': signIns.close(headers) } }),
+      answer: async ({ headers }) => ({ json: {}, headers: { 'set-cookie': signIns.signOut(headers) } }),
     },
     '/user': {
       method: 'GET',
@@ -91,5 +97,5 @@ export const consoleRoutes = (calls: AdminCalls, options: ConsoleOptions): [path
       },
     },
   }
-  return Object.entries(routes).map(([path, route]) => [`${API}${path}`, sameOriginOnly(route)])
+  return Object.entries(routes).map(([path, route]) => [`${API_PREFIX}${path}`, sameOriginOnly(route)])
 }

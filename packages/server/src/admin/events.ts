@@ -20,13 +20,13 @@ import { type AdminLine, type AdminRequest, type EventOffset, parsePosition, pos
 /** How long a stream waits before it polls again, once it has reached the end of the journals. */
 const POLL_MS = 200
 /** A stream sends its position this often even without events, so that a reconnect does not start far back. */
-const POSITION_MS = 10_000
+const POSITION_INTERVAL_MS = 10_000
 /** The number of shards read at once, which bounds the pages in memory. */
-const SHARDS_PER_STEP = 16
+const SHARDS_PER_BATCH = 16
 
 export interface EventsHost {
   readonly region: string
-  readonly whole: ShardCaller
+  readonly wholeRegion: ShardCaller
   readonly clock: Clock
 }
 
@@ -42,13 +42,13 @@ const parseKinds = (types: string | undefined): EventKind[] | undefined =>
 const mergePages = (pages: ReadonlyMap<number, EventPage>) =>
   [...pages]
     .flatMap(([shard, { events }]) => {
-      let latest = 0
+      let sortTime = 0
       return events.map(({ event, next, time, origin }) => {
-        latest = Math.max(latest, time)
-        return { shard, event, next, latest, origin }
+        sortTime = Math.max(sortTime, time)
+        return { shard, event, next, sortTime, origin }
       })
     })
-    .sort((a, b) => a.latest - b.latest)
+    .sort((a, b) => a.sortTime - b.sortTime)
 
 /** A read position in all shards. Each read goes to the shard's current owner, so it survives handovers. */
 class Cursor {
@@ -59,6 +59,7 @@ class Cursor {
 
   /** @throws INVALID_OPTION */
   constructor(host: EventsHost, from: string, types: string | undefined) {
+    // `places` is the wire format's name for the offset of each shard.
     const { time, places } = parsePosition(from, host.region, host.clock.now())
     this.#host = host
     this.#time = time
@@ -75,27 +76,27 @@ class Cursor {
    * consumes them.
    * @param sink the name of a sink to which the shards also deliver the events
    */
-  async *steps(sink?: string): AsyncGenerator<Iterable<Pick<EventPage['events'][number], 'event' | 'origin'>>> {
-    const { whole, clock } = this.#host
+  async *readBatches(sink?: string): AsyncGenerator<Iterable<Pick<EventPage['events'][number], 'event' | 'origin'>>> {
+    const { wholeRegion, clock } = this.#host
     const startedAt = clock.now()
-    const ends = new Map<number, number>()
-    const { count } = whole
-    for (const remaining = Array.from({ length: count }, (_, shard) => shard); remaining.length > 0; ) {
+    const endOffsets = new Map<number, number>()
+    const { count: shardCount } = wholeRegion
+    for (const remaining = Array.from({ length: shardCount }, (_, shard) => shard); remaining.length > 0; ) {
       const request = { time: this.#time, places: this.#offsets, kinds: this.#kinds, sink }
       // A sink takes one batch at a time, and the caller should get progress after each.
-      const shards = remaining.splice(0, sink === undefined ? SHARDS_PER_STEP : 1)
-      const pages = await whole.onShards('events', [request], shards).catch((error: unknown) => {
-        if (whole.count === count) throw error
+      const shards = remaining.splice(0, sink === undefined ? SHARDS_PER_BATCH : 1)
+      const pages = await wholeRegion.onShards('events', [request], shards).catch((error: unknown) => {
+        if (wholeRegion.count === shardCount) throw error
       })
       // The region was split into more shards meanwhile. The new shards continue from the position's time.
-      if (!pages) return yield* this.steps(sink)
+      if (!pages) return yield* this.readBatches(sink)
       yield this.#consume(pages)
       for (const [shard, { next, head }] of pages) {
-        ends.set(shard, Math.min(head, ends.get(shard) ?? head))
-        if (next.entry <= ends.get(shard)!) remaining.push(shard)
+        endOffsets.set(shard, Math.min(head, endOffsets.get(shard) ?? head))
+        if (next.entry <= endOffsets.get(shard)!) remaining.push(shard)
       }
       await yieldToLoop(clock)
-      if (whole.count !== count) return yield* this.steps(sink)
+      if (wholeRegion.count !== shardCount) return yield* this.readBatches(sink)
     }
     this.#time = startedAt
   }
@@ -122,14 +123,14 @@ export const streamEvents = async (
   const start = lastEventId || String(from)
   const cursor = new Cursor(host, start, types)
   // Seek to the end before the response starts, so that the caller sees the events of everything it does next.
-  if (start === 'now') for await (const skipped of cursor.steps()) Array.from(skipped)
+  if (start === 'now') for await (const skipped of cursor.readBatches()) Array.from(skipped)
   return (async function* () {
     for (let positionSentAt = Number.NEGATIVE_INFINITY; !signal.aborted; ) {
-      for await (const events of cursor.steps()) {
+      for await (const events of cursor.readBatches()) {
         if (signal.aborted) return
         for (const { event, origin } of events) yield { id: cursor.position, data: { ...event, origin } }
       }
-      if (clock.monotonic() - positionSentAt >= POSITION_MS) {
+      if (clock.monotonic() - positionSentAt >= POSITION_INTERVAL_MS) {
         positionSentAt = clock.monotonic()
         yield { id: cursor.position, event: 'position', data: {} }
       }
@@ -145,7 +146,7 @@ export const replayEvents = async function* (
 ): AsyncGenerator<AdminLine<'replay'>> {
   const cursor = new Cursor(host, from, types)
   const totals = { events: 0, gaps: 0 }
-  for await (const events of cursor.steps(sink)) {
+  for await (const events of cursor.readBatches(sink)) {
     for (const { event } of events) {
       totals[event.subject === undefined ? 'gaps' : 'events']++
       if (sink === undefined) yield { event }

@@ -10,22 +10,22 @@ import { ADMIN_ROUTES, type AdminAnswer, type AdminCall, type AdminRequest, type
 import type { Registry } from 'prom-client'
 import type { ActivityPart } from '../activity/part.js'
 import type { Config } from '../config/load.js'
-import { toldOf, withFormerMetrics } from '../deprecated.js'
+import { toToldField, withFormerMetrics } from '../deprecated.js'
 import { type HttpListener, listenForHttp } from '../http-listener.js'
 import type { Logger } from '../log.js'
-import type { RegionList } from '../members/regions.js'
+import type { MembershipPart } from '../members/membership.js'
 import type { OpenedRegion } from '../shards/open-region.js'
-import { admitApiClients } from './access.js'
-import { refusal } from './answers.js'
+import { createApiAuthorizer } from './access.js'
+import { toErrorAnswer } from './answers.js'
 import { AdminCalls, type AdminHandlers, type AuditEntry } from './calls.js'
-import { otherRegions } from './cluster.js'
+import { createPeerTargets } from './cluster.js'
 import { consoleRoutes, NOT_FOUND, pageOr404 } from './console.js'
-import { adminHandlers, type OwnHandlers } from './routes.js'
+import { createAdminHandlers, type HostHandlers } from './routes.js'
 import { SignIns } from './sign-ins.js'
 
-export interface AdminOptions extends Pick<OpenedRegion, 'whole' | 'sessions'> {
+export interface AdminOptions extends Pick<OpenedRegion, 'wholeRegion' | 'sessions'> {
   readonly config: Config
-  readonly regions: RegionList
+  readonly regions: MembershipPart
   readonly activity: ActivityPart
   readonly registry: Registry
   /** The certificates of the listener. Requests to other regions use them, too. */
@@ -36,64 +36,64 @@ export interface AdminOptions extends Pick<OpenedRegion, 'whole' | 'sessions'> {
   readonly status: () => AdminStatus
   readonly log: Pick<Logger, 'info' | 'error'>
   /** Called with unexpected errors. */
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 const serverHandlers = (options: AdminOptions): AdminHandlers => {
-  const { config, whole, regions, activity, registry, tls, status } = options
+  const { config, wholeRegion, regions, activity, registry, tls, status } = options
   const { region, consistency, console } = config.settings
-  const own: OwnHandlers = {
+  const hostHandlers: HostHandlers = {
     livez: () => ({ text: 'ok\n' }),
     readyz: () => {
       const { ready, reasons } = status()
       return ready ? { text: 'ok\n' } : { status: 503, text: `${reasons.join('\n')}\n` }
     },
     metrics: async () => ({ type: registry.contentType, text: withFormerMetrics(await registry.metrics()) }),
-    status: async () => regionStatus(status(), await whole.onProcesses('report'), whole.count),
+    status: async () => regionStatus(status(), await wholeRegion.onProcesses('report'), wholeRegion.count),
     history: () => activity.lastDay(),
     rekey: async () => {
-      await whole.onProcesses('rekey')
+      await wholeRegion.onProcesses('rekey')
       return {}
     },
     members: (request) => changeMembers(regions, request),
   }
-  return adminHandlers(
+  return createAdminHandlers(
     {
       ...options,
       region,
       showData: console.showData,
       receiptWaitMs: consistency.timeout,
       readKeys: config.readKeys,
-      others: ({ token }) => otherRegions(regions.members.list(), token, tls.credentials),
+      otherRegions: ({ token }) => createPeerTargets(regions.members.list(), token, tls.credentials),
     },
-    own,
+    hostHandlers,
   )
 }
 
 /** Adds or removes a region, and notifies the other regions. */
 const changeMembers = async (
-  regions: RegionList,
+  regions: MembershipPart,
   request: AdminRequest<'members'>,
 ): Promise<AdminAnswer<'members'>> => {
   const { members } = regions
   let changed = true
   if (request.call === 'add') {
-    if (request.check) await regions.reach(request.region, request.url, request.admin)
+    if (request.check) await regions.checkReachable(request.region, request.url, request.admin)
     members.add(request.region, request.url, request.admin)
   } else changed = members.remove(request.region)
   const notified = await regions.sendAll()
-  return { changed, members: members.list(), notified, told: toldOf(notified) }
+  return { changed, members: members.list(), notified, told: toToldField(notified) }
 }
 
 /** @throws INVALID_OPTION if the address cannot be listened on */
 export const listenForAdmin = async (options: AdminOptions): Promise<HttpListener> => {
-  const { config, tls, tokens, clock, log, failed } = options
+  const { config, tls, tokens, clock, log, onError } = options
   const { region, admin, console } = config.settings
   const { host, port, limits } = admin
-  const called = (entry: AuditEntry) => log.info(entry, 'admin call')
+  const onAudit = (entry: AuditEntry) => log.info(entry, 'admin call')
   const handlers = serverHandlers(options)
-  const calls = new AdminCalls({ clock, maxStreams: limits.maxStreams, called, failed })
-  const admit = admitApiClients(tokens, admin)
+  const calls = new AdminCalls({ clock, maxStreams: limits.maxStreams, onAudit, onError })
+  const authorize = createApiAuthorizer(tokens, admin)
   const names = Object.keys(ADMIN_ROUTES) as AdminCall[]
   const signIns = new SignIns(console, clock, systemRandom)
   return listenForHttp({
@@ -103,10 +103,10 @@ export const listenForAdmin = async (options: AdminOptions): Promise<HttpListene
     port,
     limits,
     routes: new Map([
-      ...names.map((name) => [ADMIN_ROUTES[name].path, calls.route(name, admit, handlers)] as const),
-      ...(console.enabled ? consoleRoutes(calls, { region, handlers, tokens, signIns, called }) : []),
+      ...names.map((name) => [ADMIN_ROUTES[name].path, calls.createRoute(name, authorize, handlers)] as const),
+      ...(console.enabled ? consoleRoutes(calls, { region, handlers, tokens, signIns, onAudit }) : []),
     ]),
-    missed: (_, request) => (console.enabled ? pageOr404(request) : NOT_FOUND),
-    refused: (error) => refusal(error, failed),
+    answerUnmatched: (_, request) => (console.enabled ? pageOr404(request) : NOT_FOUND),
+    answerError: (error) => toErrorAnswer(error, onError),
   })
 }

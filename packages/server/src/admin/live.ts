@@ -23,7 +23,7 @@ const fetchUpdate = async (target: RegionTarget, after: number): Promise<RegionU
  * Polls each region independently, so that a slow one does not delay the others. The id of an event holds the time of
  * each region's last sample, so a caller can resume at any server.
  */
-export const liveUpdates = async function* (
+export const streamLiveUpdates = async function* (
   regions: () => readonly RegionTarget[],
   { lastEventId, signal }: AdminCaller,
   clock: Clock,

@@ -1,6 +1,6 @@
 /**
  * Tracks which other regions have acknowledged this region's commits up to now. After ending sessions, an operator uses
- * this receipt to see where the end has arrived (`held`) and where it has not (`pending`).
+ * this receipt to see where the logout has arrived (`held`) and where it has not (`pending`).
  */
 
 import type { Clock } from '@sojourn/core/internal'
@@ -10,7 +10,7 @@ import type { AdminLine, AdminReceipt, ReplicaStatus } from '@sojourn/wire'
 /** How often the acknowledgements are polled. */
 const POLL_MS = 100
 /** An unchanged line is repeated after this long, so that the caller does not time out. */
-const REPEAT_MS = 5_000
+const KEEP_ALIVE_MS = 5_000
 
 type Shards = ReadonlyMap<number, Pick<ReplicaStatus, 'head' | 'links'>>
 
@@ -27,20 +27,20 @@ interface Delivery extends Pick<AdminReceipt, 'regions'> {
 }
 
 /** Yields the state immediately, and then on every poll until all regions hold the commits or the time is up. */
-export const deliveries = async function* (
+export const pollDeliveries = async function* (
   { region, shards, clock }: ReceiptHost,
   waitMs: number,
 ): AsyncGenerator<Delivery> {
-  let start = await shards()
+  let baseline = await shards()
   const deadline = clock.monotonic() + waitMs
-  for (let current = start; ; current = await shards()) {
+  for (let current = baseline; ; current = await shards()) {
     // After a split, the new shards contain all earlier commits, so their heads become the target.
-    if (current.size !== start.size) start = current
+    if (current.size !== baseline.size) baseline = current
     const links = [...current].flatMap(([shard, { head, links }]) =>
       Object.entries(links).map(([peer, { state, unacked }]) => ({
         peer,
         state,
-        isHeld: head - unacked >= start.get(shard)!.head,
+        isHeld: head - unacked >= baseline.get(shard)!.head,
       })),
     )
     const pending = links.filter(({ isHeld }) => !isHeld)
@@ -56,9 +56,9 @@ export const deliveries = async function* (
 /** Yields a line whenever the receipt changes, and repeats it as a keep-alive. */
 export const streamReceipt = async function* (host: ReceiptHost, waitMs: number): AsyncGenerator<AdminLine<'receipt'>> {
   let last = { text: '', at: 0 }
-  for await (const { regions } of deliveries(host, waitMs)) {
+  for await (const { regions } of pollDeliveries(host, waitMs)) {
     const line = { text: JSON.stringify(regions), at: host.clock.monotonic() }
-    if (line.text === last.text && line.at < last.at + REPEAT_MS) continue
+    if (line.text === last.text && line.at < last.at + KEEP_ALIVE_MS) continue
     last = line
     yield { regions }
   }

@@ -19,7 +19,7 @@ const parsePosition = (position: string | undefined, shards: number): number[] =
 
 /**
  * Gives a shard's sessions a rank by which shards can be merged, because their sequences cannot be compared. The rank
- * is the latest use of the session or any after it in the list. That preserves the shard's order, which its position
+ * is the latest use of the session or any after it in the list. That preserves the shard's order, which paging
  * depends on.
  */
 const rankSessions = (shard: number, { sessions }: LatestSessions) => {
@@ -34,11 +34,11 @@ const rankSessions = (shard: number, { sessions }: LatestSessions) => {
 }
 
 /** @throws INVALID_OPTION, UNAVAILABLE */
-export const recentSessions = async (
-  whole: ShardCaller,
+export const listRecentSessions = async (
+  wholeRegion: ShardCaller,
   { before, limit = RECENT_SESSIONS.usual }: AdminRequest<'recent'>,
 ): Promise<AdminAnswer<'recent'>> => {
-  const shards = await whole.onShards('latest', [parsePosition(before, whole.count), limit])
+  const shards = await wholeRegion.onShards('latest', [parsePosition(before, wholeRegion.count), limit])
   const all = [...shards].flatMap(([shard, latest]) => rankSessions(shard, latest)).sort((a, b) => b.rank - a.rank)
   const next = Array.from({ length: shards.size }, (_, shard) => shards.get(shard)!.rest)
   // Sessions that do not fit on this page must be on the next one.

@@ -19,14 +19,14 @@ import { verifyCluster } from './cluster.js'
 import type { RegionTarget } from './compare.js'
 import { streamEndAll } from './end-all.js'
 import { replayEvents, streamEvents } from './events.js'
-import { liveUpdates } from './live.js'
+import { streamLiveUpdates } from './live.js'
 import { streamReceipt } from './receipt.js'
-import { recentSessions } from './recent.js'
+import { listRecentSessions } from './recent.js'
 
 export interface AdminHost {
   readonly region: string
   /** Reaches all shards and processes of the region, wherever they run. */
-  readonly whole: ShardCaller & Pick<WholeRegion<Pick<ProcessCalls, 'activity'>>, 'onProcesses'>
+  readonly wholeRegion: ShardCaller & Pick<WholeRegion<Pick<ProcessCalls, 'activity'>>, 'onProcesses'>
   readonly sessions: SessionApi
   readonly clock: Clock
   /** The fields of session data that `inspect` may show. */
@@ -36,51 +36,53 @@ export interface AdminHost {
   /** Reads the key ring, which encrypts backups. */
   readonly readKeys: () => Encryption | undefined
   /** Returns clients for the other regions that use this caller's credentials. */
-  readonly others: (caller: AdminCaller) => readonly RegionTarget[]
+  readonly otherRegions: (caller: AdminCaller) => readonly RegionTarget[]
   readonly log: { info(fields: object, message: string): void }
 }
 
 /** The handlers that a server and an attached command each supply themselves. */
-export type OwnHandlers = Pick<
+export type HostHandlers = Pick<
   AdminHandlers,
   'livez' | 'readyz' | 'metrics' | 'status' | 'history' | 'rekey' | 'members'
 >
 
-export const adminHandlers = (host: AdminHost, own: OwnHandlers): AdminHandlers => {
-  const { region, whole, sessions, clock, showData, receiptWaitMs } = host
-  const shards = () => whole.onShards('status', [])
-  const cluster = (caller: AdminCaller): RegionTarget[] => [
+export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers): AdminHandlers => {
+  const { region, wholeRegion, sessions, clock, showData, receiptWaitMs } = host
+  const shards = () => wholeRegion.onShards('status', [])
+  const allRegions = (caller: AdminCaller): RegionTarget[] => [
     { region, client: { ask: async (name, request) => handlers[name](request, caller) as never } },
-    ...host.others(caller),
+    ...host.otherRegions(caller),
   ]
   const handlers: AdminHandlers = {
-    ...own,
+    ...hostHandlers,
     activity: ({ after }) => activityAfter(host, after),
-    live: (_, caller) => liveUpdates(() => cluster(caller), caller, clock),
+    live: (_, caller) => streamLiveUpdates(() => allRegions(caller), caller, clock),
     inspect: async ({ handle }) => {
-      const shard = shardOf(handle, whole.count)
-      return (await whole.onShards('inspect', [handle, showData], [shard])).get(shard)!
+      const shard = shardOf(handle, wholeRegion.count)
+      return (await wholeRegion.onShards('inspect', [handle, showData], [shard])).get(shard)!
     },
     session: (request) => callSession(sessions, request),
     sessions: ({ subject }) => sessions.sessionsOf(subject),
-    recent: (request) => recentSessions(whole, request),
+    recent: (request) => listRecentSessions(wholeRegion, request),
     end: (request) => endSessions(sessions, request),
     endAll: (request) => streamEndAll({ region, shards, sessions, clock, receiptWaitMs }, request),
     receipt: ({ waitMs = 0 }) => streamReceipt({ region, shards, clock }, waitMs),
-    verify: (request, caller) => verifyCluster(cluster(caller), request, clock),
+    verify: (request, caller) => verifyCluster(allRegions(caller), request, clock),
     digests: async ({ asOf = clock.now() }) => {
-      const digests = [...(await whole.onShards('digests', [asOf])).values()].flat()
+      const digests = [...(await wholeRegion.onShards('digests', [asOf])).values()].flat()
       const slices = digests.sort((a, b) => a.slice - b.slice).map(({ records, digest }) => ({ records, digest }))
       return { region, asOf, slices }
     },
     versions: async ({ slice, asOf }) => {
-      const [versions] = (await whole.onShards('versions', [slice, asOf], [shardOfSlice(slice, whole.count)])).values()
+      const [versions] = (
+        await wholeRegion.onShards('versions', [slice, asOf], [shardOfSlice(slice, wholeRegion.count)])
+      ).values()
       return { versions: versions! }
     },
     events: (request, stream) => streamEvents(host, request, stream),
     replay: (request) => replayEvents(host, request),
     repair: async () => {
-      await whole.onShards('repair', [])
+      await wholeRegion.onShards('repair', [])
       return {}
     },
     backup: (request) => backUp(host, request),
@@ -88,23 +90,23 @@ export const adminHandlers = (host: AdminHost, own: OwnHandlers): AdminHandlers 
   return handlers
 }
 
-const activityAfter = async ({ whole }: AdminHost, sampledAt = 0) =>
-  joinActivities([...(await whole.onProcesses('activity', sampledAt)).values()])
+const activityAfter = async ({ wholeRegion }: AdminHost, sampledAt = 0) =>
+  joinActivities([...(await wholeRegion.onProcesses('activity', sampledAt)).values()])
 
-const backUp = async (host: AdminHost, { seal: wanted = 'ring', corrupt }: AdminRequest<'backup'>) => {
-  const { region, whole, clock, log } = host
-  const about = { region, takenAt: clock.now(), version: VERSION }
+const backUp = async (host: AdminHost, { seal: encryptionMode = 'ring', corrupt }: AdminRequest<'backup'>) => {
+  const { region, wholeRegion, clock, log } = host
+  const source = { region, takenAt: clock.now(), version: VERSION }
   const keys = host.readKeys()
   // Check the shards before the response starts, while an error can still be sent as such.
-  const statuses = [...(await whole.onShards('status', [])).values()]
+  const statuses = [...(await wholeRegion.onShards('status', [])).values()]
   const isEncrypted = statuses.some(({ encryption }) => encryption)
-  if (isEncrypted && wanted === 'none')
+  if (isEncrypted && encryptionMode === 'none')
     log.info({}, 'an encrypted store is backed up without encryption by its key ring')
   else if (isEncrypted && keys === undefined) throw keyRefused('the region is encrypted, so its backup needs the keys')
-  const cipher = keys && wanted === 'ring' ? await BackupCipher.begin(keys, systemRandom, about) : undefined
+  const cipher = keys && encryptionMode === 'ring' ? await BackupCipher.create(keys, systemRandom, source) : undefined
   const shards = statuses.length
-  const rows = whole.rows(shards, corrupt === 'skip')
-  return { stream: encodeBackup({ ...about, ...(shards > 1 && { shards }) }, rows, cipher) }
+  const rows = wholeRegion.rows(shards, corrupt === 'skip')
+  return { stream: encodeBackup({ ...source, ...(shards > 1 && { shards }) }, rows, cipher) }
 }
 
 const callSession = async (

@@ -22,14 +22,14 @@ interface SignIn {
 const cookieName = ({ host = '' }: IncomingHttpHeaders): string =>
   `__Host-sojourn-console${/:\d{1,5}$/.exec(host)?.[0].replace(':', '-') ?? ''}`
 
-const setCookie = (headers: IncomingHttpHeaders, id: string, lifetimeMs: number): string =>
+const formatSetCookie = (headers: IncomingHttpHeaders, id: string, lifetimeMs: number): string =>
   `${cookieName(headers)}=${id}; Max-Age=${Math.ceil(lifetimeMs / 1_000)}; Path=/; Secure; HttpOnly; SameSite=Strict`
 
 /** Sign-ins are stored under a hash, so that the timing of a lookup reveals nothing about an id. */
-const keyOf = (id: string): string => hash('sha256', id)
+const hashId = (id: string): string => hash('sha256', id)
 
-const keyIn = (headers: IncomingHttpHeaders): string =>
-  keyOf(new RegExp(`(?:^|; ?)${cookieName(headers)}=([^;]*)`).exec(headers.cookie ?? '')?.[1] ?? '')
+const hashedIdOf = (headers: IncomingHttpHeaders): string =>
+  hashId(new RegExp(`(?:^|; ?)${cookieName(headers)}=([^;]*)`).exec(headers.cookie ?? '')?.[1] ?? '')
 
 export class SignIns {
   readonly #settings: ServerSettings['console']
@@ -45,20 +45,20 @@ export class SignIns {
   }
 
   /** Signs a browser in, replacing its previous sign-in. @returns the `Set-Cookie` header */
-  open(headers: IncomingHttpHeaders, token: string, name: string): string {
+  signIn(headers: IncomingHttpHeaders, token: string, name: string): string {
     const { signInLifetime, maxSignInsPerToken } = this.#settings
-    this.close(headers)
-    const ofToken = [...this.#signIns].filter(([, each]) => each.name === name)
-    if (ofToken.length >= maxSignInsPerToken) this.#signIns.delete(ofToken[0]![0])
+    this.signOut(headers)
+    const sameTokenSignIns = [...this.#signIns].filter(([, each]) => each.name === name)
+    if (sameTokenSignIns.length >= maxSignInsPerToken) this.#signIns.delete(sameTokenSignIns[0]![0])
     const id = Buffer.from(this.#random.bytes(ID_BYTES)).toString('base64url')
-    this.#signIns.set(keyOf(id), { token, name, expiresAt: this.#clock.monotonic() + signInLifetime })
-    return setCookie(headers, id, signInLifetime)
+    this.#signIns.set(hashId(id), { token, name, expiresAt: this.#clock.monotonic() + signInLifetime })
+    return formatSetCookie(headers, id, signInLifetime)
   }
 
   /** Signs a browser out. @returns the `Set-Cookie` header that removes the cookie */
-  close(headers: IncomingHttpHeaders): string {
-    this.#signIns.delete(keyIn(headers))
-    return setCookie(headers, '', 0)
+  signOut(headers: IncomingHttpHeaders): string {
+    this.#signIns.delete(hashedIdOf(headers))
+    return formatSetCookie(headers, '', 0)
   }
 
   /** Returns the token with which a browser signed in, unless the sign-in has expired. */
@@ -67,6 +67,6 @@ export class SignIns {
       if (expiresAt > this.#clock.monotonic()) break
       this.#signIns.delete(key)
     }
-    return this.#signIns.get(keyIn(headers))?.token
+    return this.#signIns.get(hashedIdOf(headers))?.token
   }
 }

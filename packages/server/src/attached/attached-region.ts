@@ -10,7 +10,7 @@ import { ADMIN_ROUTES, type AdminCall, type AdminRoute, type AdminStatus, checkJ
 import { ActivityHistory } from '../activity/history.js'
 import { type AdminHandlers, answerCall } from '../admin/calls.js'
 import type { RegionTarget } from '../admin/compare.js'
-import { adminHandlers } from '../admin/routes.js'
+import { createAdminHandlers } from '../admin/routes.js'
 import type { ServerCalls } from '../shards/server-calls.js'
 
 export interface AttachedRegionOptions {
@@ -19,20 +19,20 @@ export interface AttachedRegionOptions {
   /** The fields of session data that `inspect` may show. */
   readonly showData: readonly string[]
   /** Returns the other regions that the command is attached to. */
-  readonly others: () => readonly AttachedRegion[]
+  readonly otherRegions: () => readonly AttachedRegion[]
   /** Called with unexpected errors. */
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 /** How long a receipt waits for linked regions. */
-const RECEIPT_MS = 2_000
+const RECEIPT_WAIT_MS = 2_000
 
-const onlyServers = (): never =>
+const refuseServerOnlyCall = (): never =>
   refuseOption('location', 'only a server takes this call. In an app, change the options of openRegion')
 
 /**
  * @internal A command's attachment to one region.
- * @example const attached = await AttachedRegion.join({ attachTo: { location: './data/eu' }, ...options })
+ * @example const attached = await AttachedRegion.attach({ attachTo: { location: './data/eu' }, ...options })
  */
 export class AttachedRegion {
   readonly handlers: AdminHandlers
@@ -46,18 +46,18 @@ export class AttachedRegion {
   private constructor(region: Region, options: AttachedRegionOptions) {
     this.#region = region
     this.#options = options
-    const { whole } = AppProcess.of(region, 'command')
+    const { whole: wholeRegion } = AppProcess.of(region, 'command')
     const servers = new WholeRegion<Pick<ServerCalls, 'history'>>(region, {})
-    this.handlers = adminHandlers(
+    this.handlers = createAdminHandlers(
       {
         region: region.region,
-        whole,
+        wholeRegion,
         sessions: region,
         clock: systemClock,
         showData: options.showData,
-        receiptWaitMs: RECEIPT_MS,
+        receiptWaitMs: RECEIPT_WAIT_MS,
         readKeys: () => options.attachTo.encryption,
-        others: () => this.#members.map(({ region: name }) => this.#other(name)),
+        otherRegions: () => this.#members.map(({ region: name }) => this.#targetFor(name)),
         log: { info() {} },
       },
       {
@@ -67,11 +67,11 @@ export class AttachedRegion {
           history.add([...(await servers.onProcesses('history')).values()].flat())
           return history.lastDay(systemClock.now())
         },
-        livez: onlyServers,
-        readyz: onlyServers,
-        metrics: onlyServers,
-        rekey: onlyServers,
-        members: onlyServers,
+        livez: refuseServerOnlyCall,
+        readyz: refuseServerOnlyCall,
+        metrics: refuseServerOnlyCall,
+        rekey: refuseServerOnlyCall,
+        members: refuseServerOnlyCall,
       },
     )
   }
@@ -80,7 +80,7 @@ export class AttachedRegion {
    * Attaches to the region in a location. It never creates a region.
    * @throws the errors of `openRegion`; TOKEN_REFUSED for a wrong secret
    */
-  static async join(options: AttachedRegionOptions): Promise<AttachedRegion> {
+  static async attach(options: AttachedRegionOptions): Promise<AttachedRegion> {
     let region: Region | undefined
     region = await visitRegion(options.attachTo, {
       awaitsRestored: true,
@@ -111,26 +111,26 @@ export class AttachedRegion {
     const route: AdminRoute = ADMIN_ROUTES[name]
     const input = checkJson(route.request, JSON.parse(JSON.stringify(request)), 'INVALID_OPTION', 'the request')
     const answer = await this.handlers[name](input as never, this.#caller)
-    return answerCall(route, answer, { clock: systemClock, check() {}, failed: this.#options.failed })
+    return answerCall(route, answer, { clock: systemClock, checkAccess() {}, onError: this.#options.onError })
   }
 
-  /** Merges the status of all processes. It waits for shards in handover, since a command has no status of its own. */
+  /** Merges the status of all processes. If a shard is between two owners, it waits for the new one and asks again. */
   async #status(): Promise<AdminStatus> {
-    const { whole } = AppProcess.of(this.#region)
-    let reports = await whole.onProcesses('report')
-    if (new Set([...reports.values()].flatMap(({ shards }) => shards)).size < whole.count) {
-      await whole.onShards('status', [])
-      reports = await whole.onProcesses('report')
+    const { whole: wholeRegion } = AppProcess.of(this.#region)
+    let reports = await wholeRegion.onProcesses('report')
+    if (new Set([...reports.values()].flatMap(({ shards }) => shards)).size < wholeRegion.count) {
+      await wholeRegion.onShards('status', [])
+      reports = await wholeRegion.onProcesses('report')
     }
-    const all = [...reports.values()].map(({ status }) => status).sort((a, b) => b.uptimeSeconds - a.uptimeSeconds)
-    if (all.length === 0) throw new SojournError('UNAVAILABLE', 'the processes of the region have left. Try again')
-    const reasons = [...new Set(all.flatMap((status) => status.reasons))]
-    this.#members = all[0]!.members
-    return regionStatus({ ...all[0]!, ready: reasons.length === 0, reasons }, reports, whole.count)
+    const statuses = [...reports.values()].map(({ status }) => status).sort((a, b) => b.uptimeSeconds - a.uptimeSeconds)
+    if (statuses.length === 0) throw new SojournError('UNAVAILABLE', 'the processes of the region have left. Try again')
+    const reasons = [...new Set(statuses.flatMap((status) => status.reasons))]
+    this.#members = statuses[0]!.members
+    return regionStatus({ ...statuses[0]!, ready: reasons.length === 0, reasons }, reports, wholeRegion.count)
   }
 
-  #other(region: string): RegionTarget {
-    const attached = this.#options.others().find((each) => each.region === region)
+  #targetFor(region: string): RegionTarget {
+    const attached = this.#options.otherRegions().find((each) => each.region === region)
     const ask: RegionTarget['client']['ask'] = async (name, request) => {
       if (attached === undefined) throw new SojournError('UNAVAILABLE', 'the command was not given its --location')
       return attached.handlers[name](request, this.#caller) as never

@@ -7,7 +7,7 @@ import { defaultsOf, systemClock, systemRandom } from '@sojourn/core/internal'
 import { TlsFiles } from '@sojourn/net'
 import { parseTokens, Tokens } from '@sojourn/region/clients'
 import { TLS_OPTIONS } from '@sojourn/replica/options'
-import { refusal } from '../admin/answers.js'
+import { toErrorAnswer } from '../admin/answers.js'
 import { AdminCalls } from '../admin/calls.js'
 import { consoleRoutes, pageOr404 } from '../admin/console.js'
 import { ADMIN_LIMITS, CONSOLE_OPTIONS } from '../admin/options.js'
@@ -23,30 +23,30 @@ const newToken = (): string => Buffer.from(systemRandom.bytes(32)).toString('bas
 
 /**
  * @internal Serves the console, without the token-based admin API.
- * @example const { link } = await serveConsole(() => AttachedRegion.join(options), 0, console.error)
- * @param join attaches to the region. It is called after the pages are loaded, because it may drop privileges
+ * @example const { link } = await serveConsole(() => AttachedRegion.attach(options), 0, console.error)
+ * @param attach attaches to the region. It is called after the pages are loaded, because it may drop privileges
  * @returns a link that signs in once. Its code is in the fragment, which browsers do not send
- * @throws INVALID_OPTION if the port cannot be listened on, and the errors of `join`
+ * @throws INVALID_OPTION if the port cannot be listened on, and the errors of `attach`
  */
 export const serveConsole = async (
-  join: () => Promise<AttachedRegion>,
+  attach: () => Promise<AttachedRegion>,
   port: number,
-  failed: (error: unknown) => void,
+  onError: (error: unknown) => void,
 ): Promise<{ readonly link: string; close(): Promise<void> }> => {
   for (const page of ['/console/', '/demo/']) pageAnswer(page)
-  const { region, handlers } = await join()
+  const { region, handlers } = await attach()
   const [code, token] = [newToken(), newToken()]
   const tokens = new Tokens(parseTokens(`operator:admin:${token}`))
-  let codes: Tokens | undefined = new Tokens(parseTokens(`link:admin:${code}`))
+  let unusedCode: Tokens | undefined = new Tokens(parseTokens(`link:admin:${code}`))
   const redeem = (presented: string) => {
-    if (codes?.check(presented) === undefined) return undefined
-    codes = undefined
+    if (unusedCode?.check(presented) === undefined) return undefined
+    unusedCode = undefined
     return token
   }
   const clock = systemClock
   const limits = defaultsOf(ADMIN_LIMITS)
-  const called = () => {}
-  const calls = new AdminCalls({ clock, maxStreams: limits.maxStreams, called, failed })
+  const onAudit = () => {}
+  const calls = new AdminCalls({ clock, maxStreams: limits.maxStreams, onAudit, onError })
   const signIns = new SignIns({ ...defaultsOf(CONSOLE_OPTIONS), signInLifetime: SIGN_IN_MS }, clock, systemRandom)
   const { address, close } = await listenForHttp({
     name: 'console',
@@ -54,9 +54,9 @@ export const serveConsole = async (
     host: HOST,
     port,
     limits,
-    routes: new Map(consoleRoutes(calls, { region, handlers, tokens, signIns, called, redeem })),
-    missed: (_, request) => pageOr404(request),
-    refused: (error) => refusal(error, failed),
+    routes: new Map(consoleRoutes(calls, { region, handlers, tokens, signIns, onAudit, redeem })),
+    answerUnmatched: (_, request) => pageOr404(request),
+    answerError: (error) => toErrorAnswer(error, onError),
   })
   return { link: `http://${HOST}:${address.port}/console/#sign-in=${code}`, close }
 }

@@ -59,10 +59,10 @@ export class BackupCipher {
   }
 
   /** Generates and wraps the key of a new backup. @throws ENCRYPTION_KEY */
-  static async begin(encryption: Encryption, random: Random, about: BackupIdentity): Promise<BackupCipher> {
+  static async create(encryption: Encryption, random: Random, identity: BackupIdentity): Promise<BackupCipher> {
     const ring = new Ring(encryption)
     const key = random.bytes(KEY_BYTES)
-    const aad = headerAad(ring.active, about)
+    const aad = headerAad(ring.active, identity)
     const wrapped = encryptBytes(await ring.key(ring.active), random.bytes(NONCE_BYTES), aad, key)
     return new BackupCipher({ key: ring.active, wrapped: wrapped.toString('base64url') }, key)
   }
@@ -71,13 +71,13 @@ export class BackupCipher {
   static async open(
     encryption: Encryption | undefined,
     header: EncryptionHeader,
-    about: BackupIdentity,
+    identity: BackupIdentity,
   ): Promise<BackupCipher> {
     const id = JSON.stringify(header.key)
     if (encryption === undefined)
       throw keyRefused(`the backup is encrypted, and no key ring was given. Give the encryption key ${id}`)
     const wrapped = Buffer.from(header.wrapped, 'base64url')
-    const key = decryptBytes(await new Ring(encryption).key(header.key), headerAad(header.key, about), wrapped)
+    const key = decryptBytes(await new Ring(encryption).key(header.key), headerAad(header.key, identity), wrapped)
     if (key?.length !== KEY_BYTES)
       throw keyRefused(
         `key ${id} of the key ring is not the one that the backup was encrypted with, or its header was altered`,
@@ -99,20 +99,20 @@ export class BackupCipher {
 
   /** Decrypts the next chunk. @throws STORE_CORRUPT if it was altered or belongs at another index */
   decrypt(chunk: Uint8Array): Buffer {
-    return decryptBytes(this.#key, chunkAad('chunk', this.#index++), chunk) ?? altered()
+    return decryptBytes(this.#key, chunkAad('chunk', this.#index++), chunk) ?? throwAltered()
   }
 
   /** Returns the trailer that authenticates the number of chunks and rows. */
-  end(rows: number): Buffer {
+  createTrailer(rows: number): Buffer {
     return encryptBytes(this.#key, this.#nonce(), chunkAad('end', this.#index, rows), EMPTY)
   }
 
   /** Verifies the trailer. @throws STORE_CORRUPT if chunks are missing */
-  checkEnd(rows: number, end: Uint8Array): void {
-    if (decryptBytes(this.#key, chunkAad('end', this.#index, rows), end) === undefined) altered()
+  verifyTrailer(rows: number, trailer: Uint8Array): void {
+    if (decryptBytes(this.#key, chunkAad('end', this.#index, rows), trailer) === undefined) throwAltered()
   }
 }
 
-const altered = (): never => {
+const throwAltered = (): never => {
   throw new SojournError('STORE_CORRUPT', 'the backup is damaged: a part of it was altered, moved or cut off')
 }

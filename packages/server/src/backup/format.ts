@@ -26,12 +26,12 @@ const TARGET_CHUNK_BYTES = 1024 * 1024
 const MAX_CHUNK_BYTES = 256 * 1024 * 1024
 const DIGEST_BYTES = 32
 
-export interface BackupAbout extends BackupIdentity {
+export interface BackupSource extends BackupIdentity {
   /** The number of shards, whose rows are stored one shard after the other. Default: 1. */
   readonly shards?: number | undefined
 }
 
-export interface BackupHeader extends BackupAbout {
+export interface BackupHeader extends BackupSource {
   /** Set if the backup is encrypted. The name is part of the file format. */
   readonly sealed?: EncryptionHeader | undefined
 }
@@ -60,7 +60,7 @@ const bigEndian = (bytes: 4 | 8, value: number): Buffer => {
 
 /** Encodes rows as a backup file. Without a cipher, the backup is not encrypted. */
 export const encodeBackup = async function* (
-  head: BackupAbout,
+  source: BackupSource,
   rows: AsyncIterable<readonly Row[]>,
   cipher?: BackupCipher,
 ): AsyncGenerator<Buffer> {
@@ -69,7 +69,7 @@ export const encodeBackup = async function* (
     checksum.update(bytes)
     return bytes
   }
-  const header: BackupHeader = { ...head, ...(cipher && { sealed: cipher.header }) }
+  const header: BackupHeader = { ...source, ...(cipher && { sealed: cipher.header }) }
   yield emit(Buffer.concat([cipher ? MAGIC.encrypted : MAGIC.clear, Buffer.from(`${JSON.stringify(header)}\n`)]))
   let count = 0
   let chunk = new ByteWriter()
@@ -88,11 +88,11 @@ export const encodeBackup = async function* (
       if (bytes >= TARGET_CHUNK_BYTES) yield flush()
     }
   if (bytes > 0) yield flush()
-  yield emit(Buffer.concat([bigEndian(4, 0), bigEndian(8, count), ...(cipher ? [cipher.end(count)] : [])]))
+  yield emit(Buffer.concat([bigEndian(4, 0), bigEndian(8, count), ...(cipher ? [cipher.createTrailer(count)] : [])]))
   yield checksum.digest()
 }
 
-const damaged = (why: string): never => {
+const throwDamaged = (why: string): never => {
   throw new SojournError('STORE_CORRUPT', `the backup is damaged: ${why}`)
 }
 
@@ -100,23 +100,23 @@ const damaged = (why: string): never => {
 class StreamReader {
   readonly #stream: AsyncIterator<Uint8Array>
   readonly #checksum = createHash('sha256')
-  #rest = Buffer.alloc(0)
+  #buffered = Buffer.alloc(0)
 
   constructor(stream: AsyncIterable<Uint8Array>) {
     this.#stream = stream[Symbol.asyncIterator]()
   }
 
   async take(count: number): Promise<Buffer> {
-    const parts = [this.#rest]
-    let length = this.#rest.length
+    const parts = [this.#buffered]
+    let length = this.#buffered.length
     while (length < count) {
       const next = await this.#stream.next()
-      if (next.done) damaged('it is truncated')
+      if (next.done) throwDamaged('it is truncated')
       parts.push(Buffer.from(next.value))
       length += next.value.length
     }
     const all = Buffer.concat(parts)
-    this.#rest = all.subarray(count)
+    this.#buffered = all.subarray(count)
     const taken = all.subarray(0, count)
     this.#checksum.update(taken)
     return taken
@@ -128,7 +128,7 @@ class StreamReader {
       const [byte] = await this.take(1)
       if (byte === 0x0a) return Buffer.from(bytes).toString('utf8')
       bytes.push(byte!)
-      if (bytes.length > maxBytes) damaged('its header is too long')
+      if (bytes.length > maxBytes) throwDamaged('its header is too long')
     }
   }
 
@@ -138,7 +138,7 @@ class StreamReader {
 
   /** True if the stream has ended. */
   async isAtEnd(): Promise<boolean> {
-    return this.#rest.length === 0 && (await this.#stream.next()).done === true
+    return this.#buffered.length === 0 && (await this.#stream.next()).done === true
   }
 }
 
@@ -160,9 +160,9 @@ export const decodeBackup = async (
       `the file is not a Sojourn backup, or a newer build wrote it than this one (${VERSION})`,
     )
   const header = jsonIn(await reader.line(MAX_HEADER_BYTES))
-  if (!isHeader(header)) return damaged('its header is malformed')
+  if (!isHeader(header)) return throwDamaged('its header is malformed')
   const { sealed } = header
-  if ((sealed !== undefined) !== isEncrypted) damaged('its header does not fit its version')
+  if ((sealed !== undefined) !== isEncrypted) throwDamaged('its header does not fit its version')
   if (sealed === undefined) return { header, rows: readRows(reader) }
   const cipher = encryption === 'closed' ? encryption : await BackupCipher.open(encryption, sealed, header)
   return { header, rows: readRows(reader, cipher) }
@@ -178,25 +178,25 @@ const readRows = async function* (
   for (;;) {
     const length = (await reader.take(4)).readUInt32BE()
     if (length === 0) break
-    if (length > MAX_CHUNK_BYTES) damaged('a chunk is too long')
+    if (length > MAX_CHUNK_BYTES) throwDamaged('a chunk is too long')
     const chunk = await reader.take(length)
     if (cipher === 'closed') continue
     const rows = rowsIn(decryptor ? decryptor.decrypt(chunk) : chunk)
     count += rows.length
     yield rows
   }
-  const stated = Number((await reader.take(8)).readBigUInt64BE())
-  if (cipher !== 'closed' && stated !== count) damaged('rows are missing')
-  const end = cipher && (await reader.take(ENCRYPTION_OVERHEAD_BYTES))
-  if (end) decryptor?.checkEnd(stated, end)
+  const statedRows = Number((await reader.take(8)).readBigUInt64BE())
+  if (cipher !== 'closed' && statedRows !== count) throwDamaged('rows are missing')
+  const trailer = cipher && (await reader.take(ENCRYPTION_OVERHEAD_BYTES))
+  if (trailer) decryptor?.verifyTrailer(statedRows, trailer)
   await verifyChecksum(reader)
-  return stated
+  return statedRows
 }
 
 const verifyChecksum = async (reader: StreamReader): Promise<void> => {
   const sum = reader.digest()
-  if (!(await reader.take(DIGEST_BYTES)).equals(sum)) damaged('checksum mismatch')
-  if (!(await reader.isAtEnd())) damaged('bytes follow its end')
+  if (!(await reader.take(DIGEST_BYTES)).equals(sum)) throwDamaged('checksum mismatch')
+  if (!(await reader.isAtEnd())) throwDamaged('bytes follow its end')
 }
 
 /**

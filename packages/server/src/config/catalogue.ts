@@ -24,18 +24,18 @@ export interface Setting {
   readonly secret: boolean
 }
 
-const words = (path: string): string[] =>
+const splitWords = (path: string): string[] =>
   path.split('.').flatMap((part) => part.split(/(?=[A-Z])/).map((word) => word.toLowerCase()))
 
 /** Returns the environment variable of a setting, such as `SOJOURN_CLIENTS_TLS_CERT_FILE`. */
-export const envOf = (path: string): string => ['SOJOURN', ...words(path)].join('_').toUpperCase()
+export const envNameOf = (path: string): string => ['SOJOURN', ...splitWords(path)].join('_').toUpperCase()
 
 const settingOf = (path: string, option: Option): Setting => {
   const { kind = 'text', allowed, allowedText = allowed, fallback, otherwise, isSecret = false } = option
-  const parts = words(path)
+  const parts = splitWords(path)
   return {
     path,
-    env: envOf(path),
+    env: envNameOf(path),
     flag: isSecret ? undefined : `--${parts.join('-')}`,
     option,
     kind,
@@ -46,17 +46,17 @@ const settingOf = (path: string, option: Option): Setting => {
   }
 }
 
-const settingsBelow = (options: Options, prefix: string): Setting[] =>
+const flattenSettings = (options: Options, prefix: string): Setting[] =>
   Object.entries(options).flatMap(([name, option]) => {
-    const inside = insideOf(option)
-    return inside ? settingsBelow(inside, `${prefix}${name}.`) : settingOf(`${prefix}${name}`, option)
+    const children = insideOf(option)
+    return children ? flattenSettings(children, `${prefix}${name}.`) : settingOf(`${prefix}${name}`, option)
   })
 
 /** All settings in the order of the schema. */
-export const SETTINGS: readonly Setting[] = settingsBelow(SERVER_OPTIONS, '')
+export const SETTINGS: readonly Setting[] = flattenSettings(SERVER_OPTIONS, '')
 
 /** Returns the names of the settings and groups directly below a path of sojourn.yaml. `''` is the top level. */
-export const namesAt = (path: string): string[] => {
+export const childNamesOf = (path: string): string[] => {
   const prefix = path === '' ? '' : `${path}.`
   const names = SETTINGS.filter((setting) => setting.path.startsWith(prefix) && !setting.secret)
   return [...new Set(names.map((setting) => setting.path.slice(prefix.length).split('.')[0]!))]

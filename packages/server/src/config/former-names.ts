@@ -1,16 +1,16 @@
 /** Keeps renamed settings working. A former name is mapped to the current one, with a deprecation warning. */
 import { SojournError, warnDeprecated } from '@sojourn/core/internal'
-import { envOf } from './catalogue.js'
+import { envNameOf } from './catalogue.js'
 
 /** The current path of each renamed setting, by its former path. */
-const FORMER: ReadonlyMap<string, string> = new Map([['clients.limits.maxWalks', 'clients.limits.maxScans']])
+const RENAMED_PATHS: ReadonlyMap<string, string> = new Map([['clients.limits.maxWalks', 'clients.limits.maxScans']])
 
 /** The environment variables of the former names. */
-export const FORMER_VARIABLES = [...FORMER.keys()].map(envOf)
+export const FORMER_VARIABLES = [...RENAMED_PATHS.keys()].map(envNameOf)
 
 /** Returns the current path of a setting in a file, and warns if the given one is deprecated. */
 export const currentPathOf = (path: string): string => {
-  const current = FORMER.get(path)
+  const current = RENAMED_PATHS.get(path)
   if (current !== undefined) warnDeprecated(path, current)
   return current ?? path
 }
@@ -18,8 +18,8 @@ export const currentPathOf = (path: string): string => {
 /** Copies deprecated variables to their current names. @throws INVALID_OPTION if both are set and differ */
 export const withCurrentNames = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => {
   const renamed = { ...env }
-  for (const [path, currentPath] of FORMER) {
-    const [former, current] = [envOf(path), envOf(currentPath)]
+  for (const [path, currentPath] of RENAMED_PATHS) {
+    const [former, current] = [envNameOf(path), envNameOf(currentPath)]
     if (!env[former]) continue
     if (env[current] && env[current] !== env[former]) throw duplicateSettingError(former, current)
     warnDeprecated(former, current)

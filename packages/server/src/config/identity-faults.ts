@@ -1,17 +1,19 @@
 /** Checks that the settings of the identity listener are complete and consistent with each other. */
 import type { ServerSettings } from './schema.js'
 
-/** Returns one message per problem. @param where formats the name of a setting, with its source */
+/** Returns one message per problem. @param nameWithSource formats the name of a setting, with its source */
 export const identityFaults = (
   { port, issuer, audience, keysFile, logout }: ServerSettings['identity'],
-  where: (path: string) => string,
+  nameWithSource: (path: string) => string,
 ): string[] => {
   const faults: string[] = []
   const requireAllOrNone = (group: string, parts: { readonly [name: string]: boolean }) => {
     const names = Object.keys(parts).map((name) => `${group}.${name}`)
     const given = Object.values(parts)
     if (given.some((isSet) => isSet) && !given.every((isSet) => isSet))
-      faults.push(`${where(names[given.indexOf(false)]!)} is not set; give all of ${names.join(', ')}, or none of them`)
+      faults.push(
+        `${nameWithSource(names[given.indexOf(false)]!)} is not set; give all of ${names.join(', ')}, or none of them`,
+      )
   }
   requireAllOrNone('identity', {
     issuer: issuer !== undefined,
@@ -20,7 +22,7 @@ export const identityFaults = (
   })
   if (logout.keysFile !== undefined && logout.keysUrl !== undefined)
     faults.push(
-      `${where('identity.logout.keysFile')} and ${where('identity.logout.keysUrl')} are both set; give one of them`,
+      `${nameWithSource('identity.logout.keysFile')} and ${nameWithSource('identity.logout.keysUrl')} are both set; give one of them`,
     )
   requireAllOrNone('identity.logout', {
     issuer: logout.issuer !== undefined,

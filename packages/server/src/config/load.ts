@@ -18,8 +18,8 @@ import { readText } from '@sojourn/net'
 import { parseTokens, Tokens } from '@sojourn/region/clients'
 import { linkTlsFaults, optionFaults, tlsFaults, withinLifetime } from '@sojourn/replica/options'
 import type { KeyRing } from '@sojourn/store/keys'
-import { isThere } from '../files.js'
-import { namesAt, SETTINGS, type Setting } from './catalogue.js'
+import { pathExists } from '../files.js'
+import { childNamesOf, SETTINGS, type Setting } from './catalogue.js'
 import { identityFaults } from './identity-faults.js'
 import { SERVER_OPTIONS, type ServerSettings } from './schema.js'
 import { type FormerLocation, readKeyRing, readLocation, readMovedFrom, readSecret, requireTokens } from './secrets.js'
@@ -64,13 +64,13 @@ const MAX_REFUSED_PATHS = 20
 /** Accepts `sojourn.yml` for `sojourn.yaml` and vice versa. */
 const resolveExtension = (file: string | undefined): string | undefined => {
   const other = file?.replace(/\.ya?ml$/, (end) => (end === '.yml' ? '.yaml' : '.yml'))
-  return file !== undefined && !isThere(file) && isThere(other!) ? other : file
+  return file !== undefined && !pathExists(file) && pathExists(other!) ? other : file
 }
 
 /** Reports a settings file in the working directory that is not used, because users may expect it to be read. */
 const unreadFileFaults = (): string[] =>
   ['sojourn.yaml', 'sojourn.yml']
-    .filter((name) => isThere(name))
+    .filter((name) => pathExists(name))
     .map((name) => `${name} is in this directory, and was not read; give --config ${name}`)
 
 /** Reads the settings of a file, and reports the names in it that are not allowed. */
@@ -88,18 +88,18 @@ const fromFile = (file: string | undefined): { readonly source: SettingsSource; 
  * @param defaults values for settings that are not given
  * @throws INVALID_OPTION
  */
-const gather = (
-  { file: named, env, flags }: ConfigInput,
+const mergeAndValidate = (
+  { file: givenFile, env, flags }: ConfigInput,
   needed = SETTINGS,
   defaults: SettingsSource = new Map(),
 ): ReadonlyMap<string, SourcedValue> => {
-  const file = resolveExtension(named)
+  const file = resolveExtension(givenFile)
   const { source, faults } = fromFile(file)
   const given = merge(source, fromEnvironment(env), fromFlags(flags))
   const all = merge(defaults, given)
-  faults.push(...needed.flatMap((setting) => faultOf(setting, all)))
+  faults.push(...needed.flatMap((setting) => validateSetting(setting, all)))
   if (file === undefined && !given.has('region')) faults.push(...unreadFileFaults())
-  if (faults.length > 0) refuse(faults)
+  if (faults.length > 0) throwFaults(faults)
   return all
 }
 
@@ -114,19 +114,19 @@ const settingAt = (path: string): Setting | undefined =>
  * @throws INVALID_OPTION, with each setting, its value, its source, and the allowed values
  */
 export const loadConfig = (input: ConfigInput): Config => {
-  const given = gather(input)
+  const given = mergeAndValidate(input)
   const profiled = withProfile(given)
   const read = readOptions(SERVER_OPTIONS, unflatten(profiled))
   const settings = { ...read, session: withinLifetime(read.session, given.has('session.idleTimeout')) }
-  const faults = contradictions(settings, given)
-  if (faults.length > 0) refuse(faults)
+  const faults = contradictionFaults(settings, given)
+  if (faults.length > 0) throwFaults(faults)
   const readTokens = () =>
     settings.tokensFile === undefined
       ? parseTokens(settings.tokens ?? '')
       : parseTokens(readText(settings.tokensFile, 'tokensFile'), 'tokensFile')
   const from = new Map([...profiled].map(([path, value]) => [path, value.from]))
   const readKeys = () => readKeyRing(settings)
-  const attempt = <T>(read: () => T): T | undefined => {
+  const collectFault = <T>(read: () => T): T | undefined => {
     try {
       return read()
     } catch (error) {
@@ -135,19 +135,21 @@ export const loadConfig = (input: ConfigInput): Config => {
       return undefined
     }
   }
-  const secret = attempt(() => readSecret(settings, 'secret'))
-  const acceptedSecret = attempt(() => readSecret(settings, 'acceptedSecret'))
-  const subjectKey = attempt(() => readSecret(settings, 'subjectKey'))
-  const location = attempt(() => readLocation(settings))
+  const secret = collectFault(() => readSecret(settings, 'secret'))
+  const acceptedSecret = collectFault(() => readSecret(settings, 'acceptedSecret'))
+  const subjectKey = collectFault(() => readSecret(settings, 'subjectKey'))
+  const location = collectFault(() => readLocation(settings))
   if (location !== undefined && secret === undefined)
-    faults.push(`${from.get('location') ?? 'locationFile'} names a database, and secret is not set${SECRET_WAYS}`)
-  const movedFrom = attempt(() => readMovedFrom(settings, from.get('movedFrom')))
-  attempt(readKeys)
-  attempt(() => eventOptions(settings, from))
-  const tokens = attempt(readTokens)
-  if (tokens) attempt(() => requireTokens(settings, new Tokens(tokens).size))
-  for (const check of input.checks?.(settings) ?? []) attempt(check)
-  if (faults.length > 0) refuse(faults)
+    faults.push(
+      `${from.get('location') ?? 'locationFile'} names a database, and secret is not set${SECRET_SOURCES_HINT}`,
+    )
+  const movedFrom = collectFault(() => readMovedFrom(settings, from.get('movedFrom')))
+  collectFault(readKeys)
+  collectFault(() => eventOptions(settings, from))
+  const tokens = collectFault(readTokens)
+  if (tokens) collectFault(() => requireTokens(settings, new Tokens(tokens).size))
+  for (const check of input.checks?.(settings) ?? []) collectFault(check)
+  if (faults.length > 0) throwFaults(faults)
   return { settings, from, location, movedFrom, secret, acceptedSecret, subjectKey, readTokens, readKeys }
 }
 
@@ -156,7 +158,7 @@ export const loadConfig = (input: ConfigInput): Config => {
  * @param region the region to use if no setting names one
  * @throws INVALID_OPTION
  */
-export const loadPart = (input: ConfigInput, region?: string) => {
+export const loadStoreSettings = (input: ConfigInput, region?: string) => {
   const defaults: SettingsSource = new Map(
     region === undefined ? [] : [['region', { value: region, from: 'the backup' }]],
   )
@@ -174,10 +176,10 @@ export const loadPart = (input: ConfigInput, region?: string) => {
     ...keys,
   }
   const needed = SETTINGS.filter(({ path }) => Object.hasOwn(part, path))
-  const given = gather(input, needed, defaults)
+  const given = mergeAndValidate(input, needed, defaults)
   const settings = readOptions(part, unflatten(given))
-  const faults = givenTwice(given, ['location', 'encryptionKeys'])
-  if (faults.length > 0) refuse(faults)
+  const faults = valueAndFileFaults(given, ['location', 'encryptionKeys'])
+  if (faults.length > 0) throwFaults(faults)
   return {
     region: settings.region,
     data: settings.data,
@@ -196,8 +198,10 @@ export const loadAttachSettings = ({ env, flags }: Omit<ConfigInput, 'file'>) =>
   const given = merge(fromEnvironment(env), fromFlags(flags))
   // A flag such as --secret-file overrides the variable SOJOURN_SECRET, although they are different settings.
   for (const path of flags.keys()) if (path.endsWith('File')) given.delete(path.slice(0, -'File'.length))
-  const faults = SETTINGS.filter(({ path }) => Object.hasOwn(part, path)).flatMap((each) => faultOf(each, given))
-  if (faults.length > 0) refuse(faults)
+  const faults = SETTINGS.filter(({ path }) => Object.hasOwn(part, path)).flatMap((each) =>
+    validateSetting(each, given),
+  )
+  if (faults.length > 0) throwFaults(faults)
   const settings = readOptions({ ...part, processes }, unflatten(given))
   // `processes.port` is left out, because a server on this machine may be using it.
   const { host, lease } = settings.processes
@@ -215,7 +219,7 @@ export const loadArchiveUrl = ({ file, env }: ConfigInput): string | undefined =
   return readArchiveUrl(readOptions({ archive: SERVER_OPTIONS.archive }, unflatten(given)))
 }
 
-const refuse = (faults: readonly string[]): never => {
+const throwFaults = (faults: readonly string[]): never => {
   const text = faults.length === 1 ? faults[0]! : `\n${faults.map((fault) => `  ${fault}`).join('\n')}`
   throw new SojournError('INVALID_OPTION', text, { option: faults[0]!.split(' ')[0]! })
 }
@@ -246,29 +250,29 @@ const pathFault = (path: string, file: string): string => {
     return `${path} (${file}) is a secret: give it as ${setting.env}, or in the file that ${path}File names`
   const parent = path.split('.').slice(0, -1).join('.')
   if (SETTINGS.some((each) => each.path.startsWith(`${path}.`)))
-    return `${path} (${file}) is a group; below it there are ${namesAt(path).join(', ')}`
-  const names = namesAt(parent)
+    return `${path} (${file}) is a group; below it there are ${childNamesOf(path).join(', ')}`
+  const names = childNamesOf(parent)
   const near = nearestName(path.split('.').at(-1)!, names)
   const suggestion = near === undefined ? '' : ` did you mean ${parent === '' ? near : `${parent}.${near}`}?`
   return `${path} (${file}) is not a setting;${suggestion} ${parent === '' ? 'there are' : `in ${parent} there are`} ${names.join(', ')}`
 }
 
 /** Validates one setting. Returns a message if it is missing or invalid, and an empty list otherwise. */
-const faultOf = (setting: Setting, given: SettingsSource): string[] => {
+const validateSetting = (setting: Setting, given: SettingsSource): string[] => {
   const { path, env, flag, option, allowed } = setting
   const sourced = given.get(path)
   if (sourced === undefined) {
     const ways = flag === undefined ? env : `${env} or ${flag}`
     return option.isRequired ? [`${path} is not set; give ${allowed}, in sojourn.yaml, ${ways}`] : []
   }
-  const invalidPath = faultyPart(setting, sourced.value)
+  const invalidPath = findInvalidPath(setting, sourced.value)
   if (invalidPath === undefined) return []
-  const part = invalidPath === path ? sourced.value : partOf(sourced.value, invalidPath.slice(path.length + 1))
-  return [`${invalidPath} (${sourced.from}) is ${setting.secret ? 'invalid' : show(part)}; give ${allowed}`]
+  const part = invalidPath === path ? sourced.value : findElement(sourced.value, invalidPath.slice(path.length + 1))
+  return [`${invalidPath} (${sourced.from}) is ${setting.secret ? 'invalid' : formatValue(part)}; give ${allowed}`]
 }
 
 /** Returns the path of the invalid value, which may be an element of the setting, or undefined if it is valid. */
-const faultyPart = ({ option, path }: Setting, value: unknown): string | undefined => {
+const findInvalidPath = ({ option, path }: Setting, value: unknown): string | undefined => {
   try {
     return option.takes(value, path, 'sojourn serve') ? undefined : path
   } catch (error) {
@@ -278,14 +282,14 @@ const faultyPart = ({ option, path }: Setting, value: unknown): string | undefin
 }
 
 /** Finds an element of a list or map. @param name its name from an error, where long names are truncated */
-const partOf = (value: unknown, name: string): unknown => {
+const findElement = (value: unknown, name: string): unknown => {
   const parts: [string, unknown][] = Object.entries(Object(value))
   return (parts.find(([each]) => each === name) ?? parts.find(([each]) => each.startsWith(name)))?.[1]
 }
 
 const MAX_SHOWN_CHARS = 200
 
-const show = (value: unknown): string => (JSON.stringify(value) ?? String(value)).slice(0, MAX_SHOWN_CHARS)
+const formatValue = (value: unknown): string => (JSON.stringify(value) ?? String(value)).slice(0, MAX_SHOWN_CHARS)
 
 /** Applies the timeouts of a session profile where none are given explicitly. */
 const withProfile = (given: SettingsSource): SettingsSource => {
@@ -296,37 +300,39 @@ const withProfile = (given: SettingsSource): SettingsSource => {
 }
 
 /** Reports explicit timeouts that exceed those of the profile. */
-const profileFaults = ({ session }: ServerSettings, where: (path: string) => string): string[] => {
+const profileFaults = ({ session }: ServerSettings, nameWithSource: (path: string) => string): string[] => {
   const { profile } = session
   if (profile === undefined) return []
   return (['idleTimeout', 'maxLifetime'] as const).flatMap((name) => {
     const allowed: Duration = PROFILES[profile][name]
     if (session[name] <= parseDuration(allowed, 'session.profile')) return []
-    return `${where(`session.${name}`)} is ${session[name]} ms; give at most ${allowed}, which ${where('session.profile')} allows, or no profile`
+    return `${nameWithSource(`session.${name}`)} is ${session[name]} ms; give at most ${allowed}, which ${nameWithSource('session.profile')} allows, or no profile`
   })
 }
 
 /** Reports settings that are valid on their own but contradict each other. */
-const contradictions = (settings: ServerSettings, given: SettingsSource): string[] => {
+const contradictionFaults = (settings: ServerSettings, given: SettingsSource): string[] => {
   const { region, peers, links, clients, admin, identity, redis, memcached } = settings
-  const where = (path: string) => {
+  const nameWithSource = (path: string) => {
     const from = given.get(settingAt(path)?.path ?? path)?.from
     return from === undefined ? path : `${path} (${from})`
   }
-  const linked = links.port === undefined ? (Object.keys(peers).length > 0 ? 'peers' : undefined) : 'links.port'
+  const linkSetting = links.port === undefined ? (Object.keys(peers).length > 0 ? 'peers' : undefined) : 'links.port'
   const hasSecret = settings.secret !== undefined || settings.secretFile !== undefined
   const shared = [
-    ...optionFaults(settings, hasSecret ? undefined : linked),
+    ...optionFaults(settings, hasSecret ? undefined : linkSetting),
     ...linkTlsFaults(links.tls, 'links.tls', [region, ...Object.keys(peers)]),
     ...Object.entries({ clients, admin, identity, redis, memcached }).flatMap(([name, { tls }]) =>
       tlsFaults(tls, `${name}.tls`),
     ),
   ]
   return [
-    ...shared.map(({ option, what }) => `${where(option)} ${what}${option === 'secret' ? SECRET_WAYS : ''}`),
-    ...profileFaults(settings, where),
+    ...shared.map(
+      ({ option, what }) => `${nameWithSource(option)} ${what}${option === 'secret' ? SECRET_SOURCES_HINT : ''}`,
+    ),
+    ...profileFaults(settings, nameWithSource),
     ...portFaults({ links, clients, admin, identity, redis, memcached }),
-    ...givenTwice(given, [
+    ...valueAndFileFaults(given, [
       'location',
       'movedFrom',
       'secret',
@@ -335,11 +341,11 @@ const contradictions = (settings: ServerSettings, given: SettingsSource): string
       'tokens',
       'encryptionKeys',
     ]),
-    ...identityFaults(identity, where),
+    ...identityFaults(identity, nameWithSource),
   ]
 }
 
-const SECRET_WAYS = ', as SOJOURN_SECRET or in a secretFile'
+const SECRET_SOURCES_HINT = ', as SOJOURN_SECRET or in a secretFile'
 
 /** Reports listeners that have the same address. */
 const portFaults = (listeners: {
@@ -353,7 +359,7 @@ const portFaults = (listeners: {
 }
 
 /** Reports settings that are given both directly and as a file. */
-const givenTwice = (given: SettingsSource, paths: readonly string[]): string[] =>
+const valueAndFileFaults = (given: SettingsSource, paths: readonly string[]): string[] =>
   paths.flatMap((path) => {
     const [direct, file] = [given.get(path), given.get(`${path}File`)]
     return direct && file

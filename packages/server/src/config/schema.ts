@@ -37,7 +37,7 @@ import { CLIENT_DIALECT, isPeerUrl } from '@sojourn/wire'
 import { isLocalHostHeader, isLoopback } from '../admin/hosts.js'
 import { ADMIN_LIMITS, CONSOLE_OPTIONS } from '../admin/options.js'
 import { IDENTITY_LIMITS } from '../identity/limits.js'
-import { isKeyList, KEY_LIST } from '../key-list.js'
+import { isKeyList, KEY_LIST_FORMAT } from '../key-list.js'
 
 const HOST = textRule('a host name or an IP address of this machine; 0.0.0.0 or :: for all of them')
 const PORT = { ...wholeRule(0, 65_535), allowed: 'a port, a whole number from 0 to 65535; 0 picks a free one' }
@@ -68,9 +68,9 @@ const TOKENS: OptionRule<string, string> = secretOption(
 )
 
 const MAX_TEXT_CHARS = 512
-const isShort = (text: string): boolean => text !== '' && text.length <= MAX_TEXT_CHARS
-const ISSUER = textRule(`the iss of the tokens, as it stands, such as https://login.example.net`, isShort)
-const AUDIENCES = textsRule('names as the aud of the tokens has them, separated by commas', isShort)
+const isBoundedText = (text: string): boolean => text !== '' && text.length <= MAX_TEXT_CHARS
+const ISSUER = textRule(`the iss of the tokens, as it stands, such as https://login.example.net`, isBoundedText)
+const AUDIENCES = textsRule('names as the aud of the tokens has them, separated by commas', isBoundedText)
 const KEYS_URL = textRule('an https:// address, or an http:// address of this machine, without a password', (text) => {
   if (!URL.canParse(text)) return false
   const { protocol, hostname, username, password } = new URL(text)
@@ -80,29 +80,31 @@ const KEYS_URL = textRule('an https:// address, or an http:// address of this ma
 
 const allowedOrigins = option(ORIGINS, [], 'Origins of web pages that may connect. Other programs send no origin')
 
-const LISTEN_ON = 'The address to listen on'
+const HOST_HELP = 'The address to listen on'
 
-const flag = (about: string) => option(FLAG_RULE, false, about)
+const switchOption = (about: string) => option(FLAG_RULE, false, about)
 
 /** Splits a `location` into its database addresses, which are separated by white space. */
-export const databasesIn = (text: string): readonly string[] => text.split(/\s+/).filter((each) => each !== '')
+export const splitDatabases = (text: string): readonly string[] => text.split(/\s+/).filter((each) => each !== '')
 
 export const isDatabase = (text: string): boolean => /^[a-z][a-z0-9+.-]*:\/\/./i.test(text)
 
 const DATABASES: OptionRule<string, string> = secretOption(
   textRule(
     'an address such as postgres://user:password@db.example.net/sojourn, or several separated by spaces',
-    (text) => databasesIn(text).length > 0 && databasesIn(text).every(isDatabase),
+    (text) => splitDatabases(text).length > 0 && splitDatabases(text).every(isDatabase),
   ),
 )
 
-const ANY_CLIENT = flag('Accept clients without a token: they may read and write every session whose id they know')
+const ALLOW_ANYONE_OPTION = switchOption(
+  'Accept clients without a token: they may read and write every session whose id they know',
+)
 
-const PROTOCOL = group({
-  host: option(HOST, '127.0.0.1', LISTEN_ON),
+const PROTOCOL_OPTIONS = group({
+  host: option(HOST, '127.0.0.1', HOST_HELP),
   port: optional(PORT, 'The port', 'no listener'),
   tls: group(TLS_OPTIONS),
-  dangerouslyAllowAnyone: ANY_CLIENT,
+  dangerouslyAllowAnyone: ALLOW_ANYONE_OPTION,
   limits: group(PROTOCOL_LIMITS),
 })
 
@@ -152,7 +154,7 @@ export const SERVER_OPTIONS = {
     'A file with the tokens, one a line. `#` at the start of a line or after a space begins a comment',
   ),
   encryptionKeys: optional(
-    secretOption(textRule(KEY_LIST, isKeyList)),
+    secretOption(textRule(KEY_LIST_FORMAT, isKeyList)),
     'Encryption at rest: the key ring, as `id=key` separated by spaces, commas or lines',
     'not encrypted',
   ),
@@ -196,14 +198,14 @@ export const SERVER_OPTIONS = {
     REPLICA_OPTIONS.archive.about,
   ),
   links: group({
-    host: option(HOST, '127.0.0.1', LISTEN_ON),
+    host: option(HOST, '127.0.0.1', HOST_HELP),
     port: optional(PORT, 'The port', 'no listener'),
     tls: group(LINK_TLS_OPTIONS),
     allowedOrigins,
     ...LINK_OPTIONS,
   }),
   clients: group({
-    host: option(HOST, '127.0.0.1', LISTEN_ON),
+    host: option(HOST, '127.0.0.1', HOST_HELP),
     port: optional(PORT, 'The port', 'no listener'),
     advertise: optional(
       textRule('an address with ws:// or wss://', isPeerUrl),
@@ -212,7 +214,7 @@ export const SERVER_OPTIONS = {
     ),
     tls: group(TLS_OPTIONS),
     allowedOrigins,
-    dangerouslyAllowAnyone: ANY_CLIENT,
+    dangerouslyAllowAnyone: ALLOW_ANYONE_OPTION,
     maxVersion: option(
       wholeRule(CLIENT_DIALECT.oldest, CLIENT_DIALECT.newest),
       CLIENT_DIALECT.newest,
@@ -220,14 +222,14 @@ export const SERVER_OPTIONS = {
     ),
     limits: group(CLIENT_LIMITS),
   }),
-  redis: PROTOCOL,
-  memcached: PROTOCOL,
+  redis: PROTOCOL_OPTIONS,
+  memcached: PROTOCOL_OPTIONS,
   keyspace: group(KEYSPACE_OPTIONS),
   admin: group({
-    host: option(HOST, '127.0.0.1', LISTEN_ON),
+    host: option(HOST, '127.0.0.1', HOST_HELP),
     port: option(PORT, 7402, 'The port'),
     tls: group(TLS_OPTIONS),
-    dangerouslyAllowAnyone: flag(
+    dangerouslyAllowAnyone: switchOption(
       'Accept requests without a token for the whole admin API, which can copy every session',
     ),
     allowedHosts: option(
@@ -244,7 +246,7 @@ export const SERVER_OPTIONS = {
   }),
   console: group(CONSOLE_OPTIONS),
   identity: group({
-    host: option(HOST, '127.0.0.1', LISTEN_ON),
+    host: option(HOST, '127.0.0.1', HOST_HELP),
     port: optional(PORT, 'The port', 'no listener'),
     tls: group(TLS_OPTIONS),
     issuer: optional(ISSUER, 'The `iss` of the JWTs of your sessions', 'no JWT is accepted'),
@@ -272,7 +274,7 @@ export const SERVER_OPTIONS = {
     '5s',
     'How long a starting server waits for its peers before it counts them as down',
   ),
-  restoredDangerouslyServeAtOnce: flag(
+  restoredDangerouslyServeAtOnce: switchOption(
     'Serve a restored backup before every peer has reported later changes: ended sessions may reappear',
   ),
   shutdownTimeout: option(DURATION_RULE, '20s', 'How long a stop may take before requests in flight are cut off'),

@@ -6,9 +6,9 @@ import { refuseOption, SojournError } from '@sojourn/core/internal'
 import { readText } from '@sojourn/net'
 import { MIN_SECRET_CHARS } from '@sojourn/replica/options'
 import type { KeyRing } from '@sojourn/store/keys'
-import { exposureOf, OTHERS } from '../files.js'
+import { ACCESS_MASK, exposureOf } from '../files.js'
 import { parseKeys } from '../key-list.js'
-import { databasesIn, isDatabase, type ServerSettings } from './schema.js'
+import { isDatabase, type ServerSettings, splitDatabases } from './schema.js'
 
 type KeySettings = Pick<ServerSettings, 'encryptionKeys' | 'encryptionKeysFile' | 'encryptionActive'>
 
@@ -35,7 +35,7 @@ export const readKeyRing = ({
 
 /** @throws INVALID_OPTION if users other than owner and group can access a key file, and `chmod` could prevent it */
 const checkKeysFile = (path: string): void => {
-  if (exposureOf(path, OTHERS.all) !== 'open') return
+  if (exposureOf(path, ACCESS_MASK.all) !== 'open') return
   throw new SojournError(
     'INVALID_OPTION',
     `encryptionKeysFile is ${JSON.stringify(path)}, and every user can open it. Run chmod 600`,
@@ -70,7 +70,7 @@ export const readLocation = ({
 }: Pick<ServerSettings, 'location' | 'locationFile'>): string | readonly string[] | undefined => {
   const text = locationFile === undefined ? location : readText(locationFile, 'locationFile')
   if (text === undefined) return undefined
-  const databases = databasesIn(text)
+  const databases = splitDatabases(text)
   if (databases.length === 0)
     throw new SojournError('INVALID_OPTION', 'locationFile is empty', { option: 'locationFile' })
   return databases.length === 1 ? databases[0]! : databases

@@ -9,7 +9,7 @@ import { eventSettings } from '@sojourn/replica'
 import type { ServerSettings } from './schema.js'
 
 /** Returns a URL that is given either directly as the setting `name`, or in the file of `nameFile`. */
-const urlOf = (name: string, url: unknown, file: unknown): string | undefined => {
+const readUrl = (name: string, url: unknown, file: unknown): string | undefined => {
   if (url !== undefined && file !== undefined) refuseOption(name, `${name}File is set, too; give one of them`)
   return (file === undefined ? url?.toString() : readText(`${file}`, `${name}File`))?.trim()
 }
@@ -19,7 +19,7 @@ const createSink = (path: string, given: unknown): EventSink => {
   const { url, urlFile, deadLetters, ...options } = typeof given === 'string' ? { url: given } : Object(given)
   if (deadLetters !== undefined) options.deadLetters = createSink(`${path}.deadLetters`, deadLetters)
   try {
-    const address = urlOf('url', url, urlFile)
+    const address = readUrl('url', url, urlFile)
     return sinkFromUrl(
       address ?? refuseOption('url', 'is not set; give a list such as [{ url: kafka://broker:9092/sessions }]'),
       options,
@@ -50,7 +50,7 @@ export const eventOptions = (settings: ServerSettings, given: ReadonlyMap<string
 
 /** Reads the URL of the archive; undefined without an archive. @throws INVALID_OPTION */
 export const readArchiveUrl = ({ archive }: Pick<ServerSettings, 'archive'>): string | undefined => {
-  const to = urlOf('archive.to', archive.to, archive.toFile)
+  const to = readUrl('archive.to', archive.to, archive.toFile)
   if (to !== undefined) checkOption(to, 'archive.to', ARCHIVE_OPTIONS.to)
   else if (archive.keep !== undefined || archive.data !== 'none')
     refuseOption('archive.to', `is not set; give ${ARCHIVE_OPTIONS.to.allowed}`)
@@ -58,7 +58,7 @@ export const readArchiveUrl = ({ archive }: Pick<ServerSettings, 'archive'>): st
 }
 
 /** Redacts a sink or archive URL for `sojourn config check`. Logins, options and webhook paths may be secret. */
-export const shownDestination = (given: unknown): string => {
+export const redactDestination = (given: unknown): string => {
   const { url, urlFile } = typeof given === 'string' ? { url: given } : Object(given)
   if (url === undefined) return `the URL in ${urlFile}`
   if (isAddress(url, /^https?:$/)) return `${new URL(url).origin}/…`

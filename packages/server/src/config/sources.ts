@@ -4,7 +4,7 @@
  */
 import { SojournError } from '@sojourn/core/internal'
 import { type Document, isScalar, parseDocument, visit } from 'yaml'
-import { isThere } from '../files.js'
+import { pathExists } from '../files.js'
 import { SETTINGS, type Setting } from './catalogue.js'
 import { currentPathOf, duplicateSettingError, FORMER_VARIABLES, withCurrentNames } from './former-names.js'
 
@@ -26,15 +26,15 @@ export const unquote = (text: string): string => {
   return /^(?:"([^"]*)"|'([^']*)')$/.exec(trimmed)?.slice(1).join('').trim() ?? trimmed
 }
 
-/** Quotes and spaces in these are kept, with a warning, because links and stored subjects depend on each character. */
-const LITERAL: readonly string[] = ['secret', 'acceptedSecret', 'subjectKey']
+/** Settings that keep their quotes and spaces, because link proofs and subject hashes depend on every character. */
+const VERBATIM_PATHS: readonly string[] = ['secret', 'acceptedSecret', 'subjectKey']
 
-/** Strips quotes, except from secrets and from a data path that exists: an earlier start may have created it so. */
+/** Strips quotes, except from secrets and from the name of an existing data directory that really contains them. */
 const normalize = ({ path }: Setting, given: string): string =>
-  LITERAL.includes(path) || (path === 'data' && isThere(given)) ? given : unquote(given)
+  VERBATIM_PATHS.includes(path) || (path === 'data' && pathExists(given)) ? given : unquote(given)
 
 /** Matches `7402`, `-1`, and also `4.194304e+06`, which is how Helm writes large numbers. */
-const WHOLE = /^-?\d+(\.\d+)?(e\+?\d+)?$/i
+const INTEGER = /^-?\d+(\.\d+)?(e\+?\d+)?$/i
 
 /** Converts text to the setting's type. Invalid text is returned unchanged, for the schema to reject. */
 const fromText = ({ kind, option }: Setting, text: string): unknown => {
@@ -44,7 +44,7 @@ const fromText = ({ kind, option }: Setting, text: string): unknown => {
     case 'integer':
     case 'duration':
     case 'level':
-      return WHOLE.test(text) && Number.isInteger(Number(text)) ? Number(text) : text
+      return INTEGER.test(text) && Number.isInteger(Number(text)) ? Number(text) : text
     case 'boolean':
       return /^true$/i.test(text) ? true : /^false$/i.test(text) ? false : text
     case 'map':
@@ -114,20 +114,20 @@ export const fromYaml = (text: string, file: string): { source: SettingsSource; 
   // The YAML library does not treat a lone carriage return as a line break, so a comment would hide the rest of the
   // file.
   const lines = text.replace(/\r\n?/g, '\n')
-  refuseLong(lines, file)
-  const root = parse(lines, file)
+  checkSize(lines, file)
+  const root = parseYaml(lines, file)
   if (root !== null && !isMap(root))
     throw new SojournError('INVALID_OPTION', `${file} must hold settings, such as \`region: eu\``, { option: 'config' })
   const source = new Map<string, SourcedValue>()
   const refusedPaths: string[] = []
   const scan = (object: Record<string, unknown>, prefix: string): void => {
     for (const [name, given] of Object.entries(object)) {
-      const written = `${prefix}${name}`
-      const path = currentPathOf(written)
+      const givenPath = `${prefix}${name}`
+      const path = currentPathOf(givenPath)
       const setting = BY_PATH.get(path)
       const value = setting && typeof given === 'string' ? fromText(setting, given) : given
       // A file may contain both the current and the former name of a setting.
-      if (source.has(path) && source.get(path)!.value !== value) throw duplicateSettingError(written, path)
+      if (source.has(path) && source.get(path)!.value !== value) throw duplicateSettingError(givenPath, path)
       if (setting && !setting.secret) source.set(path, { value, from: file })
       else if (!GROUPS.has(path)) refusedPaths.push(path)
       // An empty group sets nothing.
@@ -140,7 +140,7 @@ export const fromYaml = (text: string, file: string): { source: SettingsSource; 
 }
 
 /** Parses YAML, and rejects duplicate keys and invalid UTF-8. @throws INVALID_OPTION */
-const parse = (text: string, file: string): unknown => {
+const parseYaml = (text: string, file: string): unknown => {
   const refuse = (why: string, cause?: unknown) =>
     new SojournError('INVALID_OPTION', `${file} is not valid YAML: ${why}`, { option: 'config', cause })
   let root: unknown
@@ -182,7 +182,7 @@ const duplicateKeyFault = (document: Document, text: string): string | undefined
 /** The size limit, not counting comments. The YAML library needs a second per million characters. */
 const MAX_SETTINGS_CHARS = 128 * 1024
 
-const refuseLong = (text: string, file: string): void => {
+const checkSize = (text: string, file: string): void => {
   const { length } = text.replace(/^[^\S\n]*#.*\n?/gm, '')
   if (length > MAX_SETTINGS_CHARS)
     throw new SojournError(

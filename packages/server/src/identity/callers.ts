@@ -8,7 +8,7 @@ import { allows, type Bearer, type TokenBook, type TokenScope } from '@sojourn/r
  * client id and the token as client secret.
  * @throws TOKEN_REFUSED, SCOPE_REFUSED
  */
-export const callerOf = (
+export const authorizeCaller = (
   { authorization = '' }: IncomingHttpHeaders,
   tokens: TokenBook,
   needed: TokenScope,

@@ -18,7 +18,7 @@ export interface EndpointsHost {
 /** The response of RFC 7662, 2.2: `active`, and the token's claims. Times are in seconds since the epoch. */
 export type Introspection = { readonly active: boolean; readonly [claim: string]: unknown }
 
-const REASON = 'revoked'
+const REVOKE_REASON = 'revoked'
 const HANDLE = /^[0-9a-f]{32}$/
 
 /** The operations of the identity listener, independent of HTTP. */
@@ -49,10 +49,10 @@ export class Endpoints {
     // The session may exist in another region only, so its state is not checked.
     const claims = await this.#claimsOf('claims', token)
     if (claims !== undefined) {
-      await sessions.endHandle(claims.sid, { reason: REASON })
+      await sessions.endHandle(claims.sid, { reason: REVOKE_REASON })
       return 'ended'
     }
-    return (await sessions.end(token, { reason: REASON })) ? 'ended' : 'unknown'
+    return (await sessions.end(token, { reason: REVOKE_REASON })) ? 'ended' : 'unknown'
   }
 
   /**
@@ -64,7 +64,7 @@ export class Endpoints {
     const logouts = this.#host.logouts!
     const claims = await logouts.verify(token)
     try {
-      return await this.#end(claims)
+      return await this.#endSessions(claims)
     } catch (error) {
       // Otherwise the provider's retry would be rejected as a replay.
       logouts.forget(claims)
@@ -72,7 +72,7 @@ export class Endpoints {
     }
   }
 
-  async #end({ sid, sub }: LogoutClaims): Promise<'ended' | 'unknown'> {
+  async #endSessions({ sid, sub }: LogoutClaims): Promise<'ended' | 'unknown'> {
     const { sessions } = this.#host
     const options = { reason: 'logout' } as const
     // Without `sub`, the handle is the only way to find a session in another region.
@@ -100,13 +100,13 @@ export class Endpoints {
       ...(issuer !== undefined && { iss: issuer }),
       ...(subject !== undefined && { sub: subject }),
       sid: handle,
-      iat: seconds(createdAt),
-      exp: seconds(expiresAt),
-      ...(auth !== undefined && { auth_time: seconds(auth.time) }),
+      iat: toSeconds(createdAt),
+      exp: toSeconds(expiresAt),
+      ...(auth !== undefined && { auth_time: toSeconds(auth.time) }),
       ...(auth?.acr !== undefined && { acr: auth.acr }),
       ...(auth?.amr?.length && { amr: auth.amr }),
     }
   }
 }
 
-const seconds = (ms: number): number => Math.floor(ms / 1_000)
+const toSeconds = (ms: number): number => Math.floor(ms / 1_000)

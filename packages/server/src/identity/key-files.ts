@@ -2,10 +2,10 @@
 import { quoted, SojournError } from '@sojourn/core/internal'
 import type { Jwks, TokenKey, TokenKeys } from '@sojourn/identity'
 import { jsonIn, readText } from '@sojourn/net'
-import { exposureOf, OTHERS } from '../files.js'
+import { ACCESS_MASK, exposureOf } from '../files.js'
 
 /** The private members of a JWK (RFC 7518). */
-const PRIVATE = ['d', 'p', 'q', 'dp', 'dq', 'qi', 'oth', 'k'] as const
+const PRIVATE_MEMBERS = ['d', 'p', 'q', 'dp', 'dq', 'qi', 'oth', 'k'] as const
 
 /**
  * Reads a key set. A file with private keys must be accessible to its owner only.
@@ -16,8 +16,8 @@ export const readKeyFile = (path: string, option: string, maxBytes: number): Jwk
   const keys = typeof jwks === 'object' && jwks !== null ? (jwks as { keys?: unknown }).keys : undefined
   if (!Array.isArray(keys) || keys.length === 0 || keys.some((key) => typeof key !== 'object' || key === null))
     return refuse(option, path, 'is not a JSON Web Key Set; give { "keys": [{ "kty", "kid", "alg", … }] }')
-  const isPrivate = keys.some((key) => PRIVATE.some((member) => Object.hasOwn(key, member)))
-  if (isPrivate && exposureOf(path, OTHERS.groupToo) === 'open')
+  const isPrivate = keys.some((key) => PRIVATE_MEMBERS.some((member) => Object.hasOwn(key, member)))
+  if (isPrivate && exposureOf(path, ACCESS_MASK.groupToo) === 'open')
     refuse(
       option,
       path,
@@ -35,7 +35,7 @@ export const verifyingKeys = ({ keys }: Jwks, option: string): TokenKeys => ({
       throw new SojournError('INVALID_OPTION', `${option}: key ${index + 1} has no kid, or no alg; give it both`, {
         option,
       })
-    const publicKey = Object.fromEntries(Object.entries(jwk).filter(([name]) => !PRIVATE.includes(name as 'd')))
+    const publicKey = Object.fromEntries(Object.entries(jwk).filter(([name]) => !PRIVATE_MEMBERS.includes(name as 'd')))
     return { kid, alg: alg as NonNullable<TokenKey['alg']>, publicKey }
   }),
 })

@@ -26,9 +26,9 @@ export interface IdentityKeysOptions {
   readonly onFetched: (option: string, error?: SojournError) => void
 }
 
-const KEYS = 'identity.keysFile'
-const LOGOUT_KEYS = 'identity.logout.keysFile'
-const LOGOUT_URL = 'identity.logout.keysUrl'
+const KEYS_FILE_SETTING = 'identity.keysFile'
+const LOGOUT_FILE_SETTING = 'identity.logout.keysFile'
+const LOGOUT_URL_SETTING = 'identity.logout.keysUrl'
 
 export class IdentityKeys {
   readonly #options: IdentityKeysOptions
@@ -45,65 +45,68 @@ export class IdentityKeys {
     const { keysFile, logout } = options.settings
     this.#sessionKeys = keysFile === undefined ? undefined : this.#readSessionKeys(keysFile)
     this.#providerKeys = logout.keysFile === undefined ? undefined : this.#readProviderKeys(logout.keysFile)
-    this.tokens = this.#sessionKeys && this.#openTokens(this.#sessionKeys)
-    this.logouts = logout.issuer === undefined ? undefined : this.#openLogouts(logout.issuer)
+    this.tokens = this.#sessionKeys && this.#createTokenVerifier(this.#sessionKeys)
+    this.logouts = logout.issuer === undefined ? undefined : this.#createLogoutVerifier(logout.issuer)
   }
 
   /** The files to check for changes, by the name of their setting. */
   get files(): { readonly [option: string]: { reload(): boolean } } {
     const { keysFile, logout } = this.#options.settings
     return {
-      ...(keysFile !== undefined && { [KEYS]: { reload: () => this.#reloadSessionKeys(keysFile) } }),
+      ...(keysFile !== undefined && { [KEYS_FILE_SETTING]: { reload: () => this.#reloadSessionKeys(keysFile) } }),
       ...(logout.keysFile !== undefined && {
-        [LOGOUT_KEYS]: { reload: () => this.#reloadProviderKeys(logout.keysFile!) },
+        [LOGOUT_FILE_SETTING]: { reload: () => this.#reloadProviderKeys(logout.keysFile!) },
       }),
     }
   }
 
-  #openTokens(keys: TokenKeys): SessionTokens {
+  #createTokenVerifier(keys: TokenKeys): SessionTokens {
     const { settings, sessions } = this.#options
     // The configuration check guarantees an issuer and an audience if there is a key file.
     const options = { issuer: settings.issuer!, audience: settings.audience, keys, sessions: lazySessions(sessions) }
-    return withOptionName(KEYS, () => sessionTokens(options))
+    return withOptionName(KEYS_FILE_SETTING, () => sessionTokens(options))
   }
 
-  #openLogouts(issuer: string): LogoutTokens {
+  #createLogoutVerifier(issuer: string): LogoutTokens {
     const { settings, clock, sessions, onFetched } = this.#options
     const { audience, keysUrl, algorithms, maxAge } = settings.logout
-    const given = { issuer, audience, algorithms, maxAge, clock: storeClock(clock, sessions) }
-    if (keysUrl === undefined) return logoutTokens({ ...given, keys: () => this.#providerKeys! })
+    const common = { issuer, audience, algorithms, maxAge, clock: storeClock(clock, sessions) }
+    if (keysUrl === undefined) return logoutTokens({ ...common, keys: () => this.#providerKeys! })
     const remote = new RemoteKeys({
       url: new URL(keysUrl),
-      option: LOGOUT_URL,
+      option: LOGOUT_URL_SETTING,
       clock,
       maxBytes: settings.limits.maxKeysBytes,
       timeoutMs: settings.limits.maxKeysMs,
-      onFetched: (error) => onFetched(LOGOUT_URL, error),
+      onFetched: (error) => onFetched(LOGOUT_URL_SETTING, error),
     })
-    return logoutTokens({ ...given, keys: (wanted) => remote.get(wanted) })
+    return logoutTokens({ ...common, keys: (wanted) => remote.get(wanted) })
   }
 
   #readSessionKeys(path: string): TokenKeys {
-    return verifyingKeys(readKeyFile(path, KEYS, this.#options.settings.limits.maxKeysBytes), KEYS)
+    return verifyingKeys(
+      readKeyFile(path, KEYS_FILE_SETTING, this.#options.settings.limits.maxKeysBytes),
+      KEYS_FILE_SETTING,
+    )
   }
 
   #readProviderKeys(path: string): Jwks {
-    const jwks = readKeyFile(path, LOGOUT_KEYS, this.#options.settings.limits.maxKeysBytes)
-    readIssuerKeys(jwks, LOGOUT_KEYS)
+    const jwks = readKeyFile(path, LOGOUT_FILE_SETTING, this.#options.settings.limits.maxKeysBytes)
+    readIssuerKeys(jwks, LOGOUT_FILE_SETTING)
     return jwks
   }
 
   #reloadSessionKeys(path: string): boolean {
     const keys = this.#readSessionKeys(path)
-    if (isSame(keys, this.#sessionKeys)) return false
-    withOptionName(KEYS, () => this.tokens!.replaceKeys(keys))
+    if (isSameJson(keys, this.#sessionKeys)) return false
+    withOptionName(KEYS_FILE_SETTING, () => this.tokens!.replaceKeys(keys))
     this.#sessionKeys = keys
     return true
   }
 
   #reloadProviderKeys(path: string): boolean {
     const jwks = this.#readProviderKeys(path)
-    if (isSame(jwks, this.#providerKeys)) return false
+    if (isSameJson(jwks, this.#providerKeys)) return false
     this.#providerKeys = jwks
     return true
   }
@@ -120,7 +123,7 @@ export const checkKeyFiles = ({ identity }: ServerSettings): void => {
   new IdentityKeys({ settings: identity, clock: systemClock, sessions, onFetched: () => {} })
 }
 
-const isSame = (one: unknown, other: unknown): boolean => JSON.stringify(one) === JSON.stringify(other)
+const isSameJson = (one: unknown, other: unknown): boolean => JSON.stringify(one) === JSON.stringify(other)
 
 /** A clock with the store's time, so that a wrong machine clock does not cause logout tokens to be rejected. */
 const storeClock = (clock: Clock, sessions: () => TokenSessions): Clock => ({
@@ -137,8 +140,8 @@ const lazySessions = (sessions: () => TokenSessions): TokenSessions => ({
   rotate: (id, options) => sessions().rotate(id, options),
   isLive: (handle) => sessions().isLive(handle),
   isLiveNow: (handle) => {
-    const opened = sessions()
-    return opened.isLiveNow ? opened.isLiveNow(handle) : opened.isLive(handle)
+    const store = sessions()
+    return store.isLiveNow ? store.isLiveNow(handle) : store.isLive(handle)
   },
   now: () => sessions().now?.(),
 })

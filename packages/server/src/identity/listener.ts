@@ -8,10 +8,10 @@ import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { type CreateServer, type HttpAnswer, readBody } from '@sojourn/net'
 import type { TokenBook, TokenScope } from '@sojourn/region/clients'
 import { type HttpListener, type HttpRoute, listenForHttp } from '../http-listener.js'
-import { callerOf } from './callers.js'
+import { authorizeCaller } from './callers.js'
 import type { Endpoints } from './endpoints.js'
 import type { IdentityLimits } from './limits.js'
-import { errorAnswer, refusalOf } from './oauth-errors.js'
+import { errorAnswer, toOAuthErrorAnswer } from './oauth-errors.js'
 
 export interface IdentityListenerOptions {
   readonly host: string
@@ -27,9 +27,9 @@ export interface IdentityListenerOptions {
   /** Returns true once the replica has caught up with its peers. Before that, live sessions may be missing. */
   readonly isReady: () => boolean
   /** Called with the outcome of each request, for the metrics. */
-  readonly answered: (endpoint: EndpointName, outcome: string) => void
+  readonly onAnswered: (endpoint: EndpointName, outcome: string) => void
   /** Called with unexpected errors. */
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 export type EndpointName = 'jwks' | 'introspect' | 'revoke' | 'logout'
@@ -44,73 +44,76 @@ interface Endpoint extends HttpRoute {
 }
 
 /** How long clients may cache the key set, in seconds. It equals the default lifetime of a token. */
-const JWKS_MAX_AGE = 300
+const JWKS_MAX_AGE_SECONDS = 300
 /** RFC 7009 and Back-Channel Logout define an empty response. */
-const DONE: HttpAnswer = { text: '' }
+const EMPTY_ANSWER: HttpAnswer = { text: '' }
 
 /** @throws INVALID_OPTION if the address cannot be listened on */
 export const listenForIdentity = (options: IdentityListenerOptions): Promise<HttpListener> => {
-  const { host, port, createServer, limits, answered, failed } = options
+  const { host, port, createServer, limits, onAnswered, onError } = options
   return listenForHttp({
     name: 'identity',
     host,
     port,
     createServer,
     limits,
-    routes: endpointsOf(options),
-    missed: (endpoint) =>
+    routes: createEndpoints(options),
+    answerUnmatched: (endpoint) =>
       endpoint === undefined
         ? errorAnswer(404, 'invalid_request', 'there is nothing at this path')
         : {
             ...errorAnswer(405, 'invalid_request', `this endpoint takes ${endpoint.method}`),
             headers: { allow: endpoint.method },
           },
-    refused: (error, endpoint) => {
-      if (endpoint) answered(endpoint.name, outcomeOf(error))
-      return refusalOf(error, failed)
+    answerError: (error, endpoint) => {
+      if (endpoint) onAnswered(endpoint.name, outcomeOf(error))
+      return toOAuthErrorAnswer(error, onError)
     },
   })
 }
 
-const endpointsOf = (options: IdentityListenerOptions): ReadonlyMap<string, Endpoint> => {
+const createEndpoints = (options: IdentityListenerOptions): ReadonlyMap<string, Endpoint> => {
   const { endpoints, jwks, acceptsLogouts, limits } = options
   /** Creates an endpoint that accepts a form with one parameter. */
-  const post = (
+  const formEndpoint = (
     name: EndpointName,
     scope: TokenScope | undefined,
     parameter: string,
     handle: (value: string) => Promise<EndpointResult>,
   ) =>
-    endpointOf(options, name, 'POST', scope, async (request) =>
-      handle(await parameterOf(request, parameter, limits.maxBodyBytes)),
+    createEndpoint(options, name, 'POST', scope, async (request) =>
+      handle(await readFormParameter(request, parameter, limits.maxBodyBytes)),
     )
   const routes: [path: string, endpoint: Endpoint][] = [
     [
       '/introspect',
-      post('introspect', 'read', 'token', async (token) => {
+      formEndpoint('introspect', 'read', 'token', async (token) => {
         const json = await endpoints.introspect(token)
         return { outcome: json.active ? 'active' : 'inactive', answer: { json } }
       }),
     ],
     [
       '/revoke',
-      post('revoke', 'write', 'token', async (token) => ({ outcome: await endpoints.revoke(token), answer: DONE })),
+      formEndpoint('revoke', 'write', 'token', async (token) => ({
+        outcome: await endpoints.revoke(token),
+        answer: EMPTY_ANSWER,
+      })),
     ],
   ]
   if (jwks) {
     const answer = async (request: IncomingMessage) => ({ outcome: 'ok', answer: answerJwks(request, jwks()) })
-    routes.push(['/.well-known/jwks.json', endpointOf(options, 'jwks', 'GET', undefined, answer)])
+    routes.push(['/.well-known/jwks.json', createEndpoint(options, 'jwks', 'GET', undefined, answer)])
   }
   if (acceptsLogouts) {
-    const end = async (token: string) => ({ outcome: await endpoints.logout(token), answer: DONE })
-    routes.push(['/backchannel-logout', post('logout', undefined, 'logout_token', end)])
+    const end = async (token: string) => ({ outcome: await endpoints.logout(token), answer: EMPTY_ANSWER })
+    routes.push(['/backchannel-logout', formEndpoint('logout', undefined, 'logout_token', end)])
   }
   return new Map(routes)
 }
 
 /** Wraps a handler with authentication and metrics. @param scope the required scope; undefined if public */
-const endpointOf = (
-  { tokens, isReady, answered }: IdentityListenerOptions,
+const createEndpoint = (
+  { tokens, isReady, onAnswered }: IdentityListenerOptions,
   name: EndpointName,
   method: 'GET' | 'POST',
   scope: TokenScope | undefined,
@@ -118,21 +121,21 @@ const endpointOf = (
 ): Endpoint => ({
   name,
   method,
-  async answer(request, _url, authenticated) {
+  async answer(request, _url, onAuthenticated) {
     if (scope !== undefined) {
-      callerOf(request.headers, tokens, scope)
-      authenticated()
+      authorizeCaller(request.headers, tokens, scope)
+      onAuthenticated()
     }
     if (method === 'POST' && !isReady())
       throw new SojournError('OVERLOADED', 'the region is catching up with the others. Try again later')
     const { outcome, answer } = await handle(request)
-    answered(name, outcome)
+    onAnswered(name, outcome)
     return answer
   },
 })
 
 /** Reads one form parameter. @throws FRAME_INVALID, FRAME_TOO_LARGE */
-const parameterOf = async (request: IncomingMessage, name: string, maxBytes: number): Promise<string> => {
+const readFormParameter = async (request: IncomingMessage, name: string, maxBytes: number): Promise<string> => {
   const { 'content-type': type = '' } = request.headers
   if (!/^application\/x-www-form-urlencoded *(;|$)/i.test(type))
     throw new SojournError('FRAME_INVALID', 'send a form: Content-Type: application/x-www-form-urlencoded')
@@ -144,7 +147,7 @@ const parameterOf = async (request: IncomingMessage, name: string, maxBytes: num
 const answerJwks = ({ headers }: IncomingMessage, jwks: object): HttpAnswer => {
   const text = JSON.stringify(jwks)
   const etag = `"${hash('sha256', text, 'base64url')}"`
-  const cacheHeaders = { 'cache-control': `public, max-age=${JWKS_MAX_AGE}`, etag }
+  const cacheHeaders = { 'cache-control': `public, max-age=${JWKS_MAX_AGE_SECONDS}`, etag }
   const isCached = headers['if-none-match']?.split(',').some((each) => each.trim().replace(/^W\//, '') === etag)
   return isCached
     ? { status: 304, text: '', headers: cacheHeaders }

@@ -33,8 +33,8 @@ export const errorAnswer = (status: number, error: OAuthError | 'server_error', 
   json: { error, error_description: sanitize(message) },
 })
 
-/** Converts an error to a response. @param failed called with unexpected errors */
-export const refusalOf = (thrown: unknown, failed: (error: unknown) => void): HttpAnswer => {
+/** Converts an error to a response. @param onError called with unexpected errors */
+export const toOAuthErrorAnswer = (thrown: unknown, onError: (error: unknown) => void): HttpAnswer => {
   // The JWT is a parameter here, and the caller is authenticated by a server token, so the status is not 401.
   const status = isSojournError(thrown, 'TOKEN_INVALID')
     ? 400
@@ -43,6 +43,6 @@ export const refusalOf = (thrown: unknown, failed: (error: unknown) => void): Ht
       : 500
   const oauthError = OAUTH_ERRORS[status]
   if (oauthError !== undefined) return errorAnswer(status, oauthError, messageOf(thrown as SojournError))
-  failed(thrown)
+  onError(thrown)
   return errorAnswer(500, 'server_error', 'the server failed. Its log has the error')
 }

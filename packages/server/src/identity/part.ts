@@ -24,10 +24,10 @@ export interface IdentityOptions {
   readonly replica: () => TokenSessions
   readonly sessions: () => SessionApi
   /** Returns true once the replica has caught up with its peers. */
-  readonly mayOpen: () => boolean
-  readonly metrics: Pick<Metrics, 'countIdentityRequest' | 'reloaded'>
+  readonly isCaughtUp: () => boolean
+  readonly metrics: Pick<Metrics, 'countIdentityRequest' | 'countReload'>
   readonly throttle: LogThrottle
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 export class IdentityPart implements Part {
@@ -41,7 +41,7 @@ export class IdentityPart implements Part {
   constructor(options: IdentityOptions) {
     const { settings, clock, replica } = options
     this.#options = options
-    const onFetched = (option: string, error?: SojournError) => error && this.#keysFailed(option, error)
+    const onFetched = (option: string, error?: SojournError) => error && this.#onKeysError(option, error)
     this.#keys = new IdentityKeys({ settings, clock, sessions: replica, onFetched })
   }
 
@@ -56,22 +56,22 @@ export class IdentityPart implements Part {
   }
 
   async start(): Promise<void> {
-    const { settings, sessions, tokens: callers, createServer, metrics, failed } = this.#options
+    const { settings, sessions, tokens: callers, createServer, metrics, onError } = this.#options
     const { host, port, limits, issuer } = settings
     if (port === undefined) return
     const { tokens, logouts } = this.#keys
     this.#listener = await listenForIdentity({
       tokens: callers,
       createServer,
-      failed,
-      answered: (endpoint, outcome) => metrics.countIdentityRequest(endpoint, outcome),
+      onError,
+      onAnswered: (endpoint, outcome) => metrics.countIdentityRequest(endpoint, outcome),
       host,
       port,
       limits,
       endpoints: new Endpoints({ sessions: sessions(), tokens, logouts, issuer }),
       jwks: tokens && (() => tokens.jwks()),
       acceptsLogouts: logouts !== undefined,
-      isReady: () => this.#mayOpen(),
+      isReady: () => this.#hasBeenReady(),
     })
   }
 
@@ -79,9 +79,9 @@ export class IdentityPart implements Part {
     await this.#listener?.drain()
   }
 
-  #keysFailed(option: string, error: SojournError): void {
+  #onKeysError(option: string, error: SojournError): void {
     const { metrics, throttle } = this.#options
-    metrics.reloaded(option, error)
+    metrics.countReload(option, error)
     throttle.write({
       name: option,
       level: 'warn',
@@ -91,8 +91,8 @@ export class IdentityPart implements Part {
   }
 
   /** Once true, it stays true, even if peers go offline later. */
-  #mayOpen(): boolean {
-    this.#isReady ||= this.#options.mayOpen()
+  #hasBeenReady(): boolean {
+    this.#isReady ||= this.#options.isCaughtUp()
     return this.#isReady
   }
 }

@@ -7,14 +7,15 @@ import { type Jwks, readIssuerKeys } from '@sojourn/identity'
 import { askHttp, parseJson, readBody } from '@sojourn/net'
 
 /** The age after which keys are fetched again. */
-const FRESH_MS = 600_000
+const REFRESH_AFTER_MS = 600_000
 /** The shortest interval between requests, so that tokens with unknown keys cannot flood the provider. */
 const COOLDOWN_MS = 10_000
 /** How long cached keys stay in use while the provider is unavailable. */
-const STALE_MS = 86_400_000
+const MAX_STALE_MS = 86_400_000
 
 export interface RemoteKeysOptions {
   readonly url: URL
+  /** The name of the setting that holds the URL, for error messages. */
   readonly option: string
   readonly clock: Clock
   readonly maxBytes: number
@@ -41,9 +42,10 @@ export class RemoteKeys {
   async get({ fresh }: { readonly fresh: boolean }): Promise<Jwks> {
     const { clock, option } = this.#options
     const now = clock.monotonic()
-    const isDue = fresh || this.#cached === undefined || now - this.#cached.fetchedAt >= FRESH_MS
+    const isDue = fresh || this.#cached === undefined || now - this.#cached.fetchedAt >= REFRESH_AFTER_MS
     if (isDue && (this.#refreshing !== undefined || now - this.#requestedAt >= COOLDOWN_MS)) await this.#refresh()
-    if (this.#cached !== undefined && clock.monotonic() - this.#cached.fetchedAt < STALE_MS) return this.#cached.jwks
+    if (this.#cached !== undefined && clock.monotonic() - this.#cached.fetchedAt < MAX_STALE_MS)
+      return this.#cached.jwks
     throw new SojournError('UNAVAILABLE', `the keys of the issuer (${option}) are not available. Try again later`)
   }
 
@@ -59,7 +61,7 @@ export class RemoteKeys {
     const { clock, onFetched } = this.#options
     try {
       const text = await this.#request()
-      // An unchanged key set keeps its object, so that it is not parsed again.
+      // Reuse the object of an unchanged key set, because the verifier caches parsed keys by object identity.
       this.#cached = {
         jwks: this.#cached?.text === text ? this.#cached.jwks : this.#parse(text),
         text,

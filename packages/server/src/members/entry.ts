@@ -15,54 +15,54 @@ import {
 } from '@sojourn/wire'
 
 /** A total order, so that all regions choose the same entry: higher version, then removal, then text. */
-const wins = (a: MemberEntry, b: MemberEntry): boolean => {
+const supersedes = (a: MemberEntry, b: MemberEntry): boolean => {
   if (a.version !== b.version) return a.version > b.version
   if (a.present !== b.present) return !a.present
-  return textOf(a) > textOf(b)
+  return tieBreaker(a) > tieBreaker(b)
 }
 
-const textOf = ({ url, admin = '' }: MemberEntry): string => `${url} ${admin}`
+const tieBreaker = ({ url, admin = '' }: MemberEntry): string => `${url} ${admin}`
 
 /**
  * Merges two lists. The merge is associative, commutative and idempotent. Returns undefined if `theirs` contains
  * nothing new.
  */
-export const joinEntries = (
+export const mergeEntries = (
   ours: ReadonlyMap<string, MemberEntry>,
   theirs: readonly MemberEntry[],
 ): ReadonlyMap<string, MemberEntry> | undefined => {
   const newer = theirs.filter((each) => {
     const known = ours.get(each.region)
-    return known === undefined || wins(each, known)
+    return known === undefined || supersedes(each, known)
   })
   if (newer.length === 0) return undefined
-  const joined = new Map(ours)
+  const merged = new Map(ours)
   for (const each of newer) {
-    const known = joined.get(each.region)
-    if (known === undefined || wins(each, known)) joined.set(each.region, each)
+    const known = merged.get(each.region)
+    if (known === undefined || supersedes(each, known)) merged.set(each.region, each)
   }
-  if (joined.size > MAX_MEMBERS)
+  if (merged.size > MAX_MEMBERS)
     throw new SojournError('OVERLOADED', `more than ${MAX_MEMBERS} regions have been added or removed`, {
       limit: MAX_MEMBERS,
     })
-  return joined
+  return merged
 }
 
 /** Validates a region that is being added. @throws INVALID_OPTION, with advice for the operator */
 export const checkMember = (region: string, url: string | null, admin: string | undefined): void => {
-  const refuse = (option: string, text: string, give: string): never => {
-    throw new SojournError('INVALID_OPTION', `${option} is ${JSON.stringify(text)}; give ${give}`, { option })
+  const refuse = (option: string, text: string, allowed: string): never => {
+    throw new SojournError('INVALID_OPTION', `${option} is ${JSON.stringify(text)}; give ${allowed}`, { option })
   }
   if (!isRegionName(region)) refuse('region', region, REGION_NAMES)
-  const longest = `of at most ${MAX_URL_CHARS} characters`
+  const lengthLimit = `of at most ${MAX_URL_CHARS} characters`
   if (url !== null && !isPeerUrl(url))
     refuse(
       'url',
       url,
-      `the address of its peer listener, ws:// or wss://, ${longest}, or null if it only dials the others${isAdminUrl(url) ? '; its admin listener is --admin-url' : ''}`,
+      `the address of its peer listener, ws:// or wss://, ${lengthLimit}, or null if it only dials the others${isAdminUrl(url) ? '; its admin listener is --admin-url' : ''}`,
     )
   if (admin !== undefined && !isAdminUrl(admin))
-    refuse('admin', admin, `the address of its admin listener, http:// or https://, ${longest}`)
+    refuse('admin', admin, `the address of its admin listener, http:// or https://, ${lengthLimit}`)
 }
 
 /** Validates a list of entries from a file or a peer. @throws `code` if it is malformed */

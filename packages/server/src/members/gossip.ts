@@ -39,21 +39,21 @@ export interface GossipOptions {
    * Returns the host name that a region's certificate must have. Undefined if certificates are not bound to regions.
    */
   readonly hostOf: HostOf | undefined
-  readonly failed: (error: SojournError) => void
+  readonly onError: (error: SojournError) => void
 }
 
-interface Request {
+interface PendingExchange {
   url: string
   /** True while the request is queued behind the previous one. */
-  isWaiting: boolean
+  isQueued: boolean
   readonly notice: Promise<Notice>
 }
 
-/** The sending and the receiving side of the exchange. */
+/** Sends this server's member list to peers, and answers their requests. */
 export class Gossip {
   readonly #options: GossipOptions
   /** The latest request to each region, until it is answered. */
-  readonly #requests = new Map<string, Request>()
+  readonly #pendingExchanges = new Map<string, PendingExchange>()
   readonly #task: Task
 
   constructor(options: GossipOptions) {
@@ -83,27 +83,27 @@ export class Gossip {
   /** Exchanges lists with one region. Calls made while a request is in flight share a single next request. */
   async send(region: string, url: string | null): Promise<Notice> {
     if (url === null) return 'dials this region'
-    const previous = this.#requests.get(region)
-    if (previous?.isWaiting) {
+    const previous = this.#pendingExchanges.get(region)
+    if (previous?.isQueued) {
       previous.url = url
       return previous.notice
     }
-    const notice = Promise.resolve(previous?.notice).then(() => this.#run(region, request))
-    const request: Request = { url, isWaiting: true, notice }
-    this.#requests.set(region, request)
+    const notice = Promise.resolve(previous?.notice).then(() => this.#runExchange(region, request))
+    const request: PendingExchange = { url, isQueued: true, notice }
+    this.#pendingExchanges.set(region, request)
     return notice
   }
 
-  async #run(region: string, request: Request): Promise<Notice> {
-    request.isWaiting = false
+  async #runExchange(region: string, request: PendingExchange): Promise<Notice> {
+    request.isQueued = false
     try {
       return this.#task.isClosed ? 'unreachable' : await this.#exchange(region, request.url)
     } catch (error) {
       if (!isSojournError(error)) return 'unreachable'
-      this.#options.failed(error)
+      this.#options.onError(error)
       return 'refused'
     } finally {
-      if (this.#requests.get(region) === request) this.#requests.delete(region)
+      if (this.#pendingExchanges.get(region) === request) this.#pendingExchanges.delete(region)
     }
   }
 
@@ -125,7 +125,7 @@ export class Gossip {
     this.#verify('response', text, answer)
     const source = `the answer of ${target.host}`
     const entries = parseEntries(parseJson(text, 'the answer about regions'), 'FRAME_INVALID', source)
-    if (this.#acceptsListOf(region)) members.join(entries)
+    if (this.#acceptsListOf(region)) members.merge(entries)
     return 'notified'
   }
 
@@ -137,14 +137,14 @@ export class Gossip {
       const body = await readBody(request)
       this.#verify('request', body, request)
       const entries = parseEntries(parseJson(body, 'a request about regions'), 'FRAME_INVALID', 'the request')
-      if (isMember) this.#options.members.join(entries)
+      if (isMember) this.#options.members.merge(entries)
       const ours = JSON.stringify(this.#options.members.entries)
       response.setHeader(PROOF_HEADER, this.#sign('response', ours))
       await answerHttp(response, { type: 'application/json', text: ours })
     }
     answer().catch((error: unknown) => {
       if (isSojournError(error) && error.code !== 'LINK_SECRET' && error.code !== 'FRAME_TOO_LARGE')
-        this.#options.failed(error)
+        this.#options.onError(error)
       // Send no details, so that a caller without the secret learns nothing.
       response.writeHead(403, { connection: 'close' }).end()
     })

@@ -6,17 +6,17 @@ import { SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { readIfThere, writeWhole } from '@sojourn/store'
 import type { MemberEntry, MemberStatus } from '@sojourn/wire'
-import { checkMember, joinEntries, parseEntries } from './entry.js'
+import { checkMember, mergeEntries, parseEntries } from './entry.js'
 
 /** The replica's functions for adding and removing regions. */
-interface Regions {
+interface PeerSet {
   addPeer(region: string, url: string | null): void
   removePeer(region: string): boolean
 }
 
 export interface MembersOptions {
   /** The name of this region. */
-  readonly own: string
+  readonly ownRegion: string
   /** The regions and addresses from the settings. */
   readonly peers: { readonly [region: string]: string | null }
   readonly adminPeers: { readonly [region: string]: string }
@@ -25,22 +25,22 @@ export interface MembersOptions {
   /** The same file in the data directory that the region is moving from. */
   readonly formerFile?: string | undefined
   /** Called after a region was added or removed, here or elsewhere. */
-  readonly changed: (entries: readonly MemberEntry[]) => void
+  readonly onChange: (entries: readonly MemberEntry[]) => void
 }
 
-/** Regions merge their lists, so neither the order of changes nor missed messages affect the result. */
+/** The list is a CRDT: regions merge their copies, so the order of changes and missed messages do not matter. */
 export class Members {
   readonly #options: MembersOptions
   #entries: ReadonlyMap<string, MemberEntry>
-  #regions: Regions | undefined
+  #replica: PeerSet | undefined
 
   /** @throws STORE_CORRUPT, STORE_FAILED */
   constructor(options: MembersOptions) {
     this.#options = options
     const { file, formerFile } = options
-    const former = entriesIn(formerFile)
-    const own = new Map(entriesIn(file).map((entry) => [entry.region, entry]))
-    this.#entries = joinEntries(own, former) ?? own
+    const former = readEntries(formerFile)
+    const own = new Map(readEntries(file).map((entry) => [entry.region, entry]))
+    this.#entries = mergeEntries(own, former) ?? own
     if (this.#entries !== own) this.#save()
   }
 
@@ -55,12 +55,12 @@ export class Members {
 
   /** True if this region has been removed. */
   get isRemoved(): boolean {
-    return this.#entries.get(this.#options.own)?.present === false
+    return this.#entries.get(this.#options.ownRegion)?.present === false
   }
 
   /** All other regions. */
   list(): MemberStatus[] {
-    const { own, peers, adminPeers } = this.#options
+    const { ownRegion, peers, adminPeers } = this.#options
     const adminOf = (region: string) => (Object.hasOwn(adminPeers, region) ? adminPeers[region] : undefined)
     const members = new Map<string, MemberStatus>()
     for (const [region, url] of Object.entries(peers))
@@ -69,23 +69,23 @@ export class Members {
       if (present) members.set(region, { region, url, admin: admin ?? adminOf(region), from: 'added' })
       else members.delete(region)
     }
-    members.delete(own)
+    members.delete(ownRegion)
     return [...members.values()]
   }
 
   /** Connects the list to the running replica, to which all later changes are applied. */
-  serve(regions: Regions): void {
-    this.#regions = regions
+  bindReplica(regions: PeerSet): void {
+    this.#replica = regions
   }
 
   /** True if adding the region would change the list. @throws INVALID_OPTION */
   wouldChange(region: string, url: string | null, admin: string | undefined): boolean {
-    const { own } = this.#options
+    const { ownRegion } = this.#options
     checkMember(region, url, admin)
-    if (region === own)
+    if (region === ownRegion)
       throw new SojournError('INVALID_OPTION', `${JSON.stringify(region)} is this region`, { option: 'region' })
-    const known = this.list().find((member) => member.region === region)
-    return known?.url !== url || (admin !== undefined && known.admin !== admin)
+    const existing = this.list().find((member) => member.region === region)
+    return existing?.url !== url || (admin !== undefined && existing.admin !== admin)
   }
 
   /** Adds a region. @throws INVALID_OPTION, STORE_FAILED, and then leaves the list unchanged */
@@ -99,44 +99,44 @@ export class Members {
    * @throws INVALID_OPTION, STORE_FAILED, and then leaves the list unchanged
    */
   remove(region: string): boolean {
-    const known = this.list().find((member) => member.region === region)
-    if (known === undefined) return false
-    this.#change({ region, url: known.url, present: false })
+    const existing = this.list().find((member) => member.region === region)
+    if (existing === undefined) return false
+    this.#change({ region, url: existing.url, present: false })
     return true
   }
 
   #change(change: Omit<MemberEntry, 'version'>): void {
     const version = (this.#entries.get(change.region)?.version ?? 0) + 1
     const [entry] = parseEntries([{ ...change, version }], 'INVALID_OPTION', 'the region')
-    this.join([entry!])
+    this.merge([entry!])
   }
 
   /**
    * Merges the list of another region, and applies the changes to the replica. Returns true if there were any.
    * @throws INVALID_OPTION, STORE_FAILED, OVERLOADED, and then leaves the list unchanged
    */
-  join(entries: readonly MemberEntry[]): boolean {
-    const joined = joinEntries(this.#entries, entries)
-    if (joined === undefined) return false
-    const before = this.#entries
-    const old = this.peers
-    this.#entries = joined
+  merge(entries: readonly MemberEntry[]): boolean {
+    const merged = mergeEntries(this.#entries, entries)
+    if (merged === undefined) return false
+    const oldEntries = this.#entries
+    const oldPeers = this.peers
+    this.#entries = merged
     try {
-      this.#apply(old, this.peers)
+      this.#applyToReplica(oldPeers, this.peers)
       this.#save()
     } catch (error) {
       // Roll back, because part of the change may have been applied to the replica.
-      const tried = { ...old, ...this.peers }
-      this.#entries = before
-      this.#apply(tried, old)
+      const attemptedPeers = { ...oldPeers, ...this.peers }
+      this.#entries = oldEntries
+      this.#applyToReplica(attemptedPeers, oldPeers)
       throw error
     }
-    this.#options.changed([...joined.values()].filter((entry) => before.get(entry.region) !== entry))
+    this.#options.onChange([...merged.values()].filter((entry) => oldEntries.get(entry.region) !== entry))
     return true
   }
 
-  #apply(from: MembersOptions['peers'], to: MembersOptions['peers']): void {
-    const regions = this.#regions
+  #applyToReplica(from: MembersOptions['peers'], to: MembersOptions['peers']): void {
+    const regions = this.#replica
     if (regions === undefined) return
     // Add before removing, so that no consistency level needs more regions than exist in between.
     for (const [region, url] of Object.entries(to)) regions.addPeer(region, url)
@@ -149,7 +149,7 @@ export class Members {
   }
 }
 
-const entriesIn = (file: string | undefined): readonly MemberEntry[] => {
+const readEntries = (file: string | undefined): readonly MemberEntry[] => {
   const text = file === undefined ? undefined : readIfThere(file)
   if (text === undefined) return []
   const { format, regions } = (jsonIn(text) ?? {}) as { format?: unknown; regions?: unknown }

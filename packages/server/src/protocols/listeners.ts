@@ -8,19 +8,19 @@ import { Keyspace, MemcachedDialogue, ProtocolListener, RedisDialogue } from '@s
 import type { TokenBook } from '@sojourn/region/clients'
 import type { ActivitySample, AdminStatus } from '@sojourn/wire'
 import { CommandTally } from '../activity/command-tally.js'
-import { drainMsOf, tokensFor } from '../client-gate.js'
+import { acceptedTokens, drainMsOf } from '../client-gate.js'
 import type { ServerSettings } from '../config/schema.js'
 import type { LogThrottle } from '../log-throttle.js'
 import type { Metrics } from '../metrics.js'
 import type { OpenedRegion } from '../shards/open-region.js'
 import { defineProtocolMetrics } from './metrics.js'
-import { askOwners } from './owner-requests.js'
+import { createOwnerRequester } from './owner-requests.js'
 
 const DIALOGUES = { redis: RedisDialogue, memcached: MemcachedDialogue }
 type Protocol = keyof typeof DIALOGUES
 
 /** These errors are logged, because session libraries often hide them. Their messages contain no client input. */
-const LOGGED = [
+const LOGGED_CODES = [
   'TOKEN_REFUSED',
   'SCOPE_REFUSED',
   'FRAME_INVALID',
@@ -47,7 +47,7 @@ export class ProtocolListeners {
   readonly #listeners = new Map<Protocol, ProtocolListener>()
   readonly #tallies = { redis: new CommandTally('redis'), memcached: new CommandTally('memcached') }
   #keyspace: Keyspace | undefined
-  #lateWrites = 0
+  #droppedWrites = 0
 
   constructor(options: ProtocolsOptions) {
     this.#options = options
@@ -63,7 +63,7 @@ export class ProtocolListeners {
       if (port === undefined) continue
       this.#keyspace ??= new Keyspace({
         sessions: opened.region,
-        ask: askOwners(opened),
+        ask: createOwnerRequester(opened),
         peers,
         dropped: () => this.#logDroppedWrite(),
         settings: settings.keyspace,
@@ -74,7 +74,7 @@ export class ProtocolListeners {
         name,
         dialogue: DIALOGUES[name],
         keyspace: this.#keyspace,
-        tokens: tokensFor(settings[name], tokens),
+        tokens: acceptedTokens(settings[name], tokens),
         limits,
         tls: tls[name],
         ran: (command, ms, error) => {
@@ -97,18 +97,18 @@ export class ProtocolListeners {
   }
 
   /** Checks the open connections against the tokens again, after a reload. */
-  recheck(): void {
+  recheckTokens(): void {
     for (const listener of this.#listeners.values()) listener.recheck()
   }
 
   /** Reads a value from each open listener, and returns the values by listener name. */
-  each<T>(read: (listener: ProtocolListener) => T): { [name: string]: T } {
+  mapListeners<T>(read: (listener: ProtocolListener) => T): { [name: string]: T } {
     return Object.fromEntries([...this.#listeners].map(([name, listener]) => [name, read(listener)]))
   }
 
   status(): AdminStatus['protocols'] {
-    const listeners = this.each((listener) => listener.status())
-    return this.#keyspace && { ...this.#keyspace.reads.status, lateWrites: this.#lateWrites, listeners }
+    const listeners = this.mapListeners((listener) => listener.status())
+    return this.#keyspace && { ...this.#keyspace.reads.status, lateWrites: this.#droppedWrites, listeners }
   }
 
   /** Returns and resets the command counts since the previous call. */
@@ -117,7 +117,7 @@ export class ProtocolListeners {
   }
 
   #logDroppedWrite(): void {
-    this.#lateWrites++
+    this.#droppedWrites++
     const message =
       'dropped a write that would have brought back a deleted key. If logins fail, keyspace.final, keyspace.unpooled or keyspace.merge does not fit the app'
     this.#options.throttle.write({ name: 'late write', level: 'info', body: {}, message })
@@ -126,7 +126,7 @@ export class ProtocolListeners {
   #logFailure(listener: Protocol, error: unknown): void {
     const { throttle } = this.#options
     if (!isSojournError(error)) throttle.unexpected(error)
-    else if (LOGGED.includes(error.code)) {
+    else if (LOGGED_CODES.includes(error.code)) {
       const body = { listener, why: error.path === undefined ? error.message : error.code }
       throttle.write({
         name: `${listener} ${error.code} ${error.limit}`,

@@ -3,7 +3,7 @@
 import { type Instruments, withZeros } from '@sojourn/region/admin'
 import type { AdminStatus } from '@sojourn/wire'
 
-const IDLE = { connections: 0, heldBytes: 0, commands: {}, errors: {} }
+const EMPTY_STATUS = { connections: 0, heldBytes: 0, commands: {}, errors: {} }
 /** The counters that start at 0, so that alerts see their first increase. */
 const INITIAL_LABELS = {
   commands: ['unknown'],
@@ -12,7 +12,7 @@ const INITIAL_LABELS = {
 
 /** Adds the metrics to `instruments`. @param getStatus returns undefined if neither listener is open */
 export const defineProtocolMetrics = (instruments: Instruments, getStatus: () => AdminStatus['protocols']): void => {
-  const listeners = () => Object.entries({ redis: IDLE, memcached: IDLE, ...getStatus()?.listeners })
+  const listeners = () => Object.entries({ redis: EMPTY_STATUS, memcached: EMPTY_STATUS, ...getStatus()?.listeners })
   const gauge = (name: string, help: string, field: 'connections' | 'heldBytes') =>
     instruments.gauge(name, help, (set) => {
       for (const [listener, status] of listeners()) set({ listener }, status[field])

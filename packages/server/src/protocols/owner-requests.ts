@@ -20,22 +20,22 @@ interface Batch {
 }
 
 /** Returns the function with which the keyspace sends a request to the owner of its shard. */
-export const askOwners = ({ whole }: OpenedRegion): AskKeyOwner => {
+export const createOwnerRequester = ({ wholeRegion }: OpenedRegion): AskKeyOwner => {
   const latestBatches = new Map<number, Batch>()
   const startBatch = (shard: number): Batch => {
     const send = async () => {
       batch.freeBytes = 0
-      if (batch.shardCount !== whole.count) return undefined
+      if (batch.shardCount !== wholeRegion.count) return undefined
       try {
-        return (await whole.onShards('keyspace', [batch.requests], [shard])).get(shard)!
+        return (await wholeRegion.onShards('keyspace', [batch.requests], [shard])).get(shard)!
       } catch (error) {
-        if (batch.shardCount === whole.count) throw error
+        if (batch.shardCount === wholeRegion.count) throw error
         return undefined
       }
     }
     const batch: Batch = {
       requests: [],
-      shardCount: whole.count,
+      shardCount: wholeRegion.count,
       freeBytes: MAX_BATCH_BYTES,
       answers: Promise.allSettled([latestBatches.get(shard)?.answers]).then(send),
     }
@@ -43,10 +43,10 @@ export const askOwners = ({ whole }: OpenedRegion): AskKeyOwner => {
     return batch
   }
   const ask: AskKeyOwner = async (request) => {
-    const shard = shardOf(request.handle, whole.count)
+    const shard = shardOf(request.handle, wholeRegion.count)
     const bytes = Buffer.byteLength(JSON.stringify(request))
-    const open = latestBatches.get(shard)
-    const batch = open?.shardCount === whole.count && open.freeBytes >= bytes ? open : startBatch(shard)
+    const latest = latestBatches.get(shard)
+    const batch = latest?.shardCount === wholeRegion.count && latest.freeBytes >= bytes ? latest : startBatch(shard)
     batch.freeBytes -= bytes
     const index = batch.requests.push(request) - 1
     const answers = await batch.answers

@@ -17,7 +17,7 @@ import type { Config } from '../config/load.js'
 import { readLocation } from '../config/secrets.js'
 import { dataPathsIn } from '../data-paths.js'
 import type { Logger } from '../log.js'
-import { loggedEngine } from '../replica-log.js'
+import { createLoggingEngine } from '../replica-log.js'
 import { replicaOptions } from '../replica-options.js'
 import { SERVER_SHARD_CALLS, type ServerCalls, type ServerRegion } from './server-calls.js'
 
@@ -26,7 +26,7 @@ export interface OpenedRegion {
   /** Collects the region's metrics. */
   readonly meter: Meter
   /** Reaches all shards and servers of the region, wherever they run. */
-  readonly whole: ServerRegion
+  readonly wholeRegion: ServerRegion
   /** The session API, with each call timed for the metrics. */
   readonly sessions: SessionApi
 }
@@ -42,9 +42,10 @@ export interface OpenRegionOptions {
   readonly log: Logger
   /** Returns the server's state, for the metrics. */
   readonly state: () => ProcessState
-  /** This and `changed` are passed on to `RegionHost`. */
-  readonly leaving: () => void
-  readonly changed: () => void
+  /** Called when this server begins to hand a shard over. */
+  readonly onLeaving: () => void
+  /** Called after each read of the roster, which lists the region's processes and shard owners. */
+  readonly onRosterRead: () => void
   /** Creates the handlers for calls from the region's other servers. It is called once the region is open. */
   readonly calls: (region: Region) => ServerCalls
 }
@@ -59,11 +60,11 @@ export const openServedRegion = async ({
   clock,
   log,
   state,
-  leaving,
-  changed,
+  onLeaving,
+  onRosterRead,
   calls,
 }: OpenRegionOptions): Promise<OpenedRegion> => {
-  let whole: ServerRegion | undefined
+  let wholeRegion: ServerRegion | undefined
   const { shards, processes } = config.settings
   const { data, location: movedFrom = data && dataPathsIn(data).store } = config.movedFrom ?? {}
   const region = await hostRegion(
@@ -77,26 +78,26 @@ export const openServedRegion = async ({
       ports: { clock, transport },
     },
     {
-      engine: loggedEngine(log, clock),
+      engine: createLoggingEngine(log, clock),
       currentLocation: () => String(readLocation(config.settings) ?? location),
       tls,
       notice: (text) => log.info({}, text),
       awaitsRestored: true,
       reportsMoves: true,
-      leaving,
-      changed,
+      leaving: onLeaving,
+      changed: onRosterRead,
       answer(request) {
-        if (whole === undefined) throw new SojournError('SHARD_MOVED', 'the server is starting')
-        return whole.answer(request)
+        if (wholeRegion === undefined) throw new SojournError('SHARD_MOVED', 'the server is starting')
+        return wholeRegion.answer(request)
       },
     },
   )
-  whole = new WholeRegion(region, calls(region), SERVER_SHARD_CALLS)
+  wholeRegion = new WholeRegion(region, calls(region), SERVER_SHARD_CALLS)
   const meter = new Meter(region, state)
   const perform = (call: Call) => call.on(region)
   const sessions = Object.assign(new SessionCalls((call) => meter.time(call, perform)), {
     lifetimes: () => region.lifetimes(),
     now: () => region.now(),
   })
-  return { region, meter, whole, sessions }
+  return { region, meter, wholeRegion, sessions }
 }

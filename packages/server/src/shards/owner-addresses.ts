@@ -9,7 +9,7 @@ import { isLoopback } from '../admin/hosts.js'
 import type { Config } from '../config/load.js'
 import type { OpenedRegion } from './open-region.js'
 
-export interface OwnerAddressesOptions extends Pick<OpenedRegion, 'region' | 'whole'> {
+export interface OwnerAddressesOptions extends Pick<OpenedRegion, 'region' | 'wholeRegion'> {
   readonly config: Pick<Config, 'settings' | 'location'>
   /** The certificates of the client listener. */
   readonly tls: TlsFiles
@@ -27,7 +27,7 @@ export class OwnerAddresses {
   }
 
   /** The client address of this server. Undefined until it is known, and empty if there is none. */
-  get own(): string | undefined {
+  get ownAddress(): string | undefined {
     const { config, tls, listener } = this.#options
     const { advertise, host, port } = config.settings.clients
     if (port === undefined) return ''
@@ -49,9 +49,9 @@ export class OwnerAddresses {
     const { roster, member } = region
     for (const id of this.#addresses.keys())
       if (!roster.members.some((each) => each.id === id)) this.#addresses.delete(id)
-    const ids = roster.owners.map((owner) => (owner?.id === member.id ? undefined : owner?.id))
-    for (const id of new Set(ids)) if (id !== undefined && !this.#addresses.has(id)) void this.#requestAddress(id)
-    const addresses = ids.map((id) => (id === undefined ? '' : (this.#addresses.get(id) ?? '')))
+    const ownerIds = roster.owners.map((owner) => (owner?.id === member.id ? undefined : owner?.id))
+    for (const id of new Set(ownerIds)) if (id !== undefined && !this.#addresses.has(id)) void this.#requestAddress(id)
+    const addresses = ownerIds.map((id) => (id === undefined ? '' : (this.#addresses.get(id) ?? '')))
     const urls = [...new Set(addresses)].filter((address) => address !== '').sort()
     listener()?.showOwners({ urls, owners: addresses.map((address) => urls.indexOf(address) + 1) })
   }
@@ -59,7 +59,7 @@ export class OwnerAddresses {
   async #requestAddress(id: string): Promise<void> {
     this.#addresses.set(id, undefined)
     // An older server does not support this call.
-    const address = await this.#options.whole.onProcess(id, 'clients').catch(() => '')
+    const address = await this.#options.wholeRegion.onProcess(id, 'clients').catch(() => '')
     // A server that is starting is asked again later.
     if (typeof address !== 'string') this.#addresses.delete(id)
     else {

@@ -7,18 +7,18 @@ import type { Region } from '@sojourn/region'
 import type { ServerRegion } from './server-calls.js'
 
 /** The minimum interval between two polls. */
-const PAUSE_MS = 250
+const MIN_INTERVAL_MS = 250
 
 export class OwnerReadiness {
   readonly #region: Region
-  readonly #whole: ServerRegion
+  readonly #wholeRegion: ServerRegion
   readonly #clock: Clock
   #reasons: readonly string[] = ['the servers that run the sessions have not answered yet']
   #isPolling = false
 
-  constructor(region: Region, whole: ServerRegion, clock: Clock) {
+  constructor(region: Region, wholeRegion: ServerRegion, clock: Clock) {
     this.#region = region
-    this.#whole = whole
+    this.#wholeRegion = wholeRegion
     this.#clock = clock
   }
 
@@ -28,7 +28,7 @@ export class OwnerReadiness {
     if (!this.#isPolling) {
       this.#isPolling = true
       this.#poll().then(
-        () => this.#clock.after(PAUSE_MS, () => this.#allowNextPoll()),
+        () => this.#clock.after(MIN_INTERVAL_MS, () => this.#allowNextPoll()),
         () => this.#allowNextPoll(),
       )
     }
@@ -40,7 +40,7 @@ export class OwnerReadiness {
   }
 
   async #poll(): Promise<void> {
-    const reports = [...(await this.#whole.onProcesses('report')).values()]
+    const reports = [...(await this.#wholeRegion.onProcesses('report')).values()]
     const owners = reports.filter(({ shards }) => shards.length > 0)
     if (owners.length > 0) this.#reasons = owners.flatMap(({ status }) => status.reasons)
   }

@@ -11,6 +11,7 @@ import type { Logger } from '../log.js'
 
 /** Arguments and results are sent as JSON. */
 export type ServerCalls = ProcessCalls & {
+  /** Returns this server's history of session figures. */
   readonly history: () => readonly HistoryEntry[]
   /** Returns the server's address for clients: empty if it has none, and `null` until it is known. */
   readonly clients: () => string | null
@@ -20,6 +21,7 @@ export type ServerCalls = ProcessCalls & {
   readonly rekey: () => void
 }
 
+/** Answers Redis and Memcached requests that another server has forwarded to the owner of their shard. */
 const keyspace = (replica: Replica, _: unknown, requests: readonly OwnerRequest[]): Promise<unknown[]> =>
   Promise.all(requests.map((request) => answerAsOwner(replica, request)))
 

@@ -11,8 +11,8 @@ import { Members } from '../../src/members/members.js'
 
 const gossipOf = (own: string) =>
   new Gossip({
-    members: new Members({ own, peers: {}, adminPeers: {}, file: undefined, changed() {} }),
-    ...{ secret: SECRET, clock: systemClock, credentials: () => ({}), hostOf: undefined, failed() {} },
+    members: new Members({ ownRegion: own, peers: {}, adminPeers: {}, file: undefined, onChange() {} }),
+    ...{ secret: SECRET, clock: systemClock, credentials: () => ({}), hostOf: undefined, onError() {} },
   })
 
 it('[MEM-3] a peer gets one gossip request at a time, and gossip calls made meanwhile share the next request', async () => {

@@ -13,7 +13,7 @@ import {
 } from '../../../../test/support/services/sinks.js'
 import { until } from '../../../../test/support/until.js'
 import { sinkText } from '../../../cli/src/status/sink-status.js'
-import { eventOptions, shownDestination } from '../../src/config/sinks.js'
+import { eventOptions, redactDestination } from '../../src/config/sinks.js'
 
 // None of these sinks is opened.
 describe('[SINK-4] the settings of sinks', () => {
@@ -72,7 +72,7 @@ describe('[SINK-4] the settings of sinks', () => {
       { url: 'https://a.test/token#secret=s', secret: 's' },
       'postgres://u:p/w?@a.test/d',
     ]
-    expect(given.map(shownDestination)).toEqual(['kafka://…@a.test/t', 'https://a.test/…', 'postgres://…@a.test/d'])
+    expect(given.map(redactDestination)).toEqual(['kafka://…@a.test/t', 'https://a.test/…', 'postgres://…@a.test/d'])
   })
 })
 

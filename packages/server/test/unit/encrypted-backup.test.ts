@@ -21,7 +21,7 @@ const source = async function* <T>(list: readonly T[]) {
 }
 
 const backupOf = async (ring = ringOf('a'), rows = ROWS, about = ABOUT): Promise<Buffer> => {
-  const seal = await BackupCipher.begin(ring, systemRandom, about)
+  const seal = await BackupCipher.create(ring, systemRandom, about)
   const parts: Buffer[] = []
   for await (const part of encodeBackup(about, source([rows]), seal)) parts.push(part)
   return Buffer.concat(parts)

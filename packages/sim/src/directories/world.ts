@@ -173,14 +173,14 @@ class DirectoryWorld {
     const { rows, ids, shards } = this.#backup!
     const data = `restored-${++this.#restoreCount}`
     mkdirSync(join(this.#root, data))
-    const { store, restored } = dataPathsIn(join(this.#root, data))
+    const { store, restoredMarker } = dataPathsIn(join(this.#root, data))
     const chunks = async function* () {
       yield* rows
     }
     this.#shards = this.#random.pick([1, 2])
     const copy = { region: 'eu', shards, newShards: this.#shards, takenAt: 0 }
     await fillRegion(store, chunks(), { ...copy, around: (engine) => engine })
-    writeFileSync(restored!, '{"takenAt":0}')
+    writeFileSync(restoredMarker!, '{"takenAt":0}')
     for (const id of this.#sessions.keys()) if (!ids.has(id)) this.#sessions.delete(id)
     this.#usePathsOf(data)
     this.#needsCatchUp = true

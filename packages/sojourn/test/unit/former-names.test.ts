@@ -1,7 +1,7 @@
 /** Former names still work, for programs, dashboards and scripts of the first version. */
 import { openReplica } from '@sojourn/replica'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { toldOf, withFormerMetrics } from '../../../server/src/deprecated.js'
+import { toToldField, withFormerMetrics } from '../../../server/src/deprecated.js'
 
 afterEach(() => vi.restoreAllMocks())
 
@@ -35,6 +35,6 @@ describe('[UPGRADE-2] API names from the first version', () => {
   })
 
   it('are still used in `told`, which reports a notified region as "told"', () => {
-    expect(toldOf({ us: 'notified', ap: 'unreachable' })).toEqual({ us: 'told', ap: 'unreachable' })
+    expect(toToldField({ us: 'notified', ap: 'unreachable' })).toEqual({ us: 'told', ap: 'unreachable' })
   })
 })

@@ -7,34 +7,34 @@ import type { ReplicaStatus } from '@sojourn/wire'
 import type { ServerRegion } from './server-calls.js'
 
 /** The minimum interval between two refreshes. */
-const PAUSE_MS = 250
+const MIN_INTERVAL_MS = 250
 
-export class WholeStatus {
-  readonly #whole: ServerRegion
+export class ShardStatusCache {
+  readonly #wholeRegion: ServerRegion
   readonly #clock: Clock
   #latest: readonly ReplicaStatus[]
   #isRefreshing = false
 
-  private constructor(whole: ServerRegion, clock: Clock, latest: readonly ReplicaStatus[]) {
-    this.#whole = whole
+  private constructor(wholeRegion: ServerRegion, clock: Clock, latest: readonly ReplicaStatus[]) {
+    this.#wholeRegion = wholeRegion
     this.#clock = clock
     this.#latest = latest
   }
 
   /** @throws UNAVAILABLE if no server runs a shard */
-  static async of(whole: ServerRegion, clock: Clock): Promise<WholeStatus> {
-    return new WholeStatus(whole, clock, await statusOf(whole))
+  static async load(wholeRegion: ServerRegion, clock: Clock): Promise<ShardStatusCache> {
+    return new ShardStatusCache(wholeRegion, clock, await fetchStatuses(wholeRegion))
   }
 
   /** The last known status of each shard, in shard order. Reading it starts a refresh in the background. */
-  get ofShards(): readonly ReplicaStatus[] {
+  get statuses(): readonly ReplicaStatus[] {
     if (!this.#isRefreshing) {
       this.#isRefreshing = true
       const allowNextRefresh = () =>
-        this.#clock.after(PAUSE_MS, () => {
+        this.#clock.after(MIN_INTERVAL_MS, () => {
           this.#isRefreshing = false
         })
-      statusOf(this.#whole)
+      fetchStatuses(this.#wholeRegion)
         .then((status) => {
           this.#latest = status
         })
@@ -44,5 +44,5 @@ export class WholeStatus {
   }
 }
 
-const statusOf = async (whole: ServerRegion): Promise<readonly ReplicaStatus[]> =>
-  [...(await whole.onShards('status', []))].sort(([a], [b]) => a - b).map(([, status]) => status)
+const fetchStatuses = async (wholeRegion: ServerRegion): Promise<readonly ReplicaStatus[]> =>
+  [...(await wholeRegion.onShards('status', []))].sort(([a], [b]) => a - b).map(([, status]) => status)

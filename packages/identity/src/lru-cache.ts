@@ -6,7 +6,7 @@
  *
  * The secret texts are not hashed, because anyone who can read this memory can also read incoming requests.
  */
-export class Remembered<T> {
+export class LruCache<T> {
   readonly #generationSize: number
   #young = new Map<string, T>()
   #old = new Map<string, T>()
@@ -19,28 +19,28 @@ export class Remembered<T> {
     return this.#young.size + this.#old.size
   }
 
-  get(text: string): T | undefined {
-    const young = this.#young.get(text)
+  get(key: string): T | undefined {
+    const young = this.#young.get(key)
     if (young !== undefined) return young
-    const old = this.#old.get(text)
+    const old = this.#old.get(key)
     if (old !== undefined) {
-      this.#old.delete(text)
-      this.add(text, old)
+      this.#old.delete(key)
+      this.add(key, old)
     }
     return old
   }
 
-  add(text: string, value: T): void {
+  add(key: string, value: T): void {
     if (this.#young.size >= this.#generationSize) {
       this.#old = this.#young
       this.#young = new Map()
     }
-    this.#young.set(text, value)
+    this.#young.set(key, value)
   }
 
-  delete(text: string): void {
-    this.#young.delete(text)
-    this.#old.delete(text)
+  delete(key: string): void {
+    this.#young.delete(key)
+    this.#old.delete(key)
   }
 
   clear(): void {

@@ -13,14 +13,14 @@ import {
 } from '@sojourn/core/internal'
 import { toPlain } from '@sojourn/middleware'
 import { jsonIn } from '@sojourn/net'
-import type { Foreign } from './source.js'
+import type { ForeignSession } from './source.js'
 
 export interface ImportedSession {
   readonly id: string
   readonly data: Readonly<Record<string, unknown>>
   readonly subject: string | undefined
   /** The remaining lifetime in milliseconds; undefined if neither the store nor the cookie has one. */
-  readonly leftMs: number | undefined
+  readonly remainingMs: number | undefined
 }
 
 /** A timestamp below this value is in seconds. As milliseconds it would be before 1974. */
@@ -36,7 +36,11 @@ const refuse = (why: string): never => {
  * @param subject a JSON pointer to the id of the user
  * @throws INVALID_DATA, with a message that shows neither the id nor the data
  */
-export const normalizeSession = (foreign: Foreign, subject: string | undefined, now: number): ImportedSession => {
+export const normalizeSession = (
+  foreign: ForeignSession,
+  subject: string | undefined,
+  now: number,
+): ImportedSession => {
   const { id, fault } = foreign
   if (fault !== undefined) return refuse(fault)
   // `toPlain` converts MongoDB's own types, such as ObjectId.
@@ -47,13 +51,13 @@ export const normalizeSession = (foreign: Foreign, subject: string | undefined, 
   if (!isPlainObject(data)) return refuse('its data is not a JSON object')
   const { expires, ...cookie } = isPlainObject(data.cookie) ? data.cookie : {}
   const idleMs = typeof cookie.originalMaxAge === 'number' ? cookie.originalMaxAge : undefined
-  const expiresAt = timeOf(foreign.expiresAt)
+  const expiresAt = parseExpiry(foreign.expiresAt)
   return {
     id,
     // Drop `cookie.expires`. Stores do not renew it, so it may have passed although the session is live.
     data: idleMs === undefined ? data : { ...data, cookie },
     subject: subject === undefined ? undefined : subjectAt(data, subject),
-    leftMs: expiresAt === undefined ? idleMs : expiresAt - now,
+    remainingMs: expiresAt === undefined ? idleMs : expiresAt - now,
   }
 }
 
@@ -72,10 +76,10 @@ const subjectAt = (data: unknown, pointer: string): string | undefined => {
 const UNAMBIGUOUS_DATE = /^\s*\d{4}[-/]\d|[a-z]{3}.*\b\d{4}\b/i
 
 /** Parses an expiry in any common form, including those of `mongoexport`. @throws INVALID_DATA */
-const timeOf = (value: unknown): number | undefined => {
+const parseExpiry = (value: unknown): number | undefined => {
   if (value === undefined || value === null || value === '') return undefined
   if (isDate(value)) return value.getTime()
-  if (isPlainObject(value)) return timeOf(value.$date ?? value.$numberLong)
+  if (isPlainObject(value)) return parseExpiry(value.$date ?? value.$numberLong)
   const text = String(value)
   const number = Number(text)
   if (!Number.isNaN(number)) return number < EARLIEST_MS ? number * 1_000 : number

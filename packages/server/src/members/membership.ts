@@ -17,10 +17,10 @@ import { Gossip } from './gossip.js'
 import { Members } from './members.js'
 
 /** How long a region that is being added has to answer. */
-const REACH_MS = 5_000
-const REACH_PAUSE_MS = 250
+const PROBE_TIMEOUT_MS = 5_000
+const PROBE_INTERVAL_MS = 250
 
-export interface RegionListOptions {
+export interface MembershipPartOptions {
   readonly config: Config
   /** The file for added and removed regions; undefined if they are not stored. */
   readonly file: string | undefined
@@ -37,25 +37,25 @@ export interface RegionListOptions {
   readonly exchange: (entries: readonly MemberEntry[]) => Promise<readonly MemberEntry[]>
 }
 
-export class RegionList implements Part {
+export class MembershipPart implements Part {
   readonly name = 'regions'
   readonly members: Members
-  readonly #options: RegionListOptions
+  readonly #options: MembershipPartOptions
   /** Undefined without a secret, which authenticates the messages. */
   #gossip: Gossip | undefined
 
   /** @throws STORE_CORRUPT, STORE_FAILED */
-  constructor(options: RegionListOptions) {
+  constructor(options: MembershipPartOptions) {
     const { region, peers, admin } = options.config.settings
     const formerData = options.config.movedFrom?.data
     this.#options = options
     this.members = new Members({
-      own: region,
+      ownRegion: region,
       peers,
       adminPeers: admin.peers,
       file: options.file,
-      formerFile: formerData && dataPathsIn(formerData).members,
-      changed: (entries) => this.#changed(entries),
+      formerFile: formerData && dataPathsIn(formerData).membersFile,
+      onChange: (entries) => this.#onChange(entries),
     })
   }
 
@@ -63,8 +63,8 @@ export class RegionList implements Part {
     const { config, clock, credentials, hostOf, throttle, region } = this.#options
     const { secret, acceptedSecret } = config
     const { members } = this
-    members.serve(region())
-    void this.#share()
+    members.bindReplica(region())
+    void this.#syncWithOwnServers()
     if (secret === undefined) return
     const gossip = new Gossip({
       members,
@@ -73,7 +73,7 @@ export class RegionList implements Part {
       clock,
       credentials,
       hostOf,
-      failed: ({ code, message }) =>
+      onError: ({ code, message }) =>
         throttle.write({ name: `regions ${code}`, level: 'warn', body: { code }, message }),
     })
     this.#gossip = gossip
@@ -98,7 +98,7 @@ export class RegionList implements Part {
    * Checks that a region that is being added answers at its address. It retries, since the region may be starting.
    * @throws UNAVAILABLE; INVALID_OPTION if another region or listener has the address, or if TLS fails
    */
-  async reach(region: string, url: string | null, admin: string | undefined): Promise<void> {
+  async checkReachable(region: string, url: string | null, admin: string | undefined): Promise<void> {
     if (!this.members.wouldChange(region, url, admin) || url === null) return
     const { clock, credentials } = this.#options
     const { host } = new URL(url)
@@ -107,15 +107,21 @@ export class RegionList implements Part {
     }
     const other = this.members.list().find((member) => member.url === url && member.region !== region)
     if (other) refuse(`the address of ${JSON.stringify(other.region)}. Give that of ${JSON.stringify(region)}`)
-    const deadline = clock.monotonic() + REACH_MS
+    const deadline = clock.monotonic() + PROBE_TIMEOUT_MS
     for (;;) {
-      const request = { method: 'GET', path: '/', headers: {}, timeoutMs: REACH_MS, tls: credentials() } as const
+      const request = {
+        method: 'GET',
+        path: '/',
+        headers: {},
+        timeoutMs: PROBE_TIMEOUT_MS,
+        tls: credentials(),
+      } as const
       const fault = await askHttp(new URL(url), request).then(
         async (answer) => {
           const isUpgrade = answer.statusCode === 426
-          const isClients = isUpgrade && (await readBody(answer)) === CLIENTS_NOTICE
+          const isClientListener = isUpgrade && (await readBody(answer)) === CLIENTS_NOTICE
           answer.destroy()
-          if (isClients) refuse('where clients connect. Give the address of its links.port')
+          if (isClientListener) refuse('where clients connect. Give the address of its links.port')
           if (!isUpgrade)
             refuse(`which answers HTTP ${answer.statusCode} and takes no links. Give the address of its links.port`)
         },
@@ -131,21 +137,21 @@ export class RegionList implements Part {
           option: 'url',
           cause: fault,
         })
-      await sleep(clock, REACH_PAUSE_MS)
+      await sleep(clock, PROBE_INTERVAL_MS)
     }
   }
 
   /** Sends the list to this region's other servers and to all other regions. Returns the outcome per region. */
   async sendAll(): Promise<{ readonly [region: string]: Notice }> {
-    await this.#share()
+    await this.#syncWithOwnServers()
     return (await this.#gossip?.sendAll()) ?? {}
   }
 
   /** Merges lists with the other servers of this region. */
-  async #share(): Promise<void> {
+  async #syncWithOwnServers(): Promise<void> {
     const { exchange, throttle } = this.#options
     try {
-      this.members.join(await exchange(this.members.entries))
+      this.members.merge(await exchange(this.members.entries))
     } catch (error) {
       const body = { why: error instanceof Error ? error.message : String(error) }
       throttle.write({
@@ -157,7 +163,7 @@ export class RegionList implements Part {
     }
   }
 
-  #changed(entries: readonly MemberEntry[]): void {
+  #onChange(entries: readonly MemberEntry[]): void {
     const { config, log } = this.#options
     for (const { region: peer, present, version } of entries)
       log.info({ peer, version }, present ? 'region added' : 'region removed')
