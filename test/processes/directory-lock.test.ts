@@ -33,7 +33,7 @@ const forge = async (location: string, change: object): Promise<void> => {
 /** Leaves an owner file of this process in a closed directory, without the kernel lock, as earlier versions do. */
 const leaveOwnerFile = async (location: string): Promise<void> => {
   const lock = lockDirectory(location)
-  lock.confirm()
+  lock.writeOwnerFile()
   const [name] = await ownerFiles(location)
   const text = await readFile(join(location, name!), 'utf8')
   await lock.release()

@@ -16,7 +16,7 @@ export type SessionDetail = false | 'identity' | 'timeouts'
 
 export interface AnswerOptions {
   /** The details to include, such as the login for a client with the capability `identity`. */
-  readonly shows: SessionDetail
+  readonly detail: SessionDetail
   /** True if the client may cache the session. */
   readonly watched: boolean
   /** The version stamp of that cached copy, for a process that validates its copies by stamps. */
@@ -34,7 +34,7 @@ export const answerOf = (request: ClientRequest, result: unknown, options: Answe
     case 'number':
       return { type: 'counted', number, count: result as number }
     case 'receipt':
-      return receipt(number, result as EndReceipt)
+      return receiptAnswer(number, result as EndReceipt)
     case 'ends':
       return { type: 'ends', number, handles: undefined, ...(result as RecentEnds) }
     default:
@@ -49,42 +49,43 @@ interface EncodedData {
 }
 
 /** Caches the encoding of data that is still in memory, so that a session is encoded once for many reads. */
-const packed = new WeakMap<object, EncodedData>()
+const encodingCache = new WeakMap<object, EncodedData>()
 
 /** Encodes session data. The result is cached only for plain, frozen data, which cannot change. */
-const encodedOf = (data: object): EncodedData => {
-  const cached = packed.get(data)
+const encodeCached = (data: object): EncodedData => {
+  const cached = encodingCache.get(data)
   if (cached !== undefined) return cached
   const { bytes, isPlain } = packData(data)
   const encoded = { data: bytes, objects: tokensOf(data as Data) }
-  if (isPlain && Object.isFrozen(data)) packed.set(data, encoded)
+  if (isPlain && Object.isFrozen(data)) encodingCache.set(data, encoded)
   return encoded
 }
 
 const sessionFields = ({ data, createdAt, expiresAt }: Session<object>) => ({
   createdAt,
   expiresAt,
-  ...encodedOf(data),
+  ...encodeCached(data),
 })
 
 /** Converts a login to its wire form, in which `amr` is required. */
-export const shownAuth = ({ time, acr, amr = [] }: Authenticated) => ({ time, acr, amr })
+export const toWireAuth = ({ time, acr, amr = [] }: Authenticated) => ({ time, acr, amr })
 
 const NO_TIMES: Partial<Pick<LazySession<object>, 'idleTimeoutMs' | 'livesForMs'>> = {}
 
-const identityOf = (session: Session<object>, shows: SessionDetail, versionStamp?: number): Who => {
+const identityOf = (session: Session<object>, detail: SessionDetail, versionStamp?: number): Who => {
   const { lastUsedAt, subject, device, auth, written } = session
   const lazy = session instanceof LazySession ? session : undefined
-  const { idleTimeoutMs, livesForMs } = (shows === 'timeouts' && lazy) || NO_TIMES
+  const { idleTimeoutMs, livesForMs } = (detail === 'timeouts' && lazy) || NO_TIMES
   return {
     lastUsedAt,
     subject,
     device,
-    auth: auth && shownAuth(auth),
+    auth: auth && toWireAuth(auth),
     written,
     opensUntil: lazy?.opensUntil,
     idleTimeoutMs,
     now: livesForMs === undefined ? undefined : session.expiresAt - livesForMs,
+    // The protocol calls a version stamp `mark`.
     mark: versionStamp,
   }
 }
@@ -94,16 +95,16 @@ const sessionAnswer = (
   number: number,
   session: Session<object>,
   isNew: boolean,
-  { shows, watched, versionStamp }: AnswerOptions,
+  { detail, watched, versionStamp }: AnswerOptions,
 ) => {
   const { id, createdAt, expiresAt } = session
-  const { data, objects } = encodedOf(session.data)
-  const who = shows ? identityOf(session, shows, versionStamp) : undefined
+  const { data, objects } = encodeCached(session.data)
+  const who = detail ? identityOf(session, detail, versionStamp) : undefined
   const type = isNew ? (who ? 'madeWho' : 'made') : who ? 'foundWho' : 'found'
   return { type, number, id, watched, createdAt, expiresAt, data, objects, who } as Answer
 }
 
-const receipt = (number: number, { ended, regions }: EndReceipt): Answer => ({
+const receiptAnswer = (number: number, { ended, regions }: EndReceipt): Answer => ({
   type: 'receipt',
   number,
   ended,
@@ -114,15 +115,15 @@ const receipt = (number: number, { ended, regions }: EndReceipt): Answer => ({
 const MAX_MESSAGE_CHARS = MAX_MESSAGE_BYTES / 4
 
 /** Returns the error to send to a client. The text of an unexpected error never leaves the server. */
-export const shownError = (error: unknown): SojournError =>
+export const toClientError = (error: unknown): SojournError =>
   isSojournError(error) ? error : new SojournError('STORE_FAILED', 'the server failed. Its log has the error')
 
 /**
  * Builds the answer for a failed call.
- * @param shows see {@link AnswerOptions}
+ * @param detail see {@link AnswerOptions}
  */
-export const failure = (number: number, cause: unknown, shows: SessionDetail = false): FailedAnswer => {
-  const error = shownError(cause)
+export const failedAnswer = (number: number, cause: unknown, detail: SessionDetail = false): FailedAnswer => {
+  const error = toClientError(cause)
   const { code, option, path, need, got, regions, mayHaveApplied, limit, state, session } = error
   const details = { option, path, need, got, regions, mayHaveApplied, limit, state }
   return {
@@ -131,16 +132,16 @@ export const failure = (number: number, cause: unknown, shows: SessionDetail = f
     code,
     // A client would reject a longer message, and then repeat the request.
     message: messageOf(error).slice(0, MAX_MESSAGE_CHARS),
-    details: session === undefined ? details : { ...details, ...errorSessionOf(session as Session<object>, shows) },
+    details: session === undefined ? details : { ...details, ...errorSessionOf(session as Session<object>, detail) },
   }
 }
 
-const errorSessionOf = (session: Session<object>, shows: SessionDetail) => ({
+const errorSessionOf = (session: Session<object>, detail: SessionDetail) => ({
   session: { id: session.id, ...sessionFields(session) },
-  ...(shows && { who: identityOf(session, shows) }),
+  ...(detail && { who: identityOf(session, detail) }),
 })
 
-export const refusal = (
+export const refusalAnswer = (
   number: number,
   code: ErrorCode,
   message: string,

@@ -6,18 +6,18 @@
 /** A limit on bytes, or on a number of items. Usage also counts toward all enclosing budgets. */
 export class Budget {
   /** The name of the limit in `clients.limits`, for error messages. */
-  readonly limit: string
+  readonly limitName: string
   readonly max: number
   readonly #parent: Budget | undefined
   /** Closes the connection that owns this budget, to free memory in an enclosing one. */
-  readonly #evict: ((over: Budget) => void) | undefined
+  readonly #evict: ((overflowed: Budget) => void) | undefined
   readonly #children = new Set<Budget>()
   #used = 0
   /** A closed budget has already returned everything, so it ignores later changes. */
   #isClosed = false
 
-  constructor(limit: string, max: number, parent?: Budget, evict?: (over: Budget) => void) {
-    this.limit = limit
+  constructor(limitName: string, max: number, parent?: Budget, evict?: (overflowed: Budget) => void) {
+    this.limitName = limitName
     this.max = max
     this.#parent = parent
     this.#evict = evict
@@ -29,7 +29,7 @@ export class Budget {
   }
 
   /** Reserves an amount here and in all enclosing budgets. If one would overflow, reserves nothing and returns it. */
-  take(amount: number): Budget | undefined {
+  reserve(amount: number): Budget | undefined {
     for (let each: Budget | undefined = this; each; each = each.#parent) if (each.#used + amount > each.max) return each
     this.#add(amount)
     return undefined
@@ -40,29 +40,29 @@ export class Budget {
   }
 
   /** Sets the amount in use. While that overflows an enclosing budget, evicts the largest consumer within it. */
-  set(amount: number): void {
+  setUsed(amount: number): void {
     if (amount === this.#used) return
     this.#add(amount - this.#used)
     for (let each = this.#parent; each; each = each.#parent)
       while (each.#used > each.max) {
-        const largest = each.#largest()
+        const largest = each.#largestConsumer()
         if (largest.#evict === undefined || largest.#used === 0) break
         largest.#evict(each)
-        largest.set(0)
+        largest.setUsed(0)
       }
   }
 
   /** Returns the innermost budget with the highest usage. */
-  #largest(): Budget {
-    let found: Budget = this
-    let most = -1
+  #largestConsumer(): Budget {
+    let largest: Budget = this
+    let highestUsage = -1
     for (const child of this.#children) {
-      const each = child.#largest()
-      if (each.#used <= most) continue
-      most = each.#used
-      found = each
+      const each = child.#largestConsumer()
+      if (each.#used <= highestUsage) continue
+      highestUsage = each.#used
+      largest = each
     }
-    return found
+    return largest
   }
 
   #add(amount: number): void {

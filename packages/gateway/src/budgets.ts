@@ -8,22 +8,23 @@ import { Budget } from './budget.js'
 import { type ListenerLimits, WEIGHTS } from './limits.js'
 
 /** A kind of memory. `quorums` is a count of requests, and all others are bytes. */
-export type Kept = keyof ClientsStatus['kept']
+export type BudgetKind = keyof ClientsStatus['kept']
 
-type PerKind<T> = { readonly [kind in Kept]: T }
+type PerKind<T> = { readonly [kind in BudgetKind]: T }
 
 /** The name and size of each limit for a single connection. */
-const CONNECTION_LIMITS: { readonly [kind in Kept]: (limits: ListenerLimits) => readonly [name: string, max: number] } =
-  {
-    // No limit is needed, because the socket is paused after one tick's worth of frames.
-    frames: () => ['maxFrameBytes', Number.POSITIVE_INFINITY],
-    requests: ({ maxInFlightBytes }) => ['maxInFlightBytes', maxInFlightBytes],
-    quorums: ({ maxQuorums }) => ['maxQuorums', maxQuorums],
-    answers: () => ['maxBufferedBytes', Number.POSITIVE_INFINITY],
-    replies: ({ maxRememberedBytes }) => ['maxRememberedBytes', maxRememberedBytes],
-    watches: () => ['maxWatched', Number.POSITIVE_INFINITY],
-    scans: ({ maxScans }) => ['maxScans', maxScans * WEIGHTS.scan],
-  }
+const CONNECTION_LIMITS: {
+  readonly [kind in BudgetKind]: (limits: ListenerLimits) => readonly [name: string, max: number]
+} = {
+  // No limit is needed, because the socket is paused after one tick's worth of frames.
+  frames: () => ['maxFrameBytes', Number.POSITIVE_INFINITY],
+  requests: ({ maxInFlightBytes }) => ['maxInFlightBytes', maxInFlightBytes],
+  quorums: ({ maxQuorums }) => ['maxQuorums', maxQuorums],
+  answers: () => ['maxBufferedBytes', Number.POSITIVE_INFINITY],
+  replies: ({ maxRememberedBytes }) => ['maxRememberedBytes', maxRememberedBytes],
+  watches: () => ['maxWatched', Number.POSITIVE_INFINITY],
+  scans: ({ maxScans }) => ['maxScans', maxScans * WEIGHTS.scan],
+}
 
 const totalBudgets = (limits: ListenerLimits, { maxPendingQuorums }: Limits): PerKind<Budget> => ({
   frames: new Budget('maxFrameBytesInAll', limits.maxFrameBytesInAll),
@@ -35,26 +36,26 @@ const totalBudgets = (limits: ListenerLimits, { maxPendingQuorums }: Limits): Pe
   scans: new Budget('maxScansInAll', limits.maxScansInAll * WEIGHTS.scan),
 })
 
-export const KINDS = Object.keys(CONNECTION_LIMITS) as readonly Kept[]
+export const KINDS = Object.keys(CONNECTION_LIMITS) as readonly BudgetKind[]
 
-const perKind = <T>(make: (kind: Kept) => T): PerKind<T> =>
+const perKind = <T>(make: (kind: BudgetKind) => T): PerKind<T> =>
   Object.fromEntries(KINDS.map((kind) => [kind, make(kind)])) as PerKind<T>
 
 export class Budgets {
   readonly #limits: ListenerLimits
-  readonly #all: PerKind<Budget>
+  readonly #totalBudgets: PerKind<Budget>
   /** The budgets by token name. Operators define the tokens, so this map stays small. */
-  readonly #tokens = new Map<string, PerKind<Budget>>()
+  readonly #tokenBudgets = new Map<string, PerKind<Budget>>()
   /** How often each kind of budget was exhausted. */
-  readonly #exceeded = perKind(() => 0) as { [kind in Kept]: number }
+  readonly #exceeded = perKind(() => 0) as { [kind in BudgetKind]: number }
 
   constructor(limits: ListenerLimits, replicaLimits: Limits) {
     this.#limits = limits
-    this.#all = totalBudgets(limits, replicaLimits)
+    this.#totalBudgets = totalBudgets(limits, replicaLimits)
   }
 
   get used(): PerKind<number> {
-    return perKind((kind) => this.#all[kind].used)
+    return perKind((kind) => this.#totalBudgets[kind].used)
   }
 
   get exceeded(): PerKind<number> {
@@ -62,23 +63,23 @@ export class Budgets {
   }
 
   /** Records that a budget was exhausted, for the metrics. */
-  exceeds(kind: Kept): void {
+  countExceeded(kind: BudgetKind): void {
     this.#exceeded[kind]++
   }
 
-  ofToken(name: string): PerKind<Budget> {
-    const known = this.#tokens.get(name)
-    if (known) return known
+  forToken(name: string): PerKind<Budget> {
+    const existing = this.#tokenBudgets.get(name)
+    if (existing) return existing
     const { maxTokenPercent } = this.#limits
     const budgets = perKind((kind) => {
-      const all = this.#all[kind]
+      const total = this.#totalBudgets[kind]
       return new Budget(
-        `${all.limit}, of which a token has ${maxTokenPercent} %`,
-        (all.max * maxTokenPercent) / 100,
-        all,
+        `${total.limitName}, of which a token has ${maxTokenPercent} %`,
+        (total.max * maxTokenPercent) / 100,
+        total,
       )
     })
-    this.#tokens.set(name, budgets)
+    this.#tokenBudgets.set(name, budgets)
     return budgets
   }
 
@@ -87,9 +88,9 @@ export class Budgets {
    * @param token undefined before the client has authenticated
    * @param evict closes the connection, to free memory
    */
-  open(kind: Kept, token: string | undefined, evict?: (over: Budget) => void): Budget {
+  open(kind: BudgetKind, token: string | undefined, evict?: (overflowed: Budget) => void): Budget {
     const [name, max] = CONNECTION_LIMITS[kind](this.#limits)
-    const parent = token === undefined ? this.#all[kind] : this.ofToken(token)[kind]
+    const parent = token === undefined ? this.#totalBudgets[kind] : this.forToken(token)[kind]
     return new Budget(name, max, parent, evict)
   }
 }

@@ -38,10 +38,10 @@ export interface Subscriber extends Watcher {
  * - A process on the same machine checks a version stamp in a shared file before each use.
  */
 export class CacheTracker {
-  readonly shows: SessionDetail
+  readonly sessionDetail: SessionDetail
   /** Set for a process that must confirm invalidations before anyone else sees the change. */
   readonly readLease: ReadLease | undefined
-  readonly #reader: StampReader | undefined
+  readonly #stampReader: StampReader | undefined
   readonly #host: ConnectionHost
   readonly #sessions: SessionApi
   readonly #subscriber: Subscriber
@@ -51,15 +51,15 @@ export class CacheTracker {
     this.#sessions = sessions
     this.#subscriber = subscriber
     const { can } = subscriber
-    this.shows = can('identity') && (can('timeouts') ? 'timeouts' : 'identity')
+    this.sessionDetail = can('identity') && (can('timeouts') ? 'timeouts' : 'identity')
     if (can(VERSION_STAMPS)) {
-      this.#reader = {
+      this.#stampReader = {
         pushesLeft: new Uint8Array(STAMP_FILE_LENGTH),
         push: (message) => subscriber.push(message),
         onStampsLost: () =>
           subscriber.refuse(new SojournError('LINK_CLOSED', 'the file of version stamps cannot be written')),
       }
-      host.versionStamps!.enter(this.#reader)
+      host.versionStamps!.enter(this.#stampReader)
     } else if (can(GRANTS)) this.readLease = new ReadLease(host)
   }
 
@@ -72,25 +72,28 @@ export class CacheTracker {
     const { number } = request
     const call = callIn(request, caller)
     // A quorum read is not cached, because this region may miss changes to a session that other regions supplied.
-    const isCached = request.type === 'get' ? request.watch && caller === undefined : this.#release(call)
-    if (isCached && request.type === 'get' && !this.#reader) return this.#readAndWatch(request, call)
-    const at = request.type === 'edit' ? request.at : undefined
-    const before = at === undefined ? undefined : this.#host.latest(call.key!)
+    const shouldCache = request.type === 'get' ? request.watch && caller === undefined : this.#releaseCopyForWrite(call)
+    if (shouldCache && request.type === 'get' && !this.#stampReader) return this.#readAndWatch(request, call)
+    const baseVersion = request.type === 'edit' ? request.at : undefined
+    const before = baseVersion === undefined ? undefined : this.#host.latestStateOf(call.key!)
     const result = await call.on(this.#sessions)
-    const latest = isCached || before ? this.#latestOf(call, result as Session | undefined) : undefined
+    const latest = shouldCache || before ? this.#stateBehind(call, result as Session | undefined) : undefined
     const versionStamp =
-      latest && isCached && this.#reader ? this.#host.versionStamps!.grant(call.key!, this.#reader) : undefined
-    const watched = versionStamp !== undefined || (latest !== undefined && isCached && this.#grant(call.key!))
-    const revision = latest && before && before.written === at ? revisionOf(before, latest, versionStamp) : undefined
+      latest && shouldCache && this.#stampReader
+        ? this.#host.versionStamps!.grant(call.key!, this.#stampReader)
+        : undefined
+    const watched = versionStamp !== undefined || (latest !== undefined && shouldCache && this.#grantWatch(call.key!))
+    const revision =
+      latest && before && before.written === baseVersion ? revisionOf(before, latest, versionStamp) : undefined
     if (revision)
       return { type: 'revised', number, watched, opensUntil: (result as LazySession<object>).opensUntil, revision }
-    return answerOf(request, result, { shows: this.shows, watched, versionStamp })
+    return answerOf(request, result, { detail: this.sessionDetail, watched, versionStamp })
   }
 
   /** A process drops its copy of a session when it writes to it. Returns true if it caches the result instead. */
-  #release({ declaration, key }: Call): boolean {
-    if (!(this.readLease || this.#reader) || !declaration.changes || declaration.takes[0] !== 'id') return false
-    if (this.#reader) this.#host.versionStamps!.release(key!, this.#reader)
+  #releaseCopyForWrite({ declaration, key }: Call): boolean {
+    if (!(this.readLease || this.#stampReader) || !declaration.changes || declaration.takes[0] !== 'id') return false
+    if (this.#stampReader) this.#host.versionStamps!.release(key!, this.#stampReader)
     else this.#host.watches.release(key!, this.#subscriber)
     // Copies serve reads at the default level, so they are useful only if that is `local`.
     return (declaration.gives === 'session' || declaration.gives === 'session?') && this.#host.levels.read === 'local'
@@ -99,13 +102,13 @@ export class CacheTracker {
   /**
    * Returns the stored state behind a call's result. Undefined if the session has changed since, or its shard moved.
    */
-  #latestOf(call: Call, session: Session | undefined): HeldState | undefined {
-    const latest = session && this.#host.latest(call.key!)
+  #stateBehind(call: Call, session: Session | undefined): HeldState | undefined {
+    const latest = session && this.#host.latestStateOf(call.key!)
     return latest?.written === session?.written ? latest : undefined
   }
 
   /** Lets a process with a read lease cache the session. Returns false if no watch is available. */
-  #grant(key: SessionKey): boolean {
+  #grantWatch(key: SessionKey): boolean {
     const { watches } = this.#host
     const watch = this.readLease && watches.watch(key, this.#subscriber)
     return watch !== undefined && watches.use(key, watch)
@@ -114,24 +117,25 @@ export class CacheTracker {
   /** Reads a session, and subscribes the client to its next change. */
   async #readAndWatch(request: GetRequest, call: Call): Promise<Answer> {
     const { watches } = this.#host
-    const { shows } = this
+    const { sessionDetail } = this
     const key = call.key!
     // An older client keys its cache by the hash of the whole id, so it would miss invalidations of ids with a secret.
-    const watch = shows || resolveId(request.id).secret === undefined ? watches.watch(key, this.#subscriber) : undefined
+    const watch =
+      sessionDetail || resolveId(request.id).secret === undefined ? watches.watch(key, this.#subscriber) : undefined
     try {
       const result = await call.on(this.#sessions)
       const watched = result !== undefined && watch !== undefined && watches.use(key, watch)
-      return answerOf(request, result, { shows, watched })
+      return answerOf(request, result, { detail: sessionDetail, watched })
     } finally {
       if (watch) watches.unwatch(key, watch)
     }
   }
 
-  /** Handles the end of the connection. @param isForGood true if the client announced that it will not reconnect */
-  ended(isForGood: boolean): void {
-    const forget = () => this.#host.watches.forget(this.#subscriber)
-    if (this.#reader) this.#host.versionStamps!.leave(this.#reader)
-    if (this.readLease) this.readLease.ended(isForGood, forget)
-    else forget()
+  /** Handles the end of the connection. @param isFinal true if the client announced that it will not reconnect */
+  onConnectionEnded(isFinal: boolean): void {
+    const removeWatches = () => this.#host.watches.forget(this.#subscriber)
+    if (this.#stampReader) this.#host.versionStamps!.leave(this.#stampReader)
+    if (this.readLease) this.readLease.onConnectionEnded(isFinal, removeWatches)
+    else removeWatches()
   }
 }

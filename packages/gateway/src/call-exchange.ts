@@ -15,24 +15,24 @@ import {
   type JsonServer,
   resultToJson,
 } from '@sojourn/wire'
-import { shownError } from './answers.js'
-import type { Connected, ConnectionHost } from './connection-host.js'
+import { toClientError } from './answers.js'
+import type { ConnectionHost, TrackedConnection } from './connection-host.js'
 import { ConnectionQuota } from './connection-quota.js'
-import type { Asker, ClientMemory } from './reply-cache.js'
+import type { ClientReplies, ReplyTarget } from './reply-cache.js'
 import type { Bearer } from './tokens.js'
 
 export type CallsBody = JsonOf<typeof CALLS_BODY>
 
-interface KnownReplies {
+interface ReplyCacheEntry {
   readonly key: string
-  readonly memory: ClientMemory
+  readonly memory: ClientReplies
   /** True if the server has received this request before, so it is a retry. */
   readonly isKnown: boolean
 }
 
-const lineOf = (value: JsonServer | JsonAnswer): Buffer => Buffer.from(`${JSON.stringify(value)}\n`)
+const toJsonLine = (value: JsonServer | JsonAnswer): Buffer => Buffer.from(`${JSON.stringify(value)}\n`)
 
-export class CallExchange implements Connected, Asker {
+export class CallExchange implements TrackedConnection, ReplyTarget {
   readonly #host: ConnectionHost
   readonly #response: ServerResponse
   readonly #bearer: Bearer
@@ -40,10 +40,10 @@ export class CallExchange implements Connected, Asker {
   readonly #sessions: SessionApi
   readonly #quota: ConnectionQuota
   /** The reply cache entry of this request. Only a named request that contains writes has one. */
-  #replies: KnownReplies | undefined
+  #replies: ReplyCacheEntry | undefined
   #inFlight = 0
   /** The monotonic time at which the client last read output, or at which unread output began to wait. */
-  #readAt = 0
+  #lastReadAt = 0
   /** Resumes the lists that are paused until the client reads more. */
   #pausedLists: (() => void)[] = []
   #isCorked = false
@@ -56,8 +56,8 @@ export class CallExchange implements Connected, Asker {
     this.#token = token
     this.#sessions = host.sessionsFor(bearer)
     this.#quota = new ConnectionQuota(host, (error) => this.refuse(error))
-    this.#quota.join(bearer.name)
-    response.on('drain', () => this.#resume())
+    this.#quota.assignToToken(bearer.name)
+    response.on('drain', () => this.#resumeLists())
     response.once('close', () => this.#end())
   }
 
@@ -67,36 +67,38 @@ export class CallExchange implements Connected, Asker {
 
   /** A client that waits for answers is never considered silent. One that does not read them is. */
   get lastActiveAt(): number {
-    return this.#response.writableLength === 0 ? Number.POSITIVE_INFINITY : this.#readAt
+    return this.#response.writableLength === 0 ? Number.POSITIVE_INFINITY : this.#lastReadAt
   }
 
   /** @param bytes the part of the body that is being received and has not been handled yet */
-  receiving(bytes: number): void {
-    this.#quota.receiving(bytes)
+  setReceivedBytes(bytes: number): void {
+    this.#quota.setFrameBytes(bytes)
   }
 
   /** @param bytes the size of the body */
   serve(body: CallsBody, bytes: number): void {
-    const { server, region, now, limits } = this.#host
+    const { serverId, region, now, limits } = this.#host
     const { calls } = body
     this.#inFlight = calls.length
     this.#response.writeHead(200, { 'content-type': 'application/x-ndjson', 'cache-control': 'no-store' })
     const maxBytes = limits.maxFrameBytes
-    this.#write(lineOf({ server, region, now: now(), maxBytes, hasLists: true, ...this.#sessions.lifetimes() }))
+    this.#write(
+      toJsonLine({ server: serverId, region, now: now(), maxBytes, hasLists: true, ...this.#sessions.lifetimes() }),
+    )
     if (calls.length === 0) this.#response.end()
     for (const [number, call] of calls.entries()) void this.#runCall(call, number, body, bytes / calls.length)
   }
 
   /** Opens the request's entry in the reply cache, which stores the answers to its writes for a retry. */
-  #openReplies(name: string | undefined): KnownReplies | undefined {
+  #openReplies(name: string | undefined): ReplyCacheEntry | undefined {
     if (this.#replies || name === undefined) return this.#replies
     const key = `${name} ${this.#bearer.name}`
-    this.#replies = { key, ...this.#host.requestReplies.enter(key, this.#bearer.name) }
+    this.#replies = { key, ...this.#host.requestReplies.connect(key, this.#bearer.name) }
     return this.#replies
   }
 
   /** Returns false if this server or another one may have received the request before. */
-  #isNew({ server, ageMs }: CallsBody): boolean {
+  #isFirstDelivery({ server, ageMs }: CallsBody): boolean {
     const { clock, limits, requestReplies } = this.#host
     if (ageMs === undefined) return true
     return server !== undefined && !requestReplies.mayHaveForgotten(clock.monotonic() - ageMs - limits.maxSilenceMs)
@@ -104,29 +106,30 @@ export class CallExchange implements Connected, Asker {
 
   /** Runs one call, and sends its answer. @param bytes the call's share of the body, for memory accounting */
   async #runCall(json: unknown, number: number, body: CallsBody, bytes: number): Promise<void> {
-    const { totals, failed } = this.#host
-    let memory: ClientMemory | undefined
+    const { totals, onUnexpectedError } = this.#host
+    let clientReplies: ClientReplies | undefined
     let answer: Omit<JsonAnswer, 'call'>
     totals.requests++
     try {
       const call = callFromJson(json)
       const { repeat } = call.declaration
-      if (repeat === 'same server' || repeat === 'anywhere') memory = this.#openReplies(body.name)?.memory
-      if (memory && this.#replies?.isKnown) {
-        if (!memory.again(number, this)) throw connectionLost(call, 'and the server no longer has its answer')
+      if (repeat === 'same server' || repeat === 'anywhere') clientReplies = this.#openReplies(body.name)?.memory
+      if (clientReplies && this.#replies?.isKnown) {
+        if (!clientReplies.answerRetry(number, this))
+          throw connectionLostError(call, 'and the server no longer has its answer')
         totals.answeredFromMemory++
         return
       }
-      memory?.begin(number, this)
-      if (repeat === 'same server' && !this.#isNew(body))
-        throw connectionLost(call, 'and another server may have received it')
-      answer = { result: await this.#perform(call, number, bytes, memory ?? this) }
+      clientReplies?.beginWrite(number, this)
+      if (repeat === 'same server' && !this.#isFirstDelivery(body))
+        throw connectionLostError(call, 'and another server may have received it')
+      answer = { result: await this.#perform(call, number, bytes, clientReplies ?? this) }
     } catch (error) {
-      if (!isSojournError(error)) failed(error)
-      answer = { error: errorToJson(shownError(error)) }
+      if (!isSojournError(error)) onUnexpectedError(error)
+      answer = { error: errorToJson(toClientError(error)) }
     }
-    const line = lineOf({ call: number, ...answer })
-    if (memory) memory.end(number, this, line)
+    const line = toJsonLine({ call: number, ...answer })
+    if (clientReplies) clientReplies.finishWrite(number, this, line)
     else this.answer(line)
   }
 
@@ -141,24 +144,24 @@ export class CallExchange implements Connected, Asker {
     try {
       const result = call.with({ [CALLER]: caller }).on(this.#sessions)
       if (declaration.gives !== 'list') return resultToJson(declaration, await result)
-      await this.#list(result as AsyncIterable<object>, number)
+      await this.#streamList(result as AsyncIterable<object>, number)
       return null
     } finally {
-      this.#quota.answered(admitted)
+      this.#quota.releaseRequest(admitted)
     }
   }
 
   /** Streams a list no faster than the client reads it. */
-  async #list(items: AsyncIterable<object>, number: number): Promise<void> {
-    this.#quota.scan()
+  async #streamList(items: AsyncIterable<object>, number: number): Promise<void> {
+    this.#quota.reserveScan()
     try {
       for await (const item of items) {
-        this.#write(lineOf({ call: number, item: itemToJson(item) }))
+        this.#write(toJsonLine({ call: number, item: itemToJson(item) }))
         if (this.#response.writableNeedDrain) await new Promise<void>((resolve) => this.#pausedLists.push(resolve))
         if (this.#isEnded) return
       }
     } finally {
-      this.#quota.scanned()
+      this.#quota.releaseScan()
     }
   }
 
@@ -170,11 +173,11 @@ export class CallExchange implements Connected, Asker {
   #write(line: Uint8Array): void {
     if (this.#isEnded) return
     const { clock, totals } = this.#host
-    if (this.#response.writableLength === 0) this.#readAt = clock.monotonic()
+    if (this.#response.writableLength === 0) this.#lastReadAt = clock.monotonic()
     if (!this.#isCorked) this.#cork(clock)
     totals.bytesOut += line.length
     this.#response.write(line, () => this.#onFlushed())
-    this.#quota.unread(this.#response.writableLength)
+    this.#quota.setUnreadBytes(this.#response.writableLength)
   }
 
   /** Corks the response, so that the answers of this tick and its microtasks are sent together. */
@@ -189,18 +192,18 @@ export class CallExchange implements Connected, Asker {
 
   /** Called when a line has been flushed to the client. */
   #onFlushed(): void {
-    this.#readAt = this.#host.clock.monotonic()
-    this.#quota.unread(this.#response.writableLength)
+    this.#lastReadAt = this.#host.clock.monotonic()
+    this.#quota.setUnreadBytes(this.#response.writableLength)
   }
 
-  #resume(): void {
+  #resumeLists(): void {
     for (const resume of this.#pausedLists.splice(0)) resume()
   }
 
   /** Does nothing, because an HTTP request finishes by itself. */
   drain(): void {}
 
-  recheck(): void {
+  recheckToken(): void {
     if (this.#host.tokens.check(this.#token)?.name !== this.#bearer.name)
       this.refuse(new SojournError('TOKEN_REFUSED', 'the server no longer knows the token'))
   }
@@ -218,16 +221,16 @@ export class CallExchange implements Connected, Asker {
 
   #end(): void {
     this.#isEnded = true
-    this.#resume()
+    this.#resumeLists()
     this.#quota.close()
-    const { requestReplies, clock, abandon, ended } = this.#host
-    if (this.#replies) requestReplies.leave(this.#replies.key, clock.monotonic(), false)
+    const { requestReplies, clock, abandon, onEnded } = this.#host
+    if (this.#replies) requestReplies.disconnect(this.#replies.key, clock.monotonic(), false)
     abandon(this)
-    ended(this)
+    onEnded(this)
   }
 }
 
-const connectionLost = ({ name }: Call, why: string): SojournError =>
-  new SojournError('CONNECTION_LOST', `${name}: the connection ended before the answer came, ${why}`, {
+const connectionLostError = ({ name }: Call, reason: string): SojournError =>
+  new SojournError('CONNECTION_LOST', `${name}: the connection ended before the answer came, ${reason}`, {
     mayHaveApplied: true,
   })

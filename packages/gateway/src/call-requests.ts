@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { httpStatusOf, isSojournError, SojournError } from '@sojourn/core/internal'
 import { parseJson, type RequestHandler, readBody } from '@sojourn/net'
 import { CALLS_BODY, CALLS_PATH, checkJson, errorToJson } from '@sojourn/wire'
-import { shownError } from './answers.js'
+import { toClientError } from './answers.js'
 import { CallExchange } from './call-exchange.js'
 import type { ConnectionHost } from './connection-host.js'
 import type { Connections } from './connections.js'
@@ -15,11 +15,11 @@ import type { Connections } from './connections.js'
 const MISDIRECTED = 421
 
 /** Rejects a body with too many calls as a whole, because even a rejected call costs an answer. @throws OVERLOADED */
-const checkCount = (body: unknown, limit: number): void => {
+const checkCallCount = (body: unknown, limit: number): void => {
   const { calls } = (body ?? {}) as { readonly calls?: unknown }
   if (!Array.isArray(calls) || calls.length <= limit) return
-  const why = `the request has ${calls.length} calls, and may have ${limit} (maxInFlight). None was made`
-  throw new SojournError('OVERLOADED', why, { limit })
+  const message = `the request has ${calls.length} calls, and may have ${limit} (maxInFlight). None was made`
+  throw new SojournError('OVERLOADED', message, { limit })
 }
 
 export class CallRequests implements RequestHandler {
@@ -33,13 +33,13 @@ export class CallRequests implements RequestHandler {
     this.#connections = connections
   }
 
-  answer(request: IncomingMessage, response: ServerResponse, authenticated: () => void): boolean {
+  answer(request: IncomingMessage, response: ServerResponse, onAuthenticated: () => void): boolean {
     if (request.url !== CALLS_PATH) return false
-    this.#serve(request, response, authenticated).catch((error: unknown) => this.#refuse(response, error))
+    this.#serve(request, response, onAuthenticated).catch((error: unknown) => this.#refuse(response, error))
     return true
   }
 
-  async #serve(request: IncomingMessage, response: ServerResponse, authenticated: () => void): Promise<void> {
+  async #serve(request: IncomingMessage, response: ServerResponse, onAuthenticated: () => void): Promise<void> {
     const { headers, method } = request
     // Only browsers send Origin, and a web page must never hold a server token.
     if (headers.origin !== undefined)
@@ -54,27 +54,27 @@ export class CallRequests implements RequestHandler {
         token === '' ? 'send Authorization: Bearer and a token' : 'the server does not know the token',
       )
     if (isDraining()) throw new SojournError('UNAVAILABLE', 'the server is stopping')
-    authenticated()
+    onAuthenticated()
     const exchange = this.#connections.add(new CallExchange(this.#host, response, bearer, token))
     this.#host.admit(exchange)
     totals.accepted++
     const { maxFrameBytes } = limits
-    exchange.receiving(Math.min(Number(headers['content-length'] ?? maxFrameBytes), maxFrameBytes))
+    exchange.setReceivedBytes(Math.min(Number(headers['content-length'] ?? maxFrameBytes), maxFrameBytes))
     const text = await readBody(request, maxFrameBytes)
-    exchange.receiving(0)
+    exchange.setReceivedBytes(0)
     totals.bytesIn += text.length
     const json = parseJson(text, 'the body')
-    checkCount(json, limits.maxInFlight)
+    checkCallCount(json, limits.maxInFlight)
     const body = checkJson(CALLS_BODY, json, 'FRAME_INVALID', 'the body')
-    if (body.server === undefined || body.server === this.#host.server) exchange.serve(body, text.length)
+    if (body.server === undefined || body.server === this.#host.serverId) exchange.serve(body, text.length)
     else
       this.#refuse(response, new SojournError('UNAVAILABLE', 'another server answers at this address now'), MISDIRECTED)
   }
 
   #refuse(response: ServerResponse, cause: unknown, status?: number): void {
-    const { totals, failed } = this.#host
-    if (!isSojournError(cause)) failed(cause)
-    const error = shownError(cause)
+    const { totals, onUnexpectedError } = this.#host
+    if (!isSojournError(cause)) onUnexpectedError(cause)
+    const error = toClientError(cause)
     totals.refused[error.code] = (totals.refused[error.code] ?? 0) + 1
     if (response.headersSent) {
       response.destroy()

@@ -1,5 +1,5 @@
 /**
- * The interfaces between the client listener and its connections. `Connected` is a WebSocket connection or HTTP
+ * The interfaces between the client listener and its connections. `TrackedConnection` is a WebSocket connection or HTTP
  * exchange as the listener sees it, and `ConnectionHost` has the shared state and services that the listener gives to
  * each.
  */
@@ -15,7 +15,7 @@ import type { ClientTotals } from './totals.js'
 import type { VersionStamps } from './version-stamps.js'
 import type { Watches } from './watches.js'
 
-export interface Connected {
+export interface TrackedConnection {
   /** The monotonic time at which the latest frame arrived. */
   readonly lastActiveAt: number
   /** The number of unanswered requests. */
@@ -27,7 +27,7 @@ export interface Connected {
   /** Asks the client to disconnect, because the server is stopping. */
   drain(): void
   /** Checks the token again. Closes the connection if it is no longer valid, and applies its new scope otherwise. */
-  recheck(): void
+  recheckToken(): void
   /** Closes the connection, and sends the reason. */
   refuse(error: SojournError): void
   destroy(): void
@@ -47,14 +47,14 @@ export interface ConnectionHost {
   readonly requestReplies: ReplyCache
   readonly watches: Watches
   /** Returns false while another process may change this one's sessions. No cached copies are granted then. */
-  readonly mayGrant: () => boolean
+  readonly mayGrantCopies: () => boolean
   /** The version stamps of cached copies. Set only on the listener for other processes of the region. */
   readonly versionStamps: VersionStamps | undefined
-  /** See `HeldStates.latest`. Also undefined if this process does not run the session's shard. */
-  readonly latest: (key: SessionKey) => HeldState | undefined
+  /** Returns a session's latest state if it is in memory, and this process runs its shard. */
+  readonly latestStateOf: (key: SessionKey) => HeldState | undefined
   readonly totals: ClientTotals
   /** A random id that is new for each listener, by which clients recognize the server. */
-  readonly server: string
+  readonly serverId: string
   readonly region: string
   /** Returns this server's protocol offer, given the client's. */
   readonly protocolOffer: (clientOffer: ProtocolOffer) => ProtocolOffer
@@ -62,10 +62,10 @@ export interface ConnectionHost {
   readonly owners: () => ShardOwners
   readonly isDraining: () => boolean
   /** Registers a client that has authenticated. @throws OVERLOADED if there are too many */
-  readonly admit: (connection: Connected) => void
-  readonly ended: (connection: Connected) => void
+  readonly admit: (connection: TrackedConnection) => void
+  readonly onEnded: (connection: TrackedConnection) => void
   /** Stops the calls of a departed caller from waiting for other regions. */
   readonly abandon: (caller: object) => void
   /** Reports an unexpected error, which means a bug. */
-  readonly failed: (error: unknown) => void
+  readonly onUnexpectedError: (error: unknown) => void
 }

@@ -5,12 +5,12 @@
 import type { CallDeclaration, CallOptions, Level } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { Budget } from './budget.js'
-import type { Budgets, Kept } from './budgets.js'
+import type { BudgetKind, Budgets } from './budgets.js'
 import { type ListenerLimits, WEIGHTS } from './limits.js'
 import { allows, type Bearer } from './tokens.js'
 
-/** The resources reserved for an admitted request, which `answered` releases. */
-export interface Admitted {
+/** The resources reserved for an admitted request, which `releaseRequest` releases. */
+export interface RequestReservation {
   readonly bytes: number
   /** True if the request may wait for other regions. */
   readonly isQuorum: boolean
@@ -22,17 +22,17 @@ export interface DefaultLevels {
   readonly write: Level
 }
 
-/** The call options that decide whether it waits for other regions. */
+/** The call options that decide whether a call waits for other regions. */
 type Levels = Pick<CallOptions, 'read' | 'write' | 'after'>
 
-interface HoldingsHost {
+interface QuotaHost {
   readonly budgets: Budgets
   readonly limits: ListenerLimits
   readonly levels: DefaultLevels
 }
 
 export class ConnectionQuota {
-  readonly #host: HoldingsHost
+  readonly #host: QuotaHost
   readonly #budgets: Budgets
   readonly #evict: (error: SojournError) => void
   #frames: Budget
@@ -45,24 +45,24 @@ export class ConnectionQuota {
   #isClosed = false
 
   /** @param evict closes the connection when a shared budget overflows and this connection uses the most of it */
-  constructor(host: HoldingsHost, evict: (error: SojournError) => void) {
+  constructor(host: QuotaHost, evict: (error: SojournError) => void) {
     this.#host = host
     this.#budgets = host.budgets
     this.#evict = evict
-    this.#frames = this.#open('frames', undefined)
-    this.#answers = this.#open('answers', undefined)
+    this.#frames = this.#openEvictingBudget('frames', undefined)
+    this.#answers = this.#openEvictingBudget('answers', undefined)
   }
 
-  #open(kind: 'frames' | 'answers', token: string | undefined): Budget {
-    return this.#budgets.open(kind, token, (over) => {
-      this.#budgets.exceeds(kind)
+  #openEvictingBudget(kind: 'frames' | 'answers', token: string | undefined): Budget {
+    return this.#budgets.open(kind, token, (overflowed) => {
+      this.#budgets.countExceeded(kind)
       const description = kind === 'frames' ? 'frames are incomplete or unread' : 'answers are unread'
       this.#evict(
         new SojournError(
           'OVERLOADED',
-          `${over.max} bytes of ${description}, and most are of this client (${over.limit})`,
+          `${overflowed.max} bytes of ${description}, and most are of this client (${overflowed.limitName})`,
           {
-            limit: over.max,
+            limit: overflowed.max,
           },
         ),
       )
@@ -75,27 +75,27 @@ export class ConnectionQuota {
   }
 
   /** Moves the connection under its token's budgets, once the client has authenticated. */
-  join(token: string): void {
+  assignToToken(token: string): void {
     const { used } = this.#frames
     this.#frames.close()
     this.#answers.close()
-    this.#frames = this.#open('frames', token)
-    this.#answers = this.#open('answers', token)
+    this.#frames = this.#openEvictingBudget('frames', token)
+    this.#answers = this.#openEvictingBudget('answers', token)
     this.#requests = this.#budgets.open('requests', token)
     this.#quorums = this.#budgets.open('quorums', token)
     this.#watches = this.#budgets.open('watches', token)
     this.#scans = this.#budgets.open('scans', token)
-    this.#frames.set(used)
+    this.#frames.setUsed(used)
   }
 
   /** Records the size of incomplete and unhandled frames. This may close the connection. */
-  receiving(bytes: number): void {
-    if (!this.#isClosed) this.#frames.set(bytes)
+  setFrameBytes(bytes: number): void {
+    if (!this.#isClosed) this.#frames.setUsed(bytes)
   }
 
   /** Records the size of the answers that the client has not read. This may close the connection. */
-  unread(bytes: number): void {
-    if (!this.#isClosed) this.#answers.set(bytes)
+  setUnreadBytes(bytes: number): void {
+    if (!this.#isClosed) this.#answers.setUsed(bytes)
   }
 
   /**
@@ -103,7 +103,7 @@ export class ConnectionQuota {
    * @param dataBytes the size of the call's data
    * @throws SCOPE_REFUSED, OVERLOADED
    */
-  admit({ scope }: Bearer, call: CallDeclaration, levels: Levels, dataBytes: number): Admitted {
+  admit({ scope }: Bearer, call: CallDeclaration, levels: Levels, dataBytes: number): RequestReservation {
     if (!allows(scope, call.scope))
       throw new SojournError('SCOPE_REFUSED', `${call.name} needs the scope ${call.scope}, and the token has ${scope}`)
     const { maxInFlight } = this.#host.limits
@@ -111,32 +111,36 @@ export class ConnectionQuota {
       throw new SojournError('OVERLOADED', `${maxInFlight} requests of this client are unanswered (maxInFlight)`, {
         limit: maxInFlight,
       })
-    const admitted = {
+    const reservation = {
       bytes: WEIGHTS.request + 2 * dataBytes,
-      isQuorum: waitsForOthers(call, levels, this.#host.levels),
+      isQuorum: waitsForOtherRegions(call, levels, this.#host.levels),
     }
-    if (admitted.isQuorum) this.#take('quorums', this.#quorums!, 1, 'requests wait for other regions')
+    if (reservation.isQuorum) this.#reserveOrThrow('quorums', this.#quorums!, 1, 'requests wait for other regions')
     try {
-      this.#take('requests', this.#requests!, admitted.bytes, 'bytes of requests are unanswered')
+      this.#reserveOrThrow('requests', this.#requests!, reservation.bytes, 'bytes of requests are unanswered')
     } catch (error) {
-      if (admitted.isQuorum) this.#quorums!.release(1)
+      if (reservation.isQuorum) this.#quorums!.release(1)
       throw error
     }
     this.#inFlight++
-    return admitted
+    return reservation
   }
 
-  #take(kind: Kept, budget: Budget, amount: number, description: string): void {
-    const full = budget.take(amount)
-    if (full === undefined) return
-    this.#budgets.exceeds(kind)
-    const max = Math.floor(full.max)
-    throw new SojournError('OVERLOADED', `${max} ${description} (clients.limits: ${full.limit}); try again later`, {
-      limit: max,
-    })
+  #reserveOrThrow(kind: BudgetKind, budget: Budget, amount: number, description: string): void {
+    const exhausted = budget.reserve(amount)
+    if (exhausted === undefined) return
+    this.#budgets.countExceeded(kind)
+    const max = Math.floor(exhausted.max)
+    throw new SojournError(
+      'OVERLOADED',
+      `${max} ${description} (clients.limits: ${exhausted.limitName}); try again later`,
+      {
+        limit: max,
+      },
+    )
   }
 
-  answered({ bytes, isQuorum }: Admitted): void {
+  releaseRequest({ bytes, isQuorum }: RequestReservation): void {
     this.#requests!.release(bytes)
     if (isQuorum) this.#quorums!.release(1)
     this.#inFlight--
@@ -144,28 +148,28 @@ export class ConnectionQuota {
   }
 
   /** Reserves the memory for watching one more session. Returns false if there is none left. */
-  watch(): boolean {
-    const full = this.#watches!.take(WEIGHTS.watch)
-    if (full) this.#budgets.exceeds('watches')
-    return full === undefined
+  reserveWatch(): boolean {
+    const exhausted = this.#watches!.reserve(WEIGHTS.watch)
+    if (exhausted) this.#budgets.countExceeded('watches')
+    return exhausted === undefined
   }
 
-  unwatch(): void {
+  releaseWatch(): void {
     this.#watches!.release(WEIGHTS.watch)
   }
 
-  /** Reserves the memory for a scan, until `scanned` is called. @throws OVERLOADED */
-  scan(): void {
-    const full = this.#scans!.take(WEIGHTS.scan)
-    if (full === undefined) return
-    this.#budgets.exceeds('scans')
-    const max = Math.floor(full.max / WEIGHTS.scan)
-    throw new SojournError('OVERLOADED', `${max} scans are running (clients.limits: ${full.limit})`, {
+  /** Reserves the memory for a scan, until `releaseScan` is called. @throws OVERLOADED */
+  reserveScan(): void {
+    const exhausted = this.#scans!.reserve(WEIGHTS.scan)
+    if (exhausted === undefined) return
+    this.#budgets.countExceeded('scans')
+    const max = Math.floor(exhausted.max / WEIGHTS.scan)
+    throw new SojournError('OVERLOADED', `${max} scans are running (clients.limits: ${exhausted.limitName})`, {
       limit: max,
     })
   }
 
-  scanned(): void {
+  releaseScan(): void {
     this.#scans!.release(WEIGHTS.scan)
   }
 
@@ -185,7 +189,11 @@ export class ConnectionQuota {
 }
 
 /** Returns true if a call may wait for other regions. */
-const waitsForOthers = ({ waits }: CallDeclaration, { read, write, after }: Levels, levels: DefaultLevels): boolean => {
+const waitsForOtherRegions = (
+  { waits }: CallDeclaration,
+  { read, write, after }: Levels,
+  levels: DefaultLevels,
+): boolean => {
   if (waits === 'none' || waits === 'any') return waits === 'any'
   return after !== undefined || isAboveLocal((waits === 'read' ? read : write) ?? levels[waits])
 }

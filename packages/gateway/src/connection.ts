@@ -28,23 +28,23 @@ import {
   wireOptionsIn,
   writeFromServer,
 } from '@sojourn/wire'
-import { failure, refusal } from './answers.js'
+import { failedAnswer, refusalAnswer } from './answers.js'
 import { CacheTracker, type Subscriber } from './cache-tracker.js'
-import type { Connected, ConnectionHost } from './connection-host.js'
-import { type Admitted, ConnectionQuota } from './connection-quota.js'
-import { Incoming } from './incoming.js'
-import type { Asker, ClientMemory } from './reply-cache.js'
+import type { ConnectionHost, TrackedConnection } from './connection-host.js'
+import { ConnectionQuota, type RequestReservation } from './connection-quota.js'
+import { FrameReader } from './incoming.js'
+import type { ClientReplies, ReplyTarget } from './reply-cache.js'
 import { type ScanRequest, Scans } from './scans.js'
 import type { Bearer } from './tokens.js'
 
-const NO_TOKEN = 'the client sent no token. Set the option token to one that the server knows'
+const NO_TOKEN_MESSAGE = 'the client sent no token. Set the option token to one that the server knows'
 
 const CAPABILITIES = spokenInRegion(protocolOfferOf(CLIENT_DIALECT), false).capabilities as readonly ClientCapability[]
 
 /** A shared buffer for encoding the answers that go into the reply cache. */
 const scratch = new ByteWriter(4_096)
 
-export class ClientConnection implements SocketHandler, Connected, Subscriber, Asker {
+export class ClientConnection implements SocketHandler, TrackedConnection, Subscriber, ReplyTarget {
   lastActiveAt: number
   readonly #host: ConnectionHost
   readonly #socket: SocketConnection
@@ -52,8 +52,8 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   /** Collects the answers of one tick into one frame. */
   readonly #batch: FrameBatch
   readonly #quota: ConnectionQuota
-  readonly #incoming: Incoming
-  /** These three are set once the client has authenticated. */
+  readonly #incoming: FrameReader
+  /** The cache tracker, the scans and the bearer are set once the client has authenticated. */
   #cacheTracker: CacheTracker | undefined
   #scans: Scans | undefined
   #bearer: Bearer | undefined
@@ -61,8 +61,8 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   #agreement: Agreement | undefined
   #missingCapabilities = CAPABILITIES
   #token = ''
-  #name = ''
-  #memory: ClientMemory | undefined
+  #replyCacheKey = ''
+  #replies: ClientReplies | undefined
   #isEnded = false
   #changedKeys: SessionKey[] = []
 
@@ -71,13 +71,13 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#socket = socket
     this.lastActiveAt = host.clock.monotonic()
     this.#quota = new ConnectionQuota(host, (error) => this.#evict(error))
-    this.#incoming = new Incoming({
+    this.#incoming = new FrameReader({
       clock: host.clock,
       socket,
       maxBufferedBytes: host.limits.maxBufferedBytes,
       onMessage: (message) => this.#onMessage(message),
-      failed: (error) => this.#onFrameError(error),
-      holds: (bytes) => this.#quota.receiving(bytes),
+      onError: (error) => this.#onFrameError(error),
+      onBufferedBytes: (bytes) => this.#quota.setFrameBytes(bytes),
     })
     this.#batch = new FrameBatch({
       later: (flush) => host.clock.endOfTurn(flush),
@@ -105,11 +105,11 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.lastActiveAt = clock.monotonic()
     totals.bytesIn += frame.length
     const maxBytes = this.#bearer ? limits.maxFrameBytes : MAX_GREETING_BYTES
-    this.#incoming.received(readFromClient(frame, maxBytes), frame.length)
+    this.#incoming.addFrame(readFromClient(frame, maxBytes), frame.length)
   }
 
   receiving(bytes: number): void {
-    this.#incoming.receiving(bytes)
+    this.#incoming.setPartialBytes(bytes)
   }
 
   #onFrameError(error: unknown): void {
@@ -120,41 +120,41 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   }
 
   #onMessage(message: FromClient): void {
-    if (this.#bearer === undefined || this.#memory === undefined) {
+    if (this.#bearer === undefined || this.#replies === undefined) {
       if (message.type !== 'join')
         throw new SojournError('FRAME_UNEXPECTED', 'the first frame of a client must be a join')
-      this.#join(message)
+      this.#onJoin(message)
       return
     }
     switch (message.type) {
       case 'join':
         throw new SojournError('FRAME_UNEXPECTED', 'the client has joined already')
       case 'ping':
-        this.#cacheTracker?.readLease?.pinged()
+        this.#cacheTracker?.readLease?.onPing()
         this.#send({ type: 'pong', number: message.number, clock: this.#host.now() })
         break
       case 'settled':
-        this.#memory.settle(message.below)
+        this.#replies.dropBelow(message.below)
         break
       case 'leave':
-        this.#scans?.leave(message.scan)
+        this.#scans?.cancel(message.scan)
         break
       case 'dropped':
-        this.#cacheTracker?.readLease?.confirmed(message.changes)
+        this.#cacheTracker?.readLease?.onInvalidationsConfirmed(message.changes)
         break
       default:
-        this.#onRequest(message, this.#memory, this.#bearer)
+        this.#onRequest(message, this.#replies, this.#bearer)
     }
   }
 
   /** @throws FRAME_INVALID, LINK_VERSION, TOKEN_REFUSED, OVERLOADED */
-  #join({ magic, client, token, ...offer }: Join): void {
+  #onJoin({ magic, client, token, ...offer }: Join): void {
     const { protocolOffer, tokens, replyCache, totals, sessionsFor } = this.#host
     if (magic !== CLIENT_MAGIC) throw new SojournError('FRAME_INVALID', 'this is not a Sojourn client')
     const agreement = negotiate(protocolOffer(offer), offer)
     const bearer = tokens.check(token)
     if (bearer === undefined)
-      throw new SojournError('TOKEN_REFUSED', token === '' ? NO_TOKEN : 'the server does not know the token')
+      throw new SojournError('TOKEN_REFUSED', token === '' ? NO_TOKEN_MESSAGE : 'the server does not know the token')
     this.#agreement = agreement
     this.#missingCapabilities = CAPABILITIES.filter((capability) => !this.can(capability))
     this.#host.admit(this)
@@ -162,15 +162,15 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#authTimer.cancel()
     this.#bearer = bearer
     this.#token = token
-    this.#name = `${client} ${bearer.name}`
+    this.#replyCacheKey = `${client} ${bearer.name}`
     const sessions = sessionsFor(bearer)
     this.#cacheTracker = new CacheTracker(this.#host, sessions, this)
     this.#scans = new Scans(sessions, this.#quota, this.can('loginTimes'))
-    this.#quota.join(bearer.name)
-    const { memory, isKnown } = replyCache.enter(this.#name, bearer.name)
-    this.#memory = memory
+    this.#quota.assignToToken(bearer.name)
+    const { memory: replies, isKnown } = replyCache.connect(this.#replyCacheKey, bearer.name)
+    this.#replies = replies
     totals.accepted++
-    this.#send(welcomeTo(this.#host, agreement, sessions, isKnown ? memory.seen : undefined))
+    this.#send(welcomeMessage(this.#host, agreement, sessions, isKnown ? replies.highestRequestNumber : undefined))
     this.showOwners()
     if (this.#host.isDraining()) this.drain()
   }
@@ -178,7 +178,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   readonly can = (capability: ClientCapability): boolean => this.#agreement?.capabilities.includes(capability) === true
 
   /** Admits and runs a request, or answers a retried write from the reply cache. */
-  #onRequest(request: ClientRequest, memory: ClientMemory, bearer: Bearer): void {
+  #onRequest(request: ClientRequest, replies: ClientReplies, bearer: Bearer): void {
     const { totals } = this.#host
     const { number } = request
     for (const capability of this.#missingCapabilities)
@@ -188,80 +188,85 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     const call = callOf(request)
     // These calls are either safe to run again, or tied to one connection. Their answers need not be cached.
     const isRepeatable = call.repeat === 'freely' || call.repeat === 'never'
-    const isNew = number > memory.seen
-    if (isNew) memory.seen = number
+    const isNew = number > replies.highestRequestNumber
+    if (isNew) replies.highestRequestNumber = number
     else if (!isRepeatable) {
-      if (memory.again(number, this)) totals.answeredFromMemory++
+      if (replies.answerRetry(number, this)) totals.answeredFromMemory++
       else
         this.#send(
-          refusal(number, 'CONNECTION_LOST', 'the server received this write before and no longer has its answer', {
-            mayHaveApplied: true,
-          }),
+          refusalAnswer(
+            number,
+            'CONNECTION_LOST',
+            'the server received this write before and no longer has its answer',
+            {
+              mayHaveApplied: true,
+            },
+          ),
         )
       return
     }
-    let admitted: Admitted
+    let reservation: RequestReservation
     try {
-      admitted = this.#quota.admit(bearer, call, wireOptionsIn(request), dataBytes(request))
+      reservation = this.#quota.admit(bearer, call, wireOptionsIn(request), dataBytes(request))
     } catch (error) {
-      this.#send(failure(number, error))
+      this.#send(failedAnswer(number, error))
       return
     }
-    if (isRepeatable) this.#answer(request, admitted)
-    else this.#answerWrite(request, memory, admitted)
+    if (isRepeatable) this.#answerRepeatable(request, reservation)
+    else this.#answerWrite(request, replies, reservation)
   }
 
   /** Runs a call whose answer is not cached. */
-  #answer(request: ClientRequest, admitted: Admitted): void {
-    this.#answerOf(request, admitted).then(
+  #answerRepeatable(request: ClientRequest, reservation: RequestReservation): void {
+    this.#runRequest(request, reservation).then(
       (answer) => {
-        this.#quota.answered(admitted)
+        this.#quota.releaseRequest(reservation)
         this.#send(answer)
       },
       (error: unknown) => {
-        this.#quota.answered(admitted)
+        this.#quota.releaseRequest(reservation)
         this.#reportIfBug(error)
-        this.#send(failure(request.number, error, this.#cacheTracker!.shows))
+        this.#send(failedAnswer(request.number, error, this.#cacheTracker!.sessionDetail))
       },
     )
   }
 
-  #answerOf(request: ClientRequest, { isQuorum }: Admitted): Promise<FromServer> {
+  #runRequest(request: ClientRequest, { isQuorum }: RequestReservation): Promise<FromServer> {
     if (callOf(request).gives === 'list') return this.#scans!.answer(request as ScanRequest)
     // A retried read runs again, so it can stop waiting for other regions when this connection ends.
     return this.#cacheTracker!.answer(request, isQuorum ? this : undefined)
   }
 
   reserveWatch(): boolean {
-    return this.#cacheTracker?.readLease?.mayHold !== false && this.#quota.watch()
+    return this.#cacheTracker?.readLease?.mayCache !== false && this.#quota.reserveWatch()
   }
 
   releaseWatch(): void {
-    this.#quota.unwatch()
+    this.#quota.releaseWatch()
   }
 
   /** Runs a write. Its answer goes through the reply cache, which sends it to the client's latest connection. */
-  #answerWrite(request: ClientRequest, memory: ClientMemory, admitted: Admitted): void {
+  #answerWrite(request: ClientRequest, replies: ClientReplies, reservation: RequestReservation): void {
     const { number } = request
-    memory.begin(number, this)
-    const end = (answer: FromServer) => {
-      this.#quota.answered(admitted)
+    replies.beginWrite(number, this)
+    const finish = (answer: FromServer) => {
+      this.#quota.releaseRequest(reservation)
       writeFromServer(scratch, answer)
-      memory.end(number, this, scratch.finish())
+      replies.finishWrite(number, this, scratch.finish())
     }
-    this.#cacheTracker!.answer(request, admitted.isQuorum ? memory : undefined).then(end, (error: unknown) => {
+    this.#cacheTracker!.answer(request, reservation.isQuorum ? replies : undefined).then(finish, (error: unknown) => {
       this.#reportIfBug(error)
-      end(failure(number, error, this.#cacheTracker!.shows))
+      finish(failedAnswer(number, error, this.#cacheTracker!.sessionDetail))
     })
   }
 
   #reportIfBug(error: unknown): void {
-    if (!isSojournError(error)) this.#host.failed(error)
+    if (!isSojournError(error)) this.#host.onUnexpectedError(error)
   }
 
   answer(encoded: Uint8Array): void {
     if (this.#isEnded) return
-    this.#sendChanges()
+    this.#sendInvalidations()
     this.#batch.out.raw(encoded)
     this.#batch.written()
   }
@@ -273,7 +278,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
       this.#changedKeys.push(key)
       this.#batch.written()
     }
-    return this.#cacheTracker?.readLease?.take()
+    return this.#cacheTracker?.readLease?.waitForInvalidation()
   }
 
   push(message: Pushed): void {
@@ -286,33 +291,33 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
   #send(message: FromServer): void {
     if (this.#isEnded) return
     // A client must receive an invalidation before any answer that was read after the change.
-    this.#sendChanges()
+    this.#sendInvalidations()
     writeFromServer(this.#batch.out, message)
     this.#batch.written()
   }
 
-  #sendChanges(): void {
+  #sendInvalidations(): void {
     if (this.#changedKeys.length === 0) return
     writeFromServer(this.#batch.out, { type: 'changed', keys: this.#changedKeys })
     this.#changedKeys = []
-    this.#cacheTracker?.readLease?.sent()
+    this.#cacheTracker?.readLease?.onInvalidationSent()
   }
 
   /** Sends the batched messages as one frame, and stops reading if the client is not keeping up. */
   #flush(): void {
     if (this.#isEnded) return
-    this.#sendChanges()
+    this.#sendInvalidations()
     const { out } = this.#batch
     if (out.length === 0) return
     const frame = out.toPooledBytes()
     this.#host.totals.bytesOut += frame.length
     this.#socket.send(frame)
-    this.#quota.unread(this.#socket.bufferedBytes)
+    this.#quota.setUnreadBytes(this.#socket.bufferedBytes)
     if (this.#socket.bufferedBytes > this.#host.limits.maxBufferedBytes) this.#incoming.pause()
   }
 
   drained(): void {
-    this.#quota.unread(this.#socket.bufferedBytes)
+    this.#quota.setUnreadBytes(this.#socket.bufferedBytes)
     this.#incoming.resume()
   }
 
@@ -325,7 +330,7 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     else this.refuse(new SojournError('LINK_CLOSED', 'the server is stopping'))
   }
 
-  recheck(): void {
+  recheckToken(): void {
     if (this.#bearer === undefined) return
     const bearer = this.#host.tokens.check(this.#token)
     if (bearer?.name === this.#bearer.name) this.#bearer = bearer
@@ -350,11 +355,11 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     this.#socket.destroy()
   }
 
-  /** @param why the client's close reason, or a description of the connection's failure */
-  closed(why: string, code?: ErrorCode): void {
+  /** @param reason the client's close reason, or a description of the connection's failure */
+  closed(reason: string, code?: ErrorCode): void {
     if (code && !this.#isEnded) this.#countRefusal(code)
-    this.#end(why.startsWith('CLIENT_CLOSED'))
-    this.#host.ended(this)
+    this.#end(reason.startsWith('CLIENT_CLOSED'))
+    this.#host.onEnded(this)
   }
 
   #countRefusal(code: ErrorCode): void {
@@ -362,32 +367,32 @@ export class ClientConnection implements SocketHandler, Connected, Subscriber, A
     refused[code] = (refused[code] ?? 0) + 1
   }
 
-  /** @param isForGood true if the client announced that it will not reconnect */
-  #end(isForGood = false): void {
+  /** @param isFinal true if the client announced that it will not reconnect */
+  #end(isFinal = false): void {
     if (this.#isEnded) return
     this.#isEnded = true
     this.#incoming.close()
     this.#authTimer.cancel()
     const { replyCache, clock, abandon } = this.#host
-    this.#scans?.leaveAll()
-    this.#cacheTracker?.ended(isForGood)
+    this.#scans?.cancelAll()
+    this.#cacheTracker?.onConnectionEnded(isFinal)
     this.#quota.close()
-    if (this.#memory === undefined) return
-    replyCache.leave(this.#name, clock.monotonic(), isForGood)
+    if (this.#replies === undefined) return
+    replyCache.disconnect(this.#replyCacheKey, clock.monotonic(), isFinal)
     abandon(this)
   }
 }
 
 /** Completes the handshake. @param resumes the highest request number received from a reconnecting client */
-const welcomeTo = (
-  { server, region, limits }: ConnectionHost,
+const welcomeMessage = (
+  { serverId, region, limits }: ConnectionHost,
   agreement: Agreement,
   sessions: SessionApi,
   resumes: number | undefined,
 ): Welcome => ({
   type: 'welcome',
   ...agreement,
-  server,
+  server: serverId,
   region,
   resumes,
   maxInFlight: limits.maxInFlight,

@@ -6,18 +6,18 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '@sojourn/core/internal'
 import { type Pause, pause, SojournError } from '@sojourn/core/internal'
 import type { ShardOwners } from '@sojourn/wire'
-import type { Connected } from './connection-host.js'
+import type { TrackedConnection } from './connection-host.js'
 import type { ListenerLimits } from './limits.js'
 
 /** How long a client has to close a direct connection whose slot another client needs. */
-const LEAVE_MS = 5_000
+const DISPLACE_GRACE_MS = 5_000
 
 export class Connections {
   readonly #clock: Clock
   readonly #limits: ListenerLimits
-  readonly #connections = new Set<Connected>()
+  readonly #connections = new Set<TrackedConnection>()
   /** The connections that have authenticated. */
-  readonly #authenticated = new Set<Connected>()
+  readonly #authenticated = new Set<TrackedConnection>()
   /** The owner of each shard. While this is empty, clients send all their calls to this process. */
   #owners: ShardOwners = { urls: [], owners: [] }
   #draining: Pause | undefined
@@ -28,7 +28,7 @@ export class Connections {
     this.#limits = limits
   }
 
-  get known(): number {
+  get authenticatedCount(): number {
     return this.#authenticated.size
   }
 
@@ -37,7 +37,7 @@ export class Connections {
     return [...this.#connections].reduce((sum, { inFlight }) => sum + inFlight, 0)
   }
 
-  add<T extends Connected>(connection: T): T {
+  add<T extends TrackedConnection>(connection: T): T {
     this.#connections.add(connection)
     return connection
   }
@@ -46,17 +46,17 @@ export class Connections {
    * Registers an authenticated client. At the limit, a main connection displaces a direct one, which is only a
    * shortcut. @throws OVERLOADED if there are too many
    */
-  admit(connection: Connected): void {
+  admit(connection: TrackedConnection): void {
     const { maxConnections } = this.#limits
     if (this.#authenticated.size >= maxConnections) {
-      const spare = connection.isDirect ? undefined : [...this.#authenticated].find(({ isDirect }) => isDirect)
+      const displaced = connection.isDirect ? undefined : [...this.#authenticated].find(({ isDirect }) => isDirect)
       const error = new SojournError('OVERLOADED', `${maxConnections} clients are connected (maxConnections)`, {
         limit: maxConnections,
       })
-      if (spare === undefined) throw error
-      this.#authenticated.delete(spare)
-      spare.drain()
-      this.#clock.after(LEAVE_MS, () => spare.refuse(error))
+      if (displaced === undefined) throw error
+      this.#authenticated.delete(displaced)
+      displaced.drain()
+      this.#clock.after(DISPLACE_GRACE_MS, () => displaced.refuse(error))
     }
     this.#authenticated.add(connection)
   }
@@ -65,24 +65,24 @@ export class Connections {
     return this.#owners
   }
 
-  showOwners(owners: ShardOwners): void {
+  publishOwners(owners: ShardOwners): void {
     if (isDeepStrictEqual(owners, this.#owners)) return
     this.#owners = owners
     for (const connection of this.#authenticated) connection.showOwners?.()
   }
 
-  ended(connection: Connected): void {
+  remove(connection: TrackedConnection): void {
     this.#authenticated.delete(connection)
     this.#connections.delete(connection)
     if (this.#connections.size === 0) this.#draining?.end()
   }
 
-  recheck(): void {
-    for (const connection of this.#connections) connection.recheck()
+  recheckTokens(): void {
+    for (const connection of this.#connections) connection.recheckToken()
   }
 
   /** Closes connections that have been silent for too long. @param now the monotonic time */
-  refuseSilent(now: number): void {
+  closeSilent(now: number): void {
     const { maxSilenceMs } = this.#limits
     for (const connection of this.#connections)
       if (now - connection.lastActiveAt > maxSilenceMs)

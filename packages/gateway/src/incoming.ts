@@ -9,7 +9,7 @@ import type { FromClient } from '@sojourn/wire'
 /** The most messages of one client that are handled in one tick. */
 const MAX_MESSAGES_PER_TICK = 256
 
-export interface IncomingOptions {
+export interface FrameReaderOptions {
   readonly clock: Clock
   readonly socket: SocketConnection
   /** The limit on unread answers. Reading resumes when they have fallen to half of it. */
@@ -17,13 +17,13 @@ export interface IncomingOptions {
   /** Handles one message. Called in order of arrival. */
   readonly onMessage: (message: FromClient) => void
   /** Called if a frame is invalid, or if handling a message throws. */
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
   /** Reports the total size of unhandled and incomplete frames. */
-  readonly holds: (bytes: number) => void
+  readonly onBufferedBytes: (bytes: number) => void
 }
 
-export class Incoming {
-  readonly #options: IncomingOptions
+export class FrameReader {
+  readonly #options: FrameReaderOptions
   /** The frames whose messages have not all been handled. */
   #frames: { readonly messages: Iterator<FromClient>; readonly bytes: number }[] = []
   #frameBytes = 0
@@ -35,54 +35,54 @@ export class Incoming {
    * True from the tick's last message until the next tick. Only once their answers exist is it clear whether the client
    * reads them.
    */
-  #isTickOver = false
+  #isTickQuotaUsed = false
   #isClosed = false
 
-  constructor(options: IncomingOptions) {
+  constructor(options: FrameReaderOptions) {
     this.#options = options
   }
 
-  received(messages: Iterator<FromClient>, bytes: number): void {
+  addFrame(messages: Iterator<FromClient>, bytes: number): void {
     this.#frames.push({ messages, bytes })
     this.#frameBytes += bytes
-    if (!this.#isPaused) this.#read()
+    if (!this.#isPaused) this.#handleMessages()
     this.#reportBytes()
   }
 
   /** @param bytes the received part of an incomplete frame */
-  receiving(bytes: number): void {
+  setPartialBytes(bytes: number): void {
     this.#partialBytes = bytes
     this.#reportBytes()
   }
 
   #reportBytes(): void {
-    if (!this.#isClosed) this.#options.holds(this.#partialBytes + this.#frameBytes)
+    if (!this.#isClosed) this.#options.onBufferedBytes(this.#partialBytes + this.#frameBytes)
   }
 
   /** Handles messages, and pauses after each tick's share to see whether the client reads its answers. */
-  #read(): void {
+  #handleMessages(): void {
     try {
-      for (let first = this.#frames[0]; first !== undefined && !this.#isClosed; ) {
-        const { done, value } = first.messages.next()
+      for (let frame = this.#frames[0]; frame !== undefined && !this.#isClosed; ) {
+        const { done, value } = frame.messages.next()
         if (done) {
           this.#frames.shift()
-          this.#frameBytes -= first.bytes
-          first = this.#frames[0]
+          this.#frameBytes -= frame.bytes
+          frame = this.#frames[0]
           continue
         }
         this.#options.onMessage(value)
         if (++this.#handledInTick < MAX_MESSAGES_PER_TICK) continue
         this.pause()
-        this.#isTickOver = true
+        this.#isTickQuotaUsed = true
         this.#options.clock.soon(() => {
-          this.#isTickOver = false
+          this.#isTickQuotaUsed = false
           this.onTick()
           this.resume()
         })
         return
       }
     } catch (error) {
-      this.#options.failed(error)
+      this.#options.onError(error)
     }
   }
 
@@ -99,10 +99,10 @@ export class Incoming {
   /** Resumes reading, provided that the client has read most of its answers. */
   resume(): void {
     const { socket, maxBufferedBytes } = this.#options
-    if (!this.#isPaused || this.#isTickOver || this.#isClosed) return
+    if (!this.#isPaused || this.#isTickQuotaUsed || this.#isClosed) return
     if (socket.bufferedBytes > maxBufferedBytes / 2) return
     this.#isPaused = false
-    this.#read()
+    this.#handleMessages()
     this.#reportBytes()
     if (!this.#isPaused) socket.resume()
   }

@@ -109,7 +109,7 @@ export const listenForClients = async ({
   listen,
   createServer,
   allowedOrigins = [],
-  limits: given = {},
+  limits: limitOverrides = {},
   grants,
   maxVersion,
   clock = systemClock,
@@ -117,13 +117,13 @@ export const listenForClients = async ({
   listenForSockets: listenFor = listenForWebSockets,
   failed = () => {},
 }: ListenForClientsOptions): Promise<ClientListener> => {
-  const limits: ListenerLimits = { ...DEFAULT_CLIENT_LIMITS, ...given }
+  const limits: ListenerLimits = { ...DEFAULT_CLIENT_LIMITS, ...limitOverrides }
   const connections = new Connections(clock, limits)
   const budgets = new Budgets(limits, replica.limits)
   const abandon = (caller: object) => replica.abandon(caller)
-  const replyCache = new ReplyCache({ limits, budgets, gone: abandon })
+  const replyCache = new ReplyCache({ limits, budgets, onClientForgotten: abandon })
   const requestLimits = { ...limits, maxAwayClients: limits.maxAwayRequests }
-  const requestReplies = new ReplyCache({ limits: requestLimits, budgets, gone: abandon })
+  const requestReplies = new ReplyCache({ limits: requestLimits, budgets, onClientForgotten: abandon })
   const protocolOffer = protocolOfferOf(CLIENT_DIALECT, maxVersion)
   const totals = noTotals()
   const host: ConnectionHost = {
@@ -136,11 +136,11 @@ export const listenForClients = async ({
     replyCache,
     requestReplies,
     watches: grants?.watches ?? new Watches(limits.maxWatched, (key) => replica.runs?.(key) !== false),
-    mayGrant: () => grants === undefined || (grants.mayGrant() && grants.versionStamps.mayGrant()),
+    mayGrantCopies: () => grants === undefined || (grants.mayGrant() && grants.versionStamps.mayGrant()),
     versionStamps: grants?.versionStamps,
-    latest: (key) => replica.states?.latest(key),
+    latestStateOf: (key) => replica.states?.latest(key),
     totals,
-    server: Buffer.from(random.bytes(16)).toString('hex'),
+    serverId: Buffer.from(random.bytes(16)).toString('hex'),
     region: replica.region,
     protocolOffer: ({ capabilities }) =>
       grants
@@ -151,8 +151,8 @@ export const listenForClients = async ({
     abandon,
     isDraining: () => connections.isDraining,
     admit: (connection) => connections.admit(connection),
-    ended: (connection) => connections.ended(connection),
-    failed,
+    onEnded: (connection) => connections.remove(connection),
+    onUnexpectedError: failed,
   }
   const sockets = await listenFor(
     {
@@ -183,35 +183,35 @@ const runListener = (
   sockets: Awaited<ReturnType<ListenForSockets>>,
   connections: Connections,
 ): ClientListener => {
-  const sweeping = new Task(clock)
-  sweeping.every(limits.maxSilenceMs / 4, () => {
+  const sweepTask = new Task(clock)
+  sweepTask.every(limits.maxSilenceMs / 4, () => {
     const now = clock.monotonic()
     replyCache.sweep(now)
     requestReplies.sweep(now)
-    connections.refuseSilent(now)
+    connections.closeSilent(now)
   })
-  const changed = (keys: readonly SessionKey[]) => {
+  const invalidateCopies = (keys: readonly SessionKey[]) => {
     versionStamps?.changed(keys)
     watches.changed(keys)
   }
-  replica.on('committed', changed)
-  replica.on('refused', changed)
+  replica.on('committed', invalidateCopies)
+  replica.on('refused', invalidateCopies)
 
   let closing: Promise<void> | undefined
   const close = async (drainMs: number): Promise<void> => {
     connections.isDraining = true
     sockets.stop()
     await connections.drain(drainMs)
-    replica.off('committed', changed)
-    replica.off('refused', changed)
-    sweeping.close()
+    replica.off('committed', invalidateCopies)
+    replica.off('refused', invalidateCopies)
+    sweepTask.close()
     await sockets.close()
   }
 
   return {
     address: sockets.address,
     status: () => ({
-      connections: connections.known,
+      connections: connections.authenticatedCount,
       unauthenticated: sockets.unauthenticated,
       inFlight: connections.inFlight,
       remembered: replyCache.size + requestReplies.size,
@@ -220,9 +220,9 @@ const runListener = (
       exceeded: budgets.exceeded,
       totals: structuredClone(totals),
     }),
-    recheck: () => connections.recheck(),
+    recheck: () => connections.recheckTokens(),
     takeCopiesBack: () => watches.changedAll(),
-    showOwners: (owners) => connections.showOwners(owners),
+    showOwners: (owners) => connections.publishOwners(owners),
     close: ({ drainMs = 0 } = {}) => {
       closing ??= close(drainMs)
       return closing

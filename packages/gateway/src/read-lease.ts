@@ -20,33 +20,33 @@ export class ReadLease {
   readonly #mayGrant: () => boolean
   #pingedAt = Number.NEGATIVE_INFINITY
   /** False if copies that rely on the last ping could outlast this process's shard leases. */
-  #mayHold = false
+  #mayCache = false
   /** The wait that belongs to the next `changed` message. */
   #nextWait: Pause | undefined
   /** The waits of sent but unconfirmed `changed` messages, oldest first. Undefined if a message needs no wait. */
   #unconfirmed: (Pause | undefined)[] = []
-  #confirmed = 0
+  #confirmedCount = 0
 
-  constructor({ clock, watches, mayGrant }: Pick<ConnectionHost, 'clock' | 'watches' | 'mayGrant'>) {
+  constructor({ clock, watches, mayGrantCopies }: Pick<ConnectionHost, 'clock' | 'watches' | 'mayGrantCopies'>) {
     this.#clock = clock
     this.#watches = watches
-    this.#mayGrant = mayGrant
+    this.#mayGrant = mayGrantCopies
   }
 
   /** Records a ping, whose answer extends the time for which the process uses its copies. */
-  pinged(): void {
+  onPing(): void {
     this.#pingedAt = this.#clock.monotonic()
-    this.#mayHold = this.#mayGrant()
-    if (!this.#mayHold) this.#watches.changedAll()
+    this.#mayCache = this.#mayGrant()
+    if (!this.#mayCache) this.#watches.changedAll()
   }
 
   /** True if the process may be granted copies until its next ping. */
-  get mayHold(): boolean {
-    return this.#mayHold
+  get mayCache(): boolean {
+    return this.#mayCache
   }
 
   /** How long the process may still use its copies without another ping. */
-  get #leftMs(): number {
+  get #remainingMs(): number {
     return Math.max(0, this.#pingedAt + GRANT_MS - this.#clock.monotonic())
   }
 
@@ -54,39 +54,42 @@ export class ReadLease {
    * Returns a promise that resolves when the process has stopped using a copy that the next `changed` message
    * invalidates. Returns undefined if its time has already run out.
    */
-  take(): Promise<void> | undefined {
+  waitForInvalidation(): Promise<void> | undefined {
     if (this.#nextWait) return this.#nextWait.over
-    const leftMs = this.#leftMs
-    if (leftMs === 0) return undefined
-    this.#nextWait = pause(this.#clock, leftMs)
+    const remainingMs = this.#remainingMs
+    if (remainingMs === 0) return undefined
+    this.#nextWait = pause(this.#clock, remainingMs)
     // An answer is waiting for this timer, so it must keep the process alive.
     this.#nextWait.timer.hold()
     return this.#nextWait.over
   }
 
   /** Records that the `changed` message was sent. */
-  sent(): void {
+  onInvalidationSent(): void {
     this.#unconfirmed.push(this.#nextWait)
     this.#nextWait = undefined
   }
 
-  /** Ends the confirmed waits. @param changes the total number of `changed` messages that the process has received */
-  confirmed(changes: number): void {
-    const count = Math.min(changes - this.#confirmed, this.#unconfirmed.length)
+  /**
+   * Ends the confirmed waits.
+   * @param receivedCount the total number of `changed` messages that the process has received
+   */
+  onInvalidationsConfirmed(receivedCount: number): void {
+    const count = Math.min(receivedCount - this.#confirmedCount, this.#unconfirmed.length)
     if (count <= 0) return
-    this.#confirmed += count
+    this.#confirmedCount += count
     for (const wait of this.#unconfirmed.splice(0, count)) wait?.end()
   }
 
   /**
    * Handles the end of the connection. The process may not have noticed it yet, and may still use its copies.
-   * @param isForGood true if the process closed its client, which drops all copies
-   * @param forget called once it no longer uses any copy
+   * @param isFinal true if the process closed its client, which drops all copies
+   * @param onCopiesExpired called once it no longer uses any copy
    */
-  ended(isForGood: boolean, forget: () => void): void {
-    if (isForGood) this.#releaseAll()
-    if (this.#leftMs > 0) this.#clock.after(this.#leftMs, forget)
-    else forget()
+  onConnectionEnded(isFinal: boolean, onCopiesExpired: () => void): void {
+    if (isFinal) this.#releaseAll()
+    if (this.#remainingMs > 0) this.#clock.after(this.#remainingMs, onCopiesExpired)
+    else onCopiesExpired()
   }
 
   #releaseAll(): void {

@@ -7,19 +7,19 @@ import type { Budgets } from './budgets.js'
 import { type ListenerLimits, WEIGHTS } from './limits.js'
 
 /** The connection that receives the answer to a write, which is the latest one that sent the write. */
-export interface Asker {
+export interface ReplyTarget {
   answer(encoded: Uint8Array): void
 }
 
 /** A client's write, and its answer once it has finished. */
-interface RememberedWrite {
+interface CachedWrite {
   readonly number: number
-  readonly memory: ClientMemory
+  readonly memory: ClientReplies
   answer: Uint8Array | undefined
-  asker: Asker
+  target: ReplyTarget
   /** The neighbors in the linked list of the token's answers. */
-  before: RememberedWrite | undefined
-  after: RememberedWrite | undefined
+  older: CachedWrite | undefined
+  newer: CachedWrite | undefined
 }
 
 /**
@@ -28,55 +28,60 @@ interface RememberedWrite {
  */
 class TokenReplies {
   readonly budget: Budget
-  #oldest: RememberedWrite | undefined
-  #newest: RememberedWrite | undefined
+  #oldest: CachedWrite | undefined
+  #newest: CachedWrite | undefined
 
   constructor(budget: Budget) {
     this.budget = budget
   }
 
-  get oldest(): RememberedWrite | undefined {
+  get oldest(): CachedWrite | undefined {
     return this.#oldest
   }
 
-  add(entry: RememberedWrite): void {
-    entry.before = this.#newest
-    if (this.#newest) this.#newest.after = entry
+  add(entry: CachedWrite): void {
+    entry.older = this.#newest
+    if (this.#newest) this.#newest.newer = entry
     else this.#oldest = entry
     this.#newest = entry
   }
 
-  remove(entry: RememberedWrite): void {
-    const { before, after } = entry
-    if (before) before.after = after
-    else if (this.#oldest === entry) this.#oldest = after
-    if (after) after.before = before
-    else if (this.#newest === entry) this.#newest = before
-    entry.before = undefined
-    entry.after = undefined
+  remove(entry: CachedWrite): void {
+    const { older, newer } = entry
+    if (older) older.newer = newer
+    else if (this.#oldest === entry) this.#oldest = newer
+    if (newer) newer.older = older
+    else if (this.#newest === entry) this.#newest = older
+    entry.older = undefined
+    entry.newer = undefined
   }
 }
 
 /**
  * The cached answers to one client's writes. Request numbers only increase, so a request is new if its number is above
- * `seen`.
+ * `highestRequestNumber`.
  */
-export class ClientMemory {
+export class ClientReplies {
   /** The highest request number received. */
-  seen = 0
+  highestRequestNumber = 0
   readonly #limits: ListenerLimits
   readonly #budget: Budget
-  readonly #answered: TokenReplies
-  readonly #evict: (full: Budget) => boolean
+  readonly #tokenReplies: TokenReplies
+  readonly #evict: (exhausted: Budget) => boolean
   /** The writes by request number, in ascending order. */
-  readonly #writes = new Map<number, RememberedWrite>()
-  #isForgotten = false
+  readonly #writes = new Map<number, CachedWrite>()
+  #isClosed = false
 
   /** @param evictOthers drops an answer of any client when a shared budget is exhausted */
-  constructor(limits: ListenerLimits, budget: Budget, answered: TokenReplies, evictOthers: (full: Budget) => boolean) {
+  constructor(
+    limits: ListenerLimits,
+    budget: Budget,
+    tokenReplies: TokenReplies,
+    evictOthers: (exhausted: Budget) => boolean,
+  ) {
     this.#limits = limits
     this.#budget = budget
-    this.#answered = answered
+    this.#tokenReplies = tokenReplies
     this.#evict = evictOthers
   }
 
@@ -85,22 +90,22 @@ export class ClientMemory {
   }
 
   /** Registers a write before it runs, so that a retry can find it. */
-  begin(number: number, asker: Asker): void {
-    const entry = { number, memory: this, answer: undefined, asker, before: undefined, after: undefined }
+  beginWrite(number: number, target: ReplyTarget): void {
+    const entry = { number, memory: this, answer: undefined, target, older: undefined, newer: undefined }
     this.#writes.set(number, entry)
     if (this.#writes.size > this.#limits.maxRemembered) this.#dropOldest()
   }
 
   /** Stores the answer of a finished write, and sends it to the latest connection that sent the write. */
-  end(number: number, asker: Asker, answer: Uint8Array): void {
+  finishWrite(number: number, target: ReplyTarget, answer: Uint8Array): void {
     const entry = this.#writes.get(number)
     // The entry was evicted while the write ran, so the connection that started it gets the answer.
     if (entry === undefined) {
-      asker.answer(answer)
+      target.answer(answer)
       return
     }
-    entry.asker.answer(answer)
-    if (this.#isForgotten || !this.#reserve(weightOf(answer))) {
+    entry.target.answer(answer)
+    if (this.#isClosed || !this.#reserve(weightOf(answer))) {
       this.drop(number)
       return
     }
@@ -110,30 +115,30 @@ export class ClientMemory {
       return
     }
     entry.answer = answer
-    this.#answered.add(entry)
+    this.#tokenReplies.add(entry)
   }
 
   #reserve(bytes: number): boolean {
     for (;;) {
-      const full = this.#budget.take(bytes)
-      if (full === undefined) return true
-      const isOwn = full === this.#budget
+      const exhausted = this.#budget.reserve(bytes)
+      if (exhausted === undefined) return true
+      const isClientBudget = exhausted === this.#budget
       // Evict from the budget that is full, but not for an answer that could never fit.
-      if (bytes > full.max || (isOwn ? !this.#dropOldest() : !this.#evict(full))) return false
+      if (bytes > exhausted.max || (isClientBudget ? !this.#dropOldest() : !this.#evict(exhausted))) return false
     }
   }
 
   /** Answers a retried write, now or when it finishes. Returns false if the write is no longer in the cache. */
-  again(number: number, asker: Asker): boolean {
+  answerRetry(number: number, target: ReplyTarget): boolean {
     const entry = this.#writes.get(number)
     if (entry === undefined) return false
-    entry.asker = asker
-    if (entry.answer) asker.answer(entry.answer)
+    entry.target = target
+    if (entry.answer) target.answer(entry.answer)
     return true
   }
 
   /** Drops the answers below this request number, which the client has confirmed. */
-  settle(below: number): void {
+  dropBelow(below: number): void {
     for (const number of this.#writes.keys()) {
       if (number >= below) return
       this.drop(number)
@@ -152,15 +157,15 @@ export class ClientMemory {
     if (entry === undefined) return
     if (entry.answer) {
       this.#budget.release(weightOf(entry.answer))
-      this.#answered.remove(entry)
+      this.#tokenReplies.remove(entry)
     }
     // An old hash table of the Map may keep the entry alive for a while, so release its bytes now.
     entry.answer = undefined
     this.#writes.delete(number)
   }
 
-  forget(): void {
-    this.#isForgotten = true
+  close(): void {
+    this.#isClosed = true
     for (const number of [...this.#writes.keys()]) this.drop(number)
     this.#budget.close()
   }
@@ -172,19 +177,19 @@ export interface ReplyCacheOptions {
   readonly limits: ListenerLimits
   readonly budgets: Budgets
   /** Called when a client is forgotten, so that its calls can stop waiting for other regions. */
-  readonly gone: (memory: ClientMemory) => void
+  readonly onClientForgotten: (memory: ClientReplies) => void
 }
 
 /** Keeps each client's answers while it is connected, and for `maxAwayMs` afterwards. */
 export class ReplyCache {
   readonly #options: ReplyCacheOptions
-  readonly #byClient = new Map<string, { memory: ClientMemory; connections: number }>()
+  readonly #byClient = new Map<string, { memory: ClientReplies; connections: number }>()
   /** When each disconnected client's last connection ended, oldest first. */
-  readonly #away = new Map<string, number>()
+  readonly #disconnectedAt = new Map<string, number>()
   /** The cached answers by token name. */
-  readonly #answered = new Map<string, TokenReplies>()
+  readonly #tokenReplies = new Map<string, TokenReplies>()
   /** The latest monotonic time at which a client that is now forgotten had disconnected. */
-  #forgottenSince = Number.NEGATIVE_INFINITY
+  #lastForgottenDisconnectAt = Number.NEGATIVE_INFINITY
 
   constructor(options: ReplyCacheOptions) {
     this.#options = options
@@ -198,35 +203,35 @@ export class ReplyCache {
   }
 
   /** Registers a connection, and returns its client's cache. @param name identifies the client and its token */
-  enter(name: string, token: string): { readonly memory: ClientMemory; readonly isKnown: boolean } {
-    const known = this.#byClient.get(name)
-    this.#away.delete(name)
-    if (known) {
-      known.connections++
-      return { memory: known.memory, isKnown: true }
+  connect(name: string, token: string): { readonly memory: ClientReplies; readonly isKnown: boolean } {
+    const existing = this.#byClient.get(name)
+    this.#disconnectedAt.delete(name)
+    if (existing) {
+      existing.connections++
+      return { memory: existing.memory, isKnown: true }
     }
     const { limits, budgets } = this.#options
     const budget = budgets.open('replies', token)
-    const memory = new ClientMemory(limits, budget, this.#answeredOf(token), (full) => this.#evict(full))
+    const memory = new ClientReplies(limits, budget, this.#repliesOfToken(token), (exhausted) => this.#evict(exhausted))
     this.#byClient.set(name, { memory, connections: 1 })
     return { memory, isKnown: false }
   }
 
-  #answeredOf(token: string): TokenReplies {
-    const known = this.#answered.get(token)
-    if (known) return known
-    const replies = new TokenReplies(this.#options.budgets.ofToken(token).replies)
-    this.#answered.set(token, replies)
+  #repliesOfToken(token: string): TokenReplies {
+    const existing = this.#tokenReplies.get(token)
+    if (existing) return existing
+    const replies = new TokenReplies(this.#options.budgets.forToken(token).replies)
+    this.#tokenReplies.set(token, replies)
     return replies
   }
 
   /** Evicts the oldest answer of the token whose budget is full or, if the total is full, of the largest token. */
-  #evict(full: Budget): boolean {
-    this.#options.budgets.exceeds('replies')
+  #evict(exhausted: Budget): boolean {
+    this.#options.budgets.countExceeded('replies')
     let victim: TokenReplies | undefined
-    for (const each of this.#answered.values()) {
-      if (each.budget === full) victim = each
-      if (victim?.budget === full) break
+    for (const each of this.#tokenReplies.values()) {
+      if (each.budget === exhausted) victim = each
+      if (victim?.budget === exhausted) break
       if (victim === undefined || each.budget.used > victim.budget.used) victim = each
     }
     const oldest = victim?.oldest
@@ -236,27 +241,27 @@ export class ReplyCache {
 
   /** Returns true if a client that is no longer known may have been connected after this monotonic time. */
   mayHaveForgotten(since: number): boolean {
-    return this.#forgottenSince >= since
+    return this.#lastForgottenDisconnectAt >= since
   }
 
-  /** Unregisters a connection. @param isForGood true if the client announced that it will not reconnect */
-  leave(name: string, now: number, isForGood: boolean): void {
-    const known = this.#byClient.get(name)
-    if (known === undefined || --known.connections > 0) return
-    if (isForGood) {
+  /** Unregisters a connection. @param isFinal true if the client announced that it will not reconnect */
+  disconnect(name: string, now: number, isFinal: boolean): void {
+    const existing = this.#byClient.get(name)
+    if (existing === undefined || --existing.connections > 0) return
+    if (isFinal) {
       this.#forget(name)
       return
     }
-    this.#away.set(name, now)
-    if (this.#away.size > this.#options.limits.maxAwayClients) {
-      const [longest] = this.#away.keys()
-      this.#forget(longest!)
+    this.#disconnectedAt.set(name, now)
+    if (this.#disconnectedAt.size > this.#options.limits.maxAwayClients) {
+      const [longestDisconnected] = this.#disconnectedAt.keys()
+      this.#forget(longestDisconnected!)
     }
   }
 
   /** Drops the answers of clients that have been disconnected for too long. */
   sweep(now: number): void {
-    for (const [name, since] of this.#away) {
+    for (const [name, since] of this.#disconnectedAt) {
       if (now - since < this.#options.limits.maxAwayMs) return
       this.#forget(name)
     }
@@ -264,11 +269,14 @@ export class ReplyCache {
 
   #forget(name: string): void {
     const memory = this.#byClient.get(name)?.memory
-    this.#forgottenSince = Math.max(this.#forgottenSince, this.#away.get(name) ?? Number.NEGATIVE_INFINITY)
-    this.#away.delete(name)
+    this.#lastForgottenDisconnectAt = Math.max(
+      this.#lastForgottenDisconnectAt,
+      this.#disconnectedAt.get(name) ?? Number.NEGATIVE_INFINITY,
+    )
+    this.#disconnectedAt.delete(name)
     this.#byClient.delete(name)
     if (memory === undefined) return
-    memory.forget()
-    this.#options.gone(memory)
+    memory.close()
+    this.#options.onClientForgotten(memory)
   }
 }

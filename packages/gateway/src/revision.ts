@@ -16,5 +16,6 @@ export const revisionOf = (
 ): Revision | undefined => {
   const values = after.continues(before) ? editsBetween(before.data, after.data, BY_IDENTITY) : undefined
   const { written, expiresAt, lastUsedAt, idleTimeoutMs, now } = after
+  // The protocol calls a version stamp `mark`.
   return values && { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark: versionStamp, values }
 }

@@ -2,7 +2,7 @@
 import type { SessionApi } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { type ClientRequest, encodeData, type PageAnswer, type SubjectPageAnswer } from '@sojourn/wire'
-import { shownAuth } from './answers.js'
+import { toWireAuth } from './answers.js'
 import type { ConnectionQuota } from './connection-quota.js'
 
 const MAX_PAGE_SESSIONS = 256
@@ -17,7 +17,8 @@ type SubjectRow = SubjectPageAnswer['sessions'][number]
 
 interface Scan {
   /** The request type that may fetch further pages. It is checked because listing all sessions needs a higher scope. */
-  readonly step: 'step' | 'stepOf'
+  readonly stepType: 'step' | 'stepOf'
+  /** Yields the remaining rows. */
   readonly iterator: AsyncIterator<Row | SubjectRow>
   /** True while a page is being read. */
   isBusy: boolean
@@ -33,20 +34,29 @@ async function* allRows(sessions: SessionApi): AsyncGenerator<Row> {
 async function* subjectRows(sessions: SessionApi, subject: string, hasLoginTimes: boolean): AsyncGenerator<SubjectRow> {
   for await (const { handle, createdAt, lastUsedAt, expiresAt, ...more } of sessions.sessionsOf(subject)) {
     const { device, auth, region, loggedInAt } = more
-    const shown = { device, auth: auth && shownAuth(auth), region, loggedInAt: hasLoginTimes ? loggedInAt : undefined }
-    yield { handle, createdAt, lastUsedAt, expiresAt, more: shown }
+    const details = {
+      device,
+      auth: auth && toWireAuth(auth),
+      region,
+      loggedInAt: hasLoginTimes ? loggedInAt : undefined,
+    }
+    yield { handle, createdAt, lastUsedAt, expiresAt, more: details }
   }
 }
 
 /** The open scans of one connection. Each advances only when the client requests its next page. */
 export class Scans {
   readonly #sessions: SessionApi
-  readonly #quota: Pick<ConnectionQuota, 'scan' | 'scanned'>
+  readonly #quota: Pick<ConnectionQuota, 'reserveScan' | 'releaseScan'>
   readonly #hasLoginTimes: boolean
   readonly #scans = new Map<number, Scan>()
 
   /** @param hasLoginTimes true if the client has the capability `loginTimes` */
-  constructor(sessions: SessionApi, quota: Pick<ConnectionQuota, 'scan' | 'scanned'>, hasLoginTimes: boolean) {
+  constructor(
+    sessions: SessionApi,
+    quota: Pick<ConnectionQuota, 'reserveScan' | 'releaseScan'>,
+    hasLoginTimes: boolean,
+  ) {
     this.#sessions = sessions
     this.#hasLoginTimes = hasLoginTimes
     this.#quota = quota
@@ -57,23 +67,27 @@ export class Scans {
     const { type, number } = request
     switch (type) {
       case 'scan':
-        return this.#begin(number, 'step', allRows(this.#sessions))
+        return this.#startScan(number, 'step', allRows(this.#sessions))
       case 'sessionsOf':
-        return this.#begin(number, 'stepOf', subjectRows(this.#sessions, request.subject, this.#hasLoginTimes))
+        return this.#startScan(number, 'stepOf', subjectRows(this.#sessions, request.subject, this.#hasLoginTimes))
       default:
-        return this.#page(request.scan, type, number)
+        return this.#readPage(request.scan, type, number)
     }
   }
 
-  async #begin(number: number, step: Scan['step'], iterator: Scan['iterator']) {
-    this.#quota.scan()
-    this.#scans.set(number, { step, iterator, isBusy: false, isEnding: false })
-    return this.#page(number, step, number)
+  async #startScan(number: number, step: Scan['stepType'], iterator: Scan['iterator']) {
+    this.#quota.reserveScan()
+    this.#scans.set(number, { stepType: step, iterator, isBusy: false, isEnding: false })
+    return this.#readPage(number, step, number)
   }
 
-  async #page(number: number, step: Scan['step'], requestNumber: number): Promise<PageAnswer | SubjectPageAnswer> {
+  async #readPage(
+    number: number,
+    step: Scan['stepType'],
+    requestNumber: number,
+  ): Promise<PageAnswer | SubjectPageAnswer> {
     const scan = this.#scans.get(number)
-    if (scan === undefined || scan.isBusy || scan.step !== step)
+    if (scan === undefined || scan.isBusy || scan.stepType !== step)
       throw new SojournError(
         'FRAME_UNEXPECTED',
         scan?.isBusy ? 'the server is still reading a page of this scan' : 'the connection has no such scan',
@@ -100,21 +114,21 @@ export class Scans {
       throw error
     } finally {
       scan.isBusy = false
-      if (scan.isEnding) this.leave(number)
+      if (scan.isEnding) this.cancel(number)
     }
   }
 
-  leave(number: number): void {
+  cancel(number: number): void {
     const scan = this.#scans.get(number)
     if (scan === undefined) return
     scan.isEnding = true
     if (scan.isBusy) return
     this.#scans.delete(number)
-    this.#quota.scanned()
+    this.#quota.releaseScan()
     scan.iterator.return?.()?.catch(() => {})
   }
 
-  leaveAll(): void {
-    for (const number of [...this.#scans.keys()]) this.leave(number)
+  cancelAll(): void {
+    for (const number of [...this.#scans.keys()]) this.cancel(number)
   }
 }

@@ -49,24 +49,24 @@ const digestOf = (token: string): Buffer => hash('sha256', token, 'buffer')
  * @throws INVALID_OPTION
  */
 export const parseTokens = (text: string, option = 'tokens'): TokenEntry[] => {
-  const fail = (index: number, why: string): never => {
-    throw new SojournError('INVALID_OPTION', `${option}: entry ${index + 1} ${why}`, { option })
+  const fail = (index: number, reason: string): never => {
+    throw new SojournError('INVALID_OPTION', `${option}: entry ${index + 1} ${reason}`, { option })
   }
   const entries = text
     .replace(COMMENT, '')
     .split(/[\s,]+/)
     .filter((entry) => entry !== '')
     .map((entry, index): TokenEntry => {
-      const [, name = '', written = '', token = ''] =
+      const [, name = '', rawScope = '', token = ''] =
         /^([^:]*):([^:]*):(.*)$/.exec(entry) ?? fail(index, 'is not name:scope:token')
-      const scope = written.toLowerCase() as TokenScope
+      const scope = rawScope.toLowerCase() as TokenScope
       if (!NAME.test(name)) fail(index, 'has a name that is not 1 to 64 letters, digits, dots, dashes or underscores')
       if (!SCOPES.includes(scope)) fail(index, `has a scope that is not ${SCOPES.join(', ')}`)
-      const hashed = DIGEST.exec(token)
-      if (!hashed && /^sha256:/i.test(token)) fail(index, 'has a hash that is not sha256: and 64 hex digits')
-      if (!hashed && token.length < MIN_TOKEN_CHARS)
+      const digestMatch = DIGEST.exec(token)
+      if (!digestMatch && /^sha256:/i.test(token)) fail(index, 'has a hash that is not sha256: and 64 hex digits')
+      if (!digestMatch && token.length < MIN_TOKEN_CHARS)
         fail(index, `has a token of fewer than ${MIN_TOKEN_CHARS} characters`)
-      return { name, scope, digest: hashed ? Buffer.from(hashed[1]!, 'hex') : digestOf(token) }
+      return { name, scope, digest: digestMatch ? Buffer.from(digestMatch[1]!, 'hex') : digestOf(token) }
     })
   const names = new Set<string>()
   for (const [index, { name }] of entries.entries()) {

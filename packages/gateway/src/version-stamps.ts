@@ -5,6 +5,8 @@
  * The file has one stamp for all sessions whose keys begin with the same 16 bits. A copy is handed out with its current
  * stamp. The stamp changes once a commit is in the journal, before any caller is answered. So a reader that still finds
  * the same stamp has the latest state, and no write waits for a reader.
+ *
+ * The port (`MarkFile`) and the protocol (`revision.mark`) call a stamp a mark.
  */
 import type { MarkFile, MarkFiles, SessionKey } from '@sojourn/core/internal'
 import type { HeldState } from '@sojourn/replica'
@@ -15,7 +17,7 @@ import { revisionOf } from './revision.js'
  * How many changes of a session are pushed to a process after its last call about it. Its cache hits are not visible
  * here, so pushes must stop by themselves.
  */
-const PUSHES = 3
+const PUSHES_PER_CALL = 3
 
 /** The connection of a process that validates its copies by their stamps. */
 export interface StampReader {
@@ -39,8 +41,8 @@ const nextStamp = (stamp: number): number => {
 }
 
 export class VersionStamps {
-  readonly #member: string
-  readonly #failed: () => void
+  readonly #memberId: string
+  readonly #onFileStuck: () => void
   /** Undefined if the region is stored in a database, and after a write has failed. */
   #files: MarkFiles | undefined
   /** The stamp file. It is created when the first reader connects. */
@@ -53,15 +55,16 @@ export class VersionStamps {
   /**
    * True if the file can be neither written nor removed, so it wrongly tells the next owner that nothing was granted.
    */
-  #isMisleading = false
+  #isFileMisleading = false
   readonly #readers = new Set<StampReader>()
 
   /**
-   * @param failed called once if the file can be neither written nor emptied, so copies stay valid until they time out
+   * @param onFileStuck called once if the file can be neither written nor emptied, so copies stay valid until they time
+   * out
    */
-  constructor(member: string, failed: () => void) {
-    this.#member = member
-    this.#failed = failed
+  constructor(memberId: string, onFileStuck: () => void) {
+    this.#memberId = memberId
+    this.#onFileStuck = onFileStuck
   }
 
   /** Must be called once the storage is connected. */
@@ -79,12 +82,12 @@ export class VersionStamps {
     if (this.#files && this.#file === undefined) {
       const stamps = new Uint32Array(STAMP_FILE_LENGTH).fill(1)
       stamps.set(this.#stamps)
-      this.#file = this.#files.create(this.#member, stamps)
+      this.#file = this.#files.create(this.#memberId, stamps)
       if (this.#file === undefined) return false
       this.#stamps = stamps
       this.#hasCopy = new Uint8Array(STAMP_FILE_LENGTH)
     }
-    const opened = this.#files?.open(this.#member)
+    const opened = this.#files?.open(this.#memberId)
     opened?.close()
     return opened !== undefined
   }
@@ -109,7 +112,7 @@ export class VersionStamps {
   /** Returns the stamp for a copy of the session's latest state, which must already be in the journal. */
   grant(key: SessionKey, reader: StampReader): number | undefined {
     const index = stampIndexOf(key)
-    reader.pushesLeft[index] = PUSHES
+    reader.pushesLeft[index] = PUSHES_PER_CALL
     return this.#useStamp(index)
   }
 
@@ -149,19 +152,19 @@ export class VersionStamps {
   changed(keys: readonly SessionKey[]): void {
     for (let at = 0; at < keys.length && this.#stampsInUse > 0; at++) {
       const index = stampIndexOf(keys[at]!)
-      if (this.#advance(index)) this.#write(index, 1)
+      if (this.#advanceStamp(index)) this.#write(index, 1)
     }
   }
 
   /** Invalidates all copies, because another process may change the sessions from now on. */
   changedAll(): void {
     if (this.#stampsInUse === 0) return
-    for (let index = FIRST_STAMP; index < STAMP_FILE_LENGTH; index++) this.#advance(index)
+    for (let index = FIRST_STAMP; index < STAMP_FILE_LENGTH; index++) this.#advanceStamp(index)
     this.#write(FIRST_STAMP, STAMP_FILE_LENGTH - FIRST_STAMP)
   }
 
   /** Advances a stamp in memory. Returns false, and leaves it alone, if no copy carries it. */
-  #advance(index: number): boolean {
+  #advanceStamp(index: number): boolean {
     if (this.#hasCopy[index] !== 1) return false
     this.#hasCopy[index] = 0
     this.#stampsInUse--
@@ -173,13 +176,13 @@ export class VersionStamps {
    * Flags for later owners that some copies are not validated by this file. Returns false if the flag is not stored.
    */
   mayGrant(): boolean {
-    this.#flag(GRANTED_FLAG, true)
-    return !this.#isMisleading
+    this.#setFlag(GRANTED_FLAG, true)
+    return !this.#isFileMisleading
   }
 
   /** @param isSettled true while this process runs the shard, and no copy from an earlier owner is still valid */
   settle(shard: number, isSettled: boolean): void {
-    this.#flag(shard, isSettled)
+    this.#setFlag(shard, isSettled)
   }
 
   /** Invalidates the copies that a dead owner handed out. Returns true if no other copies of the shard can exist. */
@@ -191,7 +194,7 @@ export class VersionStamps {
     return isComplete
   }
 
-  #flag(index: number, isSet: boolean): void {
+  #setFlag(index: number, isSet: boolean): void {
     if (this.#stamps[index] === Number(isSet)) return
     this.#stamps[index] = Number(isSet)
     this.#write(index, 1)
@@ -202,13 +205,13 @@ export class VersionStamps {
     if (this.#file?.write(this.#stamps, index, count) !== false) return
     const isEmptied = this.#file.truncate(0)
     this.close()
-    if (!isEmptied) this.#failed()
+    if (!isEmptied) this.#onFileStuck()
     for (const reader of [...this.#readers]) reader.onStampsLost()
   }
 
   /** Removes the file. A later owner that finds none waits until all copies have timed out. */
   close(): void {
-    if (this.#file) this.#isMisleading = !this.#files!.remove(this.#member)
+    if (this.#file) this.#isFileMisleading = !this.#files!.remove(this.#memberId)
     this.#file?.close()
     this.#file = this.#files = undefined
   }

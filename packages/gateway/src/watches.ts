@@ -27,15 +27,15 @@ export class Watches {
   /** The invalidations that clients have not confirmed yet. */
   readonly revocations = new Revocations()
   readonly #maxPerWatcher: number
-  readonly #isReported: (key: SessionKey) => boolean
+  readonly #seesChangesOf: (key: SessionKey) => boolean
   readonly #byKey = new Map<SessionKey, Watch>()
   readonly #byWatcher = new Map<Watcher, Set<SessionKey>>()
   #count = 0
 
-  /** @param isReported returns false for a session whose changes this process is not notified of */
-  constructor(maxPerWatcher: number, isReported: (key: SessionKey) => boolean = () => true) {
+  /** @param seesChangesOf returns false for a session whose changes this process is not notified of */
+  constructor(maxPerWatcher: number, seesChangesOf: (key: SessionKey) => boolean = () => true) {
     this.#maxPerWatcher = maxPerWatcher
-    this.#isReported = isReported
+    this.#seesChangesOf = seesChangesOf
   }
 
   get count(): number {
@@ -51,7 +51,7 @@ export class Watches {
    * @returns undefined if there is no memory left for the watch, or changes are not reported here
    */
   watch(key: SessionKey, watcher: Watcher): Watch | undefined {
-    if (!this.#isReported(key)) return undefined
+    if (!this.#seesChangesOf(key)) return undefined
     const existing = this.#find(key, watcher)
     if (existing) return existing
     const keys = this.#byWatcher.get(watcher) ?? new Set()
@@ -100,8 +100,8 @@ export class Watches {
   }
 
   #notify(key: SessionKey, watcher: Watcher): void {
-    const dropped = watcher.changed(key)
-    if (dropped) this.revocations.add(key, dropped)
+    const copyDropped = watcher.changed(key)
+    if (copyDropped) this.revocations.add(key, copyDropped)
   }
 
   /** Invalidates all copies, because another process may change the sessions from now on. */
@@ -120,14 +120,14 @@ export class Watches {
   }
 
   #drop(key: SessionKey, watcher: Watcher): void {
-    let before: Watch | undefined
+    let previous: Watch | undefined
     let watch = this.#byKey.get(key)
     while (watch !== undefined && watch.watcher !== watcher) {
-      before = watch
+      previous = watch
       watch = watch.next
     }
     if (watch === undefined) return
-    if (before) before.next = watch.next
+    if (previous) previous.next = watch.next
     else if (watch.next) this.#byKey.set(key, watch.next)
     else this.#byKey.delete(key)
     this.#releaseWatch(key, watcher)

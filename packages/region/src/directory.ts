@@ -26,7 +26,7 @@ import {
   loadLevel,
   makePrivateDirectory,
   markAsSharded,
-  readIfThere,
+  readIfExists,
   refuseForeign,
   refuseServerDirectory,
   regionIn,
@@ -83,7 +83,7 @@ export const directoryEngine = (
 export const notesIn = (location: string, writer?: string): NonNullable<SharedStorage['notes']> => {
   const pathOf = (name: string) => (name === RESTORED ? restoredNoteOf(location) : join(location, `${name}.note`))
   return {
-    read: async (name) => readIfThere(pathOf(name)),
+    read: async (name) => readIfExists(pathOf(name)),
     write: async (name, text) =>
       text === undefined ? rmSync(pathOf(name), { force: true }) : writeWhole(pathOf(name), text, writer),
     claim: async (name, text) => writeOnce(pathOf(name), text, writer),
@@ -104,7 +104,7 @@ const writeOnce = (file: string, text: string, writer = 'new'): string => {
   }
   // If another process created the file, it may not have synced the directory yet.
   syncDirectory(dirname(file))
-  const stored = readIfThere(file)
+  const stored = readIfExists(file)
   if (stored === undefined) throw new SojournError('STORE_FAILED', `${file} cannot be created as a hard link`)
   return stored
 }
@@ -208,7 +208,7 @@ class SharedDirectory implements SharedStorage {
     for (const id of this.#known.keys()) if (!names.includes(id)) this.#known.delete(id)
     const members = await Promise.all(names.sort().map((name) => this.#live(name)))
     const byId = new Map(members.flatMap((member) => (member ? [[member.id, member] as const] : [])))
-    const named = Array.from({ length: this.shards }, (_, shard) => readIfThere(this.#ownerFile(shard)) ?? '')
+    const named = Array.from({ length: this.shards }, (_, shard) => readIfExists(this.#ownerFile(shard)) ?? '')
     const owners = named.map((id) => byId.get(id))
     // From another machine, every socket looks dead. A process there never gets a shard, so it removes nothing.
     if (this.#own.size > 0) this.#removeDead(files, byId, named)
@@ -243,7 +243,7 @@ class SharedDirectory implements SharedStorage {
 
   /** A process has no address file while it starts, or if it runs an earlier version. */
   #read(id: string): Member {
-    const address = readIfThere(this.#fileOf(id, 'address'))
+    const address = readIfExists(this.#fileOf(id, 'address'))
     if (address === undefined) return { id, address: `ws://${id}:0` }
     this.#known.set(id, { id, address })
     return { id, address }
@@ -273,7 +273,7 @@ class SharedDirectory implements SharedStorage {
     const file = this.#ownerFile(shard)
     let formerOwner: string | undefined
     try {
-      formerOwner = readIfThere(file)
+      formerOwner = readIfExists(file)
       this.#publish(file, this.#member.id)
     } catch (error) {
       await storage.close()

@@ -5,7 +5,7 @@
 import { closeSync, constants, fstatSync, ftruncateSync, openSync, readSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { MarkFile, MarkFiles } from '@sojourn/core/internal'
-import { tried } from '@sojourn/store'
+import { tryOrUndefined } from '@sojourn/store'
 import { STAMP_FILE_LENGTH } from '@sojourn/wire'
 
 const STAMP_BYTES = Uint32Array.BYTES_PER_ELEMENT
@@ -18,11 +18,12 @@ export const STAMP_FILE = /^([0-9a-f]+)\.marks$/
 export const stampFilesIn = (directory: string): MarkFiles => {
   const pathOf = (member: string) => join(directory, `${member}.marks`)
   const open = (member: string, flags: number): OpenStampFile | undefined => {
-    const openWith = (more: number) => tried(() => new OpenStampFile(openSync(pathOf(member), flags | more, 0o600)))
+    const openWith = (more: number) =>
+      tryOrUndefined(() => new OpenStampFile(openSync(pathOf(member), flags | more, 0o600)))
     // Without O_NOATIME, the first read after each write updates the inode. Only the file's owner may set it.
     return openWith(O_NOATIME) ?? openWith(0)
   }
-  const remove = (member: string) => tried(() => rmSync(pathOf(member), { force: true }) ?? true) === true
+  const remove = (member: string) => tryOrUndefined(() => rmSync(pathOf(member), { force: true }) ?? true) === true
   return {
     create(member, stamps) {
       const file = open(member, O_RDWR | O_CREAT | O_TRUNC)
@@ -52,13 +53,15 @@ class OpenStampFile implements MarkFile {
   }
 
   get #inode(): number | undefined {
-    return tried(() => Number(BigInt.asUintN(32, fstatSync(this.#fd, { bigint: true }).ino)))
+    return tryOrUndefined(() => Number(BigInt.asUintN(32, fstatSync(this.#fd, { bigint: true }).ino)))
   }
 
   /** Appends the file's inode number to the stamps. Returns false if that fails. */
   writeInode(): boolean {
     const inode = Uint32Array.of(this.#inode ?? 0)
-    return tried(() => writeSync(this.#fd, inode, 0, STAMP_BYTES, STAMP_FILE_LENGTH * STAMP_BYTES)) === STAMP_BYTES
+    return (
+      tryOrUndefined(() => writeSync(this.#fd, inode, 0, STAMP_BYTES, STAMP_FILE_LENGTH * STAMP_BYTES)) === STAMP_BYTES
+    )
   }
 
   /** True if a tool has replaced the file with a copy, whose stamps never change. Earlier versions write no inode. */
@@ -68,21 +71,21 @@ class OpenStampFile implements MarkFile {
   }
 
   read(index: number): number | undefined {
-    return tried(() => readSync(this.#fd, read, 0, STAMP_BYTES, index * STAMP_BYTES)) === STAMP_BYTES
+    return tryOrUndefined(() => readSync(this.#fd, read, 0, STAMP_BYTES, index * STAMP_BYTES)) === STAMP_BYTES
       ? read[0]
       : undefined
   }
 
   write(stamps: Uint32Array, index: number, count: number): boolean {
     const [at, bytes] = [index * STAMP_BYTES, count * STAMP_BYTES]
-    return tried(() => writeSync(this.#fd, stamps, at, bytes, at)) === bytes
+    return tryOrUndefined(() => writeSync(this.#fd, stamps, at, bytes, at)) === bytes
   }
 
   truncate(count: number): boolean {
-    return tried(() => ftruncateSync(this.#fd, count * STAMP_BYTES) ?? true) === true
+    return tryOrUndefined(() => ftruncateSync(this.#fd, count * STAMP_BYTES) ?? true) === true
   }
 
   close(): void {
-    tried(() => closeSync(this.#fd))
+    tryOrUndefined(() => closeSync(this.#fd))
   }
 }

@@ -17,7 +17,7 @@ const MAX_INHERITED = 32
 const MAX_RETIRED = 1_024
 
 /** The part of the store that actors need. */
-type Store = Pick<RecordStore, 'actor' | 'inherited' | 'progress' | 'index' | 'written'>
+type Store = Pick<RecordStore, 'actor' | 'inherited' | 'progress' | 'index' | 'whenJournaled'>
 
 /**
  * Each incarnation writes to each record under its own actor. A record that was purged, corrupt or lost here and then
@@ -95,7 +95,7 @@ export class Actors {
 
   /** Forgets the retired actor of a removed record, unless the record returned while its removal was being written. */
   removed(key: SessionKey): void {
-    if (!this.#store.index.has(key) && !this.#store.written(key)) this.#retired.delete(key)
+    if (!this.#store.index.has(key) && !this.#store.whenJournaled(key)) this.#retired.delete(key)
   }
 
   /** Returns our most recent actor among `actors`: the last one of the latest incarnation. */

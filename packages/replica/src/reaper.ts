@@ -111,22 +111,22 @@ export class Reaper {
     }
     if (this.#recordings.size > 0) await this.#recorded()
     // Record the progress only if nothing is due any more. A close or a concurrent commit may have left a due record.
-    if (store.index.nextDue > now && !this.#options.visit) store.advanceExpired(now)
+    if (store.index.nextDue > now && !this.#options.visit) store.setExpiredThrough(now)
   }
 
   #process(key: SessionKey, reading: Reading, now: number): void {
     const { store, clock, purgeGraceMs, outbox } = this.#options
-    if (reading.state === 'absent') store.postpone(key, now + RETRY_MS)
+    if (reading.state === 'absent') store.postponeCheck(key, now + RETRY_MS)
     else if (reading.state === 'corrupt') this.#purge(key, now)
     else {
       const { record } = reading
       const purgeAt = dueAt(record) + purgeGraceMs
-      const isNewlyExpired = store.lookAgain(key, record, now, nextCheckAt(record, purgeAt, now))
+      const isNewlyExpired = store.updateExpiryState(key, record, now, nextCheckAt(record, purgeAt, now))
       if (isNewlyExpired && record.kind === 'live') this.#report(key, reading, record)
       if (purgeAt > now) return
       const heldUntil = clock.mayPurge ? outbox.purges?.holdsUntil(reading, purgeAt, now) : undefined
       if (heldUntil === undefined) this.#purge(key, now)
-      else store.postpone(key, heldUntil)
+      else store.postponeCheck(key, heldUntil)
     }
   }
 
@@ -136,7 +136,7 @@ export class Reaper {
     const recording = outbox.expired(key, entry)
     if (recording) this.#recordings.add(recording)
     // If the journal refuses the event, mark the expiry as unreported again.
-    recording?.catch(() => store.index.has(key) && store.lookAgain(key, record, 0, 0))
+    recording?.catch(() => store.index.has(key) && store.updateExpiryState(key, record, 0, 0))
     if (expiresAt(record) - record.limit.createdAt < 2 * record.lease.idleTimeoutMs) this.#expiredYoung++
     events.emit('expired', { key, origin: 'local', cause: causeOfExpiry(record) })
   }
@@ -151,7 +151,7 @@ export class Reaper {
   /** Purges a record. It is postponed first, so that it comes up again if the disk refuses the removal. */
   #purge(key: SessionKey, now: number): void {
     const { store, clock, visit, failed } = this.#options
-    store.postpone(key, now + (visit ? DEFERRED_PURGE_MS : RETRY_MS))
+    store.postponeCheck(key, now + (visit ? DEFERRED_PURGE_MS : RETRY_MS))
     if (clock.mayPurge && !visit) store.purge(key).catch(failed)
   }
 
@@ -159,7 +159,7 @@ export class Reaper {
     await this.#task.close()
     // The next process takes over the index, and must find these expiries unreported.
     const { store } = this.#options
-    for (const key of this.#unreported) if (store.index.has(key)) store.lookAgain(key, undefined, 0, 0)
+    for (const key of this.#unreported) if (store.index.has(key)) store.updateExpiryState(key, undefined, 0, 0)
   }
 }
 

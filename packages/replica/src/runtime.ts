@@ -148,7 +148,7 @@ export class Runtime {
       maxFeeds: limits.maxVectorFeeds,
       committed: () => store.committed,
       onFeedAdvanced: (feed) => {
-        store.progressed()
+        store.scheduleProgressEntry()
         for (const link of this.links) link.onFeedAdvanced(feed)
       },
       acked: (by, through) => {

@@ -63,7 +63,7 @@ export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCau
 /** Returns how many commits a region has not acknowledged, and the age of the oldest known one in milliseconds. */
 const unackedBy = ({ store, writes, settings }: Runtime, region: string) => {
   const acked = writes.ackedBy(region)
-  const since = store.tail.firstAfter(acked)
+  const since = store.tail.firstCommitTimeAfter(acked)
   return {
     unacked: store.committed - Math.min(store.committed, acked),
     lag: since === undefined ? 0 : settings.ports.clock.monotonic() - since,

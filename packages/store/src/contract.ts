@@ -5,20 +5,20 @@
 import assert from 'node:assert/strict'
 import { systemClock, yieldToLoop } from '@sojourn/core/internal'
 import {
-  Bench,
-  bytesOf,
   type Cases,
   del,
   ENTRIES,
+  EngineFixture,
   type EnginePlace,
+  formatBytes,
   hasCode,
   LARGE_BYTES,
-  NONE,
-  NUMBERED,
+  NO_VALUE,
+  NUMBERED_ENTRIES,
   put,
-  shown,
+  sampleBytes,
 } from './contract/fixture.js'
-import { FOLLOWED, JOURNAL, KEPT_JOURNAL } from './contract/journal.js'
+import { CONCURRENT_READ_CASES, JOURNAL_CASES, JOURNAL_PERSISTENCE_CASES } from './contract/journal.js'
 import { type ContractRunner, declareCase } from './contract/runner.js'
 
 export type { EnginePlace } from './contract/fixture.js'
@@ -52,68 +52,69 @@ export const describeEngine = (
   { keeps = true, locks = true }: EngineTraits = {},
 ): void => {
   const declare = (cases: Cases): void => {
-    for (const [title, use] of Object.entries(cases)) declareCase(runner, title, () => Bench.with(newFixture, use))
+    for (const [title, runCase] of Object.entries(cases))
+      declareCase(runner, title, () => EngineFixture.with(newFixture, runCase))
   }
   runner.describe(name, () => {
-    declare(JOURNAL)
-    declare(FOLLOWED)
-    declare(ROWS)
-    if (keeps) declare({ ...KEPT_JOURNAL, ...KEPT })
-    if (keeps) declare(ERASED)
-    if (locks) declare(LOCKED)
-    else if (keeps) declare(TAKEN_OVER)
+    declare(JOURNAL_CASES)
+    declare(CONCURRENT_READ_CASES)
+    declare(ROW_CASES)
+    if (keeps) declare({ ...JOURNAL_PERSISTENCE_CASES, ...PERSISTENCE_CASES })
+    if (keeps) declare(ERASURE_CASES)
+    if (locks) declare(LOCK_CASES)
+    else if (keeps) declare(TAKEOVER_CASES)
   })
 }
 
-const ROWS: Cases = {
+const ROW_CASES: Cases = {
   'a new location has no rows': async (bench) => {
-    assert.deepEqual(await bench.all(), [])
-    assert.equal(await bench.get('a'), NONE)
+    assert.deepEqual(await bench.allRows(), [])
+    assert.equal(await bench.get('a'), NO_VALUE)
   },
 
   'a row has its last written value, also after the rows are compacted': async (bench) => {
     await bench.put('a', '1')
     await bench.put('b', '2', true)
-    assert.equal(await bench.get('a'), shown('1'))
+    assert.equal(await bench.get('a'), formatBytes('1'))
     const compacting = bench.rows.compact()
     await bench.put('a', '3')
     await compacting
-    assert.equal(await bench.get('a'), shown('3'))
+    assert.equal(await bench.get('a'), formatBytes('3'))
     await bench.rows.write([del('a'), del('never')], false)
-    assert.equal(await bench.get('a'), NONE)
-    assert.equal(await bench.get('b'), shown('2'))
+    assert.equal(await bench.get('a'), NO_VALUE)
+    assert.equal(await bench.get('b'), formatBytes('2'))
     await bench.rows.write([], true)
   },
 
   'keys and values may be any bytes, and values may be empty or large': async (bench) => {
-    const every = bytesOf(256, 0)
+    const allByteValues = sampleBytes(256, 0)
     const pairs: [Uint8Array, Uint8Array][] = [
-      [every, every],
+      [allByteValues, allByteValues],
       [Buffer.of(0), Buffer.alloc(0)],
       [Buffer.of(0, 0), Buffer.of(0)],
       [Buffer.of(0xff), Buffer.of(0xff)],
-      [Buffer.from('large'), bytesOf(LARGE_BYTES, 5)],
+      [Buffer.from('large'), sampleBytes(LARGE_BYTES, 5)],
     ]
     await bench.rows.write(
       pairs.map(([key, value]) => put(key, value)),
       true,
     )
-    for (const [key, value] of pairs) assert.equal(await bench.get(key), shown(value))
-    assert.equal(await bench.get(Buffer.of(0, 0, 0)), NONE)
+    for (const [key, value] of pairs) assert.equal(await bench.get(key), formatBytes(value))
+    assert.equal(await bench.get(Buffer.of(0, 0, 0)), NO_VALUE)
   },
 
   'concurrent reads each get their own row': async (bench) => {
     await bench.rows.write([put('a', '1'), put('b', '2')], false)
     const keys = Array.from({ length: 2_000 }, (_, index) => ['a', 'none', 'b'][index % 3]!)
-    const expected = keys.map((key) => (key === 'none' ? NONE : shown(key === 'a' ? '1' : '2')))
+    const expected = keys.map((key) => (key === 'none' ? NO_VALUE : formatBytes(key === 'a' ? '1' : '2')))
     assert.deepEqual(await Promise.all(keys.map((key) => bench.get(key))), expected)
   },
 
   'the writes of a batch are applied in order': async (bench) => {
     await bench.rows.write([put('a', '1'), del('a'), put('b', '1'), put('b', '2'), del('c'), put('c', '3')], false)
-    assert.equal(await bench.get('a'), NONE)
-    assert.equal(await bench.get('b'), shown('2'))
-    assert.equal(await bench.get('c'), shown('3'))
+    assert.equal(await bench.get('a'), NO_VALUE)
+    assert.equal(await bench.get('b'), formatBytes('2'))
+    assert.equal(await bench.get('c'), formatBytes('3'))
   },
 
   'batches are applied in call order, whether or not they are awaited': async (bench) => {
@@ -123,8 +124,8 @@ const ROWS: Cases = {
       writes.push(bench.rows.write([put('a', String(count)), other], count % 50 === 0))
     }
     await Promise.all(writes)
-    assert.equal(await bench.get('a'), shown('200'))
-    assert.equal(await bench.get('other'), shown('200'))
+    assert.equal(await bench.get('a'), formatBytes('200'))
+    assert.equal(await bench.get('other'), formatBytes('200'))
   },
 
   'a batch becomes visible atomically': async (bench) => {
@@ -135,27 +136,27 @@ const ROWS: Cases = {
         false,
       )
     await batch('old')
-    let isOver = false
+    let isWritten = false
     const writing = batch('new').finally(() => {
-      isOver = true
+      isWritten = true
     })
     let isNew = false
-    while (!isOver) {
+    while (!isWritten) {
       // The batch may be written between two of these reads. From then on, all of it must be visible.
       for (const key of keys) {
         const value = bench.rows.get(key)
         if (value instanceof Promise) await value
-        else if (isNew) assert.equal(shown(value), shown('new'))
-        else isNew = shown(value) === shown('new')
+        else if (isNew) assert.equal(formatBytes(value), formatBytes('new'))
+        else isNew = formatBytes(value) === formatBytes('new')
       }
       await yieldToLoop(systemClock)
     }
     await writing
-    for (const key of keys) assert.equal(await bench.get(key), shown('new'))
+    for (const key of keys) assert.equal(await bench.get(key), formatBytes('new'))
   },
 }
 
-const KEPT: Cases = {
+const PERSISTENCE_CASES: Cases = {
   'a scan returns rows in the byte order of their keys': async (bench) => {
     // 7,919 and the number of rows are coprime, so every key occurs once, in a mixed order.
     const rows = Array.from({ length: MANY_ROWS }, (_, index): [Buffer, Buffer] => {
@@ -173,8 +174,8 @@ const KEPT: Cases = {
     await bench.reopen()
     const expected = [...rows, [Buffer.of(0xff), Buffer.from('last')] as const].sort(([a], [b]) => a.compare(b))
     assert.deepEqual(
-      await bench.all(),
-      expected.map(([key, value]) => [shown(key), shown(value)]),
+      await bench.allRows(),
+      expected.map(([key, value]) => [formatBytes(key), formatBytes(value)]),
     )
   },
 
@@ -185,11 +186,11 @@ const KEPT: Cases = {
     await bench.put('gone', '3', true)
     await bench.rows.write([del('gone')], false)
     await bench.reopen()
-    assert.equal(await bench.get('synced'), shown('1'))
-    assert.equal(await bench.get('unsynced'), shown('2'))
-    assert.equal(await bench.get('empty'), shown(''))
-    assert.equal(await bench.get('gone'), NONE)
-    assert.equal((await bench.all()).length, 3)
+    assert.equal(await bench.get('synced'), formatBytes('1'))
+    assert.equal(await bench.get('unsynced'), formatBytes('2'))
+    assert.equal(await bench.get('empty'), formatBytes(''))
+    assert.equal(await bench.get('gone'), NO_VALUE)
+    assert.equal((await bench.allRows()).length, 3)
   },
 
   'the journal and the rows survive a reopen independently': async (bench) => {
@@ -197,20 +198,20 @@ const KEPT: Cases = {
     await bench.put('a', '1')
     await bench.append(ENTRIES[1]!)
     await bench.reopen()
-    assert.deepEqual(await bench.entries(0), NUMBERED.slice(0, 2))
-    assert.equal(await bench.get('a'), shown('1'))
+    assert.deepEqual(await bench.entries(0), NUMBERED_ENTRIES.slice(0, 2))
+    assert.equal(await bench.get('a'), formatBytes('1'))
     await bench.journal.drop(2)
     await bench.reopen()
-    assert.equal(await bench.get('a'), shown('1'))
+    assert.equal(await bench.get('a'), formatBytes('1'))
   },
 }
 
 /** Values that must be erased. They are long enough not to occur in a file by chance. */
-const TRACES = ['an old value', 'a deleted value', 'a dropped entry'].map((text) => `${text} that must go`)
+const ERASED_TEXTS = ['an old value', 'a deleted value', 'a dropped entry'].map((text) => `${text} that must go`)
 
-const ERASED: Cases = {
+const ERASURE_CASES: Cases = {
   'replaced and deleted data is gone when the rows are compacted, also during reads and writes': async (bench) => {
-    const [old = '', deleted = ''] = TRACES
+    const [old = '', deleted = ''] = ERASED_TEXTS
     // Test twice: with the old values in the engine's log, and with them in its tables.
     for (const isReopened of [false, true]) {
       await bench.rows.write([put('a', old), put('b', deleted), put('c', 'stays')], true)
@@ -218,60 +219,60 @@ const ERASED: Cases = {
       await bench.rows.write([put('a', 'new'), del('b')], false)
       const compacting = bench.rows.compact()
       await bench.put('d', 'meanwhile')
-      assert.equal(await bench.get('c'), shown('stays'))
+      assert.equal(await bench.get('c'), formatBytes('stays'))
       await compacting
-      assert.deepEqual(await bench.held(...TRACES), [])
-      assert.deepEqual([await bench.get('a'), await bench.get('b')], [shown('new'), NONE])
+      assert.deepEqual(await bench.textsInFiles(...ERASED_TEXTS), [])
+      assert.deepEqual([await bench.get('a'), await bench.get('b')], [formatBytes('new'), NO_VALUE])
     }
-    bench.skipUnlessErasureShows()
+    bench.skipUnlessFilesSearchable()
   },
 
   'an entry that was dropped is gone at the latest when a later one is dropped': async (bench) => {
-    await bench.append(...TRACES.map((text) => Buffer.from(text)))
+    await bench.append(...ERASED_TEXTS.map((text) => Buffer.from(text)))
     await bench.journal.drop(bench.journal.head)
-    assert.deepEqual(await bench.held(...TRACES), [])
-    await bench.append(...TRACES.map((text) => Buffer.from(text)), Buffer.from('stays'))
+    assert.deepEqual(await bench.textsInFiles(...ERASED_TEXTS), [])
+    await bench.append(...ERASED_TEXTS.map((text) => Buffer.from(text)), Buffer.from('stays'))
     await bench.journal.drop(bench.journal.head - 1)
     await bench.append(Buffer.from('next'))
     await bench.journal.drop(bench.journal.head - 1)
-    assert.deepEqual(await bench.held(...TRACES), [])
+    assert.deepEqual(await bench.textsInFiles(...ERASED_TEXTS), [])
     await bench.reopen()
     assert.deepEqual((await bench.entries(bench.journal.head - 1)).length, 1)
-    bench.skipUnlessErasureShows()
+    bench.skipUnlessFilesSearchable()
   },
 }
 
-const LOCKED: Cases = {
+const LOCK_CASES: Cases = {
   'a second open fails with STORE_LOCKED, and the owner keeps working': async (bench) => {
     await bench.put('a', '1')
     await assert.rejects(bench.openAnother(), hasCode('STORE_LOCKED'))
     await assert.rejects(bench.openAnother(), hasCode('STORE_LOCKED'))
     await bench.append(ENTRIES[0]!)
     await bench.put('a', '2')
-    assert.equal(await bench.get('a'), shown('2'))
+    assert.equal(await bench.get('a'), formatBytes('2'))
     await bench.reopen()
   },
 }
 
-const TAKEN_OVER: Cases = {
+const TAKEOVER_CASES: Cases = {
   'opening a location takes it over, and the former owner can no longer write': async (bench) => {
     await bench.append(ENTRIES[0]!)
     await bench.put('a', '1')
-    const former = await bench.takeOver()
-    const refused = async () => {
-      const { head } = former.journal
-      await assert.rejects(async () => former.journal.append(head, Buffer.from('late')), hasCode('STORE_FENCED'))
+    const previousOwner = await bench.takeOver()
+    const assertFenced = async () => {
+      const { head } = previousOwner.journal
+      await assert.rejects(async () => previousOwner.journal.append(head, Buffer.from('late')), hasCode('STORE_FENCED'))
       for (const sync of [false, true])
-        await assert.rejects(former.rows.write([put('a', 'late'), del('b')], sync), hasCode('STORE_FENCED'))
+        await assert.rejects(previousOwner.rows.write([put('a', 'late'), del('b')], sync), hasCode('STORE_FENCED'))
     }
-    await refused()
+    await assertFenced()
     await bench.put('b', '2')
     await bench.append(ENTRIES[1]!)
-    await refused()
-    await former.close()
+    await assertFenced()
+    await previousOwner.close()
     await bench.append(ENTRIES[2]!)
     await bench.reopen()
-    assert.deepEqual(await bench.entries(0), NUMBERED.slice(0, 3))
-    assert.deepEqual([await bench.get('a'), await bench.get('b')], [shown('1'), shown('2')])
+    assert.deepEqual(await bench.entries(0), NUMBERED_ENTRIES.slice(0, 3))
+    assert.deepEqual([await bench.get('a'), await bench.get('b')], [formatBytes('1'), formatBytes('2')])
   },
 }

@@ -1,4 +1,8 @@
-/** Reads and changes records, with the journal, the rows, the cache and the index behind it. */
+/**
+ * The API through which a replica reads and changes its *records* (sessions and tombstones). A change is a *commit*: it
+ * gets the next sequence in the store's *feed*, which peers replicate, and is appended to the journal. Checkpoints
+ * later copy it to the rows. An in-memory index and a cache serve most reads.
+ */
 import type {
   Ancestor,
   Decided,
@@ -15,25 +19,32 @@ import { snapshotRows } from './copies/snapshot.js'
 import type { FeedCursor } from './index/feed-order.js'
 import type { IndexView } from './index/index-view.js'
 import type { Origin, SessionIndex } from './index/session-index.js'
-import { type Commit, type Committed, Items, nextState, purgeOf, type TransactOptions } from './journal/commit.js'
+import {
+  type Commit,
+  type Committed,
+  ItemEncoder,
+  nextState,
+  purgeCommit,
+  type TransactOptions,
+} from './journal/commit.js'
 import type { JournalReaders } from './journal/readers.js'
 import { JournalTail } from './journal/tail.js'
 import { closeParts, openParts, type RecordStoreOptions, type StoreParts } from './opening/parts.js'
 import type { Recovered } from './opening/recovery.js'
 import type { StoreState } from './opening/state.js'
 import type { Entry } from './records/entry.js'
-import { type Journaled, type ReadFor, type Reading, type RecordBookmark, RecordReader } from './records/reader.js'
+import { type Journaled, type Reading, type ReadPurpose, type RecordBookmark, RecordReader } from './records/reader.js'
 import { indexChangeOf, rowOf } from './records/row.js'
 
 export type { RecordStoreOptions } from './opening/parts.js'
 
-type Pending = Commit & { done: Promise<void> }
+type PendingCommit = Commit & { done: Promise<void> }
 
 /**
  * The records of one replica. All reads and changes go through it.
  * @example
  * const store = await RecordStore.open({ engine: levelEngine, location: './data', region: 'eu', …ports })
- * const made = store.transact(key, (reading) => decide(reading))
+ * const committed = store.transact(key, (reading) => decide(reading))
  */
 export class RecordStore {
   readonly actor: FeedId
@@ -41,25 +52,25 @@ export class RecordStore {
   /** The result of the recovery. */
   readonly recovered: Recovered
   readonly tail: JournalTail
-  readonly notes: StoreParts<Pending>['notes']
-  readonly writeIds: Pick<StoreParts<Pending>['writeIds'], 'has'>
-  readonly unverified: StoreParts<Pending>['unverified']
-  readonly format: StoreParts<Pending>['format']
+  readonly notes: StoreParts<PendingCommit>['notes']
+  readonly writeIds: Pick<StoreParts<PendingCommit>['writeIds'], 'has'>
+  readonly unverified: StoreParts<PendingCommit>['unverified']
+  readonly format: StoreParts<PendingCommit>['format']
   /** The named readers of the journal. */
   readonly readers: Pick<JournalReaders, 'follow' | 'save' | 'release' | 'forgetAbsent'>
   readonly #options: RecordStoreOptions
-  readonly #parts: StoreParts<Pending>
+  readonly #parts: StoreParts<PendingCommit>
   readonly #index: SessionIndex
-  readonly #reader: RecordReader<Pending>
-  readonly #items: Items
+  readonly #reader: RecordReader<PendingCommit>
+  readonly #itemEncoder: ItemEncoder
   /** The last assigned sequence. */
   #head: number
   /** Everything up to this sequence is in the journal. */
   #committed: number
   #expiredThrough: number
-  #closed = false
+  #isClosed = false
 
-  private constructor(options: RecordStoreOptions, parts: StoreParts<Pending>) {
+  private constructor(options: RecordStoreOptions, parts: StoreParts<PendingCommit>) {
     const { storage, index, checkpoint, recovered, incarnation } = parts
     this.#options = options
     this.#parts = parts
@@ -71,14 +82,14 @@ export class RecordStore {
     this.#head = this.#committed = recovered.head
     this.#expiredThrough = recovered.progress.expiredThrough
     this.tail = new JournalTail(options.limits, recovered.head)
-    this.#items = new Items(options.limits)
+    this.#itemEncoder = new ItemEncoder(options.limits)
     this.#reader = new RecordReader({
       rows: storage.rows,
       index,
       checkpoint,
       limits: options.limits,
       writer: parts.writer,
-      corrupt: (key) => this.markCorrupt(key),
+      onCorrupt: (key) => this.markCorrupt(key),
     })
   }
 
@@ -86,11 +97,11 @@ export class RecordStore {
   static async open(options: RecordStoreOptions): Promise<RecordStore> {
     // The parts call back as soon as they are open, before the store exists.
     let store: RecordStore | undefined
-    const parts = await openParts<Pending>(options, {
+    const parts = await openParts<PendingCommit>(options, {
       progress: () => store?.progress,
       stateAt: (checkpoint) => store!.stateAt(checkpoint),
-      appended: (commits) => store?.appended(commits),
-      failed: (commits, error) => store?.refused(commits, error),
+      onAppended: (commits) => store?.onAppended(commits),
+      onRefused: (commits, error) => store?.onRefused(commits, error),
     })
     store = new RecordStore(options, parts)
     // The recovered commits may already exceed the limit.
@@ -99,7 +110,7 @@ export class RecordStore {
   }
 
   /** @internal For `StoreCopy`. */
-  get parts(): StoreParts<Pending> {
+  get parts(): StoreParts<PendingCommit> {
     return this.#parts
   }
 
@@ -107,10 +118,12 @@ export class RecordStore {
     return this.#head
   }
 
+  /** The last sequence that is in the journal. */
   get committed(): number {
     return this.#committed
   }
 
+  /** The data that the previous process handed over when it closed the store. */
   get inherited(): Uint8Array | undefined {
     return this.#parts.inherited
   }
@@ -127,7 +140,7 @@ export class RecordStore {
     return this.#parts.writer.pending
   }
 
-  /** The store's figures, except those of the cache. */
+  /** Sizes and counters for the status. {@link cached} has those of the cache. */
   get figures() {
     const { checkpoint, storage } = this.#parts
     return {
@@ -143,41 +156,41 @@ export class RecordStore {
     return this.#index
   }
 
-  /** The latest state of a record, for decisions; a promise if the engine is asynchronous. @throws STORE_FAILED, STORE_FENCED */
-  read(key: SessionKey, why: ReadFor = 'decision'): MaybePromise<Reading> {
-    return this.#reader.read(key, why)
+  /** Returns a record's latest state, including pending commits, for decisions. @throws STORE_FAILED, STORE_FENCED */
+  read(key: SessionKey, purpose: ReadPurpose = 'decision'): MaybePromise<Reading> {
+    return this.#reader.read(key, purpose)
   }
 
-  /** The latest state of a record, for answers: the journal has it (ADR 6). @throws STORE_FAILED, STORE_FENCED */
-  readCommitted(key: SessionKey, why: ReadFor = 'decision', bookmark?: RecordBookmark): MaybePromise<Reading> {
-    return this.#reader.readCommitted(key, why, bookmark)
+  /** Returns a record's latest journaled state, for answers (ADR 6). @throws STORE_FAILED, STORE_FENCED */
+  readCommitted(key: SessionKey, purpose: ReadPurpose = 'decision', bookmark?: RecordBookmark): MaybePromise<Reading> {
+    return this.#reader.readCommitted(key, purpose, bookmark)
   }
 
   /** See {@link RecordReader.readAhead}. */
-  readAhead(among: readonly SessionKey[] | FeedCursor, at: number): void {
-    this.#reader.readAhead(among, at)
+  readAhead(source: readonly SessionKey[] | FeedCursor, at: number): void {
+    this.#reader.readAhead(source, at)
   }
 
-  /** The state of a record in the journal, for sending to peers: the disk may still refuse later commits (ADR 6). @throws STORE_FAILED */
+  /** Returns a record's journaled state for peers, without waiting for pending commits (ADR 6). @throws STORE_FAILED */
   journaled(key: SessionKey): MaybePromise<Journaled> {
     return this.#reader.journaled(key)
   }
 
   /**
-   * Reads several records, and calls `run` while they are all current: in this turn, unless the engine is asynchronous.
+   * Reads several records, and calls `run` while they are all current: in this tick, unless the engine is asynchronous.
    * Use it for decisions about several records.
    * @throws STORE_FAILED, and the errors of `run`
-   * @example store.load([from, to], ([before, room]) => store.enter(to, room!, decide(before!), {}))
+   * @example store.load([from, to], ([source, target]) => store.commitDecision(to, target!, decide(source!), {}))
    */
   load<T>(
     keys: readonly SessionKey[],
     run: (readings: readonly Reading[]) => T,
-    why: ReadFor = 'decision',
+    purpose: ReadPurpose = 'decision',
   ): MaybePromise<T> {
-    return this.#reader.load(keys, run, why)
+    return this.#reader.load(keys, run, purpose)
   }
 
-  /** The visible data of a live record, created once per state. */
+  /** Returns the visible data of a live record, which is built once per state. */
   viewOf(entry: Entry): View | undefined {
     if (entry.record.kind !== 'live') return undefined
     entry.view ??= materialize(entry.record.document)
@@ -185,7 +198,7 @@ export class RecordStore {
   }
 
   /**
-   * Changes a record: reads it, decides, and commits the decision in one turn. The new state is visible at once, and in
+   * Changes a record: reads it, decides, and commits the decision in one tick. The new state is visible at once, and in
    * the journal when `done` resolves. With an asynchronous engine, the record is read first.
    * @throws the errors of the decision; OVERLOADED, STORE_FENCED, REPLICA_CLOSED; the record is unchanged then
    */
@@ -195,14 +208,14 @@ export class RecordStore {
     options: TransactOptions = {},
   ): MaybePromise<Committed> {
     this.#admit(options)
-    const why = options.isCatchUp ? 'scan' : options.source === undefined ? 'call' : 'decision'
-    const reading = this.#reader.read(key, why, options.bookmark)
+    const purpose = options.isCatchUp ? 'scan' : options.source === undefined ? 'call' : 'decision'
+    const reading = this.#reader.read(key, purpose, options.bookmark)
     if (!(reading instanceof Promise)) return this.#decide(key, reading, decide, options)
-    const late = ([latest]: readonly Reading[]) => {
+    const decideAfterLoad = ([latest]: readonly Reading[]) => {
       this.#admit(options)
       return this.#decide(key, latest!, decide, options)
     }
-    return this.#reader.loadLate([key], [reading], late, why)
+    return this.#reader.finishLoad([key], [reading], decideAfterLoad, purpose)
   }
 
   #decide(
@@ -213,31 +226,33 @@ export class RecordStore {
   ): MaybePromise<Committed> {
     const decided = decide(reading)
     if (!('refusal' in decided)) return this.#commit(key, reading, decided, options)
-    // Its reason may be a commit that the journal still refuses.
+    // The refusal may be based on a pending commit that the journal will reject, so wait and decide again.
     const settled = this.#reader.whenSettled(key)
     if (settled === undefined) throw decided.refusal
     return settled.then(() => this.transact(key, decide, options))
   }
 
   /**
-   * Commits a decision that was made in this turn, based on `reading`. Commits of one turn share a promise.
+   * Commits a decision that was made in this tick, based on `reading`. Commits of one tick share a promise.
    * @throws OVERLOADED, STORE_FENCED, REPLICA_CLOSED; the record is unchanged then
    */
-  enter(key: SessionKey, reading: Reading, decision: Decision, options: TransactOptions): Committed {
+  commitDecision(key: SessionKey, reading: Reading, decision: Decision, options: TransactOptions): Committed {
     this.#admit(options)
     return this.#commit(key, reading, decision, options)
   }
 
-  /** Items of peers are limited by their acknowledgement, which waits for {@link whenWritable}. */
+  /**
+   * Throws if the store is closed or overloaded. Peers are throttled by {@link whenWritable} instead of the backlog.
+   */
   #admit({ isAdmitted, source }: TransactOptions): void {
-    if (this.#closed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
+    if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
     if (isAdmitted) return
     const { writer, checkpoint } = this.#parts
     writer.admit()
     if (source === undefined) checkpoint.admit()
   }
 
-  /** Resolves when checkpoints have made room for more changes; undefined if there is room now. */
+  /** Resolves when checkpoints have freed capacity for more changes. Undefined if there is capacity now. */
   whenWritable(): Promise<void> | undefined {
     return this.#parts.checkpoint.whenWritable()
   }
@@ -245,15 +260,15 @@ export class RecordStore {
   #commit(key: SessionKey, reading: Reading, decision: Decision, options: TransactOptions): Committed {
     const { next } = decision
     if (next === undefined) {
-      if (options.writeId) this.#parts.writer.made(options.writeId)
+      if (options.writeId) this.#parts.writer.addWriteId(options.writeId)
       const entry = reading.state === 'held' ? reading : undefined
       const [sequence, bytes] = [entry?.sequence ?? 0, entry?.size ?? 0]
-      return { decision, entry, sequence, bytes, done: this.written(key) }
+      return { decision, entry, sequence, bytes, done: this.whenJournaled(key) }
     }
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1)
     options.checkSize?.(encoded.length, next, reading, entry.view)
-    const origin = decision.isRevived ? undefined : this.#inherit(key, reading, options.origin)
-    if (options.writeId) this.#parts.writer.made(options.writeId)
+    const origin = decision.isRevived ? undefined : this.#originAfter(key, reading, options.origin)
+    if (options.writeId) this.#parts.writer.addWriteId(options.writeId)
     this.#head++
     const commit: Commit = {
       key,
@@ -261,7 +276,7 @@ export class RecordStore {
       base: reading.state === 'held' ? reading.sequence : 0,
       entry,
       row: rowOf(key, entry.record, encoded, entry.sequence, origin),
-      item: item ?? this.#items.of(key, decision, encoded, options.bytes),
+      item: item ?? this.#itemEncoder.encode(key, decision, encoded, options.bytes),
       origin,
       event: decision.event,
       source: options.source ?? 'local',
@@ -270,18 +285,18 @@ export class RecordStore {
       done: undefined,
     }
     this.notes.annotator?.(commit, reading, options)
-    return { decision, entry, sequence: entry.sequence, bytes: entry.size, done: this.#add(commit) }
+    return { decision, entry, sequence: entry.sequence, bytes: entry.size, done: this.#enqueueCommit(commit) }
   }
 
-  #add(commit: Commit): Promise<void> {
-    const pending = commit as Pending
+  #enqueueCommit(commit: Commit): Promise<void> {
+    const pending = commit as PendingCommit
     pending.done = this.#parts.writer.add(pending)
     this.#reader.addPending(pending)
     return pending.done
   }
 
   /** A record has an origin only if all its content came from there, so that peers may skip it. */
-  #inherit(key: SessionKey, reading: Reading, origin: Origin | undefined): Origin | undefined {
+  #originAfter(key: SessionKey, reading: Reading, origin: Origin | undefined): Origin | undefined {
     if (origin === undefined || reading.state === 'absent') return origin
     const pending = this.#reader.pending(key)
     const previous = pending ? pending.origin : this.#index.originOf(key)
@@ -289,17 +304,17 @@ export class RecordStore {
   }
 
   /** Resolves when the result of {@link read} is in the journal; undefined if it already is. */
-  written(key: SessionKey): Promise<void> | undefined {
+  whenJournaled(key: SessionKey): Promise<void> | undefined {
     return this.#reader.pending(key)?.done
   }
 
   /** Removes a record and its index data. Purges are not replicated: every store makes its own. */
   purge(key: SessionKey): Promise<void> {
-    return this.#add(purgeOf(key, this.#head))
+    return this.#enqueueCommit(purgeCommit(key, this.#head))
   }
 
   /** @internal Called when the journal has these commits. */
-  appended(commits: readonly Pending[]): void {
+  onAppended(commits: readonly PendingCommit[]): void {
     const { clock } = this.#options
     const committedAt = clock.monotonic()
     const now = clock.now()
@@ -307,28 +322,28 @@ export class RecordStore {
       const { key, sequence, row, item, origin } = commit
       this.#committed = Math.max(this.#committed, sequence)
       if (row && item) {
-        if (!this.#index.put(key, indexChangeOf(row, now))) this.#parts.erasure.replaced()
+        if (!this.#index.put(key, indexChangeOf(row, now))) this.#parts.erasure.onDataReplaced()
         this.#parts.checkpoint.put(key, row)
         this.tail.push({ key, sequence, origin, committedAt, item })
       } else {
-        if (this.#index.has(key)) this.#parts.erasure.replaced()
+        if (this.#index.has(key)) this.#parts.erasure.onDataReplaced()
         this.#index.remove(key)
         this.#parts.checkpoint.put(key, undefined)
       }
-      this.#reader.settled(commit)
+      this.#reader.onJournaled(commit)
     }
     this.#parts.checkpoint.poll()
     this.#options.committed(commits)
   }
 
   /** @internal Called when the journal has refused these commits. */
-  refused(commits: readonly Pending[], error: unknown): void {
-    for (const commit of commits) this.#reader.failed(commit)
+  onRefused(commits: readonly PendingCommit[], error: unknown): void {
+    for (const commit of commits) this.#reader.onRefused(commit)
     this.#options.refused(commits.map(({ key }) => key))
     this.#options.failed(error)
   }
 
-  /** Marks a record as unreadable. A peer heals it, or it is given up when no region can have it any more. */
+  /** Marks a record as unreadable. A peer repairs it, or it is purged when no region can have it any more. */
   markCorrupt(key: SessionKey): void {
     const { clock, maxLifetimeMs, corrupt } = this.#options
     this.#index.markCorrupt(key, clock.now() + longestLifeMs(maxLifetimeMs))
@@ -337,16 +352,16 @@ export class RecordStore {
   }
 
   /** Stores the expiry state of a record and the time of its next check. Returns true if its expiry is new. */
-  lookAgain(key: SessionKey, record: SessionRecord | undefined, now: number, at: number): boolean {
-    const known = this.#index.get(key)
+  updateExpiryState(key: SessionKey, record: SessionRecord | undefined, now: number, nextCheckAt: number): boolean {
+    const previousEntry = this.#index.get(key)
     const isExpired = record?.kind === 'live' && expiresAt(record) <= now
-    this.#index.markPassed(key, isExpired, record !== undefined && dueAt(record) <= now)
-    this.#index.setDue(key, at)
-    return isExpired && known?.isExpired === false
+    this.#index.setExpiryFlags(key, isExpired, record !== undefined && dueAt(record) <= now)
+    this.#index.setDue(key, nextCheckAt)
+    return isExpired && previousEntry?.isExpired === false
   }
 
-  postpone(key: SessionKey, at: number): void {
-    this.#index.setDue(key, at)
+  postponeCheck(key: SessionKey, nextCheckAt: number): void {
+    this.#index.setDue(key, nextCheckAt)
   }
 
   /** Expiries up to this time have been reported. */
@@ -354,15 +369,15 @@ export class RecordStore {
     return this.#expiredThrough
   }
 
-  advanceExpired(time: number): void {
+  setExpiredThrough(time: number): void {
     if (time === this.#expiredThrough) return
     this.#expiredThrough = time
-    this.progressed()
+    this.scheduleProgressEntry()
   }
 
   /** Called after the vector has changed, to write it to the journal soon. */
-  progressed(): void {
-    this.#parts.writer.progressed()
+  scheduleProgressEntry(): void {
+    this.#parts.writer.scheduleProgressEntry()
   }
 
   /** @internal */
@@ -372,11 +387,11 @@ export class RecordStore {
 
   /** @internal */
   stateAt(checkpoint: number, indexRows = 0): StoreState {
-    const known = { format: this.format.current, actor: this.actor, lineage: this.lineage }
-    return { ...known, ...this.progress, head: this.#committed, checkpoint, indexRows, isIndexCurrent: true }
+    const identity = { format: this.format.current, actor: this.actor, lineage: this.lineage }
+    return { ...identity, ...this.progress, head: this.#committed, checkpoint, indexRows, isIndexCurrent: true }
   }
 
-  /** A copy of the store for `fillStore`. No record is older than the first step. */
+  /** Yields a copy of the store for `fillStore`, with all commits from before the iteration started. */
   rows(): AsyncIterable<readonly Row[]> {
     return snapshotRows(this, this.#options.clock, () => this.#admit({ isAdmitted: true }))
   }
@@ -390,12 +405,12 @@ export class RecordStore {
     // An append that timed out may be in the journal, or still arrive. Only a successful append rules that out.
     await writer.write()
     await readers.release(writer.head)
-    await checkpoint.now()
+    await checkpoint.runNow()
   }
 
   /** Writes pending commits, makes a checkpoint, and closes the storage. */
   async close(): Promise<void> {
-    this.#closed = true
+    this.#isClosed = true
     await closeParts(this.#parts, (...last) => this.stateAt(...last), this.#options.handover)
   }
 }

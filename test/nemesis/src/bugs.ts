@@ -7,11 +7,11 @@ export interface Bug {
   readonly edits: readonly SourceEdit[]
 }
 
-const LENDER = 'gateway/dist/cache-tracker.js'
+const CACHE_TRACKER = 'gateway/dist/cache-tracker.js'
 
 /** Occasionally gives another result for requests of these types. */
 const instead = (types: readonly string[], every: number, answer: string): SourceEdit => ({
-  file: LENDER,
+  file: CACHE_TRACKER,
   find: 'const result = await call.on(this.#sessions);\n        const latest',
   replace: `const isSkipped = ${JSON.stringify(types)}.includes(request.type) && ++counted % ${every} === 0;
         const session = isSkipped && await this.#sessions.get(request.id);
@@ -21,7 +21,7 @@ const instead = (types: readonly string[], every: number, answer: string): Sourc
 
 /** Declares the variable in which {@link instead} counts. */
 const COUNTED: SourceEdit = {
-  file: LENDER,
+  file: CACHE_TRACKER,
   find: 'export class CacheTracker',
   replace: 'let counted = 0;\nexport class CacheTracker',
 }

@@ -104,7 +104,7 @@ export class StoreWorld extends StoreMachine {
     const { actor, inherited, index } = store
     const progress = { vector: [], expiredThrough: 0 }
     return new Actors(
-      { actor, inherited, progress, index, written: (key) => store.written(key) },
+      { actor, inherited, progress, index, whenJournaled: (key) => store.whenJournaled(key) },
       { isAlone: true, isClear: false },
     )
   }
@@ -124,7 +124,7 @@ export class StoreWorld extends StoreMachine {
       state.entry = this.journal!.head
       if (state.origin !== undefined) {
         this.#claimed = Math.max(this.#claimed, state.origin)
-        this.store.progressed()
+        this.store.scheduleProgressEntry()
       }
       const { actor } = this.store
       if (entry) expect(sequence).toBeGreaterThan(this.#given.get(actor) ?? this.store.recovered.head)

@@ -10,7 +10,7 @@ import {
   lockDirectory,
   makePrivateDirectory,
   restoredNoteOf,
-  tried,
+  tryOrUndefined,
 } from '@sojourn/store'
 import { actAsCreator } from '../admin/directory-owner.js'
 import { EXIT } from '../exit-codes.js'
@@ -71,7 +71,7 @@ export const restore = async (
   const { region, data, location, keys, fromRegion = region } = target
   const progress = out.progress(isQuiet)
   // Read now, because the command may act as another user later.
-  const size = tried(() => statSync(file).size) ?? 0
+  const size = tryOrUndefined(() => statSync(file).size) ?? 0
   const readBackup = (phase: string) =>
     decryptIfAge(
       readWithProgress(file, (bytes) => progress.report(() => `${file}: ${formatPercent(bytes, size)} ${phase}`)),
@@ -187,8 +187,8 @@ const restoreDataDirectory = async (
   // Concurrent restores would use the same draft.
   const lock = lockDirectory(data)
   try {
-    await lock.secure()
-    lock.confirm()
+    await lock.takeKernelLock()
+    lock.writeOwnerFile()
     const draft = join(data, 'store.restoring')
     rmSync(draft, { recursive: true, force: true })
     await fill(draft)

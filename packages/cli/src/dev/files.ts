@@ -92,8 +92,8 @@ export const openClusterDirectory = async (given: string | undefined): Promise<C
   const path = isTemporary ? mkdtempSync(join(tmpdir(), 'sojourn-dev-')) : resolve(given)
   makePrivateDirectory(path)
   const lock = lockDirectory(path)
-  await lock.secure()
-  lock.confirm()
+  await lock.takeKernelLock()
+  lock.writeOwnerFile()
   ensureSecret(join(path, 'link.secret'))
   const tokens = { app: ensureSecret(join(path, 'app.token')), ops: ensureSecret(join(path, 'ops.token')) }
   const planFile = join(path, 'ports.json')

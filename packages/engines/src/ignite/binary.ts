@@ -22,12 +22,12 @@ export const long = integer(8)
 export type MessageParts = readonly Uint8Array[]
 
 /** Prefixes the parts with their total length. */
-export const sized = (parts: MessageParts): MessageParts => [
+export const withLength = (parts: MessageParts): MessageParts => [
   int(parts.reduce((sum, { length }) => sum + length, 0)),
   ...parts,
 ]
-export const string = (text: string): MessageParts => [byte(STRING), ...sized([Buffer.from(text)])]
-export const byteArray = (bytes: Uint8Array): MessageParts => [byte(BYTE_ARRAY), ...sized([bytes])]
+export const string = (text: string): MessageParts => [byte(STRING), ...withLength([Buffer.from(text)])]
+export const byteArray = (bytes: Uint8Array): MessageParts => [byte(BYTE_ARRAY), ...withLength([bytes])]
 
 /** Java's `String.hashCode`. Ignite identifies a cache by this hash of its name. */
 export const hashCode = (text: string): number => {
@@ -36,11 +36,11 @@ export const hashCode = (text: string): number => {
   return hash
 }
 
-const malformed = () =>
+const malformedError = () =>
   new SojournError('STORE_FAILED', 'an answer of Ignite is malformed, or has a value of another program')
 
 /** Reads the fields of a response in order. @throws STORE_FAILED if the response is malformed */
-export class AnswerReader {
+export class ResponseReader {
   readonly #bytes: Buffer
   #offset = 0
 
@@ -49,7 +49,7 @@ export class AnswerReader {
   }
 
   raw(size: number): Buffer {
-    if (size < 0 || this.#offset + size > this.#bytes.length) throw malformed()
+    if (size < 0 || this.#offset + size > this.#bytes.length) throw malformedError()
     this.#offset += size
     return this.#bytes.subarray(this.#offset - size, this.#offset)
   }
@@ -61,7 +61,7 @@ export class AnswerReader {
   /** Reads a string or a byte array. Returns an empty buffer for null. */
   object(): Buffer {
     const type = this.integer(1)
-    if (type !== STRING && type !== BYTE_ARRAY && type !== NULL) throw malformed()
+    if (type !== STRING && type !== BYTE_ARRAY && type !== NULL) throw malformedError()
     return this.raw(type === NULL ? 0 : this.integer(4))
   }
 }

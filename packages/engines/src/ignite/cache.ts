@@ -2,8 +2,8 @@
  * The cache operations that the Ignite engine needs: creating the cache, reading keys, and changing keys in optimistic
  * transactions. Keys get the region's prefix here, and large values are split and rejoined (see `values.ts`).
  */
-import { failure } from '../shared/failure.js'
-import { byte, byteArray, hashCode, int, long, type MessageParts, short, sized, string } from './binary.js'
+import { storeError } from '../shared/failure.js'
+import { byte, byteArray, hashCode, int, long, type MessageParts, short, string, withLength } from './binary.js'
 import { type IgniteConnection, isConflict } from './connection.js'
 import type { IgniteLocation } from './location.js'
 import { joinPieces, type ReadValues, splitLargeValues, type ValueChanges } from './values.js'
@@ -57,15 +57,15 @@ export class IgniteCache {
       [short(PROPERTIES.synchronization), int(FULL_SYNC)],
       [short(PROPERTIES.readFromBackup), byte(0)],
     ]
-    await connection.request(OPERATIONS.getOrCreate, sized([short(properties.length), ...properties.flat()]))
-    const answer = await connection.request(OPERATIONS.getConfiguration, [this.#id, byte(0)])
-    const atomicity = answer.raw(8).readInt32LE(4)
+    await connection.request(OPERATIONS.getOrCreate, withLength([short(properties.length), ...properties.flat()]))
+    const response = await connection.request(OPERATIONS.getConfiguration, [this.#id, byte(0)])
+    const atomicity = response.raw(8).readInt32LE(4)
     for (const gap of CONFIGURATION_GAPS) {
-      answer.raw(gap)
-      answer.object()
+      response.raw(gap)
+      response.object()
     }
-    if (atomicity !== TRANSACTIONAL || answer.integer(4) !== FULL_SYNC)
-      throw failure(
+    if (atomicity !== TRANSACTIONAL || response.integer(4) !== FULL_SYNC)
+      throw storeError(
         connection.name,
         `the cache ${cache} needs atomicityMode TRANSACTIONAL and writeSynchronizationMode FULL_SYNC`,
       )
@@ -77,15 +77,15 @@ export class IgniteCache {
     flags: MessageParts = [byte(0)],
   ): ReturnType<ReadValues> {
     if (keys.length === 0) return []
-    const answer = await this.#requestWithKeys(
+    const response = await this.#requestWithKeys(
       connection,
       OPERATIONS.getAll,
       flags,
       keys.map((key) => [key, undefined]),
     )
     const found = new Map<string, Buffer>()
-    for (let count = answer.integer(4); count > 0; count--) found.set(`${answer.object()}`, answer.object())
-    const read: ReadValues = (more) => this.read(connection, more, flags)
+    for (let count = response.integer(4); count > 0; count--) found.set(`${response.object()}`, response.object())
+    const read: ReadValues = (pieceKeys) => this.read(connection, pieceKeys, flags)
     const values: (Buffer | undefined)[] = []
     for (const key of keys) values.push(await joinPieces(read, key, found.get(this.#location.prefix + key)))
     return values
@@ -109,7 +109,7 @@ export class IgniteCache {
    * no locks, so a paused process cannot block the others.
    */
   transact<T>(connection: IgniteConnection, transaction: IgniteTransaction<T>): Promise<T> {
-    const attempts = async () => {
+    const runWithRetries = async () => {
       for (let attempt = 1; ; attempt++)
         try {
           return await this.#attempt(connection, transaction)
@@ -119,7 +119,7 @@ export class IgniteCache {
           throw error
         }
     }
-    const result = this.#lastTransactions.get(connection)?.then(attempts, attempts) ?? attempts()
+    const result = this.#lastTransactions.get(connection)?.then(runWithRetries, runWithRetries) ?? runWithRetries()
     this.#lastTransactions.set(connection, result)
     return result
   }
@@ -131,9 +131,9 @@ export class IgniteCache {
     const changes: ValueChanges = new Map()
     const result = await transaction((keys) => this.read(connection, keys, flags), changes)
     splitLargeValues(changes)
-    const put = [...changes].filter(([, value]) => value !== undefined)
+    const puts = [...changes].filter(([, value]) => value !== undefined)
     const removed = [...changes].filter(([, value]) => value === undefined)
-    if (put.length > 0) await this.#requestWithKeys(connection, OPERATIONS.putAll, flags, put)
+    if (puts.length > 0) await this.#requestWithKeys(connection, OPERATIONS.putAll, flags, puts)
     if (removed.length > 0) await this.#requestWithKeys(connection, OPERATIONS.removeKeys, flags, removed)
     await connection.request(OPERATIONS.end, [id, byte(1)])
     return result

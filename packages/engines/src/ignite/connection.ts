@@ -5,10 +5,10 @@
 import type { Socket } from 'node:net'
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import { dialStream } from '@sojourn/net'
-import { type DatabaseHost, hostsText } from '../shared/address.js'
-import { codeOf, failure, LOST_CONNECTION } from '../shared/failure.js'
+import { type DatabaseHost, formatHosts } from '../shared/address.js'
+import { codeOf, LOST_CONNECTION, storeError } from '../shared/failure.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
-import { AnswerReader, byte, long, type MessageParts, short, sized, string } from './binary.js'
+import { byte, long, type MessageParts, ResponseReader, short, string, withLength } from './binary.js'
 import type { IgniteLocation } from './location.js'
 
 /** The start of the handshake: its opcode, the protocol version 1.5.0, and the code for a thin client. */
@@ -18,7 +18,7 @@ const HANDSHAKE_ID = 0
 const MAX_ID = 2 ** 31 - 1
 const FLAGS = { error: 1, topologyChanged: 2 }
 const MAX_HANDSHAKE_BYTES = 2 ** 16
-const MAX_ANSWER_BYTES = 2 ** 30
+const MAX_RESPONSE_BYTES = 2 ** 30
 
 /** Ignite uses one status code for nearly all errors, so they are classified by their message. */
 const CONFLICT = /conflict/i
@@ -29,7 +29,7 @@ const TRANSIENT =
 export const isConflict = (error: unknown): boolean => isSojournError(error) && CONFLICT.test(error.message)
 
 interface PendingRequest {
-  readonly resolve: (answer: AnswerReader) => void
+  readonly resolve: (response: ResponseReader) => void
   readonly reject: (error: SojournError) => void
 }
 
@@ -41,14 +41,14 @@ export class IgniteConnection implements DatabaseSession {
   /** The size of the response being received. Undefined until its length prefix has arrived. */
   #expectedBytes: number | undefined
   #closeReason: SojournError | undefined
-  #node = ''
+  #nodeId = ''
 
   private constructor(host: DatabaseHost, { tls }: IgniteLocation) {
-    this.name = `Ignite at ${hostsText([host])}`
+    this.name = `Ignite at ${formatHosts([host])}`
     this.#socket = dialStream(host, tls(host.host))
       .on('readable', () => this.#receive())
       .on('error', (error) =>
-        this.#close(failure(this.name, error.message || codeOf(error), LOST_CONNECTION.test(codeOf(error)))),
+        this.#close(storeError(this.name, error.message || codeOf(error), LOST_CONNECTION.test(codeOf(error)))),
       )
       .on('close', () => this.abort())
   }
@@ -74,49 +74,49 @@ export class IgniteConnection implements DatabaseSession {
   }
 
   async #handshake({ user, password = '' }: IgniteLocation): Promise<void> {
-    const answer = await this.#send(HANDSHAKE_ID, [
+    const response = await this.#send(HANDSHAKE_ID, [
       ...HANDSHAKE,
       ...(user === undefined ? [] : [user, password].flatMap(string)),
     ])
-    if (answer.integer(1) !== 1) {
+    if (response.integer(1) !== 1) {
       // Skip the server's protocol version.
-      answer.raw(6)
-      throw this.#errorIn(answer)
+      response.raw(6)
+      throw this.#readError(response)
     }
-    this.#node = answer.raw(17).toString('hex', 1)
+    this.#nodeId = response.raw(17).toString('hex', 1)
   }
 
   /** The node's id, which changes with each restart. */
-  get node(): string {
-    return this.#node
+  get nodeId(): string {
+    return this.#nodeId
   }
 
   /** @throws STORE_FAILED */
-  async request(operation: number, parts: MessageParts): Promise<AnswerReader> {
+  async request(operation: number, parts: MessageParts): Promise<ResponseReader> {
     this.#lastId = (this.#lastId % MAX_ID) + 1
-    const answer = await this.#send(this.#lastId, [short(operation), long(this.#lastId), ...parts])
-    const flags = answer.integer(2)
-    if (flags & FLAGS.topologyChanged) answer.raw(12)
-    if (!(flags & FLAGS.error)) return answer
+    const response = await this.#send(this.#lastId, [short(operation), long(this.#lastId), ...parts])
+    const flags = response.integer(2)
+    if (flags & FLAGS.topologyChanged) response.raw(12)
+    if (!(flags & FLAGS.error)) return response
     // Skip the status code.
-    answer.raw(4)
-    throw this.#errorIn(answer)
+    response.raw(4)
+    throw this.#readError(response)
   }
 
-  #errorIn(answer: AnswerReader): SojournError {
+  #readError(response: ResponseReader): SojournError {
     // Strip the details in brackets, because they contain keys and values.
-    const message = `${answer.object()}`.replace(/\s*\[.*/s, '')
-    const error = failure(this.name, message, CONFLICT.test(message) || TRANSIENT.test(message))
+    const message = `${response.object()}`.replace(/\s*\[.*/s, '')
+    const error = storeError(this.name, message, CONFLICT.test(message) || TRANSIENT.test(message))
     // Closing the connection ends the open transaction, and makes the retry back off and choose a node again.
     if (!CONFLICT.test(message)) this.abort()
     return error
   }
 
-  #send(id: number, parts: MessageParts): Promise<AnswerReader> {
+  #send(id: number, parts: MessageParts): Promise<ResponseReader> {
     return new Promise((resolve, reject) => {
       if (this.#closeReason) return reject(this.#closeReason)
       this.#pending.set(id, { resolve, reject })
-      this.#socket.write(Buffer.concat(sized(parts)))
+      this.#socket.write(Buffer.concat(withLength(parts)))
     })
   }
 
@@ -125,20 +125,20 @@ export class IgniteConnection implements DatabaseSession {
       const size = this.#expectedBytes ?? 4
       const bytes: Buffer | null = this.#socket.read(size)
       if (bytes?.length !== size) return
-      const isHandshake = this.#node === ''
+      const isHandshake = this.#nodeId === ''
       if (this.#expectedBytes === undefined) {
         this.#expectedBytes = bytes.readInt32LE()
-        if (this.#expectedBytes >= 8 && this.#expectedBytes <= (isHandshake ? MAX_HANDSHAKE_BYTES : MAX_ANSWER_BYTES))
+        if (this.#expectedBytes >= 8 && this.#expectedBytes <= (isHandshake ? MAX_HANDSHAKE_BYTES : MAX_RESPONSE_BYTES))
           continue
         this.#close(
-          failure(this.name, 'the answer is not in the protocol of thin clients. Check the port (10800), and TLS'),
+          storeError(this.name, 'the answer is not in the protocol of thin clients. Check the port (10800), and TLS'),
         )
         return
       }
       this.#expectedBytes = undefined
-      const answer = new AnswerReader(bytes)
-      const id = isHandshake ? HANDSHAKE_ID : answer.integer(8)
-      this.#pending.get(id)?.resolve(answer)
+      const response = new ResponseReader(bytes)
+      const id = isHandshake ? HANDSHAKE_ID : response.integer(8)
+      this.#pending.get(id)?.resolve(response)
       this.#pending.delete(id)
     }
   }
@@ -159,6 +159,6 @@ export class IgniteConnection implements DatabaseSession {
   }
 
   abort(): void {
-    this.#close(failure(this.name, 'the connection is closed', true))
+    this.#close(storeError(this.name, 'the connection is closed', true))
   }
 }

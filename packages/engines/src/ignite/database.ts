@@ -6,7 +6,7 @@
  * which fences previous owners.
  */
 import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
-import { type DatabaseHost, hostsText } from '../shared/address.js'
+import { type DatabaseHost, formatHosts } from '../shared/address.js'
 import { hex } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
@@ -15,35 +15,41 @@ import type {
   Leases,
   LogWrite,
   OpenedShard,
-  RegionNote,
+  RegionDescription,
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
 import { isTransientFailure } from '../shared/failure.js'
-import { type LogEnd, refusalOf } from '../shared/fencing.js'
-import { firstReady } from '../shared/first-ready.js'
-import { HeartbeatLeases, type HeartbeatStore, type Posted, type ProcessHeartbeat } from '../shared/heartbeats.js'
+import { fencingErrorOf, type LogEnd } from '../shared/fencing.js'
+import { connectToFirstReady } from '../shared/first-ready.js'
+import {
+  HeartbeatLeases,
+  type HeartbeatListing,
+  type HeartbeatStore,
+  type ProcessHeartbeat,
+} from '../shared/heartbeats.js'
 import type { DatabaseLocation } from '../shared/login.js'
 import type { EngineSettings } from '../shared/options.js'
-import { uncertain } from '../shared/reconnecting-connection.js'
+import { withMayHaveApplied } from '../shared/reconnecting-connection.js'
 import { IgniteCache } from './cache.js'
 import { IgniteConnection } from './connection.js'
 import type { IgniteLocation } from './location.js'
-import { listedKeys, updateLists } from './row-lists.js'
+import { readRowKeys, updateKeyLists } from './row-lists.js'
 import { type ReadValues, removePieces, type ValueChanges } from './values.js'
 
 /** Journal entries or rows per response. Pages are limited by count, because sizes are not known in advance. */
 const PAGE_KEYS = 256
 
 /** The end of the journal, of the row writes, or of the dropped part of the journal. */
-interface End extends LogEnd {
+interface StoredLogEnd extends LogEnd {
+  /** The opening of the shard that may write. */
   readonly run: string
   /** The total size of all entries up to this point. */
   readonly bytes: number
 }
 
 const LOGS = ['journal', 'rows', 'dropped'] as const
-const EMPTY: End = { run: '', number: 0, last: null, bytes: 0 }
+const EMPTY_LOG: StoredLogEnd = { run: '', number: 0, last: null, bytes: 0 }
 
 const endKey = (shard: number, log: (typeof LOGS)[number]) => `${shard}/end/${log}`
 const entryKey = (shard: number, number: number) => `${shard}/entry/${number}`
@@ -52,10 +58,10 @@ const termKey = (term: string) => `term/${term}`
 
 const toJsonBytes = (value: unknown) => Buffer.from(JSON.stringify(value))
 const fromJsonBytes = <T>(bytes: Buffer | undefined): T | undefined => bytes && JSON.parse(`${bytes}`)
-const endIn = (bytes: Buffer | undefined): End => fromJsonBytes(bytes) ?? EMPTY
+const decodeLogEnd = (bytes: Buffer | undefined): StoredLogEnd => fromJsonBytes(bytes) ?? EMPTY_LOG
 const range = (first: number, last: number) => Array.from({ length: last - first + 1 }, (_, at) => first + at)
 /** Returns true if the writer still owns the log, and the log ends where the writer expects. */
-const isNextWrite = ({ opening, after }: LogWrite, end: End) => end.run === opening.run && end.number === after
+const isNextWrite = ({ opening, after }: LogWrite, end: StoredLogEnd) => end.run === opening.run && end.number === after
 
 export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly name: string
@@ -64,51 +70,51 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly #cache: IgniteCache
 
   constructor(
-    { location, current }: DatabaseLocation<IgniteLocation>,
+    { location, withCurrentLogin }: DatabaseLocation<IgniteLocation>,
     limits: EngineSettings,
     region: SharedStorageOptions,
   ) {
     const { clock, random } = region
     const dial = (host: DatabaseHost) => async () =>
-      IgniteConnection.open(host, await current(), clock, limits.connectTimeoutMs)
-    const open = () => firstReady(clock, location.hosts.map(dial), isTransientFailure)
-    const name = `Ignite at ${hostsText(location.hosts)}`
+      IgniteConnection.open(host, await withCurrentLogin(), clock, limits.connectTimeoutMs)
+    const open = () => connectToFirstReady(clock, location.hosts.map(dial), isTransientFailure)
+    const name = `Ignite at ${formatHosts(location.hosts)}`
     this.name = `the keys ${location.prefix}… of the cache ${location.cache}`
     this.#cache = new IgniteCache(location, limits.timeoutMs)
     this.#pool = new ConnectionPool({ limits, clock, random, name, open, isTransient: isTransientFailure })
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 
-  #read(lane: ConnectionPurpose, keys: readonly string[], timeoutMs?: number): ReturnType<ReadValues> {
-    return this.#pool.run(lane, (connection) => this.#cache.read(connection, keys), timeoutMs)
+  #read(purpose: ConnectionPurpose, keys: readonly string[], timeoutMs?: number): ReturnType<ReadValues> {
+    return this.#pool.run(purpose, (connection) => this.#cache.read(connection, keys), timeoutMs)
   }
 
   #transact<T>(
-    lane: ConnectionPurpose,
+    purpose: ConnectionPurpose,
     body: (read: ReadValues, changes: ValueChanges, isRepeat: boolean) => Promise<T>,
     timeoutMs?: number,
   ): Promise<T> {
     const call = (connection: IgniteConnection, isRepeat: boolean) =>
       this.#cache.transact(connection, (read, changes) => body(read, changes, isRepeat))
     // A commit can fail after some nodes have applied it, so the outcome of a failure is unknown.
-    return this.#pool.run(lane, call, timeoutMs).catch((error) => Promise.reject(uncertain(error)))
+    return this.#pool.run(purpose, call, timeoutMs).catch((error) => Promise.reject(withMayHaveApplied(error)))
   }
 
-  async find(): Promise<RegionNote | undefined> {
+  async findRegion(): Promise<RegionDescription | undefined> {
     try {
-      return fromJsonBytes<RegionNote>((await this.#read('reads', ['region']))[0])
+      return fromJsonBytes<RegionDescription>((await this.#read('reads', ['region']))[0])
     } catch (error) {
       if (`${error}`.includes('Cache does not exist')) return undefined
       throw error
     }
   }
 
-  async prepare(wanted: RegionNote): Promise<RegionNote> {
+  async prepareRegion(wanted: RegionDescription): Promise<RegionDescription> {
     await this.#pool.run('reads', (connection) => this.#cache.prepare(connection))
     return this.#transact('reads', async (read, changes) => {
       const [stored] = await read(['region'])
       if (stored === undefined) changes.set('region', toJsonBytes(wanted))
-      return fromJsonBytes<RegionNote>(stored) ?? wanted
+      return fromJsonBytes<RegionDescription>(stored) ?? wanted
     })
   }
 
@@ -127,51 +133,57 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
   }
 
   /** Each heartbeat has its own key, so that transactions conflict only when the list of terms changes. */
-  async post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
+  async postHeartbeat(
+    heartbeat: ProcessHeartbeat | undefined,
+    expired: readonly string[],
+    timeoutMs: number,
+  ): Promise<HeartbeatListing> {
     const post = async (read: ReadValues, changes: ValueChanges) => {
-      const [list, stored] = await read(own ? ['terms', termKey(own.term)] : ['terms'])
-      const before = fromJsonBytes<string[]>(list) ?? []
-      const terms = [...new Set(own ? [...before, own.term] : before)].filter((term) => !expired.includes(term))
-      if (`${terms}` !== `${before}`) changes.set('terms', toJsonBytes(terms))
-      if (own && (fromJsonBytes<ProcessHeartbeat>(stored)?.beat ?? 0) <= own.beat)
-        changes.set(termKey(own.term), toJsonBytes(own))
+      const [list, stored] = await read(heartbeat ? ['terms', termKey(heartbeat.term)] : ['terms'])
+      const storedTerms = fromJsonBytes<string[]>(list) ?? []
+      const terms = [...new Set(heartbeat ? [...storedTerms, heartbeat.term] : storedTerms)].filter(
+        (term) => !expired.includes(term),
+      )
+      if (`${terms}` !== `${storedTerms}`) changes.set('terms', toJsonBytes(terms))
+      if (heartbeat && (fromJsonBytes<ProcessHeartbeat>(stored)?.beat ?? 0) <= heartbeat.beat)
+        changes.set(termKey(heartbeat.term), toJsonBytes(heartbeat))
       for (const term of expired) changes.set(termKey(term), undefined)
       return terms
     }
     const terms = await this.#transact('reads', post, timeoutMs)
-    const all = await this.#read('reads', terms.map(termKey), timeoutMs)
-    return { heartbeats: all.flatMap((bytes) => fromJsonBytes<ProcessHeartbeat>(bytes) ?? []) }
+    const storedHeartbeats = await this.#read('reads', terms.map(termKey), timeoutMs)
+    return { heartbeats: storedHeartbeats.flatMap((bytes) => fromJsonBytes<ProcessHeartbeat>(bytes) ?? []) }
   }
 
-  async runOf(shard: number): Promise<string> {
-    return (await this.ends([{ shard }]))[0]!.run
+  async readLatestRun(shard: number): Promise<string> {
+    return (await this.readLogEnds([{ shard }]))[0]!.run
   }
 
-  async ends(shards: readonly { readonly shard: number }[], timeoutMs?: number): Promise<ShardEnd[]> {
+  async readLogEnds(shards: readonly { readonly shard: number }[], timeoutMs?: number): Promise<ShardEnd[]> {
     const keys = shards.flatMap(({ shard }) => [endKey(shard, 'journal'), endKey(shard, 'rows')])
     const ends = await this.#read('reads', keys, timeoutMs)
     return shards.map(({ shard }, at) => {
-      const { run, number } = endIn(ends[2 * at])
-      return { shard, run, head: number, written: endIn(ends[2 * at + 1]).number }
+      const { run, number } = decodeLogEnd(ends[2 * at])
+      return { shard, run, head: number, written: decodeLogEnd(ends[2 * at + 1]).number }
     })
   }
 
-  take(shard: number, former: string, run: string): Promise<OpenedShard | undefined> {
+  takeOverShard(shard: number, previousRun: string, run: string): Promise<OpenedShard | undefined> {
     const keys = LOGS.map((log) => endKey(shard, log))
     return this.#pool.run('bulk', (connection) =>
       this.#cache.transact(connection, async (read, changes) => {
-        const ends = (await read(keys)).map(endIn)
-        const [journal, rows, dropped] = ends as [End, End, End]
-        if (journal.run !== former && journal.run !== run) return undefined
+        const ends = (await read(keys)).map(decodeLogEnd)
+        const [journal, rows, dropped] = ends as [StoredLogEnd, StoredLogEnd, StoredLogEnd]
+        if (journal.run !== previousRun && journal.run !== run) return undefined
         for (const [at, end] of ends.entries()) changes.set(keys[at]!, toJsonBytes({ ...end, run }))
-        const extent = { first: dropped.number + 1, bytes: journal.bytes - dropped.bytes }
+        const extent = { firstEntry: dropped.number + 1, bytes: journal.bytes - dropped.bytes }
         return {
           shard,
           run,
           head: journal.number,
           written: rows.number,
           ...extent,
-          place: `${connection.node} ${this.name}`,
+          storageId: `${connection.nodeId} ${this.name}`,
         }
       }),
     )
@@ -183,8 +195,8 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
       const ends = await read(keys)
       return appends.map((append, at) => {
         const { opening, after, id, bytes } = append
-        const end = endIn(ends[at])
-        if (!isNextWrite(append, end)) return refusalOf(append, end, isRepeat)
+        const end = decodeLogEnd(ends[at])
+        if (!isNextWrite(append, end)) return fencingErrorOf(append, end, isRepeat)
         changes.set(entryKey(opening.shard, after + 1), bytes)
         changes.set(keys[at]!, toJsonBytes({ ...end, number: after + 1, last: id, bytes: end.bytes + bytes.length }))
         return undefined
@@ -192,9 +204,9 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     })
   }
 
-  async entries({ shard }: OpenedShard, after: number): Promise<JournalEntry[]> {
+  async readEntries({ shard }: OpenedShard, after: number): Promise<JournalEntry[]> {
     const [end] = await this.#read('bulk', [endKey(shard, 'journal')])
-    const numbers = range(after + 1, Math.min(endIn(end).number, after + PAGE_KEYS))
+    const numbers = range(after + 1, Math.min(decodeLogEnd(end).number, after + PAGE_KEYS))
     const entries = await this.#read(
       'bulk',
       numbers.map((number) => entryKey(shard, number)),
@@ -202,11 +214,11 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     return numbers.map((number, at) => ({ number, bytes: entries[at] }))
   }
 
-  drop({ shard, run }: OpenedShard, first: number, last: number): Promise<number | undefined> {
+  dropEntries({ shard, run }: OpenedShard, first: number, last: number): Promise<number | undefined> {
     const keys = range(first, last).map((number) => entryKey(shard, number))
     return this.#transact('bulk', async (read, changes) => {
       const [dropped, ...entries] = await read([endKey(shard, 'dropped'), ...keys])
-      const end = endIn(dropped)
+      const end = decodeLogEnd(dropped)
       if (end.run !== run) return undefined
       const size = entries.reduce((sum, entry) => sum + (entry?.length ?? 0), 0)
       for (const key of keys) changes.set(key, undefined)
@@ -219,12 +231,12 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     })
   }
 
-  async write(write: LogWrite, rows: readonly RowWrite[]): Promise<void> {
+  async writeRows(write: LogWrite, rows: readonly RowWrite[]): Promise<void> {
     const { shard } = write.opening
     const refusal = await this.#transact('bulk', async (read, changes, isRepeat) => {
-      const end = endIn((await read([endKey(shard, 'rows')]))[0])
-      if (!isNextWrite(write, end)) return refusalOf(write, end, isRepeat)
-      await updateLists(read, changes, shard, rows)
+      const end = decodeLogEnd((await read([endKey(shard, 'rows')]))[0])
+      if (!isNextWrite(write, end)) return fencingErrorOf(write, end, isRepeat)
+      await updateKeyLists(read, changes, shard, rows)
       for (const row of rows) changes.set(rowKey(shard, hex(row.key)), row.type === 'put' ? row.value : undefined)
       await removePieces(read, changes)
       changes.set(endKey(shard, 'rows'), toJsonBytes({ ...end, number: write.after + 1, last: write.id }))
@@ -233,17 +245,17 @@ export class IgniteDatabase implements Database, HeartbeatStore<OpenedShard> {
     if (refusal) throw refusal
   }
 
-  read(keys: readonly RowKey[]): Promise<(Uint8Array | undefined)[]> {
+  readRows(keys: readonly RowKey[]): Promise<(Uint8Array | undefined)[]> {
     return this.#read(
       'reads',
       keys.map(({ opening, key }) => rowKey(opening.shard, hex(key))),
     )
   }
 
-  async *scan({ shard }: OpenedShard): AsyncGenerator<Row[]> {
-    const all = await listedKeys((keys) => this.#read('bulk', keys), shard)
-    for (let start = 0; start < all.length; start += PAGE_KEYS) {
-      const keys = all.slice(start, start + PAGE_KEYS)
+  async *scanRows({ shard }: OpenedShard): AsyncGenerator<Row[]> {
+    const rowKeys = await readRowKeys((keys) => this.#read('bulk', keys), shard)
+    for (let start = 0; start < rowKeys.length; start += PAGE_KEYS) {
+      const keys = rowKeys.slice(start, start + PAGE_KEYS)
       const values = await this.#read(
         'bulk',
         keys.map((key) => rowKey(shard, key)),

@@ -1,7 +1,7 @@
 /** The entry point of `@sojourn/engines/ignite`, which stores a region in Apache Ignite 2. Experimental. */
 import type { SharedEngine } from '@sojourn/core/internal'
-import { type EngineOptions, resolveEngine } from '../shared/options.js'
-import { engineOf } from '../shared/region.js'
+import { type EngineOptions, resolveEngineOptions } from '../shared/options.js'
+import { createSharedEngine } from '../shared/region.js'
 import { IgniteDatabase } from './database.js'
 import { parseLocation } from './location.js'
 
@@ -14,8 +14,8 @@ export type { EngineOptions }
  * @throws INVALID_OPTION, which names the option
  */
 export const igniteEngine = (options: EngineOptions = {}): SharedEngine => {
-  const limits = resolveEngine(options, 'igniteEngine')
-  return engineOf(limits, parseLocation, async (target, region) => new IgniteDatabase(target, limits, region))
+  const limits = resolveEngineOptions(options, 'igniteEngine')
+  return createSharedEngine(limits, parseLocation, async (target, region) => new IgniteDatabase(target, limits, region))
 }
 
 /** The engine that `openRegion` uses for a location such as `ignite://…`. */

@@ -1,12 +1,12 @@
 /** Parses an `ignite://` or `ignites://` URL into the settings of the Ignite engine. */
-import { type Address, type DatabaseHost, hostOf, KEY_PREFIX, parseAddress } from '../shared/address.js'
-import { TLS_PARAMETERS, type TlsFor, tlsOf } from '../shared/tls.js'
+import { type Address, type DatabaseHost, KEY_PREFIX, parseAddress, parseHost } from '../shared/address.js'
+import { parseTlsParameters, TLS_PARAMETERS, type TlsOptionsProvider } from '../shared/tls.js'
 
 export interface IgniteLocation extends Pick<Address, 'user' | 'password' | 'prefix'> {
   /** Nodes of the cluster, in the order in which they are tried. */
   readonly hosts: readonly DatabaseHost[]
   readonly cache: string
-  readonly tls: TlsFor
+  readonly tls: TlsOptionsProvider
 }
 
 const STANDARD_PORT = 10_800
@@ -21,6 +21,6 @@ export const parseLocation = (location: string): IgniteLocation => {
     prefixRule: KEY_PREFIX,
   })
   const { user, password, prefix, authority, path: cache = 'sojourn' } = address
-  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
-  return { user, password, prefix, hosts, cache, tls: tlsOf(address, 'ignites', hosts) }
+  const hosts = authority.split(',').map((host) => parseHost(host, STANDARD_PORT))
+  return { user, password, prefix, hosts, cache, tls: parseTlsParameters(address, 'ignites', hosts) }
 }

@@ -9,22 +9,22 @@ import { hashCode } from './binary.js'
 import type { ReadValues, ValueChanges } from './values.js'
 
 /** Lists per shard; must be a power of two. Adding or deleting a row rewrites only the list that its key hashes to. */
-const LISTS = 1_024
+const LISTS_PER_SHARD = 1_024
 
 const listKey = (shard: number, list: number) => `${shard}/list/${list}`
-const keysIn = (list: Buffer | undefined): string[] => list?.toString().split(' ') ?? []
+const decodeKeyList = (list: Buffer | undefined): string[] => list?.toString().split(' ') ?? []
 
 /** Adds the list updates for these row writes to a transaction's changes. */
-export const updateLists = async (
+export const updateKeyLists = async (
   read: ReadValues,
   changes: ValueChanges,
   shard: number,
   rows: readonly RowWrite[],
 ): Promise<void> => {
-  const groups = [...groupBy(rows, ({ key }) => listKey(shard, hashCode(hex(key)) & (LISTS - 1)))]
+  const groups = [...groupBy(rows, ({ key }) => listKey(shard, hashCode(hex(key)) & (LISTS_PER_SHARD - 1)))]
   const lists = await read(groups.map(([name]) => name))
   for (const [at, [name, writes]] of groups.entries()) {
-    const keys = new Set(keysIn(lists[at]))
+    const keys = new Set(decodeKeyList(lists[at]))
     if (writes.every(({ type, key }) => keys.has(hex(key)) === (type === 'put'))) continue
     for (const { type, key } of writes) keys[type === 'put' ? 'add' : 'delete'](hex(key))
     changes.set(name, keys.size > 0 ? Buffer.from([...keys].join(' ')) : undefined)
@@ -32,5 +32,5 @@ export const updateLists = async (
 }
 
 /** Returns the keys of all rows of a shard, sorted and in hexadecimal. */
-export const listedKeys = async (read: ReadValues, shard: number): Promise<string[]> =>
-  (await read(Array.from({ length: LISTS }, (_, list) => listKey(shard, list)))).flatMap(keysIn).sort()
+export const readRowKeys = async (read: ReadValues, shard: number): Promise<string[]> =>
+  (await read(Array.from({ length: LISTS_PER_SHARD }, (_, list) => listKey(shard, list)))).flatMap(decodeKeyList).sort()

@@ -12,26 +12,31 @@ import {
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
   Append,
-  Confirmed,
+  ConfirmedShard,
   Database,
   Leases,
   LogWrite,
   OpenedShard,
-  RegionNote,
+  RegionDescription,
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
 import { isTransientFailure } from '../shared/failure.js'
 import { groupBy } from '../shared/group-by.js'
-import { HeartbeatLeases, type HeartbeatStore, type Posted, type ProcessHeartbeat } from '../shared/heartbeats.js'
+import {
+  HeartbeatLeases,
+  type HeartbeatListing,
+  type HeartbeatStore,
+  type ProcessHeartbeat,
+} from '../shared/heartbeats.js'
 import type { DatabaseLocation } from '../shared/login.js'
 import type { EngineSettings } from '../shared/options.js'
-import { pages } from '../shared/pages.js'
-import { type DatabaseCall, uncertain } from '../shared/reconnecting-connection.js'
-import { dropEntries, entriesAfter, extentOf } from './journal.js'
+import { paginate } from '../shared/pages.js'
+import { type DatabaseCall, withMayHaveApplied } from '../shared/reconnecting-connection.js'
+import { dropEntries, readEntriesAfter, readJournalExtent } from './journal.js'
 import type { MongoLocation } from './location.js'
-import { advance, fenceLog, idAt, type Log, lastStep, stepsAt } from './log.js'
-import { VersionedRows, versions } from './rows.js'
+import { appendToLogs, fenceLog, type Log, readLastStep, readSteps, stepIdOf } from './log.js'
+import { rowVersions, VersionedRows } from './rows.js'
 import { type MongoDriver, MongoSession } from './session.js'
 
 interface MongoOpening extends OpenedShard {
@@ -44,11 +49,11 @@ interface Note {
   readonly text: string
 }
 
-const notes = (session: MongoSession) => session.collection<Note>('notes')
-const journalOf = (shard: number) => `${shard}/journal`
-const rowsOf = (shard: number) => `${shard}/rows`
+const notesCollection = (session: MongoSession) => session.collection<Note>('notes')
+const journalLogName = (shard: number) => `${shard}/journal`
+const rowLogName = (shard: number) => `${shard}/rows`
 
-const earlierWriteFailed = () =>
+const earlierWriteError = () =>
   new SojournError('STORE_FENCED', 'an earlier write has failed, and may still be executed')
 
 export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<MongoOpening> {
@@ -59,16 +64,16 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
    * Openings with a failed write, which accept no further writes until the shard is reopened. Otherwise a log position
    * would be tried with two different contents, whose parts could mix.
    */
-  readonly #failed = new WeakSet<OpenedShard>()
+  readonly #failedOpenings = new WeakSet<OpenedShard>()
 
   constructor(
-    { location, current }: DatabaseLocation<MongoLocation>,
+    { location, withCurrentLogin }: DatabaseLocation<MongoLocation>,
     driver: MongoDriver,
     limits: EngineSettings,
     region: SharedStorageOptions,
   ) {
     const { clock, random } = region
-    const open = async () => new MongoSession(driver, await current(), limits, clock).connect()
+    const open = async () => new MongoSession(driver, await withCurrentLogin(), limits, clock).connect()
     this.name = `the collections ${location.database}.${location.prefix}…`
     this.#pool = new ConnectionPool({
       limits,
@@ -81,20 +86,24 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 
-  #run<T>(lane: ConnectionPurpose, call: DatabaseCall<MongoSession, T>, timeoutMs?: number): Promise<T> {
-    return this.#pool.run(lane, (session, isRepeat) => session.guard(call(session, isRepeat), isRepeat), timeoutMs)
+  #run<T>(purpose: ConnectionPurpose, call: DatabaseCall<MongoSession, T>, timeoutMs?: number): Promise<T> {
+    return this.#pool.run(
+      purpose,
+      (session, isRepeat) => session.awaitCall(call(session, isRepeat), isRepeat),
+      timeoutMs,
+    )
   }
 
-  async find(): Promise<RegionNote | undefined> {
-    const note = await this.#run('reads', (session) => notes(session).findOne({ _id: 'region' }))
+  async findRegion(): Promise<RegionDescription | undefined> {
+    const note = await this.#run('reads', (session) => notesCollection(session).findOne({ _id: 'region' }))
     return note ? JSON.parse(note.text) : undefined
   }
 
-  prepare(wanted: RegionNote): Promise<RegionNote> {
+  prepareRegion(wanted: RegionDescription): Promise<RegionDescription> {
     return this.#run('reads', async (session) => {
-      const read = () => notes(session).findOne({ _id: 'region' })
+      const read = () => notesCollection(session).findOne({ _id: 'region' })
       if ((await read()) === null) {
-        await versions(session).createIndexes([{ key: { key: 1 } }, { key: { step: 1 } }])
+        await rowVersions(session).createIndexes([{ key: { key: 1 } }, { key: { step: 1 } }])
         await session.insert('notes', [{ _id: 'region', text: JSON.stringify(wanted) }])
       }
       return JSON.parse((await read())!.text)
@@ -103,70 +112,76 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
 
   readonly notes: Database['notes'] = {
     read: (name) =>
-      this.#run('reads', async (session) => (await notes(session).findOne({ _id: `note/${name}` }))?.text),
+      this.#run('reads', async (session) => (await notesCollection(session).findOne({ _id: `note/${name}` }))?.text),
     write: (name, text) =>
       this.#run('reads', async (session) => {
         const note = { _id: `note/${name}` }
-        if (text === undefined) await notes(session).deleteOne(note)
-        else await notes(session).updateOne(note, { $set: { text } }, { upsert: true })
+        if (text === undefined) await notesCollection(session).deleteOne(note)
+        else await notesCollection(session).updateOne(note, { $set: { text } }, { upsert: true })
       }),
     claim: (name, text) =>
       this.#run('reads', async (session) => {
         const note = { _id: `note/${name}` }
         await session.insert('notes', [{ ...note, text }])
-        return (await notes(session).findOne(note))!.text
+        return (await notesCollection(session).findOne(note))!.text
       }),
   }
 
   /** Writes before it reads, because a successful write proves that this server is still the primary. */
-  post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
+  postHeartbeat(
+    heartbeat: ProcessHeartbeat | undefined,
+    expired: readonly string[],
+    timeoutMs: number,
+  ): Promise<HeartbeatListing> {
     const post = async (session: MongoSession) => {
-      const all = () => session.collection<ProcessHeartbeat & { _id: string }>('heartbeats')
-      if (own) {
-        const update = () => all().updateOne({ _id: own.term, beat: { $lte: own.beat } }, { $set: own })
+      const collection = () => session.collection<ProcessHeartbeat & { _id: string }>('heartbeats')
+      if (heartbeat) {
+        const update = () =>
+          collection().updateOne({ _id: heartbeat.term, beat: { $lte: heartbeat.beat } }, { $set: heartbeat })
         const isNew = (await update()).matchedCount === 0
         // A delayed heartbeat of this process may have been inserted since the update.
-        if (isNew && (await session.insert('heartbeats', [{ _id: own.term, ...own }])).size > 0) await update()
+        if (isNew && (await session.insert('heartbeats', [{ _id: heartbeat.term, ...heartbeat }])).size > 0)
+          await update()
       }
-      if (expired.length > 0) await all().deleteMany({ _id: { $in: expired } })
-      return { heartbeats: await all().find().toArray() }
+      if (expired.length > 0) await collection().deleteMany({ _id: { $in: expired } })
+      return { heartbeats: await collection().find().toArray() }
     }
     return this.#run('reads', post, timeoutMs)
   }
 
-  runOf(shard: number): Promise<string> {
-    return this.#run('bulk', async (session) => (await lastStep(session, journalOf(shard))).run)
+  readLatestRun(shard: number): Promise<string> {
+    return this.#run('bulk', async (session) => (await readLastStep(session, journalLogName(shard))).run)
   }
 
-  take(shard: number, former: string, run: string): Promise<MongoOpening | undefined> {
+  takeOverShard(shard: number, previousRun: string, run: string): Promise<MongoOpening | undefined> {
     return this.#run('bulk', async (session) => {
       // The row log is read first and fenced last, so that successful openings have the same order in both logs.
-      const rowsEnd = await lastStep(session, rowsOf(shard))
-      const name = journalOf(shard)
-      const end = await lastStep(session, name)
-      const head = end.run === former || end.run === run ? await fenceLog(session, name, end, run) : undefined
-      const written = head && (await fenceLog(session, rowsOf(shard), rowsEnd, run))
+      const rowsEnd = await readLastStep(session, rowLogName(shard))
+      const name = journalLogName(shard)
+      const end = await readLastStep(session, name)
+      const head = end.run === previousRun || end.run === run ? await fenceLog(session, name, end, run) : undefined
+      const written = head && (await fenceLog(session, rowLogName(shard), rowsEnd, run))
       if (!head || !written) return undefined
-      const rows = new VersionedRows(rowsOf(shard), written)
-      const [extent, place] = await Promise.all([
-        extentOf(session, name, head.number),
-        session.place(),
+      const rows = new VersionedRows(rowLogName(shard), written)
+      const [extent, storageId] = await Promise.all([
+        readJournalExtent(session, name, head.number),
+        session.readStorageId(),
         rows.recover(session),
       ])
       const journal = { name, epoch: head.epoch }
-      return { shard, run, place, head: head.number, written: written.number, ...extent, journal, rows }
+      return { shard, run, storageId, head: head.number, written: written.number, ...extent, journal, rows }
     })
   }
 
   /** Fetches the confirmed steps of all shards in one query, and searches a log only if its step is missing. */
-  ends(open: readonly Confirmed<MongoOpening>[], timeoutMs: number): Promise<ShardEnd[]> {
+  readLogEnds(open: readonly ConfirmedShard<MongoOpening>[], timeoutMs: number): Promise<ShardEnd[]> {
     const ids = open.flatMap(({ opening, head, written }) => [
-      idAt(opening.journal, head),
-      idAt(opening.rows.log, written),
+      stepIdOf(opening.journal, head),
+      stepIdOf(opening.rows.log, written),
     ])
     const read = async (session: MongoSession) => {
-      const found = await stepsAt(session, ids)
-      const endOf = (log: Log, number: number) => found.get(idAt(log, number)) ?? lastStep(session, log.name)
+      const found = await readSteps(session, ids)
+      const endOf = (log: Log, number: number) => found.get(stepIdOf(log, number)) ?? readLastStep(session, log.name)
       return Promise.all(
         open.map(async ({ shard, opening, head, written }) => {
           const { run, number } = await endOf(opening.journal, head)
@@ -178,39 +193,41 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
   }
 
   async append(appends: readonly Append<MongoOpening>[]): Promise<(SojournError | undefined)[]> {
-    const allowed = appends.filter(({ opening }) => !this.#failed.has(opening))
-    const next = allowed.map((write) => ({
+    const accepted = appends.filter(({ opening }) => !this.#failedOpenings.has(opening))
+    const appendSteps = accepted.map((write) => ({
       log: write.opening.journal,
       write,
       content: { bytes: write.bytes, size: write.bytes.length },
     }))
-    const refusals = await this.#write('appends', allowed, (session, isRepeat) => advance(session, next, isRepeat))
+    const refusals = await this.#write('appends', accepted, (session, isRepeat) =>
+      appendToLogs(session, appendSteps, isRepeat),
+    )
     return appends.map((append) =>
-      allowed.includes(append) ? refusals[allowed.indexOf(append)] : earlierWriteFailed(),
+      accepted.includes(append) ? refusals[accepted.indexOf(append)] : earlierWriteError(),
     )
   }
 
-  async write(write: LogWrite<MongoOpening>, rows: readonly RowWrite[]): Promise<void> {
-    if (this.#failed.has(write.opening)) throw earlierWriteFailed()
+  async writeRows(write: LogWrite<MongoOpening>, rows: readonly RowWrite[]): Promise<void> {
+    if (this.#failedOpenings.has(write.opening)) throw earlierWriteError()
     await this.#write('bulk', [write], (session, isRepeat) => write.opening.rows.write(session, write, rows, isRepeat))
   }
 
   async #write<T>(
-    lane: ConnectionPurpose,
+    purpose: ConnectionPurpose,
     writes: readonly LogWrite[],
     call: DatabaseCall<MongoSession, T>,
   ): Promise<T> {
     try {
-      return await this.#run(lane, call)
+      return await this.#run(purpose, call)
     } catch (error) {
-      for (const { opening } of writes) this.#failed.add(opening)
-      throw uncertain(error)
+      for (const { opening } of writes) this.#failedOpenings.add(opening)
+      throw withMayHaveApplied(error)
     }
   }
 
-  entries({ journal, head }: MongoOpening, after: number): Promise<JournalEntry[]> {
+  readEntries({ journal, head }: MongoOpening, after: number): Promise<JournalEntry[]> {
     return this.#run('bulk', (session) =>
-      entriesAfter(session, after < head ? { ...journal, epoch: 0 } : journal, after),
+      readEntriesAfter(session, after < head ? { ...journal, epoch: 0 } : journal, after),
     )
   }
 
@@ -218,25 +235,25 @@ export class MongoDatabase implements Database<MongoOpening>, HeartbeatStore<Mon
    * A drop that a pause delays past its ownership check is harmless: the rows already contain these entries, for the
    * next owner too.
    */
-  drop({ journal, run }: MongoOpening, _first: number, last: number): Promise<number | undefined> {
+  dropEntries({ journal, run }: MongoOpening, _first: number, last: number): Promise<number | undefined> {
     return this.#run('bulk', async (session) =>
-      (await lastStep(session, journal.name)).run === run ? dropEntries(session, journal, last) : undefined,
+      (await readLastStep(session, journal.name)).run === run ? dropEntries(session, journal, last) : undefined,
     )
   }
 
-  read(wanted: readonly RowKey<MongoOpening>[]): Promise<(Uint8Array | undefined)[]> {
+  readRows(wanted: readonly RowKey<MongoOpening>[]): Promise<(Uint8Array | undefined)[]> {
     const keys = wanted.map(({ opening, key }) => opening.rows.keyOf(key))
     return this.#run('reads', async (session) => {
-      const found = await versions(session)
+      const found = await rowVersions(session)
         .find({ key: { $in: keys } }, { batchSize: 2 * keys.length + 1 })
         .toArray()
       const byKey = groupBy(found, ({ key }) => key)
-      return Promise.all(wanted.map(({ opening }, at) => opening.rows.valueAmong(session, byKey.get(keys[at]!))))
+      return Promise.all(wanted.map(({ opening }, at) => opening.rows.latestValueOf(session, byKey.get(keys[at]!))))
     })
   }
 
-  scan({ rows }: MongoOpening): AsyncIterable<Row[]> {
-    return pages<Row>((last) => this.#run('bulk', (session) => rows.after(session, last)))
+  scanRows({ rows }: MongoOpening): AsyncIterable<Row[]> {
+    return paginate<Row>((last) => this.#run('bulk', (session) => rows.readPageAfter(session, last)))
   }
 
   close(): Promise<void> {

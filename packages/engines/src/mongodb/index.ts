@@ -1,7 +1,7 @@
 /** The entry point of `@sojourn/engines/mongodb`, which stores a region in a MongoDB database. */
 import type { SharedEngine } from '@sojourn/core/internal'
-import { type EngineOptions, resolveEngine } from '../shared/options.js'
-import { engineOf } from '../shared/region.js'
+import { type EngineOptions, resolveEngineOptions } from '../shared/options.js'
+import { createSharedEngine } from '../shared/region.js'
 import { MongoDatabase } from './database.js'
 import { parseLocation } from './location.js'
 import { loadDriver } from './session.js'
@@ -15,8 +15,8 @@ export type { EngineOptions }
  * @throws INVALID_OPTION, which names the option
  */
 export const mongodbEngine = (options: EngineOptions = {}): SharedEngine => {
-  const limits = resolveEngine(options, 'mongodbEngine')
-  return engineOf(
+  const limits = resolveEngineOptions(options, 'mongodbEngine')
+  return createSharedEngine(
     limits,
     parseLocation,
     async (target, region) => new MongoDatabase(target, await loadDriver(), limits, region),

@@ -1,5 +1,5 @@
 /** Parses a MongoDB URL into the settings of the engine. Most URL parameters are passed on to the driver. */
-import { type DatabaseHost, hostOf, parseAddress } from '../shared/address.js'
+import { type DatabaseHost, parseAddress, parseHost } from '../shared/address.js'
 import type { DatabaseLogin } from '../shared/login.js'
 
 export interface MongoLocation extends DatabaseLogin {
@@ -26,7 +26,7 @@ export const parseLocation = (location: string): MongoLocation => {
   const address = parseAddress(location, ['mongodb', 'mongodb+srv'], { ignored: IGNORED })
   const { scheme, user, password, authority, path, parameters, prefix } = address
   // Hosts are validated here, because the driver's error would quote the whole URL with its password.
-  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
+  const hosts = authority.split(',').map((host) => parseHost(host, STANDARD_PORT))
   const servers = authority || 'localhost'
   const query = new URLSearchParams([...parameters].filter(([name]) => name !== 'prefix'))
   const urlFor = ({ user, password }: DatabaseLogin): string => {

@@ -15,10 +15,10 @@ export interface PieceHead {
 }
 
 /** A range filter for all ids that begin with `name/`. */
-export const idsBelow = (name: string) => ({ $gt: `${name}/`, $lt: `${name}0` })
+export const idRangeUnder = (name: string) => ({ $gt: `${name}/`, $lt: `${name}0` })
 
 /** Pads a number with zeros, so that ids sort in numeric order. */
-export const padded = (number: number): string => `${number}`.padStart(16, '0')
+export const zeroPadded = (number: number): string => `${number}`.padStart(16, '0')
 
 /** Inserts the extra pieces of large documents, and returns the documents cut to their first piece. */
 export const splitLargeDocuments = async <H extends PieceHead>(
@@ -26,16 +26,16 @@ export const splitLargeDocuments = async <H extends PieceHead>(
   documents: readonly H[],
 ): Promise<H[]> => {
   const pieces: PieceHead[] = []
-  const fitting = documents.map((document) => {
+  const heads = documents.map((document) => {
     const { _id, bytes } = document
     if (bytes === undefined || bytes.length <= PIECE_BYTES) return document
     // A piece copies the other fields of its document, so that one filter deletes both.
     for (let at = PIECE_BYTES; at < bytes.length; at += PIECE_BYTES)
-      pieces.push({ ...document, _id: `${_id}/${padded(at)}`, bytes: bytes.subarray(at, at + PIECE_BYTES) })
+      pieces.push({ ...document, _id: `${_id}/${zeroPadded(at)}`, bytes: bytes.subarray(at, at + PIECE_BYTES) })
     return { ...document, bytes: bytes.subarray(0, PIECE_BYTES), isCut: true }
   })
   await session.insert('pieces', pieces)
-  return fitting
+  return heads
 }
 
 /** Returns the whole byte string of a document. */
@@ -46,7 +46,7 @@ export const joinPieces = async (
   if (!isCut || bytes === undefined) return bytes
   const pieces = await session
     .collection<PieceHead>('pieces')
-    .find({ _id: idsBelow(_id) }, { sort: { _id: 1 } })
+    .find({ _id: idRangeUnder(_id) }, { sort: { _id: 1 } })
     .toArray()
   return Buffer.concat([bytes, ...pieces.map((piece) => piece.bytes!)])
 }

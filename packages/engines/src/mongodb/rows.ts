@@ -8,8 +8,8 @@ import { hex } from '../shared/bytes.js'
 import type { LogWrite } from '../shared/database.js'
 import { PAGE_ROWS } from '../shared/pages.js'
 import { ONE_PAGE } from './journal.js'
-import { advance, idAt, type Log, type LogStep, steps } from './log.js'
-import { idsBelow, joinPieces, type PieceHead, padded, splitLargeDocuments } from './pieces.js'
+import { appendToLogs, type Log, type LogStep, logSteps, stepIdOf } from './log.js'
+import { idRangeUnder, joinPieces, type PieceHead, splitLargeDocuments, zeroPadded } from './pieces.js'
 import type { MongoSession } from './session.js'
 
 /** One version of a row. A version without bytes is a deletion. */
@@ -20,27 +20,27 @@ export interface RowVersion extends PieceHead {
   readonly step: string
 }
 
-export const versions = (session: MongoSession) => session.collection<RowVersion>('rows')
+export const rowVersions = (session: MongoSession) => session.collection<RowVersion>('rows')
 
-const remove = (session: MongoSession, filter: object) =>
-  Promise.all([versions(session).deleteMany(filter), session.collection('pieces').deleteMany(filter)])
+const deleteVersions = (session: MongoSession, filter: object) =>
+  Promise.all([rowVersions(session).deleteMany(filter), session.collection('pieces').deleteMany(filter)])
 
 export class VersionedRows {
   readonly log: Log
   readonly #fencePositions: readonly number[]
   readonly #fenceIds: ReadonlySet<string>
   /** The id of the last committed step. Versions of later steps are not visible yet. */
-  #committed: string
+  #committedStepId: string
 
   constructor(name: string, fence: LogStep) {
     this.log = { name, epoch: fence.epoch }
     this.#fencePositions = fence.seals!
-    this.#fenceIds = new Set(this.#fencePositions.map((position) => this.#stepAt(position)))
-    this.#committed = fence._id
+    this.#fenceIds = new Set(this.#fencePositions.map((position) => this.#stepIdAt(position)))
+    this.#committedStepId = fence._id
   }
 
-  #stepAt(position: number): string {
-    return `${this.log.name}/${padded(position)}`
+  #stepIdAt(position: number): string {
+    return `${this.log.name}/${zeroPadded(position)}`
   }
 
   keyOf(key: Uint8Array): string {
@@ -49,11 +49,11 @@ export class VersionedRows {
 
   /** Cleans up after previous owners: deletes uncommitted versions, and those that the last commit replaced. */
   async recover(session: MongoSession): Promise<void> {
-    await remove(session, { step: { $in: [...this.#fenceIds] } })
+    await deleteVersions(session, { step: { $in: [...this.#fenceIds] } })
     let position = this.#fencePositions.at(-1)!
     while (this.#fencePositions.includes(position)) position--
-    const step = this.#stepAt(position)
-    const last = await versions(session)
+    const step = this.#stepIdAt(position)
+    const last = await rowVersions(session)
       .find({ step }, { projection: { key: 1 } })
       .toArray()
     if (last.length > 0) await this.#removeReplaced(session, step, last)
@@ -62,15 +62,15 @@ export class VersionedRows {
   /** @throws STORE_FENCED */
   async write(session: MongoSession, write: LogWrite, rows: readonly RowWrite[], isRepeat: boolean): Promise<void> {
     const { log } = this
-    const step = idAt(log, write.after + 1)
-    const position = padded(write.after + 1 + log.epoch)
+    const step = stepIdOf(log, write.after + 1)
+    const position = zeroPadded(write.after + 1 + log.epoch)
     const staged = rows.map((row): RowVersion => {
       const key = this.keyOf(row.key)
       return { _id: `${key}/${position}`, key, step, ...(row.type === 'put' && { bytes: row.value }) }
     })
-    if (this.#committed < step) {
+    if (this.#committedStepId < step) {
       const stage = async () => session.insert('rows', await splitLargeDocuments(session, staged))
-      const [refusal] = await advance(
+      const [refusal] = await appendToLogs(
         session,
         [{ log, write, content: { seals: this.#fencePositions } }],
         isRepeat,
@@ -78,7 +78,7 @@ export class VersionedRows {
       )
       if (refusal) throw refusal
       // The response to an abandoned attempt can arrive after later writes, so check again.
-      if (this.#committed < step) this.#committed = step
+      if (this.#committedStepId < step) this.#committedStepId = step
     }
     await this.#removeReplaced(session, step, staged)
   }
@@ -87,30 +87,32 @@ export class VersionedRows {
   async #removeReplaced(session: MongoSession, step: string, written: readonly RowVersion[]): Promise<void> {
     for (let at = 0; at < written.length; at += PAGE_ROWS) {
       const keys = written.slice(at, at + PAGE_ROWS).map(({ key }) => key)
-      await remove(session, { key: { $in: keys }, step: { $lt: step } })
+      await deleteVersions(session, { key: { $in: keys }, step: { $lt: step } })
     }
     await Promise.all([
-      versions(session).deleteMany({ step, bytes: { $exists: false } }),
-      steps(session).deleteMany({ _id: { ...idsBelow(this.log.name), $lt: step }, isSeal: false }),
+      rowVersions(session).deleteMany({ step, bytes: { $exists: false } }),
+      logSteps(session).deleteMany({ _id: { ...idRangeUnder(this.log.name), $lt: step }, isSeal: false }),
     ])
   }
 
   #isCommitted({ step }: RowVersion): boolean {
-    return step <= this.#committed && !this.#fenceIds.has(step)
+    return step <= this.#committedStepId && !this.#fenceIds.has(step)
   }
 
   /** Returns the value of a row, which is its latest committed version. */
-  async valueAmong(session: MongoSession, all: readonly RowVersion[] = []): Promise<Uint8Array | undefined> {
-    const [latest] = all.filter((version) => this.#isCommitted(version)).sort((a, b) => (a.step < b.step ? 1 : -1))
+  async latestValueOf(session: MongoSession, candidates: readonly RowVersion[] = []): Promise<Uint8Array | undefined> {
+    const [latest] = candidates
+      .filter((version) => this.#isCommitted(version))
+      .sort((a, b) => (a.step < b.step ? 1 : -1))
     return latest && joinPieces(session, latest)
   }
 
   /** Returns the page of rows after `last`. After {@link recover} and between writes, each row has one version. */
-  async after(session: MongoSession, last: Row | undefined): Promise<Row[]> {
+  async readPageAfter(session: MongoSession, last: Row | undefined): Promise<Row[]> {
     const { name } = this.log
-    const ids = { ...idsBelow(name), ...(last && { $gt: idsBelow(this.keyOf(last[0])).$lt }) }
+    const ids = { ...idRangeUnder(name), ...(last && { $gt: idRangeUnder(this.keyOf(last[0])).$lt }) }
     const filter = { _id: ids, step: { $nin: [...this.#fenceIds] }, bytes: { $exists: true } }
-    const page = await versions(session)
+    const page = await rowVersions(session)
       .find(filter, { ...ONE_PAGE, hint: { _id: 1 } })
       .toArray()
     return Promise.all(

@@ -4,9 +4,9 @@
  */
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import type { Collection, Db, MongoBulkWriteError, MongoClient } from 'mongodb'
-import { refuse } from '../shared/address.js'
-import { LATE, within } from '../shared/deadline.js'
-import { codeOf, failure, isTransientFailure, LOST_CONNECTION, missingDriver } from '../shared/failure.js'
+import { locationError } from '../shared/address.js'
+import { TIMED_OUT, withTimeout } from '../shared/deadline.js'
+import { codeOf, isTransientFailure, LOST_CONNECTION, storeError, throwMissingDriver } from '../shared/failure.js'
 import type { EngineSettings } from '../shared/options.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import type { MongoLocation } from './location.js'
@@ -15,7 +15,7 @@ export type MongoDriver = typeof MongoClient
 
 /** Imports the optional driver. @throws INVALID_OPTION if it is not installed */
 export const loadDriver = async (): Promise<MongoDriver> =>
-  (await import('mongodb').catch(missingDriver('mongodb', 'mongodb', '6 or 7'))).MongoClient
+  (await import('mongodb').catch(throwMissingDriver('mongodb', 'mongodb', '6 or 7'))).MongoClient
 
 type CollectionName = 'notes' | 'heartbeats' | 'logs' | 'rows' | 'pieces'
 
@@ -69,7 +69,7 @@ export class MongoSession implements DatabaseSession {
         readPreference: 'primary',
       })
     } catch (error) {
-      throw refuse((error as Error).message.replace(/mongodb(\+srv)?:\/\/\S+/g, 'the address'))
+      throw locationError((error as Error).message.replace(/mongodb(\+srv)?:\/\/\S+/g, 'the address'))
     }
   }
 
@@ -79,7 +79,7 @@ export class MongoSession implements DatabaseSession {
       return this
     } catch (error) {
       this.abort()
-      throw this.#failure(error)
+      throw this.#translateError(error)
     }
   }
 
@@ -87,32 +87,37 @@ export class MongoSession implements DatabaseSession {
    * Awaits a driver call, and converts its errors to STORE_FAILED. A first attempt times out early, because the driver
    * hangs forever if a socket closes just before it writes.
    */
-  async guard<T>(pending: Promise<T>, isRepeat: boolean): Promise<T> {
+  async awaitCall<T>(pending: Promise<T>, isRepeat: boolean): Promise<T> {
     try {
-      const result = await (isRepeat ? pending : within(this.#clock, this.#attemptMs, pending))
-      if (result === LATE) throw failure(this.#location.name, 'no answer', true)
+      const result = await (isRepeat ? pending : withTimeout(this.#clock, this.#attemptMs, pending))
+      if (result === TIMED_OUT) throw storeError(this.#location.name, 'no answer', true)
       return result
     } catch (error) {
       // The driver keeps using the password that it was created with. A new client gets the current one.
       if ((error as MongoBulkWriteError).code === WRONG_PASSWORD) this.abort()
-      const failed = this.#failure(error)
+      const failed = this.#translateError(error)
       if (isTransientFailure(failed)) this.abort()
       throw failed
     }
   }
 
-  #failure(error: unknown): SojournError {
+  #translateError(error: unknown): SojournError {
     if (isSojournError(error)) return error
     const { name, message, code, errorResponse } = error as MongoBulkWriteError
     // A bulk write wraps the connection's error in its own.
-    const isLost =
+    const isConnectionLost =
       !this.#isOpen || TRANSIENT_NAMES.test(`${name} ${errorResponse?.name}`) || LOST_CONNECTION.test(codeOf(error))
-    return failure(this.#location.name, message, isLost || TRANSIENT_CODES.includes(code), ADVICE[`${code}`])
+    return storeError(
+      this.#location.name,
+      message,
+      isConnectionLost || TRANSIENT_CODES.includes(code),
+      ADVICE[`${code}`],
+    )
   }
 
   collection<D extends { readonly _id: string }>(name: CollectionName): Collection<D> {
     // Without this check, the driver would silently reconnect.
-    if (!this.#isOpen) throw failure(this.#location.name, 'the connection is closed', true)
+    if (!this.#isOpen) throw storeError(this.#location.name, 'the connection is closed', true)
     return this.#database.collection(this.#location.prefix + name)
   }
 
@@ -128,14 +133,14 @@ export class MongoSession implements DatabaseSession {
       const { code, writeErrors = [], result } = error as Partial<MongoBulkWriteError>
       if (code !== DUPLICATE_KEY) throw error
       const refused = [writeErrors].flat()
-      const other = result?.getWriteConcernError() ?? refused.find((each) => each.code !== DUPLICATE_KEY)
-      if (other) throw Object.assign(new Error(other.errmsg), { code: other.code })
+      const otherError = result?.getWriteConcernError() ?? refused.find((each) => each.code !== DUPLICATE_KEY)
+      if (otherError) throw Object.assign(new Error(otherError.errmsg), { code: otherError.code })
       return new Set(refused.map(({ index }) => documents[index]!._id))
     }
   }
 
   /** Identifies the server process, so it changes with each restart and failover. Undefined if not reported. */
-  async place(): Promise<string | undefined> {
+  async readStorageId(): Promise<string | undefined> {
     const { topologyVersion } = await this.#database.command({ isMaster: 1 })
     return topologyVersion && `${topologyVersion.processId} ${this.#location.database} ${this.#location.prefix}`
   }

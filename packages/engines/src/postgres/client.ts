@@ -6,7 +6,7 @@ import type { Socket } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
 import type { Client, ClientConfig } from 'pg'
 import type { DatabaseHost } from '../shared/address.js'
-import { missingDriver } from '../shared/failure.js'
+import { throwMissingDriver } from '../shared/failure.js'
 import { mayNeedOtherTransport } from './failure.js'
 import type { PostgresLocation } from './location.js'
 import { transportsOf } from './tls.js'
@@ -15,7 +15,7 @@ export type PostgresDriver = Pick<typeof import('pg'), 'Client' | 'Query'>
 
 /** Imports the optional driver. @throws INVALID_OPTION if it is not installed */
 export const loadDriver = async (): Promise<PostgresDriver> =>
-  (await import('pg').catch(missingDriver('postgres', 'pg', '8'))).default
+  (await import('pg').catch(throwMissingDriver('postgres', 'pg', '8'))).default
 
 /** The driver's client, with the members that its type declarations omit. */
 export type PostgresClient = Client & {
@@ -37,8 +37,8 @@ export const connectClient = async (
     const client = new driver.Client({ ...configOf(location, ssl, timeoutMs), ...server }) as PostgresClient
     // Without an error listener, a lost connection would crash the process.
     client.on('error', () => {})
-    if (location.channelBinding === 'require') requireBinding(client)
-    if (location.authMethods) requireMethods(client, location.authMethods)
+    if (location.channelBinding === 'require') requireChannelBinding(client)
+    if (location.authMethods) requireAuthMethods(client, location.authMethods)
     try {
       await client.connect()
       return client
@@ -65,9 +65,9 @@ const configOf = (
 })
 
 /** Closes the connection before the driver can send a password. */
-const refuseLogin = ({ connection }: PostgresClient, why: string): void => {
+const refuseLogin = ({ connection }: PostgresClient, reason: string): void => {
   connection.stream.destroy()
-  connection.emit('error', new Error(why))
+  connection.emit('error', new Error(reason))
 }
 
 /** Maps the server's authentication messages to the method names of `require_auth`. */
@@ -79,32 +79,32 @@ const METHODS = {
 }
 
 /** Enforces `require_auth`: aborts the login if the server chooses a method that is not allowed. */
-const requireMethods = (client: PostgresClient, allowed: readonly string[]): void => {
-  let used = 'none'
-  const check = (method: string) => {
+const requireAuthMethods = (client: PostgresClient, allowed: readonly string[]): void => {
+  let usedMethod = 'none'
+  const checkMethod = (method: string) => {
     if (!allowed.includes(method))
       refuseLogin(client, `the server's login method is ${method}, which require_auth or PGREQUIREAUTH does not allow`)
   }
   for (const [message, method] of Object.entries(METHODS))
     client.connection.prependListener(message, () => {
-      used = method
-      check(used)
+      usedMethod = method
+      checkMethod(usedMethod)
     })
-  client.connection.prependListener('authenticationSASL', () => check('scram-sha-256'))
-  client.connection.prependOnceListener('readyForQuery', () => check(used))
+  client.connection.prependListener('authenticationSASL', () => checkMethod('scram-sha-256'))
+  client.connection.prependOnceListener('readyForQuery', () => checkMethod(usedMethod))
 }
 
-const UNBOUND =
+const UNBOUND_LOGIN_MESSAGE =
   'channel_binding=require needs TLS, a server that asks for a SCRAM password, and pg 8.14 or later. This login was not bound'
 
 /**
  * Enforces channel binding. The driver binds a login to its TLS connection only if the server offers that, which an
  * impostor would not. A server on this machine may skip the password altogether, because no network is in between.
  */
-const requireBinding = (client: PostgresClient): void => {
+const requireChannelBinding = (client: PostgresClient): void => {
   const { connection } = client
   let isBound = false
-  const refuse = () => refuseLogin(client, UNBOUND)
+  const refuse = () => refuseLogin(client, UNBOUND_LOGIN_MESSAGE)
   connection.prependListener('authenticationCleartextPassword', refuse)
   connection.prependListener('authenticationMD5Password', refuse)
   connection.prependListener('authenticationSASLContinue', () => {

@@ -4,7 +4,7 @@ import { loadDriver } from './client.js'
 import { parseLocation } from './location.js'
 import { resolvePostgres } from './options.js'
 import { PostgresSession } from './session.js'
-import { makePrivate, tableOf } from './tables.js'
+import { revokeAccessSql, tableNameOf } from './tables.js'
 
 export interface PostgresConnection {
   /** The schema and table prefix that the URL specifies. */
@@ -30,9 +30,9 @@ export const openPostgres = async (url: string, clock: Clock): Promise<PostgresC
   return {
     schema: location.schema,
     prefix: location.prefix,
-    table: (name) => tableOf(location, name),
+    table: (name) => tableNameOf(location, name),
     query: (text, values) => session.query({ text }, values),
-    execute: (text, created) => session.execute(created ? `${text}; ${makePrivate(created)}` : text),
+    execute: (text, created) => session.execute(created ? `${text}; ${revokeAccessSql(created)}` : text),
     close: () => session.abort(),
   }
 }

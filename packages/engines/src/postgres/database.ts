@@ -5,20 +5,20 @@
 import type { Clock, JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
 import { Batcher } from '../shared/batcher.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
-import type { Append, Database, Leases, LogWrite, OpenedShard, RegionNote, RowKey } from '../shared/database.js'
-import { type LogEnd, refusalOf } from '../shared/fencing.js'
+import type { Append, Database, Leases, LogWrite, OpenedShard, RegionDescription, RowKey } from '../shared/database.js'
+import { fencingErrorOf, type LogEnd } from '../shared/fencing.js'
 import type { DatabaseLocation } from '../shared/login.js'
-import { pages } from '../shared/pages.js'
+import { paginate } from '../shared/pages.js'
 import type { PostgresDriver } from './client.js'
-import { isAtLimit, isTransient } from './failure.js'
+import { isAtConnectionLimit, isTransient } from './failure.js'
 import { PostgresLeases } from './leases.js'
-import { nameOf, type PostgresLocation } from './location.js'
+import { describeServers, type PostgresLocation } from './location.js'
 import type { PostgresSettings } from './options.js'
-import { packed } from './packed.js'
+import { packByteStrings } from './packed.js'
 import { findRegion, prepareTables } from './schema.js'
 import { PostgresSession } from './session.js'
-import { JOURNAL, ROWS, type Statement, type Statements, statementsFor } from './statements.js'
-import { type TableNames, tablesOf } from './tables.js'
+import { JOURNAL_PART, ROWS_PART, type Statement, type Statements, statementsFor } from './statements.js'
+import { type TableNames, tableNamesOf } from './tables.js'
 
 /** Aborts a VACUUM that hangs. */
 const VACUUM_TIMEOUT_MS = 3_600_000
@@ -30,14 +30,14 @@ export class PostgresDatabase implements Database {
   readonly #tables: TableNames
   readonly #pool: ConnectionPool<PostgresSession>
   readonly #compactions: Batcher<undefined, undefined>
-  readonly #open: () => Promise<PostgresSession>
+  readonly #openSession: () => Promise<PostgresSession>
   readonly #clock: Clock
   /** The physical location (ctid) of each shard's head row after its last append. It saves an index lookup. */
-  readonly #hints = new WeakMap<OpenedShard, string | undefined>()
-  readonly #closed = new AbortController()
+  readonly #ctidHints = new WeakMap<OpenedShard, string | undefined>()
+  readonly #closeController = new AbortController()
 
   constructor(
-    { location, current }: DatabaseLocation<PostgresLocation>,
+    { location, withCurrentLogin }: DatabaseLocation<PostgresLocation>,
     driver: PostgresDriver,
     limits: PostgresSettings,
     region: SharedStorageOptions,
@@ -45,17 +45,25 @@ export class PostgresDatabase implements Database {
     const { clock, random } = region
     const { maxWaiting } = limits
     this.#clock = clock
-    this.#tables = tablesOf(location)
+    this.#tables = tableNamesOf(location)
     this.name = `the tables ${this.#tables.region} …`
     this.#sql = statementsFor(this.#tables)
-    this.#open = async () => PostgresSession.open({ driver, location: await current(), limits, clock })
+    this.#openSession = async () => PostgresSession.open({ driver, location: await withCurrentLogin(), limits, clock })
     this.#pool = new ConnectionPool(
-      { limits, clock, random, name: nameOf(location), open: this.#open, isTransient, isAtLimit },
+      {
+        limits,
+        clock,
+        random,
+        name: describeServers(location),
+        open: this.#openSession,
+        isTransient,
+        isAtLimit: isAtConnectionLimit,
+      },
       location.connections ?? limits.connections,
     )
     this.leases = new PostgresLeases(this.#pool, this.#sql, region)
     this.#compactions = new Batcher({
-      ...{ clock, maxWaiting, maxTrips: 1, maxItems: maxWaiting, maxBytes: 0 },
+      ...{ clock, maxWaiting, maxInFlight: 1, maxItems: maxWaiting, maxBytes: 0 },
       sizeOf: () => 0,
       send: async (shards) => {
         await this.#vacuum()
@@ -64,15 +72,15 @@ export class PostgresDatabase implements Database {
     })
   }
 
-  #query<R extends object>(lane: ConnectionPurpose, statement: Statement, values: readonly unknown[]): Promise<R[]> {
-    return this.#pool.run(lane, (session) => session.query<R>(statement, values))
+  #query<R extends object>(purpose: ConnectionPurpose, statement: Statement, values: readonly unknown[]): Promise<R[]> {
+    return this.#pool.run(purpose, (session) => session.query<R>(statement, values))
   }
 
-  find(): Promise<RegionNote | undefined> {
+  findRegion(): Promise<RegionDescription | undefined> {
     return this.#pool.run('reads', (session) => findRegion(session, this.#tables))
   }
 
-  prepare(wanted: RegionNote): Promise<RegionNote> {
+  prepareRegion(wanted: RegionDescription): Promise<RegionDescription> {
     return this.#pool.run('reads', (session) => prepareTables(session, this.#tables, wanted))
   }
 
@@ -90,18 +98,18 @@ export class PostgresDatabase implements Database {
   }
 
   append(appends: readonly Append[]): Promise<(SojournError | undefined)[]> {
-    const rows = appends.map((append) => [...valuesOf(append), this.#hints.get(append.opening) ?? null])
+    const rows = appends.map((append) => [...writeParameters(append), this.#ctidHints.get(append.opening) ?? null])
     const [statement, values] =
       appends.length === 1
         ? [this.#sql.append, [...rows[0]!, appends[0]!.bytes]]
-        : [this.#sql.appendAll, columnsOf(rows, appends)]
+        : [this.#sql.appendAll, toColumnParameters(rows, appends)]
     return this.#pool.run('appends', async (session, isRepeat) => {
       const written = await session.query<{ shard: number; hint: string }>(statement, values)
-      const done = new Map(written.map(({ shard, hint }) => [shard, hint]))
-      for (const { opening } of appends) this.#hints.set(opening, done.get(opening.shard))
+      const hintByShard = new Map(written.map(({ shard, hint }) => [shard, hint]))
+      for (const { opening } of appends) this.#ctidHints.set(opening, hintByShard.get(opening.shard))
       const refusals =
-        done.size === appends.length ? [] : await this.#explainRefusals(session, appends, JOURNAL, isRepeat)
-      return appends.map(({ opening }, at) => (done.has(opening.shard) ? undefined : refusals[at]))
+        hintByShard.size === appends.length ? [] : await this.#explainRefusals(session, appends, JOURNAL_PART, isRepeat)
+      return appends.map(({ opening }, at) => (hintByShard.has(opening.shard) ? undefined : refusals[at]))
     })
   }
 
@@ -111,7 +119,7 @@ export class PostgresDatabase implements Database {
     const ids = writes.map(({ id }) => id)
     const ends = await session.query<LogEnd & { shard: number }>(this.#sql.ends, [shards, part, ids])
     return writes.map((write) =>
-      refusalOf(
+      fencingErrorOf(
         write,
         ends.find(({ shard }) => shard === write.opening.shard),
         isRepeat,
@@ -119,29 +127,39 @@ export class PostgresDatabase implements Database {
     )
   }
 
-  entries({ shard }: OpenedShard, after: number): Promise<JournalEntry[]> {
+  readEntries({ shard }: OpenedShard, after: number): Promise<JournalEntry[]> {
     return this.#query('bulk', this.#sql.entries, [shard, after])
   }
 
-  async drop({ shard, run }: OpenedShard, _first: number, last: number): Promise<number | undefined> {
+  async dropEntries({ shard, run }: OpenedShard, _first: number, last: number): Promise<number | undefined> {
     const [dropped] = await this.#query<{ owners: number; bytes: number }>('bulk', this.#sql.drop, [shard, run, last])
     return dropped!.owners === 0 ? undefined : dropped!.bytes
   }
 
-  async write(write: LogWrite, rows: readonly RowWrite[]): Promise<void> {
+  async writeRows(write: LogWrite, rows: readonly RowWrite[]): Promise<void> {
     const deleted = rows.flatMap((row) => (row.type === 'del' ? [row.key] : []))
-    const { bytes, starts, sizes } = packed(rows.flatMap((row) => (row.type === 'put' ? [row.key, row.value] : [])))
+    const { bytes, starts, sizes } = packByteStrings(
+      rows.flatMap((row) => (row.type === 'put' ? [row.key, row.value] : [])),
+    )
     const keys = (numbers: readonly number[]) => numbers.filter((_, at) => at % 2 === 0)
     const values = (numbers: readonly number[]) => numbers.filter((_, at) => at % 2 === 1)
-    const all = [...valuesOf(write), deleted, bytes, keys(starts), keys(sizes), values(starts), values(sizes)]
+    const parameters = [
+      ...writeParameters(write),
+      deleted,
+      bytes,
+      keys(starts),
+      keys(sizes),
+      values(starts),
+      values(sizes),
+    ]
     await this.#pool.run('bulk', async (session, isRepeat) => {
-      if ((await session.query(this.#sql.write, all)).length === 1) return
-      const [refusal] = await this.#explainRefusals(session, [write], ROWS, isRepeat)
+      if ((await session.query(this.#sql.write, parameters)).length === 1) return
+      const [refusal] = await this.#explainRefusals(session, [write], ROWS_PART, isRepeat)
       if (refusal) throw refusal
     })
   }
 
-  async read(keys: readonly RowKey[]): Promise<(Uint8Array | undefined)[]> {
+  async readRows(keys: readonly RowKey[]): Promise<(Uint8Array | undefined)[]> {
     const [first, ...others] = keys
     if (others.length === 0) {
       const [row] = await this.#query<{ value: Uint8Array }>('reads', this.#sql.get, [first!.opening.shard, first!.key])
@@ -152,8 +170,8 @@ export class PostgresDatabase implements Database {
     return rows.map(({ value }) => value ?? undefined)
   }
 
-  scan({ shard }: OpenedShard): AsyncIterable<Row[]> {
-    return pages<Row>(async (last) => {
+  scanRows({ shard }: OpenedShard): AsyncIterable<Row[]> {
+    return paginate<Row>(async (last) => {
       const [statement, values] = last ? [this.#sql.nextRows, [shard, last[0]]] : [this.#sql.firstRows, [shard]]
       const rows = await this.#query<{ key: Uint8Array; value: Uint8Array }>('bulk', statement, values)
       return rows.map(({ key, value }) => [key, value])
@@ -167,14 +185,14 @@ export class PostgresDatabase implements Database {
 
   /** Uses a separate connection, because VACUUM can take minutes. Stops early if the database is closed. */
   async #vacuum(): Promise<void> {
-    const session = await this.#open()
+    const session = await this.#openSession()
     const abort = () => session.abort()
-    const { signal } = this.#closed
+    const { signal } = this.#closeController
     const timer = this.#clock.after(VACUUM_TIMEOUT_MS, abort)
     signal.addEventListener('abort', abort)
     if (signal.aborted) abort()
     try {
-      await session.maintain(`vacuum ${this.#tables.rows}, ${this.#tables.journal}`, VACUUM_TIMEOUT_MS)
+      await session.executeWithoutTransaction(`vacuum ${this.#tables.rows}, ${this.#tables.journal}`, VACUUM_TIMEOUT_MS)
       await session.end()
     } catch (error) {
       if (!signal.aborted) throw error
@@ -186,16 +204,16 @@ export class PostgresDatabase implements Database {
   }
 
   async close(): Promise<void> {
-    this.#closed.abort()
+    this.#closeController.abort()
     await this.#pool.close()
   }
 }
 
-const valuesOf = ({ opening, after, id }: LogWrite): unknown[] => [opening.shard, opening.run, after, id]
+const writeParameters = ({ opening, after, id }: LogWrite): unknown[] => [opening.shard, opening.run, after, id]
 
 /** Transposes the appends' parameters into one array per column, as `unnest` expects them. */
-const columnsOf = (rows: readonly unknown[][], appends: readonly Append[]): unknown[] => {
-  const { bytes, starts, sizes } = packed(appends.map((append) => append.bytes))
+const toColumnParameters = (rows: readonly unknown[][], appends: readonly Append[]): unknown[] => {
+  const { bytes, starts, sizes } = packByteStrings(appends.map((append) => append.bytes))
   const columns = rows[0]!.map((_, column) => rows.map((row) => row[column]))
   return [...columns, starts, sizes, bytes]
 }

@@ -31,7 +31,7 @@ export const isTransient = (error: unknown): boolean => {
 }
 
 /** Returns true if the server has no free connection. Poolers have no code for this, so their message is matched. */
-export const isAtLimit = (error: unknown): boolean =>
+export const isAtConnectionLimit = (error: unknown): boolean =>
   isSojournError(error) && (codeOf(error.cause) === '53300' || /max.?client/i.test(error.message))
 
 /**
@@ -41,7 +41,7 @@ export const mayNeedOtherTransport = (error: unknown): boolean =>
   codeOf(error) === '28000' || !(isTransient(error) || 'severity' in Object(error))
 
 /** Converts a driver error to STORE_FAILED. @param name the server, such as `PostgreSQL at db.example.net:5432` */
-export const failureOf = (error: unknown, name: string): SojournError => {
+export const toStoreError = (error: unknown, name: string): SojournError => {
   if (isSojournError(error)) return error
   const message = error instanceof Error ? error.message : String(error)
   const advice = ADVICE[codeOf(error)]

@@ -1,6 +1,6 @@
 /** The entry point of `@sojourn/engines/postgres`, which stores a region in a PostgreSQL database. */
 import type { SharedEngine } from '@sojourn/core/internal'
-import { engineOf } from '../shared/region.js'
+import { createSharedEngine } from '../shared/region.js'
 import { loadDriver } from './client.js'
 import { PostgresDatabase } from './database.js'
 import { parseLocation } from './location.js'
@@ -17,7 +17,7 @@ export { POSTGRES_OPTIONS, type PostgresOptions } from './options.js'
  */
 export const postgresEngine = (options: PostgresOptions = {}): SharedEngine => {
   const limits = resolvePostgres(options)
-  return engineOf(
+  return createSharedEngine(
     limits,
     parseLocation,
     async (target, region) => new PostgresDatabase(target, await loadDriver(), limits, region),

@@ -9,14 +9,14 @@ import type { PostgresSession } from './session.js'
 import type { Statements } from './statements.js'
 
 /** A row of the `renew` statement: a live member if `shard` is null, and otherwise the owner of that shard. */
-type RosterRow = Member & (ShardEnd | { readonly shard: null })
+type RenewalRow = Member & (ShardEnd | { readonly shard: null })
 
 export class PostgresLeases implements Leases {
   readonly #pool: ConnectionPool<PostgresSession>
   readonly #sql: Statements
   readonly #region: SharedStorageOptions
   /** The runs of the shards that are open or opening here. Only these leases are renewed, so any others expire. */
-  readonly #runs = new Set<string>()
+  readonly #activeRuns = new Set<string>()
 
   constructor(pool: ConnectionPool<PostgresSession>, sql: Statements, region: SharedStorageOptions) {
     this.#pool = pool
@@ -29,11 +29,11 @@ export class PostgresLeases implements Leases {
     const rows = await this.#pool.run(
       'reads',
       (session) =>
-        session.query<RosterRow>(this.#sql.renew(session.timeline), [
+        session.query<RenewalRow>(this.#sql.renew(session.timeline), [
           member.id,
           member.address,
           leaseMs,
-          [...this.#runs],
+          [...this.#activeRuns],
         ]),
       timeoutMs,
     )
@@ -46,10 +46,10 @@ export class PostgresLeases implements Leases {
   }
 
   async open(shard: number, run: string): Promise<OpenedShard | undefined> {
-    this.#runs.add(run)
+    this.#activeRuns.add(run)
     try {
-      const opening = await this.#take(shard, run)
-      if (opening === undefined) this.#runs.delete(run)
+      const opening = await this.#acquire(shard, run)
+      if (opening === undefined) this.#activeRuns.delete(run)
       return opening
     } catch (error) {
       // The release is not awaited: if the database does not respond, the lease simply expires.
@@ -58,7 +58,7 @@ export class PostgresLeases implements Leases {
     }
   }
 
-  async #take(shard: number, run: string): Promise<OpenedShard | undefined> {
+  async #acquire(shard: number, run: string): Promise<OpenedShard | undefined> {
     const { member, leaseMs } = this.#region
     const values = [shard, run, member.id, member.address, leaseMs]
     const [journal, rows] = await this.#pool.run('reads', (session) =>
@@ -69,11 +69,19 @@ export class PostgresLeases implements Leases {
       session.query<{ first: number | null; bytes: number }>(this.#sql.size, [shard]),
     )
     const first = size!.first ?? journal.number + 1
-    return { shard, run, place: rows.place, head: journal.number, written: rows.number, first, bytes: size!.bytes }
+    return {
+      shard,
+      run,
+      storageId: rows.place,
+      head: journal.number,
+      written: rows.number,
+      firstEntry: first,
+      bytes: size!.bytes,
+    }
   }
 
   async release({ shard, run }: Pick<OpenedShard, 'shard' | 'run'>): Promise<void> {
-    this.#runs.delete(run)
+    this.#activeRuns.delete(run)
     await this.#pool.run('reads', (session) => session.query(this.#sql.release, [shard, run]))
   }
 

@@ -1,6 +1,6 @@
 /** Parses a PostgreSQL URL into connection settings, with the same parameters and environment variables as psql. */
-import { type DatabaseHost, hostOf, hostsText, parseAddress, refuse } from '../shared/address.js'
-import { IGNORED, Parameters, USED } from './parameters.js'
+import { type DatabaseHost, formatHosts, locationError, parseAddress, parseHost } from '../shared/address.js'
+import { IGNORED_PARAMETERS, KNOWN_PARAMETERS, UrlParameters } from './parameters.js'
 import { type PostgresTls, tlsSettingsOf } from './tls.js'
 
 export interface PostgresLocation extends PostgresTls {
@@ -20,7 +20,7 @@ export interface PostgresLocation extends PostgresTls {
   readonly applicationName: string
   /** True if the URL declares a pooler. Undeclared poolers are detected when connecting. */
   readonly isPooled: boolean
-  /** If set, these two override the engine's options. */
+  /** If set, `connections` and `connectTimeoutMs` override the engine's options. */
   readonly connections: number | undefined
   readonly connectTimeoutMs: number | undefined
 }
@@ -35,16 +35,20 @@ const MAX_NAME_BYTES = 63
  * @throws INVALID_OPTION, without the password
  */
 export const parseLocation = (location: string): PostgresLocation => {
-  const address = parseAddress(location, ['postgres', 'postgresql'], { known: USED, ignored: IGNORED })
-  const parameters = new Parameters(address.parameters)
+  const address = parseAddress(location, ['postgres', 'postgresql'], {
+    known: KNOWN_PARAMETERS,
+    ignored: IGNORED_PARAMETERS,
+  })
+  const parameters = new UrlParameters(address.parameters)
   const schema = parameters.text('schema')
   if (schema !== undefined && (schema === '' || Buffer.byteLength(schema) > MAX_NAME_BYTES))
-    throw refuse(`schema must have 1 to ${MAX_NAME_BYTES} bytes`)
+    throw locationError(`schema must have 1 to ${MAX_NAME_BYTES} bytes`)
   const seconds = parameters.text('connect_timeout') ?? '0'
-  if (!/^\s*-?\d{1,6}\s*$/.test(seconds)) throw parameters.refusal('connect_timeout', 'must be a number of seconds')
-  const hosts = hostsOf(address.authority, parameters)
+  if (!/^\s*-?\d{1,6}\s*$/.test(seconds))
+    throw parameters.invalidError('connect_timeout', 'must be a number of seconds')
+  const hosts = parseHosts(address.authority, parameters)
   if (parameters.text('requirepeer') && hosts.some(({ host }) => host.startsWith('/')))
-    throw parameters.refusal('requirepeer', 'is not supported: Node.js cannot see the user behind a Unix socket')
+    throw parameters.invalidError('requirepeer', 'is not supported: Node.js cannot see the user behind a Unix socket')
   return {
     ...tlsSettingsOf(parameters),
     hosts,
@@ -52,7 +56,7 @@ export const parseLocation = (location: string): PostgresLocation => {
     password: parameters.text('password') ?? address.password,
     database: parameters.text('dbname') ?? address.path,
     options: parameters.text('options'),
-    authMethods: authMethodsOf(parameters),
+    authMethods: parseAuthMethods(parameters),
     schema,
     prefix: address.prefix,
     applicationName: parameters.text('application_name') ?? 'sojourn',
@@ -63,24 +67,28 @@ export const parseLocation = (location: string): PostgresLocation => {
 }
 
 /** Parses `require_auth`: `scram-sha-256,md5` allows these two methods, and `!password,!none` allows all others. */
-const authMethodsOf = (parameters: Parameters): PostgresLocation['authMethods'] => {
+const parseAuthMethods = (parameters: UrlParameters): PostgresLocation['authMethods'] => {
   const text = parameters.text('require_auth')
   if (!text) return undefined
-  const sign = text.startsWith('!') ? '!' : ''
+  const negation = text.startsWith('!') ? '!' : ''
   const given = text.split(',')
-  if (!given.every((each) => AUTH_METHODS.some((method) => each === sign + method)))
-    throw parameters.refusal('require_auth', `must list some of ${AUTH_METHODS.join(', ')}; all or none with a "!"`)
-  return sign ? AUTH_METHODS.filter((method) => !given.includes(sign + method)) : given
+  if (!given.every((each) => AUTH_METHODS.some((method) => each === negation + method)))
+    throw parameters.invalidError(
+      'require_auth',
+      `must list some of ${AUTH_METHODS.join(', ')}; all or none with a "!"`,
+    )
+  return negation ? AUTH_METHODS.filter((method) => !given.includes(negation + method)) : given
 }
 
 /** Accepts `db1:5432,db2`, `[::1]:5432`, `%2Fvar%2Frun%2Fpostgresql` and `?host=/var/run/postgresql&port=5433`. */
-const hostsOf = (authority: string, parameters: Parameters): PostgresLocation['hosts'] => {
+const parseHosts = (authority: string, parameters: UrlParameters): PostgresLocation['hosts'] => {
   const ports = (parameters.text('port') ?? '').split(',')
   const names = (parameters.text('host') ?? authority).split(',')
   return names.map((name, at) =>
-    hostOf(name, ports[at] || ports[0] || process.env.PGPORT || STANDARD_PORT, process.env.PGHOST),
+    parseHost(name, ports[at] || ports[0] || process.env.PGPORT || STANDARD_PORT, process.env.PGHOST),
   )
 }
 
 /** Names the servers in error messages, without user and password. */
-export const nameOf = ({ hosts }: Pick<PostgresLocation, 'hosts'>): string => `PostgreSQL at ${hostsText(hosts)}`
+export const describeServers = ({ hosts }: Pick<PostgresLocation, 'hosts'>): string =>
+  `PostgreSQL at ${formatHosts(hosts)}`

@@ -1,6 +1,6 @@
 /** The options of `postgresEngine`: those of all engines, plus the number of connections. */
 import { option, settingsReader, wholeRule } from '@sojourn/core/internal'
-import { ENGINE_OPTIONS, type EngineSettings, settingsOf } from '../shared/options.js'
+import { ENGINE_OPTIONS, type EngineSettings, toEngineSettings } from '../shared/options.js'
 
 export type { PostgresOptions } from './options.generated.js'
 
@@ -25,5 +25,5 @@ const read = settingsReader(POSTGRES_OPTIONS, 'postgresEngine')
 /** @throws INVALID_OPTION, which names the option */
 export const resolvePostgres = (given: Parameters<typeof read>[0]): PostgresSettings => {
   const options = read(given)
-  return { ...settingsOf(options), connections: options.connections }
+  return { ...toEngineSettings(options), connections: options.connections }
 }

@@ -3,19 +3,19 @@
  * would be sent as text, which takes the server twice as long.
  */
 
-export interface Packed {
+export interface PackedBytes {
   readonly bytes: Uint8Array
   /** The offset of each byte string, counted from 1 as in SQL. */
   readonly starts: readonly number[]
   readonly sizes: readonly number[]
 }
 
-export const packed = (all: readonly Uint8Array[]): Packed => {
+export const packByteStrings = (byteStrings: readonly Uint8Array[]): PackedBytes => {
   let end = 1
-  const sizes = all.map(({ length }) => length)
+  const sizes = byteStrings.map(({ length }) => length)
   const starts = sizes.map((size) => {
     end += size
     return end - size
   })
-  return { bytes: Buffer.concat(all), starts, sizes }
+  return { bytes: Buffer.concat(byteStrings), starts, sizes }
 }

@@ -5,17 +5,17 @@
 import type { Client, Connection, QueryConfig, QueryResult } from 'pg'
 import type { PostgresDriver } from './client.js'
 
-export class Pooled {
+export class PoolerClient {
   readonly #driver: PostgresDriver
   readonly #client: Client
-  readonly #settings: string
+  readonly #settingsSql: string
   #idle: Promise<unknown> = Promise.resolve()
 
   /** @param settings a statement that returns no rows, and is run at the start of each transaction */
   constructor(driver: PostgresDriver, client: Client, settings: string) {
     this.#driver = driver
     this.#client = client
-    this.#settings = settings
+    this.#settingsSql = settings
   }
 
   /** Resolves when all statements sent so far have completed. */
@@ -25,18 +25,18 @@ export class Pooled {
 
   /** Sends one statement at a time, because poolers can mix up the results of pipelined transactions. */
   query({ text, values }: QueryConfig): Promise<QueryResult> {
-    const answered = this.#idle.then(() =>
-      values?.length ? this.#withValues(text, values) : this.#client.query(`${this.#settings}; ${text}`),
+    const result = this.#idle.then(() =>
+      values?.length ? this.#queryWithValues(text, values) : this.#client.query(`${this.#settingsSql}; ${text}`),
     )
-    this.#idle = answered.catch(() => {})
-    return answered.then((results) => [results].flat().at(-1)!)
+    this.#idle = result.catch(() => {})
+    return result.then((results) => [results].flat().at(-1)!)
   }
 
   /**
    * Sends the settings and the statement before a single Sync message, which makes them one transaction. Unlike BEGIN
    * and COMMIT, this takes one round trip, so a paused process never holds a lock.
    */
-  #withValues(text: string, values: unknown[]): Promise<QueryResult> {
+  #queryWithValues(text: string, values: unknown[]): Promise<QueryResult> {
     return new Promise((resolve, reject) => {
       const query = new this.#driver.Query({ text, values }, (error, result) =>
         error ? reject(error) : resolve(result as QueryResult),
@@ -45,7 +45,7 @@ export class Pooled {
       query.submit = (connection: Connection) => {
         connection.stream.cork()
         try {
-          connection.parse({ name: '', text: this.#settings, types: [] }, true)
+          connection.parse({ name: '', text: this.#settingsSql, types: [] }, true)
           connection.bind({}, true)
           connection.execute({}, true)
           return submit(connection)

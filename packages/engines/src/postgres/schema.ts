@@ -1,7 +1,7 @@
 /** Creates the PostgreSQL tables of a region, and reads the row that describes the region. */
-import type { RegionNote } from '../shared/database.js'
+import type { RegionDescription } from '../shared/database.js'
 import type { PostgresSession } from './session.js'
-import { literal, makePrivate, TABLES, type TableNames } from './tables.js'
+import { quoteLiteral, revokeAccessSql, TABLES, type TableNames } from './tables.js'
 
 /** The key of the advisory lock that serializes table creation. Its value is arbitrary. */
 const CREATION_LOCK = 0x50_4a_52_4e
@@ -18,7 +18,7 @@ const CREATION_LOCK = 0x50_4a_52_4e
 const creationSql = (
   tables: TableNames,
   isSchemaMissing: boolean,
-  { format, region, shards, server }: RegionNote,
+  { format, region, shards, server }: RegionDescription,
   timeline: string,
 ): string => `
   select pg_advisory_xact_lock(${CREATION_LOCK});
@@ -41,7 +41,7 @@ const creationSql = (
     name text primary key, text text not null, since timestamptz not null default clock_timestamp());
   alter table ${tables.journal} alter bytes set storage external;
   alter table ${tables.rows} alter value set storage external;
-  insert into ${tables.region} values (true, ${format}, ${literal(region)}, ${shards}, '${server}')
+  insert into ${tables.region} values (true, ${format}, ${quoteLiteral(region)}, ${shards}, '${server}')
     on conflict do nothing;
   insert into ${tables.leases} (shard) select generate_series(0, shards - 1) from ${tables.region} on conflict do nothing;
   insert into ${tables.heads} (shard, part, epoch, number)
@@ -55,8 +55,8 @@ const creationSql = (
 export const prepareTables = async (
   session: PostgresSession,
   tables: TableNames,
-  wanted: RegionNote,
-): Promise<RegionNote> => {
+  wanted: RegionDescription,
+): Promise<RegionDescription> => {
   const [found] = await session.query<{ any: boolean; all: boolean; schema: boolean }>(
     {
       text: `select to_regclass($1) is not null as any, to_regclass($2) is not null as all,
@@ -68,17 +68,23 @@ export const prepareTables = async (
   // Even `create schema if not exists` needs the CREATE privilege, so it runs only if the schema is missing.
   const isSchemaMissing = tables.schema !== undefined && !found!.schema
   // Only new tables are made private, because other roles may depend on their access to existing ones.
-  const privacy = found!.any ? '' : makePrivate(TABLES.map((name) => tables[name]))
-  if (!found!.all) await session.execute(creationSql(tables, isSchemaMissing, wanted, session.timeline) + privacy)
-  return (await noteIn(session, tables))!
+  const revokeSql = found!.any ? '' : revokeAccessSql(TABLES.map((name) => tables[name]))
+  if (!found!.all) await session.execute(creationSql(tables, isSchemaMissing, wanted, session.timeline) + revokeSql)
+  return (await readDescription(session, tables))!
 }
 
-const noteIn = async (session: PostgresSession, { region }: TableNames): Promise<RegionNote | undefined> =>
-  (await session.query<RegionNote>({ text: `select format, region, shards, server from ${region}` }, []))[0]
+const readDescription = async (
+  session: PostgresSession,
+  { region }: TableNames,
+): Promise<RegionDescription | undefined> =>
+  (await session.query<RegionDescription>({ text: `select format, region, shards, server from ${region}` }, []))[0]
 
 /** Returns the description of the region, or undefined if its tables do not exist. @throws STORE_FAILED */
-export const findRegion = async (session: PostgresSession, tables: TableNames): Promise<RegionNote | undefined> => {
+export const findRegion = async (
+  session: PostgresSession,
+  tables: TableNames,
+): Promise<RegionDescription | undefined> => {
   const text = 'select to_regclass($1) is not null as any'
   const [found] = await session.query<{ any: boolean }>({ text }, [tables.region])
-  return found!.any ? noteIn(session, tables) : undefined
+  return found!.any ? readDescription(session, tables) : undefined
 }

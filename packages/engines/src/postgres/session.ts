@@ -6,14 +6,14 @@
  */
 import { type Clock, SojournError } from '@sojourn/core/internal'
 import type { QueryConfig, QueryResult } from 'pg'
-import { failure } from '../shared/failure.js'
-import { firstReady } from '../shared/first-ready.js'
+import { storeError } from '../shared/failure.js'
+import { connectToFirstReady } from '../shared/first-ready.js'
 import type { EngineSettings } from '../shared/options.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import { connectClient, type PostgresClient, type PostgresDriver } from './client.js'
-import { failureOf, isTransient } from './failure.js'
-import { nameOf, type PostgresLocation } from './location.js'
-import { Pooled } from './pooled.js'
+import { isTransient, toStoreError } from './failure.js'
+import { describeServers, type PostgresLocation } from './location.js'
+import { PoolerClient } from './pooled.js'
 import type { Statement } from './statements.js'
 
 interface SessionOptions {
@@ -26,8 +26,8 @@ interface SessionOptions {
 export class PostgresSession implements DatabaseSession {
   readonly #client: PostgresClient
   readonly #name: string
-  /** Undefined for a direct connection. */
-  #pooled: Pooled | undefined
+  /** Sends the statements if the server is behind a pooler. Undefined for a direct connection. */
+  #pooler: PoolerClient | undefined
   #isOpen = true
   /** Set when the server stopped waiting for its synchronous standby, in which case it still reports success. */
   #isUnreplicated = false
@@ -51,41 +51,41 @@ export class PostgresSession implements DatabaseSession {
   static async open(options: SessionOptions): Promise<PostgresSession> {
     const { driver, location, limits, clock } = options
     const attempts = location.hosts.map((server) => async () => {
-      const name = nameOf({ hosts: [server] })
+      const name = describeServers({ hosts: [server] })
       let session: PostgresSession | undefined
       try {
         session = new PostgresSession(await connectClient(driver, location, server, limits.connectTimeoutMs), name)
-        await session.#begin(options)
+        await session.#configure(options)
         return session
       } catch (error) {
         session?.abort()
-        throw failureOf(error, name)
+        throw toStoreError(error, name)
       }
     })
-    return firstReady(clock, attempts, isTransient)
+    return connectToFirstReady(clock, attempts, isTransient)
   }
 
   /** Checks and configures the server. @throws STORE_FAILED if it is read-only, or could lose confirmed writes */
-  async #begin({ driver, location, limits }: SessionOptions): Promise<void> {
-    const [state] = await this.query<ServerState>(CHECK, [])
+  async #configure({ driver, location, limits }: SessionOptions): Promise<void> {
+    const [state] = await this.query<ServerState>(SERVER_STATE_QUERY, [])
     const { pid, standby, readonly, durable } = state!
-    if (standby || readonly) throw failure(this.#name, standby ? 'is a standby' : 'is read-only', true)
+    if (standby || readonly) throw storeError(this.#name, standby ? 'is a standby' : 'is read-only', true)
     if (!durable)
       throw new SojournError(
         'STORE_FAILED',
         `${this.#name} has fsync=off, so a crash would lose sessions that were confirmed as saved. Set fsync=on`,
       )
     try {
-      await this.execute(`select ${TIMELINE}`)
-      this.#timeline = TIMELINE
+      await this.execute(`select ${TIMELINE_SQL}`)
+      this.#timeline = TIMELINE_SQL
     } catch (error) {
       // Some hosted services lack this function, because their standbys share the primary's storage.
       if (isTransient(error)) throw error
     }
     // A pooler reports a made-up process id at login, because it has no fixed backend.
     if (location.isPooled || pid !== this.#client.processID)
-      this.#pooled = new Pooled(driver, this.#client, settingsOf(limits.timeoutMs, 'transaction'))
-    else await this.execute(settingsOf(limits.timeoutMs, 'connection'))
+      this.#pooler = new PoolerClient(driver, this.#client, settingsSql(limits.timeoutMs, 'transaction'))
+    else await this.execute(settingsSql(limits.timeoutMs, 'connection'))
   }
 
   /** An SQL expression whose value changes when a standby is promoted. It is the empty string if unsupported. */
@@ -108,26 +108,26 @@ export class PostgresSession implements DatabaseSession {
   }
 
   /** Executes a statement that cannot run in a transaction. Behind a pooler, the role's own timeout applies. */
-  async maintain(text: string, timeoutMs: number): Promise<void> {
-    if (!this.#pooled) await this.execute(`set statement_timeout = ${timeoutMs}`)
-    await this.#client.query(text).catch((error) => Promise.reject(failureOf(error, this.#name)))
+  async executeWithoutTransaction(text: string, timeoutMs: number): Promise<void> {
+    if (!this.#pooler) await this.execute(`set statement_timeout = ${timeoutMs}`)
+    await this.#client.query(text).catch((error) => Promise.reject(toStoreError(error, this.#name)))
   }
 
   async #send(query: QueryConfig): Promise<QueryResult> {
     try {
-      const result = await (this.#pooled ?? this.#client).query(query)
-      if (this.#isUnreplicated) throw failure(this.#name, 'stopped waiting for its synchronous standby', true)
+      const result = await (this.#pooler ?? this.#client).query(query)
+      if (this.#isUnreplicated) throw storeError(this.#name, 'stopped waiting for its synchronous standby', true)
       return result
     } catch (error) {
       // Closing makes the retry back off, and look for the primary again.
       if (isTransient(error)) this.abort()
-      throw failureOf(error, this.#name)
+      throw toStoreError(error, this.#name)
     }
   }
 
   async end(): Promise<void> {
     this.#isOpen = false
-    await this.#pooled?.idle
+    await this.#pooler?.idle
     await this.#client.end()
   }
 
@@ -146,19 +146,19 @@ interface ServerState {
 }
 
 /** Reads the server's state. Neon counts as durable despite `fsync=off`, because its storage service keeps commits. */
-const CHECK: Statement = {
+const SERVER_STATE_QUERY: Statement = {
   text: `select pg_backend_pid() as pid, pg_is_in_recovery() as standby,
     current_setting('transaction_read_only')::bool as readonly,
     current_setting('fsync')::bool or coalesce(current_setting('neon.timeline_id', true), '') <> '' as durable`,
 }
 
-const TIMELINE = 'left(pg_walfile_name(pg_current_wal_insert_lsn()), 8)'
+const TIMELINE_SQL = 'left(pg_walfile_name(pg_current_wal_insert_lsn()), 8)'
 
 /**
  * Statements may be planned while the tables are empty, but must stay fast when they are large, so index scans are
  * forced. The planner then overestimates their cost and would compile them, so JIT is turned off too.
  */
-const PLANNING = {
+const PLANNER_SETTINGS = {
   enable_seqscan: "'off'",
   enable_bitmapscan: "'off'",
   enable_sort: "'off'",
@@ -167,9 +167,9 @@ const PLANNING = {
 }
 
 /** Returns a statement that applies the settings. They are not startup options, which poolers reject if unknown. */
-const settingsOf = (timeoutMs: number, scope: 'connection' | 'transaction'): string => {
+const settingsSql = (timeoutMs: number, scope: 'connection' | 'transaction'): string => {
   const calls = Object.entries({
-    ...PLANNING,
+    ...PLANNER_SETTINGS,
     statement_timeout: `'${timeoutMs}'`,
     // All other values already wait for the disk and for a synchronous standby.
     synchronous_commit: "regexp_replace(current_setting('synchronous_commit'), 'off|local', 'on')",

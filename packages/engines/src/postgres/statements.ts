@@ -12,11 +12,11 @@ export interface Statement {
 }
 
 /** The values of `heads.part` for a shard's two logs: its journal, and its row writes. */
-export const JOURNAL = 0
-export const ROWS = 1
+export const JOURNAL_PART = 0
+export const ROWS_PART = 1
 
 /** Selects the next page of a table. The page ends with the first row that takes it past `PAGE_BYTES`. */
-const pageOf = (table: string, key: string, value: string, after: string): string =>
+const pageSql = (table: string, key: string, value: string, after: string): string =>
   `select ${key}, ${value} from (
     select ${key}, ${value}, sum(octet_length(${value})) over (order by ${key}) - octet_length(${value}) as before
     from (select ${key}, ${value} from ${table} where shard = $1 ${after} order by ${key} limit ${PAGE_ROWS}) next
@@ -27,21 +27,21 @@ const pageOf = (table: string, key: string, value: string, after: string): strin
  * lookup visits every version of the row since then. So the writer passes the row's last ctid as a hint, and the index
  * is only a fallback.
  */
-const headOf = (heads: string, shard: string, hint: string): string =>
+const headRowSql = (heads: string, shard: string, hint: string): string =>
   `coalesce(
-    (select ctid from ${heads} h where ctid = ${hint} and (h.shard = ${shard} and part = ${JOURNAL}) is true),
-    (select ctid from ${heads} h where h.shard = ${shard} and part = ${JOURNAL}))`
+    (select ctid from ${heads} h where ctid = ${hint} and (h.shard = ${shard} and part = ${JOURNAL_PART}) is true),
+    (select ctid from ${heads} h where h.shard = ${shard} and part = ${JOURNAL_PART}))`
 
 const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
   /** Appends to one journal, but only if it ends where the writer expects. Returns the next hint. */
   append: `with step as (
       update ${heads} set number = number + 1, last = $4
-      where ctid = ${headOf(heads, '$1', '$5::tid')} and run = $2 and number = $3 returning shard, number, ctid as hint),
+      where ctid = ${headRowSql(heads, '$1', '$5::tid')} and run = $2 and number = $3 returning shard, number, ctid as hint),
     entry as (insert into ${journal} select shard, number, $6 from step)
     select shard, hint from step`,
   /** Appends to several journals, and returns the shards written. For one shard, it is a third slower than `append`. */
   appendAll: `with given as materialized (
-      select *, ${headOf(heads, 'given.shard', 'given.hint')} as found
+      select *, ${headRowSql(heads, 'given.shard', 'given.hint')} as found
       from unnest($1::int[], $2::text[], $3::bigint[], $4::text[], $5::tid[], $6::int[], $7::int[])
         given(shard, run, after, id, hint, start, size)),
     step as (
@@ -52,7 +52,7 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
     select shard, hint from step`,
   write: `with step as (
       update ${heads} set number = number + 1, last = $4
-      where shard = $1 and part = ${ROWS} and run = $2 and number = $3 returning shard),
+      where shard = $1 and part = ${ROWS_PART} and run = $2 and number = $3 returning shard),
     deleted as (delete from ${rows} r using step where r.shard = step.shard and r.key = any($5::bytea[])),
     put as (
       insert into ${rows} select shard, substring($6::bytea from key for key_size), substring($6 from value for value_size)
@@ -68,8 +68,8 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
       update ${heads} set last = last where shard = any($1::int[]) and part = $2 and last = any($3::text[]))
     select shard, run, number::float8 as number, last from ${heads} where shard = any($1::int[]) and part = $2`,
   entries: `select number::float8 as number, bytes from (
-    ${pageOf(journal, 'number', 'bytes', 'and number > $2')}) entry order by 1`,
-  drop: `with owner as (select shard from ${heads} where shard = $1 and part = ${JOURNAL} and run = $2),
+    ${pageSql(journal, 'number', 'bytes', 'and number > $2')}) entry order by 1`,
+  drop: `with owner as (select shard from ${heads} where shard = $1 and part = ${JOURNAL_PART} and run = $2),
     dropped as (
       delete from ${journal} j using owner where j.shard = owner.shard and number <= $3
       returning octet_length(bytes) as bytes)
@@ -78,8 +78,8 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
   /** Reads rows of several shards, in the order of the given keys. The subquery makes sure that the index is used. */
   getAll: `select (select value from ${rows} r where r.shard = given.shard and r.key = given.key) as value
     from unnest($1::int[], $2::bytea[]) with ordinality given(shard, key, at) order by at`,
-  firstRows: pageOf(rows, 'key', 'value', ''),
-  nextRows: pageOf(rows, 'key', 'value', 'and key > $2'),
+  firstRows: pageSql(rows, 'key', 'value', ''),
+  nextRows: pageSql(rows, 'key', 'value', 'and key > $2'),
   release: `update ${leases} set member = null where shard = $1 and run = $2`,
 })
 
@@ -87,7 +87,7 @@ const storageStatements = ({ heads, journal, rows, leases }: TableNames) => ({
  * Records when a new server became the primary. Each statement queries the timeline itself, because a connection to a
  * pooler survives a failover.
  */
-const noteFailover = ({ notes }: TableNames, timeline: string): string =>
+const recordFailoverSql = ({ notes }: TableNames, timeline: string): string =>
   `update ${notes} set text = ${timeline}, since = clock_timestamp() where name = 'timeline' and text <> ${timeline}`
 
 const regionStatements = (tables: TableNames, { members, leases, heads, journal, notes } = tables) => ({
@@ -98,7 +98,7 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
    * A promoted standby may lack the latest leases, on which their owners still rely. So after a failover, no lease is
    * granted until those have expired.
    */
-  open: (timeline: string) => `with failover as (${noteFailover(tables, timeline)}),
+  open: (timeline: string) => `with failover as (${recordFailoverSql(tables, timeline)}),
     lease as (
       update ${leases} set run = $2, member = $3, address = $4, expires = clock_timestamp() + $5 * interval '1 ms'
       where shard = $1 and (member is null or member = $3 or expires <= clock_timestamp())
@@ -116,7 +116,7 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
    * Renews the leases of the given runs. Returns the live members and the owner of each shard. The rows for this
    * process's own shards also have the ends of their logs.
    */
-  renew: (timeline: string) => `with failover as (${noteFailover(tables, timeline)}),
+  renew: (timeline: string) => `with failover as (${recordFailoverSql(tables, timeline)}),
     me as (
       insert into ${members} values ($1, $2, clock_timestamp() + $3 * interval '1 ms')
       on conflict (id) do update set expires = excluded.expires returning id),
@@ -129,7 +129,7 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
     union all select shard, member, address, null, null, null from ${leases}
       where expires > clock_timestamp() and member <> $1
     union all select shard, $1, $2, j.run, j.number, r.number
-      from mine join ${heads} j using (shard) join ${heads} r using (shard) where j.part = ${JOURNAL} and r.part = ${ROWS}`,
+      from mine join ${heads} j using (shard) join ${heads} r using (shard) where j.part = ${JOURNAL_PART} and r.part = ${ROWS_PART}`,
   readNote: `select text from ${notes} where name = $1`,
   writeNote: `insert into ${notes} values ($1, $2) on conflict (name) do update set text = excluded.text`,
   /** The no-op update waits for a concurrent insert, and makes the statement return the stored text. */
@@ -138,11 +138,13 @@ const regionStatements = (tables: TableNames, { members, leases, heads, journal,
   leave: `delete from ${members} where id = $1 or expires < clock_timestamp()`,
 })
 
-type Texts = ReturnType<typeof storageStatements> & ReturnType<typeof regionStatements>
+type StatementTexts = ReturnType<typeof storageStatements> & ReturnType<typeof regionStatements>
 
 /** A statement that needs the connection's timeline expression is a function of it. */
 export type Statements = {
-  readonly [name in keyof Texts]: Texts[name] extends string ? Statement : (timeline: string) => Statement
+  readonly [name in keyof StatementTexts]: StatementTexts[name] extends string
+    ? Statement
+    : (timeline: string) => Statement
 }
 
 export const statementsFor = (tables: TableNames): Statements => {

@@ -8,27 +8,27 @@ export type TableNames = { readonly [name in (typeof TABLES)[number]]: string } 
   readonly schema: string | undefined
 }
 
-const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`
+const quoteIdentifier = (name: string): string => `"${name.replaceAll('"', '""')}"`
 
-export const literal = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`
+export const quoteLiteral = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`
 
 /** Returns the quoted name of a table, with its schema and prefix. */
-export const tableOf = ({ schema, prefix }: PostgresLocation, name: string): string =>
-  `${schema === undefined ? '' : `${quoted(schema)}.`}${quoted(prefix + name)}`
+export const tableNameOf = ({ schema, prefix }: PostgresLocation, name: string): string =>
+  `${schema === undefined ? '' : `${quoteIdentifier(schema)}.`}${quoteIdentifier(prefix + name)}`
 
-export const tablesOf = (location: PostgresLocation): TableNames => ({
-  ...(Object.fromEntries(TABLES.map((name) => [name, tableOf(location, name)])) as TableNames),
-  schema: location.schema === undefined ? undefined : quoted(location.schema),
+export const tableNamesOf = (location: PostgresLocation): TableNames => ({
+  ...(Object.fromEntries(TABLES.map((name) => [name, tableNameOf(location, name)])) as TableNames),
+  schema: location.schema === undefined ? undefined : quoteIdentifier(location.schema),
 })
 
 /**
  * Returns SQL that revokes the access that default privileges gave to roles other than the owner. Some hosting
  * providers expose such a role to the public over HTTP.
  */
-export const makePrivate = (tables: readonly string[]): string =>
-  `do ${literal(`declare granted record; begin
+export const revokeAccessSql = (tables: readonly string[]): string =>
+  `do ${quoteLiteral(`declare granted record; begin
     for granted in select distinct oid::regclass as name, grantee from pg_class, aclexplode(relacl)
-      where oid = any(array[${tables.map(literal)}]::regclass[]) and grantee <> relowner
+      where oid = any(array[${tables.map(quoteLiteral)}]::regclass[]) and grantee <> relowner
     loop
       execute format('revoke all on %s from %s', granted.name,
         case granted.grantee when 0 then 'public' else granted.grantee::regrole::text end);

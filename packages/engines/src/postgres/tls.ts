@@ -3,8 +3,8 @@
  */
 import type { ConnectionOptions, SecureVersion } from 'node:tls'
 import { readText } from '@sojourn/net'
-import { refuse } from '../shared/address.js'
-import type { Parameters } from './parameters.js'
+import { locationError } from '../shared/address.js'
+import type { UrlParameters } from './parameters.js'
 
 /** `no-verify` is the driver's name for `require` without checking the certificate. */
 const MODES = ['disable', 'allow', 'prefer', 'require', 'no-verify', 'verify-ca', 'verify-full'] as const
@@ -28,30 +28,39 @@ export interface PostgresTls {
 }
 
 /** @throws INVALID_OPTION */
-export const tlsSettingsOf = (parameters: Parameters): PostgresTls => {
-  const root = parameters.text('sslrootcert')
-  const isSystem = root === 'system'
+export const tlsSettingsOf = (parameters: UrlParameters): PostgresTls => {
+  const rootCertFile = parameters.text('sslrootcert')
+  const usesSystemRoots = rootCertFile === 'system'
   const channelBinding = parameters.choice('channel_binding', ['disable', 'prefer', 'require']) ?? 'disable'
   const sslcert = parameters.text('sslcert')
-  const given = parameters.choice('sslmode', MODES)
-  const flag = parameters.choice('ssl', ['true', '1', 'false', '0'])
-  const isFlagged = flag === 'true' || flag === '1'
+  const explicitMode = parameters.choice('sslmode', MODES)
+  const sslFlag = parameters.choice('ssl', ['true', '1', 'false', '0'])
+  const isSslFlagOn = sslFlag === 'true' || sslFlag === '1'
   // Unlike psql, never fall back to plain text if another setting asks for TLS.
-  const isRequired = isFlagged || channelBinding === 'require' || parameters.choice('requiressl', ['0', '1']) === '1'
-  const isWanted = isRequired || root !== undefined || sslcert !== undefined
-  const defaultMode = isSystem ? 'verify-full' : isWanted ? 'require' : flag === undefined ? 'prefer' : 'disable'
-  const sslmode = given ?? defaultMode
-  if (isFlagged && ['disable', 'allow', 'prefer'].includes(sslmode))
-    throw refuse(`ssl=${flag} asks for TLS, but sslmode or PGSSLMODE is ${sslmode}. Set sslmode=require`)
+  const isTlsRequired =
+    isSslFlagOn || channelBinding === 'require' || parameters.choice('requiressl', ['0', '1']) === '1'
+  const isTlsWanted = isTlsRequired || rootCertFile !== undefined || sslcert !== undefined
+  const defaultMode = usesSystemRoots
+    ? 'verify-full'
+    : isTlsWanted
+      ? 'require'
+      : sslFlag === undefined
+        ? 'prefer'
+        : 'disable'
+  const sslmode = explicitMode ?? defaultMode
+  if (isSslFlagOn && ['disable', 'allow', 'prefer'].includes(sslmode))
+    throw locationError(`ssl=${sslFlag} asks for TLS, but sslmode or PGSSLMODE is ${sslmode}. Set sslmode=require`)
   // Anyone can get a certificate from a public authority, so only the host name in it proves anything.
-  if (isSystem && sslmode !== 'verify-full') throw refuse('sslrootcert=system needs sslmode=verify-full')
-  if (sslmode === 'verify-ca' && root === undefined)
-    throw refuse('sslmode=verify-ca needs sslrootcert, a file with your authority. For a public one, use verify-full')
+  if (usesSystemRoots && sslmode !== 'verify-full') throw locationError('sslrootcert=system needs sslmode=verify-full')
+  if (sslmode === 'verify-ca' && rootCertFile === undefined)
+    throw locationError(
+      'sslmode=verify-ca needs sslrootcert, a file with your authority. For a public one, use verify-full',
+    )
   // These calls only validate: the driver cannot provide what the other values demand.
   parameters.choice('gssencmode', ['disable', 'prefer'])
   parameters.choice('sslcertmode', sslcert === undefined ? ['allow', 'disable'] : ['allow'])
   return {
-    ...{ sslmode, sslrootcert: isSystem ? undefined : root, channelBinding },
+    ...{ sslmode, sslrootcert: usesSystemRoots ? undefined : rootCertFile, channelBinding },
     ...{ sslcert, sslkey: parameters.text('sslkey'), sslpassword: parameters.text('sslpassword') },
     sslcrl: parameters.text('sslcrl'),
     minVersion: parameters.choice('ssl_min_protocol_version', VERSIONS),
@@ -63,7 +72,7 @@ export const tlsSettingsOf = (parameters: Parameters): PostgresTls => {
 export const transportsOf = (settings: PostgresTls, host: string): (ConnectionOptions | false)[] => {
   const { sslmode, sslrootcert, sslcert, sslkey, sslpassword, sslcrl, minVersion, maxVersion } = settings
   if (sslmode === 'disable' || host.startsWith('/')) return [false]
-  const secure: ConnectionOptions = {
+  const tlsOptions: ConnectionOptions = {
     // Drivers before 8.23.1 omit an IP address, and Node.js 20 then checks the certificate against "localhost".
     host,
     ...(sslrootcert !== undefined && { ca: readText(sslrootcert, 'sslrootcert') }),
@@ -78,5 +87,5 @@ export const transportsOf = (settings: PostgresTls, host: string): (ConnectionOp
       checkServerIdentity: () => undefined,
     }),
   }
-  return sslmode === 'allow' ? [false, secure] : sslmode === 'prefer' ? [secure, false] : [secure]
+  return sslmode === 'allow' ? [false, tlsOptions] : sslmode === 'prefer' ? [tlsOptions, false] : [tlsOptions]
 }

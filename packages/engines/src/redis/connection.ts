@@ -4,8 +4,8 @@
  */
 import { type Clock, isSojournError, type SojournError } from '@sojourn/core/internal'
 import type { Redis } from 'ioredis'
-import { type DatabaseHost, hostsText } from '../shared/address.js'
-import { codeOf, failure, LOST_CONNECTION, missingDriver } from '../shared/failure.js'
+import { type DatabaseHost, formatHosts } from '../shared/address.js'
+import { codeOf, LOST_CONNECTION, storeError, throwMissingDriver } from '../shared/failure.js'
 import type { EngineSettings } from '../shared/options.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import type { RedisLocation } from './location.js'
@@ -15,7 +15,7 @@ export type RedisDriver = typeof Redis
 
 /** Imports the optional driver. @throws INVALID_OPTION if it is not installed */
 export const loadDriver = async (): Promise<RedisDriver> =>
-  (await import('ioredis').catch(missingDriver('redis', 'ioredis', '5 or 6'))).default.default
+  (await import('ioredis').catch(throwMissingDriver('redis', 'ioredis', '5 or 6'))).default.default
 
 export interface ConnectionOptions {
   readonly driver: RedisDriver
@@ -34,7 +34,7 @@ export interface ScriptCall {
 /** The result of a script, or a redirection to the cluster node that has its keys. */
 export type ScriptReply = { readonly result: unknown } | { readonly movedTo: DatabaseHost }
 
-/** How long WAIT may block a connection before the write is retried. */
+/** How long the WAIT command may block a connection before the write is retried. */
 const WAIT_MS = 1_000
 
 /** Errors worth a retry: the server is starting, busy or failing over, or the keys are moving to another node. */
@@ -59,11 +59,11 @@ export class RedisConnection implements DatabaseSession {
   readonly #name: string
   readonly #location: RedisLocation
   /** Why the connection failed. The driver only emits that cause, and rejects its calls with a generic error. */
-  #reason: unknown
+  #connectionError: unknown
 
   private constructor(host: DatabaseHost, { driver, location, limits }: ConnectionOptions) {
     this.host = host
-    this.#name = `Redis at ${hostsText([host])}`
+    this.#name = `Redis at ${formatHosts([host])}`
     this.#location = location
     this.#client = new driver({
       ...host,
@@ -78,7 +78,7 @@ export class RedisConnection implements DatabaseSession {
       ...{ lazyConnect: true, retryStrategy: null, enableOfflineQueue: false, enableReadyCheck: false },
     })
     this.#client.on('error', (error) => {
-      this.#reason ??= error
+      this.#connectionError ??= error
     })
   }
 
@@ -87,29 +87,30 @@ export class RedisConnection implements DatabaseSession {
     const connection = new RedisConnection(host, options)
     const timer = options.clock.after(options.limits.connectTimeoutMs, () => connection.abort())
     try {
-      await connection.#begin()
+      await connection.#connectAndCheck()
       return connection
     } catch (error) {
       connection.abort()
-      throw connection.#failure(error)
+      throw connection.#translateError(error)
     } finally {
       timer.cancel()
     }
   }
 
-  async #begin(): Promise<void> {
+  async #connectAndCheck(): Promise<void> {
     await this.#client.connect()
     // An idle connection must not keep the process alive. Pending calls do that with their timers.
     this.#client.stream.unref()
     // INFO is used because managed services forbid CONFIG.
     const info = await this.#client.info()
     if (/^redis_mode:sentinel/m.test(info))
-      throw failure(this.#name, 'is a sentinel. List the primary and its replicas instead')
-    if (/^role:slave/m.test(info) && !/^cluster_enabled:1/m.test(info)) throw failure(this.#name, 'is a replica', true)
+      throw storeError(this.#name, 'is a sentinel. List the primary and its replicas instead')
+    if (/^role:slave/m.test(info) && !/^cluster_enabled:1/m.test(info))
+      throw storeError(this.#name, 'is a replica', true)
     // The volatile-… policies are safe: they never evict keys without an expiry, and the engine sets none.
     const policy = /^maxmemory_policy:(allkeys\S*)/m.exec(info)?.[1]
     if (policy !== undefined)
-      throw failure(
+      throw storeError(
         this.#name,
         `maxmemory-policy is ${policy}, so a full server would delete whole shards. Set maxmemory-policy to noeviction`,
       )
@@ -121,17 +122,17 @@ export class RedisConnection implements DatabaseSession {
     const { wait } = this.#location
     try {
       this.#client.stream.cork()
-      const replying = calls.map((call) => this.#evaluate(call))
+      const pendingReplies = calls.map((call) => this.#evaluate(call))
       this.#client.stream.uncork()
-      const replies = await Promise.all(replying)
+      const replies = await Promise.all(pendingReplies)
       if (wait > 0 && calls.some(({ script }, at) => script.writes && 'result' in replies[at]!)) {
         const replicas = await this.#client.wait(wait, WAIT_MS)
         if (replicas < wait)
-          throw failure(this.#name, `${replicas} replicas have the write, and ?wait= asks for ${wait}`, true)
+          throw storeError(this.#name, `${replicas} replicas have the write, and ?wait= asks for ${wait}`, true)
       }
       return replies
     } catch (error) {
-      throw this.#failure(error)
+      throw this.#translateError(error)
     }
   }
 
@@ -139,8 +140,8 @@ export class RedisConnection implements DatabaseSession {
     const { script, tag, values } = call
     const keys = script.keys.map((key) => `${this.#location.prefix}{${tag}}:${key}`)
     try {
-      const all = [isCached ? script.sha : script.text, keys.length, ...keys, ...values]
-      return { result: await this.#client.callBuffer(isCached ? 'evalsha' : 'eval', all) }
+      const commandArguments = [isCached ? script.sha : script.text, keys.length, ...keys, ...values]
+      return { result: await this.#client.callBuffer(isCached ? 'evalsha' : 'eval', commandArguments) }
     } catch (error) {
       const { message } = error as Error
       if (isCached && message.startsWith('NOSCRIPT')) return this.#evaluate(call, false)
@@ -150,13 +151,13 @@ export class RedisConnection implements DatabaseSession {
     }
   }
 
-  #failure(thrown: unknown): SojournError {
+  #translateError(thrown: unknown): SojournError {
     if (isSojournError(thrown)) return thrown
-    const error = (this.#reason ?? thrown) as Error
+    const error = (this.#connectionError ?? thrown) as Error
     // Strip the arguments that the server quotes for an unknown command, because they contain data.
     const message = error.message.replace(/, with args.*/s, '') || codeOf(error)
     const isTransient = TRANSIENT.test(message) || LOST_CONNECTION.test(codeOf(error))
-    return failure(this.#name, message, isTransient, ADVICE.find(([pattern]) => pattern.test(message))?.[1])
+    return storeError(this.#name, message, isTransient, ADVICE.find(([pattern]) => pattern.test(message))?.[1])
   }
 
   get isOpen(): boolean {

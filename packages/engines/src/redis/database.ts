@@ -3,7 +3,7 @@
  * and each shard has its own hash tag, so shards spread over a cluster. Leases use heartbeats.
  */
 import type { JournalEntry, Row, RowWrite, SharedStorageOptions, SojournError } from '@sojourn/core/internal'
-import { hostsText } from '../shared/address.js'
+import { formatHosts } from '../shared/address.js'
 import { bufferOf } from '../shared/bytes.js'
 import { ConnectionPool, type ConnectionPurpose } from '../shared/connection-pool.js'
 import type {
@@ -12,18 +12,23 @@ import type {
   Leases,
   LogWrite,
   OpenedShard,
-  RegionNote,
+  RegionDescription,
   RowKey,
   ShardEnd,
 } from '../shared/database.js'
 import { isTransientFailure } from '../shared/failure.js'
-import { refusalOf } from '../shared/fencing.js'
+import { fencingErrorOf } from '../shared/fencing.js'
 import { groupBy } from '../shared/group-by.js'
-import { HeartbeatLeases, type HeartbeatStore, type Posted, type ProcessHeartbeat } from '../shared/heartbeats.js'
+import {
+  HeartbeatLeases,
+  type HeartbeatListing,
+  type HeartbeatStore,
+  type ProcessHeartbeat,
+} from '../shared/heartbeats.js'
 import type { DatabaseLocation } from '../shared/login.js'
 import type { EngineSettings } from '../shared/options.js'
-import { pages } from '../shared/pages.js'
-import { uncertain } from '../shared/reconnecting-connection.js'
+import { paginate } from '../shared/pages.js'
+import { withMayHaveApplied } from '../shared/reconnecting-connection.js'
 import type { RedisDriver, ScriptCall } from './connection.js'
 import type { RedisLocation } from './location.js'
 import { SCRIPTS, type Script } from './scripts.js'
@@ -37,62 +42,77 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
   readonly #pool: ConnectionPool<RedisSession>
   readonly #leaseMs: number
   /** The region's stored description. Each heartbeat carries it, to restore it on a server that has lost its data. */
-  #note = ''
+  #descriptionJson = ''
 
   constructor(
-    { location, current }: DatabaseLocation<RedisLocation>,
+    { location, withCurrentLogin }: DatabaseLocation<RedisLocation>,
     driver: RedisDriver,
     limits: EngineSettings,
     region: SharedStorageOptions,
   ) {
     const { clock, random } = region
     const routes: Routes = new Map()
-    const open = async () => RedisSession.open({ driver, location: await current(), limits, clock }, routes)
-    const name = `Redis at ${hostsText(location.hosts)}`
+    const open = async () => RedisSession.open({ driver, location: await withCurrentLogin(), limits, clock }, routes)
+    const name = `Redis at ${formatHosts(location.hosts)}`
     this.name = `the keys ${location.prefix}… of database ${location.database}`
     this.#pool = new ConnectionPool({ limits, clock, random, name, open, isTransient: isTransientFailure })
     this.#leaseMs = region.leaseMs
     this.leases = new HeartbeatLeases(this, region, limits)
   }
 
-  async #run<T>(
-    lane: ConnectionPurpose,
+  async #runScript<T>(
+    purpose: ConnectionPurpose,
     script: Script,
     tag: ScriptCall['tag'],
     values: Values,
     timeoutMs?: number,
   ): Promise<T> {
-    const [result] = await this.#pool.run(lane, (session) => session.run<T>([{ script, tag, values }]), timeoutMs)
+    const [result] = await this.#pool.run(purpose, (session) => session.run<T>([{ script, tag, values }]), timeoutMs)
     return result as T
   }
 
-  async find(): Promise<RegionNote | undefined> {
-    const note = await this.#run<Buffer | null>('reads', SCRIPTS.find, 'region', [])
+  async findRegion(): Promise<RegionDescription | undefined> {
+    const note = await this.#runScript<Buffer | null>('reads', SCRIPTS.find, 'region', [])
     return note ? JSON.parse(`${note}`) : undefined
   }
 
-  async prepare(wanted: RegionNote): Promise<RegionNote> {
-    this.#note = `${await this.#run('reads', SCRIPTS.prepare, 'region', [JSON.stringify(wanted)])}`
-    return JSON.parse(this.#note)
+  async prepareRegion(wanted: RegionDescription): Promise<RegionDescription> {
+    this.#descriptionJson = `${await this.#runScript('reads', SCRIPTS.prepare, 'region', [JSON.stringify(wanted)])}`
+    return JSON.parse(this.#descriptionJson)
   }
 
   readonly notes: Database['notes'] = {
-    read: async (name) => (await this.#run<Buffer | null>('reads', SCRIPTS.readNote, 'region', [name]))?.toString(),
-    write: (name, text) => this.#run('reads', SCRIPTS.writeNote, 'region', text === undefined ? [name] : [name, text]),
-    claim: async (name, text) => `${await this.#run('reads', SCRIPTS.putNoteIfAbsent, 'region', [name, text])}`,
+    read: async (name) =>
+      (await this.#runScript<Buffer | null>('reads', SCRIPTS.readNote, 'region', [name]))?.toString(),
+    write: (name, text) =>
+      this.#runScript('reads', SCRIPTS.writeNote, 'region', text === undefined ? [name] : [name, text]),
+    claim: async (name, text) => `${await this.#runScript('reads', SCRIPTS.putNoteIfAbsent, 'region', [name, text])}`,
   }
 
-  async post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted> {
-    const values = [this.#note, own ? JSON.stringify(own) : '', ...expired]
-    const [primaryForMs, all] = await this.#run<[number, Buffer[]]>('reads', SCRIPTS.post, 'region', values, timeoutMs)
-    return { heartbeats: all.map((text) => JSON.parse(`${text}`)), mayBeIncomplete: primaryForMs < this.#leaseMs }
+  async postHeartbeat(
+    heartbeat: ProcessHeartbeat | undefined,
+    expired: readonly string[],
+    timeoutMs: number,
+  ): Promise<HeartbeatListing> {
+    const values = [this.#descriptionJson, heartbeat ? JSON.stringify(heartbeat) : '', ...expired]
+    const [primaryForMs, storedHeartbeats] = await this.#runScript<[number, Buffer[]]>(
+      'reads',
+      SCRIPTS.post,
+      'region',
+      values,
+      timeoutMs,
+    )
+    return {
+      heartbeats: storedHeartbeats.map((text) => JSON.parse(`${text}`)),
+      mayBeIncomplete: primaryForMs < this.#leaseMs,
+    }
   }
 
-  async runOf(shard: number): Promise<string> {
-    return (await this.ends([{ shard }]))[0]!.run
+  async readLatestRun(shard: number): Promise<string> {
+    return (await this.readLogEnds([{ shard }]))[0]!.run
   }
 
-  async ends(shards: readonly { readonly shard: number }[], timeoutMs?: number): Promise<ShardEnd[]> {
+  async readLogEnds(shards: readonly { readonly shard: number }[], timeoutMs?: number): Promise<ShardEnd[]> {
     const calls = shards.map(({ shard }) => ({ script: SCRIPTS.end, tag: shard, values: [] }))
     const ends = await this.#pool.run('reads', (session) => session.run<(Buffer | null)[]>(calls), timeoutMs)
     return ends.map(([run, head, written], at) => ({
@@ -103,28 +123,37 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
     }))
   }
 
-  async take(shard: number, former: string, run: string): Promise<OpenedShard | undefined> {
-    const [server, ...numbers] = (await this.#run<Buffer[] | null>('reads', SCRIPTS.take, shard, [former, run])) ?? []
+  async takeOverShard(shard: number, previousRun: string, run: string): Promise<OpenedShard | undefined> {
+    const [server, ...numbers] =
+      (await this.#runScript<Buffer[] | null>('reads', SCRIPTS.take, shard, [previousRun, run])) ?? []
     if (server === undefined) return undefined
     const [head, written, first, bytes] = numbers.map(Number) as [number, number, number, number]
-    return { shard, run, head, written, first, bytes, place: server.length > 0 ? `${server} ${this.name}` : undefined }
+    return {
+      shard,
+      run,
+      head,
+      written,
+      firstEntry: first,
+      bytes,
+      storageId: server.length > 0 ? `${server} ${this.name}` : undefined,
+    }
   }
 
   append(appends: readonly Append[]): Promise<(SojournError | undefined)[]> {
-    return this.#advance('appends', SCRIPTS.append, appends, ({ bytes }) => [bufferOf(bytes)])
+    return this.#appendToLogs('appends', SCRIPTS.append, appends, ({ bytes }) => [bufferOf(bytes)])
   }
 
-  async write(write: LogWrite, rows: readonly RowWrite[]): Promise<void> {
+  async writeRows(write: LogWrite, rows: readonly RowWrite[]): Promise<void> {
     const deleted = rows.flatMap((row) => (row.type === 'del' ? [row.key] : []))
     const put = rows.flatMap((row) => (row.type === 'put' ? [row.key, row.value] : []))
     const values = [deleted.length, ...[...deleted, ...put].map(bufferOf)]
-    const [refusal] = await this.#advance('bulk', SCRIPTS.write, [write], () => values)
+    const [refusal] = await this.#appendToLogs('bulk', SCRIPTS.write, [write], () => values)
     if (refusal) throw refusal
   }
 
   /** Runs one write script per log. Returns an error for each rejected write, and undefined for the others. */
-  #advance<W extends LogWrite>(
-    lane: ConnectionPurpose,
+  #appendToLogs<W extends LogWrite>(
+    purpose: ConnectionPurpose,
     script: Script,
     writes: readonly W[],
     contentOf: (write: W) => Values,
@@ -133,41 +162,41 @@ export class RedisDatabase implements Database, HeartbeatStore<OpenedShard> {
       const { opening, after, id } = write
       return { script, tag: opening.shard, values: [opening.run, after, id, ...contentOf(write)] }
     })
-    return this.#pool.run(lane, async (session, isRepeat) => {
+    return this.#pool.run(purpose, async (session, isRepeat) => {
       // If one script fails, the others may still have run.
-      const ends = await session.run<Buffer[] | null>(calls).catch((error) => Promise.reject(uncertain(error)))
+      const ends = await session.run<Buffer[] | null>(calls).catch((error) => Promise.reject(withMayHaveApplied(error)))
       return ends.map((end, at) =>
         end
-          ? refusalOf(writes[at]!, { run: `${end[0]}`, number: Number(end[1]), last: `${end[2]}` }, isRepeat)
+          ? fencingErrorOf(writes[at]!, { run: `${end[0]}`, number: Number(end[1]), last: `${end[2]}` }, isRepeat)
           : undefined,
       )
     })
   }
 
-  async entries({ shard }: OpenedShard, after: number): Promise<JournalEntry[]> {
-    const page = await this.#run<[number, Buffer | null][]>('bulk', SCRIPTS.entries, shard, [after])
+  async readEntries({ shard }: OpenedShard, after: number): Promise<JournalEntry[]> {
+    const page = await this.#runScript<[number, Buffer | null][]>('bulk', SCRIPTS.entries, shard, [after])
     return page.map(([number, bytes]) => ({ number, bytes: bytes ?? undefined }))
   }
 
-  async drop({ shard, run }: OpenedShard, first: number, last: number): Promise<number | undefined> {
-    return (await this.#run<number | null>('bulk', SCRIPTS.drop, shard, [run, first, last])) ?? undefined
+  async dropEntries({ shard, run }: OpenedShard, first: number, last: number): Promise<number | undefined> {
+    return (await this.#runScript<number | null>('bulk', SCRIPTS.drop, shard, [run, first, last])) ?? undefined
   }
 
-  async read(keys: readonly RowKey[]): Promise<(Uint8Array | undefined)[]> {
+  async readRows(keys: readonly RowKey[]): Promise<(Uint8Array | undefined)[]> {
     const shards = [...groupBy(keys, ({ opening }) => opening.shard)]
-    const calls = shards.map(([tag, some]) => ({
+    const calls = shards.map(([tag, shardKeys]) => ({
       script: SCRIPTS.read,
       tag,
-      values: some.map(({ key }) => bufferOf(key)),
+      values: shardKeys.map(({ key }) => bufferOf(key)),
     }))
     const found = await this.#pool.run('reads', (session) => session.run<(Buffer | null)[]>(calls))
     const values = new Map(calls.map(({ tag }, at) => [tag, found[at]!.values()]))
     return keys.map(({ opening }) => values.get(opening.shard)!.next().value ?? undefined)
   }
 
-  scan({ shard }: OpenedShard): AsyncIterable<Row[]> {
-    return pages<Row>((last) =>
-      this.#run('bulk', SCRIPTS.scan, shard, [last ? Buffer.concat([Buffer.from('('), last[0]]) : '-']),
+  scanRows({ shard }: OpenedShard): AsyncIterable<Row[]> {
+    return paginate<Row>((last) =>
+      this.#runScript('bulk', SCRIPTS.scan, shard, [last ? Buffer.concat([Buffer.from('('), last[0]]) : '-']),
     )
   }
 

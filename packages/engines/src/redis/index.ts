@@ -1,7 +1,7 @@
 /** The entry point of `@sojourn/engines/redis`, which stores a region in Redis or Valkey. */
 import type { SharedEngine } from '@sojourn/core/internal'
-import { type EngineOptions, resolveEngine } from '../shared/options.js'
-import { engineOf } from '../shared/region.js'
+import { type EngineOptions, resolveEngineOptions } from '../shared/options.js'
+import { createSharedEngine } from '../shared/region.js'
 import { loadDriver } from './connection.js'
 import { RedisDatabase } from './database.js'
 import { parseLocation } from './location.js'
@@ -15,8 +15,8 @@ export type { EngineOptions }
  * @throws INVALID_OPTION, which names the option
  */
 export const redisEngine = (options: EngineOptions = {}): SharedEngine => {
-  const limits = resolveEngine(options, 'redisEngine')
-  return engineOf(
+  const limits = resolveEngineOptions(options, 'redisEngine')
+  return createSharedEngine(
     limits,
     (address) => parseLocation(address, limits.password !== undefined),
     async (target, region) => new RedisDatabase(target, await loadDriver(), limits, region),

@@ -1,12 +1,19 @@
 /** Parses the URL of a Redis or Valkey server or cluster into the settings of the engine. */
-import { type Address, type DatabaseHost, hostOf, KEY_PREFIX, parseAddress, refuse } from '../shared/address.js'
-import { TLS_PARAMETERS, type TlsFor, tlsOf } from '../shared/tls.js'
+import {
+  type Address,
+  type DatabaseHost,
+  KEY_PREFIX,
+  locationError,
+  parseAddress,
+  parseHost,
+} from '../shared/address.js'
+import { parseTlsParameters, TLS_PARAMETERS, type TlsOptionsProvider } from '../shared/tls.js'
 
 export interface RedisLocation extends Pick<Address, 'user' | 'password' | 'prefix'> {
   /** A primary and its replicas, or some nodes of a cluster. */
   readonly hosts: readonly DatabaseHost[]
   readonly database: number
-  readonly tls: TlsFor
+  readonly tls: TlsOptionsProvider
   /** The number of replicas that must have a write before it is confirmed. */
   readonly wait: number
 }
@@ -27,16 +34,16 @@ export const parseLocation = (location: string, hasPassword = false): RedisLocat
   const { user, password, prefix, authority, path: database = '0' } = address
   const wait = address.parameters.get('wait') ?? '0'
   if (!/^\d{1,5}$/.test(database))
-    throw refuse('the database of Redis is a number, as in redis://host/0. For a name, use ?prefix=')
-  if (!/^\d$/.test(wait)) throw refuse('wait must be a number of replicas from 0 to 9')
-  const hosts = authority.split(',').map((host) => hostOf(host, STANDARD_PORT))
+    throw locationError('the database of Redis is a number, as in redis://host/0. For a name, use ?prefix=')
+  if (!/^\d$/.test(wait)) throw locationError('wait must be a number of replicas from 0 to 9')
+  const hosts = authority.split(',').map((host) => parseHost(host, STANDARD_PORT))
   return {
     // As in redis-cli, credentials without a colon are a password, not a user name.
     ...(password === undefined && !hasPassword ? { user: undefined, password: user } : { user, password }),
     prefix,
     hosts,
     database: Number(database),
-    tls: tlsOf(address, 'rediss', hosts),
+    tls: parseTlsParameters(address, 'rediss', hosts),
     wait: Number(wait),
   }
 }

@@ -33,7 +33,7 @@ const script = (access: 'reads' | 'writes', keys: readonly Key[], body: string):
  * advances the log, or returns the log's end if that does not match. A retried write stores its id again, so that WAIT
  * has a write to wait for. A full server rejects only the first write of a script, so scripts stay atomic.
  */
-const advance = (log: 'head' | 'written') => `
+const advanceLogLua = (log: 'head' | 'written') => `
   local run, number, last, size = unpack(call('HMGET', ends, 'run', '${log}', '${log}:id', 'bytes'))
   if run ~= ARGV[1] or number ~= ARGV[2] then
     if last == ARGV[3] then call('HSET', ends, '${log}:id', last) end
@@ -42,7 +42,7 @@ const advance = (log: 'head' | 'written') => `
   call('HSET', ends, '${log}', number + 1, '${log}:id', ARGV[3]${log === 'head' ? ", 'bytes', size + #ARGV[4]" : ''})`
 
 /** Sets `server` to an id that changes with each restart and failover, or to '' if the service hides it. */
-const SERVER = `
+const SERVER_ID_LUA = `
   local info = redis.pcall('INFO', 'server')
   local server = type(info) == 'string' and info:match('run_id:(%x+)') or ''`
 
@@ -50,14 +50,14 @@ export const SCRIPTS = {
   append: script(
     'writes',
     ['ends', 'journal'],
-    `${advance('head')}
+    `${advanceLogLua('head')}
     call('HSET', journal, number + 1, ARGV[4])`,
   ),
   /** Further arguments: the number of keys to delete, those keys, and then pairs of key and value. */
   write: script(
     'writes',
     ['ends', 'rows', 'order'],
-    `${advance('written')}
+    `${advanceLogLua('written')}
     for at = 5, 4 + ARGV[4] do
       call('HDEL', rows, ARGV[at])
       call('ZREM', order, ARGV[at])
@@ -110,7 +110,7 @@ export const SCRIPTS = {
   take: script(
     'writes',
     ['ends'],
-    `${SERVER}
+    `${SERVER_ID_LUA}
     local run = call('HGET', ends, 'run') or ''
     if run ~= ARGV[1] and run ~= ARGV[2] then return end
     if run == '' then call('HSET', ends, 'head', 0, 'written', 0, 'first', 1, 'bytes', 0) end
@@ -120,7 +120,7 @@ export const SCRIPTS = {
   prepare: script(
     'writes',
     ['notes'],
-    `${SERVER}
+    `${SERVER_ID_LUA}
     if call('HSETNX', notes, 'region', ARGV[1]) == 1 then call('HSET', notes, 'server', server, 'since', 0) end
     return call('HGET', notes, 'region')`,
   ),
@@ -132,7 +132,7 @@ export const SCRIPTS = {
   post: script(
     'writes',
     ['notes', 'heartbeats'],
-    `${SERVER}
+    `${SERVER_ID_LUA}
     local time = call('TIME')
     local now = time[1] * 1000 + math.floor(time[2] / 1000)
     if call('HGET', notes, 'server') ~= server then

@@ -2,9 +2,9 @@
  * Routes script calls to a Redis primary, or to the primaries of a cluster. A region has few hash tags, so it learns
  * each tag's node from the first MOVED reply, and needs no slot table.
  */
-import { type DatabaseHost, hostsText } from '../shared/address.js'
-import { failure, isTransientFailure } from '../shared/failure.js'
-import { firstReady } from '../shared/first-ready.js'
+import { type DatabaseHost, formatHosts } from '../shared/address.js'
+import { isTransientFailure, storeError } from '../shared/failure.js'
+import { connectToFirstReady } from '../shared/first-ready.js'
 import { groupBy } from '../shared/group-by.js'
 import type { DatabaseSession } from '../shared/reconnecting-connection.js'
 import { type ConnectionOptions, RedisConnection, type ScriptCall } from './connection.js'
@@ -17,24 +17,24 @@ export type Routes = Map<ScriptCall['tag'], DatabaseHost>
 
 export class RedisSession implements DatabaseSession {
   readonly #options: ConnectionOptions
-  readonly #known: Routes
-  readonly #first: Promise<RedisConnection>
-  readonly #byAddress = new Map<string, Promise<RedisConnection>>()
-  readonly #byTag = new Map<ScriptCall['tag'], Promise<RedisConnection>>()
+  readonly #routes: Routes
+  readonly #seedConnection: Promise<RedisConnection>
+  readonly #connectionsByAddress = new Map<string, Promise<RedisConnection>>()
+  readonly #connectionsByTag = new Map<ScriptCall['tag'], Promise<RedisConnection>>()
   #isOpen = true
 
-  private constructor(first: RedisConnection, options: ConnectionOptions, known: Routes) {
+  private constructor(first: RedisConnection, options: ConnectionOptions, routes: Routes) {
     this.#options = options
-    this.#known = known
-    this.#first = Promise.resolve(first)
-    this.#byAddress.set(hostsText([first.host]), this.#first)
+    this.#routes = routes
+    this.#seedConnection = Promise.resolve(first)
+    this.#connectionsByAddress.set(formatHosts([first.host]), this.#seedConnection)
   }
 
-  /** @param known outlives the session, so that the cluster is still found when the nodes in the URL are down */
-  static async open(options: ConnectionOptions, known: Routes): Promise<RedisSession> {
-    const hosts = new Map([...options.location.hosts, ...known.values()].map((host) => [hostsText([host]), host]))
+  /** @param routes outlives the session, so that the cluster is still found when the nodes in the URL are down */
+  static async open(options: ConnectionOptions, routes: Routes): Promise<RedisSession> {
+    const hosts = new Map([...options.location.hosts, ...routes.values()].map((host) => [formatHosts([host]), host]))
     const attempts = [...hosts.values()].map((host) => () => RedisConnection.open(host, options))
-    return new RedisSession(await firstReady(options.clock, attempts, isTransientFailure), options, known)
+    return new RedisSession(await connectToFirstReady(options.clock, attempts, isTransientFailure), options, routes)
   }
 
   /** Returns the results in the order of the calls. @throws STORE_FAILED */
@@ -42,8 +42,8 @@ export class RedisSession implements DatabaseSession {
     const results = new Map<ScriptCall, unknown>()
     try {
       for (let round = 0; results.size < calls.length; round++) {
-        if (round > MAX_REDIRECTIONS) throw failure('Redis Cluster', 'the nodes redirect to each other', true)
-        await this.#round(
+        if (round > MAX_REDIRECTIONS) throw storeError('Redis Cluster', 'the nodes redirect to each other', true)
+        await this.#sendRound(
           calls.filter((call) => !results.has(call)),
           results,
         )
@@ -57,8 +57,8 @@ export class RedisSession implements DatabaseSession {
   }
 
   /** Sends each call to its last known node. A redirected call gets no result, and is sent again in the next round. */
-  async #round(calls: readonly ScriptCall[], results: Map<ScriptCall, unknown>): Promise<void> {
-    const groups = groupBy(calls, ({ tag }) => this.#byTag.get(tag) ?? this.#first)
+  async #sendRound(calls: readonly ScriptCall[], results: Map<ScriptCall, unknown>): Promise<void> {
+    const groups = groupBy(calls, ({ tag }) => this.#connectionsByTag.get(tag) ?? this.#seedConnection)
     await Promise.all(
       [...groups].map(async ([connection, group]) => {
         for (const [at, reply] of (await (await connection).run(group)).entries())
@@ -70,12 +70,12 @@ export class RedisSession implements DatabaseSession {
 
   #redirect(tag: ScriptCall['tag'], host: DatabaseHost): void {
     if (!this.#isOpen) return
-    const address = hostsText([host])
-    const connection = this.#byAddress.get(address) ?? RedisConnection.open(host, this.#options)
+    const address = formatHosts([host])
+    const connection = this.#connectionsByAddress.get(address) ?? RedisConnection.open(host, this.#options)
     connection.catch(() => this.abort())
-    this.#byAddress.set(address, connection)
-    this.#byTag.set(tag, connection)
-    this.#known.set(tag, host)
+    this.#connectionsByAddress.set(address, connection)
+    this.#connectionsByTag.set(tag, connection)
+    this.#routes.set(tag, host)
   }
 
   get isOpen(): boolean {
@@ -90,8 +90,10 @@ export class RedisSession implements DatabaseSession {
     void this.#close('abort')
   }
 
-  async #close(how: 'end' | 'abort'): Promise<void> {
+  async #close(method: 'end' | 'abort'): Promise<void> {
     this.#isOpen = false
-    await Promise.allSettled([...this.#byAddress.values()].map(async (connection) => (await connection)[how]()))
+    await Promise.allSettled(
+      [...this.#connectionsByAddress.values()].map(async (connection) => (await connection)[method]()),
+    )
   }
 }

@@ -7,7 +7,7 @@ export interface DatabaseHost {
 }
 
 export interface Address {
-  /** In lower case. */
+  /** The URL's scheme, in lower case. */
   readonly scheme: string
   readonly user: string | undefined
   readonly password: string | undefined
@@ -30,14 +30,14 @@ const NAME_PREFIX = {
 export const KEY_PREFIX = { fallback: 'sojourn:', pattern: /^[\w:.-]{1,40}$/, allowed: 'a-z, A-Z, 0-9 and _:.-' }
 
 /** Creates an INVALID_OPTION error. Its message must never quote the location, which contains a password. */
-export const refuse = (reason: string): SojournError =>
+export const locationError = (reason: string): SojournError =>
   new SojournError('INVALID_OPTION', `location: ${reason}`, { option: 'location' })
 
-const decoded = (text: string, partName: string): string => {
+const percentDecode = (text: string, partName: string): string => {
   try {
     return decodeURIComponent(text)
   } catch {
-    throw refuse(`the ${partName} has a "%" that begins no encoded character; write "%" as "%25"`)
+    throw locationError(`the ${partName} has a "%" that begins no encoded character; write "%" as "%25"`)
   }
 }
 
@@ -55,48 +55,50 @@ export const parseAddress = (
   schemes: readonly string[],
   { prefixRule = NAME_PREFIX, ...dialect }: Dialect,
 ): Address => {
-  const [, given = '', login = '', authority = '', path = '', query = ''] = ADDRESS.exec(location.trim()) ?? []
-  const scheme = given.toLowerCase()
+  const [, rawScheme = '', login = '', authority = '', path = '', query = ''] = ADDRESS.exec(location.trim()) ?? []
+  const scheme = rawScheme.toLowerCase()
   if (!schemes.includes(scheme))
-    throw refuse(
+    throw locationError(
       `use ${schemes[0]}://user:password@host:port/database. Encode "/", "?" and "#" in a password as %2F, %3F and %23`,
     )
   const [user = '', ...password] = login.split(':')
-  const parameters = parametersOf(query, dialect)
+  const parameters = parseParameters(query, dialect)
   const prefix = parameters.get('prefix') ?? prefixRule.fallback
-  if (!prefixRule.pattern.test(prefix)) throw refuse(`prefix must be 1 to 40 of ${prefixRule.allowed}`)
+  if (!prefixRule.pattern.test(prefix)) throw locationError(`prefix must be 1 to 40 of ${prefixRule.allowed}`)
   return {
     scheme,
-    user: decoded(user, 'user') || undefined,
-    password: password.length > 0 ? decoded(password.join(':'), 'password') : undefined,
+    user: percentDecode(user, 'user') || undefined,
+    password: password.length > 0 ? percentDecode(password.join(':'), 'password') : undefined,
     authority,
-    path: decoded(path, 'database') || undefined,
+    path: percentDecode(path, 'database') || undefined,
     parameters,
     prefix,
   }
 }
 
-const parametersOf = (query: string, { known, ignored }: Dialect): Map<string, string> => {
+const parseParameters = (query: string, { known, ignored }: Dialect): Map<string, string> => {
   const parameters = new Map<string, string>()
   for (const pair of query.split('&')) {
     if (pair === '') continue
     const [name = '', ...value] = pair.split('=')
     if (ignored?.test(name)) continue
     if (known && !known.includes(name))
-      throw refuse(`unknown parameter ${JSON.stringify(name.slice(0, 40))}. Known are ${known.join(', ')}`)
-    parameters.set(name, decoded(value.join('='), name))
+      throw locationError(`unknown parameter ${JSON.stringify(name.slice(0, 40))}. Known are ${known.join(', ')}`)
+    parameters.set(name, percentDecode(value.join('='), name))
   }
   return parameters
 }
 
 /** Parses `db1`, `db1:5432` or `[::1]:5432`. @throws INVALID_OPTION */
-export const hostOf = (text: string, defaultPort: number | string, defaultHost?: string): DatabaseHost => {
-  const [, host = '', ownPort] = /^(\[[^\]]*\]|[^:]*)(?::(\d*))?$/.exec(text) ?? []
-  if (host === '' && text !== '') throw refuse('a host must be written as host, host:port or [IPv6 address]:port')
-  const port = Number(ownPort || defaultPort)
-  if (!Number.isInteger(port) || port < 1 || port > 65_535) throw refuse('a port must be a number from 1 to 65535')
-  return { host: decoded(host.replace(/^\[|\]$/g, ''), 'host') || defaultHost || 'localhost', port }
+export const parseHost = (text: string, defaultPort: number | string, defaultHost?: string): DatabaseHost => {
+  const [, host = '', explicitPort] = /^(\[[^\]]*\]|[^:]*)(?::(\d*))?$/.exec(text) ?? []
+  if (host === '' && text !== '')
+    throw locationError('a host must be written as host, host:port or [IPv6 address]:port')
+  const port = Number(explicitPort || defaultPort)
+  if (!Number.isInteger(port) || port < 1 || port > 65_535)
+    throw locationError('a port must be a number from 1 to 65535')
+  return { host: percentDecode(host.replace(/^\[|\]$/g, ''), 'host') || defaultHost || 'localhost', port }
 }
 
-export const hostsText = (hosts: readonly DatabaseHost[]): string =>
+export const formatHosts = (hosts: readonly DatabaseHost[]): string =>
   hosts.map(({ host, port }) => `${host}:${port}`).join(', ')

@@ -9,7 +9,7 @@ export interface BatcherOptions<Item, Answer> {
   /** Sends one batch. Returns a result or an error for each item, in the same order. */
   readonly send: (items: readonly Item[]) => Promise<readonly (Answer | SojournError)[]>
   /** The maximum number of round trips in flight. */
-  readonly maxTrips: number
+  readonly maxInFlight: number
   /** The maximum number of items in a batch. */
   readonly maxItems: number
   /** The maximum size of a batch. A single larger item is sent alone. */
@@ -19,16 +19,16 @@ export interface BatcherOptions<Item, Answer> {
   readonly sizeOf: (item: Item) => number
 }
 
-interface Waiting<Item, Answer> {
+interface QueuedItem<Item, Answer> {
   readonly item: Item
-  readonly resolve: (answer: Answer) => void
+  readonly resolve: (result: Answer) => void
   readonly reject: (error: unknown) => void
 }
 
 export class Batcher<Item, Answer> {
   readonly #options: BatcherOptions<Item, Answer>
-  #waiting: Waiting<Item, Answer>[] = []
-  #tripsInFlight = 0
+  #queue: QueuedItem<Item, Answer>[] = []
+  #batchesInFlight = 0
   #isScheduled = false
 
   constructor(options: BatcherOptions<Item, Answer>) {
@@ -39,47 +39,47 @@ export class Batcher<Item, Answer> {
   add(item: Item): Promise<Answer> {
     const { maxWaiting } = this.#options
     return new Promise((resolve, reject) => {
-      if (this.#waiting.length >= maxWaiting) {
+      if (this.#queue.length >= maxWaiting) {
         const message = `${maxWaiting} requests wait for the database (maxWaiting)`
         return reject(new SojournError('OVERLOADED', message, { limit: maxWaiting }))
       }
-      this.#waiting.push({ item, resolve, reject })
+      this.#queue.push({ item, resolve, reject })
       this.#schedule()
     })
   }
 
   /** Sends at the end of this tick, so that the requests of all shards can join the batch. */
   #schedule(): void {
-    if (this.#isScheduled || this.#waiting.length === 0 || this.#tripsInFlight >= this.#options.maxTrips) return
+    if (this.#isScheduled || this.#queue.length === 0 || this.#batchesInFlight >= this.#options.maxInFlight) return
     this.#isScheduled = true
     this.#options.clock.soon(() => {
       this.#isScheduled = false
-      this.#tripsInFlight++
+      this.#batchesInFlight++
       void this.#send(this.#takeBatch()).then(() => {
-        this.#tripsInFlight--
+        this.#batchesInFlight--
         this.#schedule()
       })
       this.#schedule()
     })
   }
 
-  #takeBatch(): Waiting<Item, Answer>[] {
+  #takeBatch(): QueuedItem<Item, Answer>[] {
     const { maxItems, maxBytes, sizeOf } = this.#options
     let count = 0
-    for (let bytes = 0; count < Math.min(maxItems, this.#waiting.length); count++) {
-      bytes += sizeOf(this.#waiting[count]!.item)
+    for (let bytes = 0; count < Math.min(maxItems, this.#queue.length); count++) {
+      bytes += sizeOf(this.#queue[count]!.item)
       if (count > 0 && bytes > maxBytes) break
     }
-    return this.#waiting.splice(0, count)
+    return this.#queue.splice(0, count)
   }
 
-  async #send(batch: readonly Waiting<Item, Answer>[]): Promise<void> {
+  async #send(batch: readonly QueuedItem<Item, Answer>[]): Promise<void> {
     try {
-      const answers = await this.#options.send(batch.map(({ item }) => item))
+      const results = await this.#options.send(batch.map(({ item }) => item))
       for (const [at, { resolve, reject }] of batch.entries()) {
-        const answer = answers[at] as Answer | SojournError
-        if (answer instanceof SojournError) reject(answer)
-        else resolve(answer)
+        const result = results[at] as Answer | SojournError
+        if (result instanceof SojournError) reject(result)
+        else resolve(result)
       }
     } catch (error) {
       for (const { reject } of batch) reject(error)

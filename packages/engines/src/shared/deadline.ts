@@ -1,13 +1,13 @@
 /** Timeouts and delays on the injected clock, so that the engines also run in virtual time. */
 import type { Clock } from '@sojourn/core/internal'
 
-/** The result of {@link within} after a timeout. */
-export const LATE = Symbol('late')
+/** The result of {@link withTimeout} after a timeout. */
+export const TIMED_OUT = Symbol('late')
 
-/** Resolves with the promise, or with {@link LATE} after `limitMs`. The promise may still settle later. */
-export const within = <T>(clock: Clock, limitMs: number, promise: Promise<T>): Promise<T | typeof LATE> =>
+/** Resolves with the promise, or with {@link TIMED_OUT} after `limitMs`. The promise may still settle later. */
+export const withTimeout = <T>(clock: Clock, limitMs: number, promise: Promise<T>): Promise<T | typeof TIMED_OUT> =>
   new Promise((resolve, reject) => {
-    const timer = clock.after(Math.max(0, limitMs), () => resolve(LATE))
+    const timer = clock.after(Math.max(0, limitMs), () => resolve(TIMED_OUT))
     timer.hold()
     promise.then(resolve, reject).finally(() => timer.cancel())
   })

@@ -10,26 +10,26 @@ export const codeOf = (error: unknown): string => {
 /** Network errors. ENOTFOUND is among them, because a container's name does not resolve while it restarts. */
 export const LOST_CONNECTION = /^(ECONN|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|EAI_AGAIN|ENOTFOUND|ENOENT)/
 
-const TRANSIENT = 'EAGAIN'
+const TRANSIENT_CODE = 'EAGAIN'
 
 /**
  * Creates a STORE_FAILED error. It keeps only the driver's message, because details may contain passwords and data.
  * @param server such as `Redis at cache.example.net:6379`
  * @param isTransient true if a later attempt can succeed
  */
-export const failure = (server: string, message: string, isTransient = false, advice?: string): SojournError =>
+export const storeError = (server: string, message: string, isTransient = false, advice?: string): SojournError =>
   new SojournError('STORE_FAILED', `${server}: ${advice ? `${advice} (${message})` : message}`, {
-    cause: Object.assign(new Error(message), isTransient && { code: TRANSIENT }),
+    cause: Object.assign(new Error(message), isTransient && { code: TRANSIENT_CODE }),
   })
 
-/** Returns true for a {@link failure} that was marked as transient. */
+/** Returns true for a {@link storeError} that was marked as transient. */
 export const isTransientFailure = (error: unknown): boolean =>
-  isSojournError(error) && codeOf(error.cause) === TRANSIENT
+  isSojournError(error) && codeOf(error.cause) === TRANSIENT_CODE
 
 /**
  * Returns a handler for a failed import that says what to install. Drivers are optional, because most apps need none.
  */
-export const missingDriver =
+export const throwMissingDriver =
   (scheme: string, name: string, versions: string) =>
   (cause: unknown): never => {
     const message = `a ${scheme}:// location needs the package ${name}, version ${versions}: npm install ${name}`

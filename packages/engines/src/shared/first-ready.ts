@@ -11,41 +11,41 @@ const STAGGER_MS = 250
  * Resolves with the first connection that opens, and closes any that open later.
  * @throws one error that names the failures of all attempts
  */
-export const firstReady = <S extends DatabaseSession>(
+export const connectToFirstReady = <S extends DatabaseSession>(
   clock: Clock,
   attempts: readonly (() => Promise<S>)[],
   isTransient: (error: unknown) => boolean,
 ): Promise<S> =>
   new Promise((resolve, reject) => {
     const errors: SojournError[] = []
-    const fail = () => {
+    const rejectWithAllErrors = () => {
       // Prefer a transient error as the cause, so that the caller retries if any server may recover.
       const { code, cause } = errors.find(isTransient) ?? errors[0]!
       reject(new SojournError(code, errors.map(messageOf).join('; '), { cause }))
     }
-    let started = 0
-    let failed = 0
+    let startedCount = 0
+    let failedCount = 0
     let isSettled = false
-    const next = () => {
-      const at = started
-      const attempt = attempts[at]
+    const startNextAttempt = () => {
+      const attemptIndex = startedCount
+      const attempt = attempts[attemptIndex]
       if (isSettled || attempt === undefined) return
-      started++
-      const timer = clock.after(STAGGER_MS, next)
+      startedCount++
+      const timer = clock.after(STAGGER_MS, startNextAttempt)
       attempt().then(
-        (ready) => {
+        (session) => {
           timer.cancel()
-          if (isSettled) return ready.abort()
+          if (isSettled) return session.abort()
           isSettled = true
-          resolve(ready)
+          resolve(session)
         },
         (error: SojournError) => {
           timer.cancel()
-          errors[at] = error
-          if (++failed === attempts.length) fail()
-          else if (started === at + 1) next()
+          errors[attemptIndex] = error
+          if (++failedCount === attempts.length) rejectWithAllErrors()
+          else if (startedCount === attemptIndex + 1) startNextAttempt()
         },
       )
     }
-    next()
+    startNextAttempt()
   })

@@ -8,7 +8,7 @@
 import type { Member, SharedStorageOptions } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
 import { hex } from './bytes.js'
-import type { Confirmed, LeaseRenewal, Leases, OpenedShard, ShardEnd } from './database.js'
+import type { ConfirmedShard, LeaseRenewal, Leases, OpenedShard, ShardEnd } from './database.js'
 import type { EngineSettings } from './options.js'
 
 export interface ProcessHeartbeat {
@@ -18,11 +18,11 @@ export interface ProcessHeartbeat {
   readonly beat: number
   readonly member: Member
   readonly leaseMs: number
-  /** The process's leases: the run of each shard that it has opened or is opening. */
+  /** The process's leases: the run of each shard that it has opened or is opening. `claims` is the stored name. */
   readonly claims: { readonly [shard: number]: string }
 }
 
-export interface Posted {
+export interface HeartbeatListing {
   readonly heartbeats: readonly ProcessHeartbeat[]
   /** True for one lease period after a failover, which may have lost heartbeats. */
   readonly mayBeIncomplete?: boolean
@@ -31,18 +31,22 @@ export interface Posted {
 /** The database operations that these leases need. */
 export interface HeartbeatStore<O> {
   /** Stores a heartbeat unless its term has a later one, deletes the expired terms, and then reads all heartbeats. */
-  post(own: ProcessHeartbeat | undefined, expired: readonly string[], timeoutMs: number): Promise<Posted>
+  postHeartbeat(
+    heartbeat: ProcessHeartbeat | undefined,
+    expired: readonly string[],
+    timeoutMs: number,
+  ): Promise<HeartbeatListing>
   /** Returns the run that last opened a shard, or '' if none has. */
-  runOf(shard: number): Promise<string>
-  /** Opens a shard if `former` is still its latest run. From then on, `former` cannot write. */
-  take(shard: number, former: string, run: string): Promise<O | undefined>
-  ends(open: readonly Confirmed<O>[], timeoutMs: number): Promise<readonly ShardEnd[]>
+  readLatestRun(shard: number): Promise<string>
+  /** Opens a shard if `previousRun` is still its latest run. From then on, `previousRun` cannot write. */
+  takeOverShard(shard: number, previousRun: string, run: string): Promise<O | undefined>
+  readLogEnds(open: readonly ConfirmedShard<O>[], timeoutMs: number): Promise<readonly ShardEnd[]>
 }
 
 /** Another process's latest heartbeat, and the monotonic time at which this process first saw it. */
 interface Sighting {
   readonly beat: number
-  readonly since: number
+  readonly firstSeenAt: number
 }
 
 export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
@@ -50,14 +54,14 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
   readonly #region: SharedStorageOptions
   readonly #timeoutMs: number
   /** Posts one heartbeat at a time for all waiting callers. Each passes its timeout, and gets the live heartbeats. */
-  readonly #beats: Batcher<number, Posted>
+  readonly #heartbeatBatcher: Batcher<number, HeartbeatListing>
   readonly #leasedRuns = new Map<number, string>()
   #term: string
   #beat = 0
   /** The monotonic time before which no process can consider this term expired. Undefined before its first beat. */
   #validUntil: number | undefined
   #sightings = new Map<string, Sighting>()
-  #expired: string[] = []
+  #expiredTerms: string[] = []
   #hasLeft = false
 
   constructor(store: HeartbeatStore<O>, region: SharedStorageOptions, { timeoutMs, maxWaiting }: EngineSettings) {
@@ -65,20 +69,20 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
     this.#region = region
     this.#timeoutMs = timeoutMs
     this.#term = hex(region.random.bytes(12))
-    this.#beats = new Batcher({
-      ...{ clock: region.clock, maxWaiting, maxTrips: 1, maxItems: maxWaiting, maxBytes: 0 },
+    this.#heartbeatBatcher = new Batcher({
+      ...{ clock: region.clock, maxWaiting, maxInFlight: 1, maxItems: maxWaiting, maxBytes: 0 },
       sizeOf: () => 0,
-      send: async (limits) => {
-        const live = await this.#post(Math.max(...limits))
-        return limits.map(() => live)
+      send: async (timeoutsMs) => {
+        const live = await this.#post(Math.max(...timeoutsMs))
+        return timeoutsMs.map(() => live)
       },
     })
   }
 
-  async renew(open: readonly Confirmed<O>[], timeoutMs: number): Promise<LeaseRenewal> {
+  async renew(open: readonly ConfirmedShard<O>[], timeoutMs: number): Promise<LeaseRenewal> {
     const [{ heartbeats }, ends] = await Promise.all([
-      this.#beats.add(timeoutMs),
-      open.length > 0 ? this.#store.ends(open, timeoutMs) : [],
+      this.#heartbeatBatcher.add(timeoutMs),
+      open.length > 0 ? this.#store.readLogEnds(open, timeoutMs) : [],
     ])
     const members = new Map<string, Member>()
     const owners = new Map<number, Member>()
@@ -91,16 +95,16 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
   }
 
   async open(shard: number, run: string): Promise<O | undefined> {
-    // An owner announces its lease before it takes a shard, so heartbeats read after its run include that lease.
-    const former = await this.#store.runOf(shard)
+    // An owner announces its lease before it takes a shard, so read the run first, and the heartbeats after it.
+    const previousRun = await this.#store.readLatestRun(shard)
     // Any announced lease blocks the opening, because a failover may have lost the owner's run.
-    const { heartbeats, mayBeIncomplete } = await this.#beats.add(this.#timeoutMs)
+    const { heartbeats, mayBeIncomplete } = await this.#heartbeatBatcher.add(this.#timeoutMs)
     if (mayBeIncomplete || heartbeats.some(({ claims }) => shard in claims)) return undefined
     let opening: O | undefined
     try {
       this.#leasedRuns.set(shard, run)
-      await this.#beats.add(this.#timeoutMs)
-      opening = await this.#store.take(shard, former, run)
+      await this.#heartbeatBatcher.add(this.#timeoutMs)
+      opening = await this.#store.takeOverShard(shard, previousRun, run)
       return opening
     } finally {
       if (opening === undefined) await this.release({ shard, run }).catch(() => {})
@@ -109,12 +113,12 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
 
   async release({ shard, run }: Pick<OpenedShard, 'shard' | 'run'>): Promise<void> {
     if (this.#leasedRuns.get(shard) === run) this.#leasedRuns.delete(shard)
-    await this.#beats.add(this.#timeoutMs)
+    await this.#heartbeatBatcher.add(this.#timeoutMs)
   }
 
   async leave(): Promise<void> {
     this.#hasLeft = true
-    await this.#beats.add(this.#timeoutMs)
+    await this.#heartbeatBatcher.add(this.#timeoutMs)
   }
 
   get #heartbeat(): ProcessHeartbeat {
@@ -122,23 +126,23 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
     return { term: this.#term, beat: this.#beat, member, leaseMs, claims: Object.fromEntries(this.#leasedRuns) }
   }
 
-  async #post(timeoutMs: number): Promise<Posted> {
-    if (this.#hasLeft) return this.#store.post(undefined, [...this.#expired, this.#term], timeoutMs)
+  async #post(timeoutMs: number): Promise<HeartbeatListing> {
+    if (this.#hasLeft) return this.#store.postHeartbeat(undefined, [...this.#expiredTerms, this.#term], timeoutMs)
     const { clock, leaseMs } = this.#region
-    const askedAt = clock.monotonic()
-    this.#validUntil ??= askedAt + leaseMs
+    const requestedAt = clock.monotonic()
+    this.#validUntil ??= requestedAt + leaseMs
     this.#beat++
-    const posted = await this.#store.post(this.#heartbeat, this.#expired, timeoutMs)
-    const heartbeats = this.#liveAmong(posted, askedAt)
+    const listing = await this.#store.postHeartbeat(this.#heartbeat, this.#expiredTerms, timeoutMs)
+    const heartbeats = this.#filterLive(listing, requestedAt)
     // Check the time of the response: until then, other processes may still have seen the previous heartbeat.
-    if (clock.monotonic() < this.#validUntil) this.#validUntil = askedAt + leaseMs
+    if (clock.monotonic() < this.#validUntil) this.#validUntil = requestedAt + leaseMs
     else this.#endTerm()
-    return { ...posted, heartbeats }
+    return { ...listing, heartbeats }
   }
 
   /** Gives up all leases and starts a new term, because other processes may already consider this one dead. */
   #endTerm(): void {
-    this.#expired.push(this.#term)
+    this.#expiredTerms.push(this.#term)
     this.#leasedRuns.clear()
     this.#term = hex(this.#region.random.bytes(12))
     this.#validUntil = undefined
@@ -148,18 +152,18 @@ export class HeartbeatLeases<O extends OpenedShard> implements Leases<O> {
    * Filters out expired heartbeats. A heartbeat's age runs from the first response that contained it to the start of
    * the latest request, because only for that span is it certain to have been unchanged.
    */
-  #liveAmong({ heartbeats, mayBeIncomplete }: Posted, askedAt: number): ProcessHeartbeat[] {
+  #filterLive({ heartbeats, mayBeIncomplete }: HeartbeatListing, requestedAt: number): ProcessHeartbeat[] {
     const now = this.#region.clock.monotonic()
-    const before = mayBeIncomplete ? undefined : this.#sightings
+    const previousSightings = mayBeIncomplete ? undefined : this.#sightings
     this.#sightings = new Map()
-    this.#expired = []
+    this.#expiredTerms = []
     return heartbeats.filter(({ term, beat, leaseMs }) => {
       if (term === this.#term) return false
-      const seen = before?.get(term)
-      const since = seen?.beat === beat ? seen.since : now
-      this.#sightings.set(term, { beat, since })
-      if (askedAt - since < leaseMs) return true
-      this.#expired.push(term)
+      const sighting = previousSightings?.get(term)
+      const firstSeenAt = sighting?.beat === beat ? sighting.firstSeenAt : now
+      this.#sightings.set(term, { beat, firstSeenAt })
+      if (requestedAt - firstSeenAt < leaseMs) return true
+      this.#expiredTerms.push(term)
       return false
     })
   }

@@ -1,7 +1,7 @@
 /** Looks up the user and password again for each new connection, because hosted databases rotate credentials. */
 import { type Clock, isSojournError, messageOf } from '@sojourn/core/internal'
-import { LATE, within } from './deadline.js'
-import { failure } from './failure.js'
+import { TIMED_OUT, withTimeout } from './deadline.js'
+import { storeError } from './failure.js'
 import type { EngineSettings } from './options.js'
 
 export interface DatabaseLogin {
@@ -13,29 +13,31 @@ export interface DatabaseLogin {
 export interface DatabaseLocation<L> {
   readonly location: L
   /** Returns the location with the current credentials. @throws STORE_FAILED, marked as transient */
-  readonly current: () => Promise<L>
+  readonly withCurrentLogin: () => Promise<L>
 }
 
-/** @param latest rereads the location, whose credentials may have changed */
+/** @param readLogin rereads the location, whose credentials may have changed */
 export const databaseLocationOf = <L extends DatabaseLogin>(
   location: L,
-  latest: () => DatabaseLogin,
+  readLogin: () => DatabaseLogin,
   { password: getPassword, connectTimeoutMs }: EngineSettings,
   clock: Clock,
 ): DatabaseLocation<L> => ({
   location,
-  async current() {
-    const unknown = (why: string) => failure('the password of the database is unknown', why, true)
+  async withCurrentLogin() {
+    const passwordError = (reason: string) => storeError('the password of the database is unknown', reason, true)
     let login: DatabaseLogin
-    let answer: unknown
+    let providedPassword: unknown
     try {
-      login = latest()
-      answer = getPassword && (await within(clock, connectTimeoutMs, Promise.resolve(getPassword())))
+      login = readLogin()
+      providedPassword = getPassword && (await withTimeout(clock, connectTimeoutMs, Promise.resolve(getPassword())))
     } catch (error) {
-      throw unknown(isSojournError(error) ? messageOf(error) : String(error))
+      throw passwordError(isSojournError(error) ? messageOf(error) : String(error))
     }
-    if (getPassword && typeof answer !== 'string')
-      throw unknown(`password() gave no ${answer === LATE ? `answer within ${connectTimeoutMs} ms` : 'string'}`)
-    return { ...location, user: login.user, password: (answer as string | undefined) ?? login.password }
+    if (getPassword && typeof providedPassword !== 'string')
+      throw passwordError(
+        `password() gave no ${providedPassword === TIMED_OUT ? `answer within ${connectTimeoutMs} ms` : 'string'}`,
+      )
+    return { ...location, user: login.user, password: (providedPassword as string | undefined) ?? login.password }
   },
 })

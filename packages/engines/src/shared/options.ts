@@ -41,7 +41,7 @@ export interface EngineSettings extends ReconnectLimits {
   readonly password: Password | undefined
 }
 
-export const settingsOf = (options: SettingsOf<typeof ENGINE_OPTIONS>): EngineSettings => ({
+export const toEngineSettings = (options: SettingsOf<typeof ENGINE_OPTIONS>): EngineSettings => ({
   password: options.password,
   timeoutMs: options.timeout,
   connectTimeoutMs: options.connectTimeout,
@@ -50,6 +50,10 @@ export const settingsOf = (options: SettingsOf<typeof ENGINE_OPTIONS>): EngineSe
   maxWaiting: options.maxWaiting,
 })
 
-/** Validates the options. @param owner the function to name in errors @throws INVALID_OPTION, which names the option */
-export const resolveEngine = (given: EngineOptions, owner: string): EngineSettings =>
-  settingsOf(settingsReader(ENGINE_OPTIONS, owner)(given))
+/**
+ * Validates the options.
+ * @param functionName the function to name in errors
+ * @throws INVALID_OPTION, which names the option
+ */
+export const resolveEngineOptions = (given: EngineOptions, functionName: string): EngineSettings =>
+  toEngineSettings(settingsReader(ENGINE_OPTIONS, functionName)(given))

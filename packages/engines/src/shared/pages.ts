@@ -5,9 +5,11 @@ export const PAGE_ROWS = 2_000
 export const PAGE_BYTES = 2 ** 22
 
 /** Yields pages until one is empty. Prefetches the next page while the caller processes the current one. */
-export const pages = async function* <T>(after: (last: T | undefined) => Promise<T[]>): AsyncGenerator<T[]> {
-  for (let page = await after(undefined); page.length > 0; ) {
-    const next = after(page.at(-1))
+export const paginate = async function* <T>(
+  fetchPageAfter: (last: T | undefined) => Promise<T[]>,
+): AsyncGenerator<T[]> {
+  for (let page = await fetchPageAfter(undefined); page.length > 0; ) {
+    const next = fetchPageAfter(page.at(-1))
     next.catch(() => {})
     yield page
     page = await next

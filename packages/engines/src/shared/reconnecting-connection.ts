@@ -1,7 +1,7 @@
 /** A database connection that opens on demand, reconnects with backoff, and retries calls until their timeout. */
 import { type Clock, isSojournError, messageOf, type Random, SojournError } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net'
-import { LATE, pause, within } from './deadline.js'
+import { pause, TIMED_OUT, withTimeout } from './deadline.js'
 
 /** One open connection of a driver. */
 export interface DatabaseSession {
@@ -44,7 +44,7 @@ export class ReconnectingConnection<S extends DatabaseSession> {
   readonly #backoff: Backoff
   #session: S | undefined
   #opening: Promise<S> | undefined
-  #waiting = 0
+  #pendingCalls = 0
   #isClosed = false
 
   constructor(options: ReconnectOptions<S>) {
@@ -65,40 +65,40 @@ export class ReconnectingConnection<S extends DatabaseSession> {
    */
   async run<T>(call: DatabaseCall<S, T>, timeoutMs = this.#options.limits.timeoutMs): Promise<T> {
     const { clock, limits, name } = this.#options
-    if (this.#waiting >= limits.maxWaiting)
+    if (this.#pendingCalls >= limits.maxWaiting)
       throw new SojournError('OVERLOADED', `${limits.maxWaiting} statements wait for ${name} (maxWaiting)`, {
         limit: limits.maxWaiting,
       })
-    this.#waiting++
+    this.#pendingCalls++
     try {
-      return await this.#attempts(call, clock.monotonic() + timeoutMs, timeoutMs)
+      return await this.#runWithRetries(call, clock.monotonic() + timeoutMs, timeoutMs)
     } finally {
-      this.#waiting--
+      this.#pendingCalls--
     }
   }
 
-  async #attempts<T>(call: DatabaseCall<S, T>, deadline: number, timeoutMs: number): Promise<T> {
+  async #runWithRetries<T>(call: DatabaseCall<S, T>, deadline: number, timeoutMs: number): Promise<T> {
     const { clock, name, isTransient } = this.#options
     let lastError: unknown
     let isSent = false
-    let isUnanswered = false
-    for (let leftMs = timeoutMs; leftMs > 0; leftMs = deadline - clock.monotonic())
+    let hasUnansweredAttempt = false
+    for (let remainingMs = timeoutMs; remainingMs > 0; remainingMs = deadline - clock.monotonic())
       try {
-        const session = this.session ?? (await within(clock, leftMs, this.#open()))
-        if (session === LATE) break
-        const answering = call(session, isSent)
+        const session = this.session ?? (await withTimeout(clock, remainingMs, this.#open()))
+        if (session === TIMED_OUT) break
+        const pendingResult = call(session, isSent)
         isSent = true
-        const answer = await within(clock, deadline - clock.monotonic(), answering)
-        if (answer !== LATE) {
+        const result = await withTimeout(clock, deadline - clock.monotonic(), pendingResult)
+        if (result !== TIMED_OUT) {
           this.#backoff.reset()
-          return answer
+          return result
         }
         // Responses arrive in order, so those of all later statements would be late too.
         session.abort()
         break
       } catch (error) {
-        if (this.#isClosed || !isTransient(error)) throw isUnanswered ? uncertain(error) : error
-        isUnanswered = isSent
+        if (this.#isClosed || !isTransient(error)) throw hasUnansweredAttempt ? withMayHaveApplied(error) : error
+        hasUnansweredAttempt = isSent
         lastError = error
       }
     const reason = lastError instanceof SojournError ? ` (${messageOf(lastError)})` : ''
@@ -116,14 +116,14 @@ export class ReconnectingConnection<S extends DatabaseSession> {
 
   async #connect(): Promise<S> {
     const { clock, name, open } = this.#options
-    const closed = () => new SojournError('STORE_FAILED', `the connection to ${name} is closed`)
+    const closedError = () => new SojournError('STORE_FAILED', `the connection to ${name} is closed`)
     if (!this.#backoff.isFresh) await pause(clock, this.#backoff.next())
-    if (this.#isClosed) throw closed()
+    if (this.#isClosed) throw closedError()
     this.#backoff.skip()
     const session = await open()
     if (this.#isClosed) {
       session.abort()
-      throw closed()
+      throw closedError()
     }
     this.#session = session
     return session
@@ -135,12 +135,12 @@ export class ReconnectingConnection<S extends DatabaseSession> {
     const session = this.#session
     if (!session?.isOpen) return
     const { clock, limits } = this.#options
-    if ((await within(clock, limits.timeoutMs, session.end())) === LATE) session.abort()
+    if ((await withTimeout(clock, limits.timeoutMs, session.end())) === TIMED_OUT) session.abort()
   }
 }
 
 /** Sets `mayHaveApplied` on the error of a call that the database may have executed. */
-export const uncertain = (error: unknown): unknown =>
+export const withMayHaveApplied = (error: unknown): unknown =>
   isSojournError(error, 'STORE_FAILED')
     ? new SojournError('STORE_FAILED', messageOf(error), { cause: error.cause, mayHaveApplied: true })
     : error

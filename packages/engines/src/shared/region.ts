@@ -7,12 +7,12 @@ import { refuseOption, SojournError } from '@sojourn/core/internal'
 import { sourceAddress } from '@sojourn/net'
 import type { DatabaseHost } from './address.js'
 import { hex } from './bytes.js'
-import type { Database, RegionNote } from './database.js'
-import { LATE, within } from './deadline.js'
+import type { Database, RegionDescription } from './database.js'
+import { TIMED_OUT, withTimeout } from './deadline.js'
 import { type DatabaseLocation, type DatabaseLogin, databaseLocationOf } from './login.js'
 import type { EngineSettings } from './options.js'
 import { connectToServers } from './spread.js'
-import { type Requests, requestsTo, ShardStorage } from './storage.js'
+import { createSharedRequests, ShardStorage, type SharedRequests } from './storage.js'
 
 /** The version of the stored layout. Increase it when the layout changes. */
 const FORMAT = 1
@@ -21,7 +21,7 @@ const NEW_REGION_SHARDS = 16
 const MAX_SHARDS = 256
 
 /** How many attempts to renew a lease fit into one lease period. */
-const RENEWALS = 3
+const RENEWALS_PER_LEASE = 3
 /** A renewal gets at least enough time to connect. Leases so short that this matters occur only in tests. */
 const MIN_RENEWAL_MS = 500
 
@@ -29,15 +29,18 @@ const MIN_RENEWAL_MS = 500
 const NO_REGION = { region: '', member: { id: '', address: '' }, shards: undefined, leaseMs: 60_000 }
 
 /** Splits a location into its URLs. A comma also separates the hosts of one URL, so a scheme must follow it. */
-const NEXT_ADDRESS = /,(?=[a-z+]+:\/\/)/i
+const URL_SEPARATOR = /,(?=[a-z+]+:\/\/)/i
 
 /** The suffix `#shards` that a split adds to a location. It is unambiguous, because database URLs have no fragment. */
-const SPLIT = /#(\d{1,3})$/
+const SPLIT_SUFFIX = /#(\d{1,3})$/
 
 /** Returns the URLs in a location, and the text that a split appends to their table prefix. */
-const partsOf = (location: string) => {
-  const split = SPLIT.exec(location)?.[1]
-  return { addresses: location.replace(SPLIT, '').split(NEXT_ADDRESS), infix: split === undefined ? '' : `${split}_` }
+const splitIntoUrls = (location: string) => {
+  const split = SPLIT_SUFFIX.exec(location)?.[1]
+  return {
+    addresses: location.replace(SPLIT_SUFFIX, '').split(URL_SEPARATOR),
+    infix: split === undefined ? '' : `${split}_`,
+  }
 }
 
 const withInfix = <L extends { readonly prefix: string }>(location: L, infix: string): L => ({
@@ -46,28 +49,28 @@ const withInfix = <L extends { readonly prefix: string }>(location: L, infix: st
 })
 
 /** Creates an engine from a URL parser, and a function that opens a `Database` at a parsed URL. */
-export const engineOf = <
+export const createSharedEngine = <
   L extends DatabaseLogin & { readonly hosts: readonly DatabaseHost[]; readonly prefix: string },
 >(
   limits: EngineSettings,
   parse: (address: string) => L,
-  databaseAt: (target: DatabaseLocation<L>, region: SharedStorageOptions) => Promise<Database>,
+  openDatabase: (target: DatabaseLocation<L>, region: SharedStorageOptions) => Promise<Database>,
 ): SharedEngine => ({
   async sourceAddress(location, clock) {
     // A host that is a path is a Unix socket, which has no network address.
-    const first = parse(location.split(NEXT_ADDRESS)[0]!).hosts.find(({ host }) => !host.startsWith('/'))
-    const address = first && (await within(clock, limits.connectTimeoutMs, sourceAddress(first.host, first.port)))
-    return address === LATE ? undefined : address
+    const first = parse(location.split(URL_SEPARATOR)[0]!).hosts.find(({ host }) => !host.startsWith('/'))
+    const address = first && (await withTimeout(clock, limits.connectTimeoutMs, sourceAddress(first.host, first.port)))
+    return address === TIMED_OUT ? undefined : address
   },
 
   async regionAt(location, ports) {
-    const { addresses, infix } = partsOf(location)
+    const { addresses, infix } = splitIntoUrls(location)
     const target = withInfix(parse(addresses[0]!), infix)
-    const database = await databaseAt(
+    const database = await openDatabase(
       databaseLocationOf(target, () => target, limits, ports.clock),
       { ...NO_REGION, ...ports },
     )
-    return (await database.find().finally(() => database.close()))?.region
+    return (await database.findRegion().finally(() => database.close()))?.region
   },
 
   splitLocation: (location, shards) => `${location}#${shards}`,
@@ -75,18 +78,18 @@ export const engineOf = <
   async connect(location, options) {
     const { region, shards = NEW_REGION_SHARDS } = options
     if (!Number.isInteger(Math.log2(shards)) || shards > MAX_SHARDS)
-      throw wrongShards(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
-    const { addresses, infix } = partsOf(location)
+      throw shardsOptionError(`must be a power of two up to ${MAX_SHARDS}, not ${shards}`)
+    const { addresses, infix } = splitIntoUrls(location)
     let storedShards: number | undefined
     return connectToServers(addresses.length, shards, async ({ index, count }) => {
-      const latest = () => parse(partsOf(options.currentLocation?.() ?? location).addresses[index] ?? '')
-      const target = databaseLocationOf(withInfix(parse(addresses[index]!), infix), latest, limits, options.clock)
-      const database = await databaseAt(target, options)
+      const readLogin = () => parse(splitIntoUrls(options.currentLocation?.() ?? location).addresses[index] ?? '')
+      const target = databaseLocationOf(withInfix(parse(addresses[index]!), infix), readLogin, limits, options.clock)
+      const database = await openDatabase(target, options)
       try {
         const wanted = { format: FORMAT, region, shards: storedShards ?? shards, server: `${index + 1} of ${count}` }
-        const stored = await database.prepare(wanted)
+        const stored = await database.prepareRegion(wanted)
         storedShards ??= stored.shards
-        checkNote(database.name, stored, { ...wanted, shards: storedShards })
+        checkDescription(database.name, stored, { ...wanted, shards: storedShards })
         return new DatabaseRegion(database, stored.shards, options, limits)
       } catch (error) {
         await database.close()
@@ -96,10 +99,15 @@ export const engineOf = <
   },
 })
 
-const wrongShards = (reason: string) => new SojournError('INVALID_OPTION', `shards ${reason}`, { option: 'shards' })
+const shardsOptionError = (reason: string) =>
+  new SojournError('INVALID_OPTION', `shards ${reason}`, { option: 'shards' })
 
 /** Checks that the stored region is the expected one. @throws STORE_FORMAT, STORE_FOREIGN, INVALID_OPTION */
-const checkNote = (name: string, { format, region, shards, server }: RegionNote, wanted: RegionNote): void => {
+const checkDescription = (
+  name: string,
+  { format, region, shards, server }: RegionDescription,
+  wanted: RegionDescription,
+): void => {
   if (format !== FORMAT)
     throw new SojournError('STORE_FORMAT', `${name} have format ${format}, and this version of Sojourn reads ${FORMAT}`)
   if (region !== wanted.region)
@@ -112,7 +120,8 @@ const checkNote = (name: string, { format, region, shards, server }: RegionNote,
       'location',
       `the database that is given as server ${wanted.server} was created as ${server}. Keep the order and the number`,
     )
-  if (shards !== wanted.shards) throw wrongShards(`is ${shards} in ${name}, but ${wanted.shards} on another server`)
+  if (shards !== wanted.shards)
+    throw shardsOptionError(`is ${shards} in ${name}, but ${wanted.shards} on another server`)
 }
 
 class DatabaseRegion implements SharedStorage {
@@ -121,11 +130,11 @@ class DatabaseRegion implements SharedStorage {
   readonly notes: SharedStorage['notes']
   readonly #options: SharedStorageOptions
   readonly #database: Database
-  readonly #requests: Requests
+  readonly #requests: SharedRequests
   /** The latest opening of each shard in this process. */
-  readonly #opened = new Map<number, ShardStorage>()
+  readonly #openedShards = new Map<number, ShardStorage>()
   /** The timeout of one attempt to renew the leases. */
-  readonly #renewalMs: number
+  readonly #renewalTimeoutMs: number
 
   constructor(database: Database, shards: number, options: SharedStorageOptions, limits: EngineSettings) {
     this.shards = shards
@@ -133,19 +142,23 @@ class DatabaseRegion implements SharedStorage {
     this.notes = database.notes
     this.#options = options
     this.#database = database
-    this.#requests = requestsTo(database, options, limits.maxWaiting)
-    this.#renewalMs = Math.min(limits.timeoutMs, Math.max(MIN_RENEWAL_MS, options.leaseMs / RENEWALS))
+    this.#requests = createSharedRequests(database, options, limits.maxWaiting)
+    this.#renewalTimeoutMs = Math.min(limits.timeoutMs, Math.max(MIN_RENEWAL_MS, options.leaseMs / RENEWALS_PER_LEASE))
   }
 
   async renew(): Promise<Roster> {
-    const open = [...this.#opened.values()].filter(({ isOpen }) => isOpen)
-    const before = open.map(({ confirmed }) => confirmed)
-    const { members, owners: leased, ends } = await this.#database.leases.renew(before, this.#renewalMs)
+    const open = [...this.#openedShards.values()].filter(({ isOpen }) => isOpen)
+    const confirmedBeforeRenewal = open.map(({ confirmed }) => confirmed)
+    const {
+      members,
+      owners: leased,
+      ends,
+    } = await this.#database.leases.renew(confirmedBeforeRenewal, this.#renewalTimeoutMs)
     const owners = Array.from({ length: this.shards }, (_, shard) => leased.get(shard))
-    for (const [at, confirmed] of before.entries()) {
+    for (const [at, confirmed] of confirmedBeforeRenewal.entries()) {
       const { shard, run } = confirmed
       const end = ends.find((each) => each.shard === shard)
-      const isIntact = end !== undefined && !open[at]!.noticeLoss(end, confirmed) && end.run === run
+      const isIntact = end !== undefined && !open[at]!.detectLostWrites(end, confirmed) && end.run === run
       // The shard has lost writes or was taken over. Report it as free, so that this process reopens it.
       if (!isIntact && owners[shard]?.id === this.#options.member.id) owners[shard] = undefined
     }
@@ -153,13 +166,13 @@ class DatabaseRegion implements SharedStorage {
   }
 
   async open(shard: number): Promise<OpenedStorage | undefined> {
-    const previous = this.#opened.get(shard)
+    const previous = this.#openedShards.get(shard)
     if (previous?.isOpen) return undefined
     const opening = await this.#database.leases.open(shard, hex(this.#options.random.bytes(16)))
     if (opening === undefined) return undefined
-    previous?.noticeLoss(opening)
+    previous?.detectLostWrites(opening)
     const storage = new ShardStorage(opening, this.#requests)
-    this.#opened.set(shard, storage)
+    this.#openedShards.set(shard, storage)
     return storage
   }
 

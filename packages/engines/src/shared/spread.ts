@@ -3,12 +3,12 @@ import type { Member, OpenedStorage, Roster, SharedStorage } from '@sojourn/core
 import { isSojournError, refuseOption, SojournError } from '@sojourn/core/internal'
 
 /** A server's position in the list. Each server stores it, so that a changed order or count is detected. */
-export interface ServerPart {
+export interface ServerPosition {
   readonly index: number
   readonly count: number
 }
 
-type Connect = (part: ServerPart) => Promise<SharedStorage>
+type Connect = (part: ServerPosition) => Promise<SharedStorage>
 
 /**
  * Connects to all servers. An unreachable one is retried later, while the others are already in use.
@@ -26,9 +26,9 @@ export const connectToServers = async (count: number, shards: number, connect: C
   try {
     if (error !== undefined) throw error
     return new SpreadStorage(servers, connected[0]!)
-  } catch (refused) {
+  } catch (cause) {
     await Promise.all(connected.map((storage) => storage.close()))
-    throw refused
+    throw cause
   }
 }
 
@@ -53,7 +53,7 @@ class Server {
   }
 
   /** Returns the server's storage. @throws STORE_FAILED if it is not connected yet, and starts another attempt */
-  get reached(): SharedStorage {
+  get connectedStorage(): SharedStorage {
     if (this.storage) return this.storage
     this.connect().catch(() => {})
     throw new SojournError('STORE_FAILED', 'the server of this shard has not been reached yet')
@@ -79,7 +79,7 @@ class SpreadStorage implements SharedStorage {
 
   /** Reports the shards of an unreachable server as free. @throws the first error if no server responds */
   async renew(): Promise<Roster> {
-    const results = await Promise.allSettled(this.#servers.map(async (server) => server.reached.renew()))
+    const results = await Promise.allSettled(this.#servers.map(async (server) => server.connectedStorage.renew()))
     const rosters = results.map((result) => (result.status === 'fulfilled' ? result.value : undefined))
     if (rosters.every((roster) => roster === undefined)) throw (results[0] as PromiseRejectedResult).reason
     const members = new Map<string, Member>()
@@ -91,12 +91,12 @@ class SpreadStorage implements SharedStorage {
   }
 
   async open(shard: number): Promise<OpenedStorage | undefined> {
-    return this.#servers[shard % this.#servers.length]!.reached.open(shard)
+    return this.#servers[shard % this.#servers.length]!.connectedStorage.open(shard)
   }
 
   /** Notes are stored on the first server. */
   get notes(): SharedStorage['notes'] {
-    return this.#servers[0]!.reached.notes
+    return this.#servers[0]!.connectedStorage.notes
   }
 
   async close(): Promise<void> {

@@ -14,46 +14,47 @@ import type {
 import { SojournError } from '@sojourn/core/internal'
 import { Batcher } from './batcher.js'
 import { hex } from './bytes.js'
-import type { Append, Confirmed, Database, OpenedShard, RowKey, ShardEnd } from './database.js'
-import { lossOf, TAKEN_OVER } from './fencing.js'
+import type { Append, ConfirmedShard, Database, OpenedShard, RowKey, ShardEnd } from './database.js'
+import { lostWritesMessage, TAKEN_OVER_MESSAGE } from './fencing.js'
 import { PAGE_BYTES, PAGE_ROWS } from './pages.js'
 
 /** The largest batches, counted over all shards. */
 const MAX_APPENDS = 256
 const MAX_READS = 1_024
 /** Read batches in flight at once. Append batches go one at a time, because each waits for the disk. */
-const MAX_READ_TRIPS = 4
+const MAX_READS_IN_FLIGHT = 4
 
 /** The database and the batchers, which all shards of a process share. */
-export interface Requests {
+export interface SharedRequests {
   readonly database: Database
   readonly appends: Batcher<Append, undefined>
   readonly reads: Batcher<RowKey, Uint8Array | undefined>
+  /** Returns a unique id for a write. */
   readonly newId: () => string
-  readonly lost: SharedStorageOptions['lost']
+  readonly onWritesLost: SharedStorageOptions['lost']
 }
 
-export const requestsTo = (
+export const createSharedRequests = (
   database: Database,
   { clock, random, lost }: SharedStorageOptions,
   maxWaiting: number,
-): Requests => {
+): SharedRequests => {
   const bounds = { clock, maxWaiting, maxBytes: PAGE_BYTES }
-  const name = hex(random.bytes(8))
+  const idPrefix = hex(random.bytes(8))
   let count = 0
   return {
     database,
-    lost,
-    newId: () => `${name}${++count}`,
+    onWritesLost: lost,
+    newId: () => `${idPrefix}${++count}`,
     appends: new Batcher({
-      ...{ ...bounds, maxTrips: 1, maxItems: MAX_APPENDS },
+      ...{ ...bounds, maxInFlight: 1, maxItems: MAX_APPENDS },
       sizeOf: ({ bytes }) => bytes.length,
       send: (appends) => database.append(appends),
     }),
     reads: new Batcher({
-      ...{ ...bounds, maxTrips: MAX_READ_TRIPS, maxItems: MAX_READS },
+      ...{ ...bounds, maxInFlight: MAX_READS_IN_FLIGHT, maxItems: MAX_READS },
       sizeOf: ({ key }) => key.length,
-      send: (keys) => database.read(keys),
+      send: (keys) => database.readRows(keys),
     }),
   }
 }
@@ -61,16 +62,17 @@ export const requestsTo = (
 export class ShardStorage implements OpenedStorage {
   readonly journal: Journal
   readonly rows: ShardRows
+  /** The id of the physical database, which the `Storage` port calls `place`. */
   readonly place: string | undefined
   readonly #opening: OpenedShard
-  readonly #requests: Requests
+  readonly #requests: SharedRequests
   #isOpen = true
   #isLossReported = false
 
-  constructor(opening: OpenedShard, requests: Requests) {
+  constructor(opening: OpenedShard, requests: SharedRequests) {
     this.#opening = opening
     this.#requests = requests
-    this.place = opening.place
+    this.place = opening.storageId
     this.journal = new ShardJournal(opening, requests)
     this.rows = new ShardRows(opening, requests)
   }
@@ -79,17 +81,25 @@ export class ShardStorage implements OpenedStorage {
     return this.#isOpen
   }
 
-  get confirmed(): Confirmed {
+  get confirmed(): ConfirmedShard {
     const opening = this.#opening
-    return { opening, shard: opening.shard, run: opening.run, head: this.journal.head, written: this.rows.written }
+    return {
+      opening,
+      shard: opening.shard,
+      run: opening.run,
+      head: this.journal.head,
+      written: this.rows.lastWriteNumber,
+    }
   }
 
   /** Returns true if the database lacks writes that it confirmed before `end` was read. Reports the loss only once. */
-  noticeLoss(end: ShardEnd, { head, written } = this.confirmed): boolean {
-    const missing = Math.max(0, head - end.head) + Math.max(0, written - end.written)
-    if (missing === 0) return false
+  detectLostWrites(end: ShardEnd, { head, written } = this.confirmed): boolean {
+    const lostWrites = Math.max(0, head - end.head) + Math.max(0, written - end.written)
+    if (lostWrites === 0) return false
     if (!this.#isLossReported)
-      this.#requests.lost?.(new SojournError('STORE_FENCED', `shard ${end.shard}: ${lossOf(missing)}`))
+      this.#requests.onWritesLost?.(
+        new SojournError('STORE_FENCED', `shard ${end.shard}: ${lostWritesMessage(lostWrites)}`),
+      )
     this.#isLossReported = true
     return true
   }
@@ -104,17 +114,17 @@ export class ShardStorage implements OpenedStorage {
 class ShardJournal implements Journal {
   readonly readsAnytime = true
   readonly #opening: OpenedShard
-  readonly #requests: Requests
+  readonly #requests: SharedRequests
   #head: number
-  #first: number
+  #firstEntry: number
   #bytes: number
   #isAppending = false
 
-  constructor(opening: OpenedShard, requests: Requests) {
+  constructor(opening: OpenedShard, requests: SharedRequests) {
     this.#opening = opening
     this.#requests = requests
     this.#head = opening.head
-    this.#first = opening.first
+    this.#firstEntry = opening.firstEntry
     this.#bytes = opening.bytes
   }
 
@@ -145,7 +155,7 @@ class ShardJournal implements Journal {
 
   async *read(after: number): AsyncGenerator<readonly JournalEntry[]> {
     for (let last = after; ; ) {
-      const entries = await this.#requests.database.entries(this.#opening, Math.max(last, this.#first - 1))
+      const entries = await this.#requests.database.readEntries(this.#opening, Math.max(last, this.#firstEntry - 1))
       if (entries.length === 0) return
       yield entries
       last = entries.at(-1)!.number
@@ -153,31 +163,31 @@ class ShardJournal implements Journal {
   }
 
   async drop(through: number): Promise<void> {
-    while (this.#first <= through) {
-      const last = Math.min(through, this.#first + PAGE_ROWS - 1)
-      const bytes = await this.#requests.database.drop(this.#opening, this.#first, last)
-      if (bytes === undefined) throw new SojournError('STORE_FENCED', TAKEN_OVER)
+    while (this.#firstEntry <= through) {
+      const last = Math.min(through, this.#firstEntry + PAGE_ROWS - 1)
+      const bytes = await this.#requests.database.dropEntries(this.#opening, this.#firstEntry, last)
+      if (bytes === undefined) throw new SojournError('STORE_FENCED', TAKEN_OVER_MESSAGE)
       this.#bytes -= bytes
-      this.#first = last + 1
+      this.#firstEntry = last + 1
     }
   }
 }
 
 class ShardRows implements Rows {
   readonly #opening: OpenedShard
-  readonly #requests: Requests
-  #written: number
+  readonly #requests: SharedRequests
+  #lastWriteNumber: number
   /** Writes are sent one at a time, so that a retry can recognize a write whose response was lost. */
   #writing: Promise<unknown> = Promise.resolve()
 
-  constructor(opening: OpenedShard, requests: Requests) {
+  constructor(opening: OpenedShard, requests: SharedRequests) {
     this.#opening = opening
     this.#requests = requests
-    this.#written = opening.written
+    this.#lastWriteNumber = opening.written
   }
 
-  get written(): number {
-    return this.#written
+  get lastWriteNumber(): number {
+    return this.#lastWriteNumber
   }
 
   get(key: Uint8Array): Promise<Uint8Array | undefined> {
@@ -193,9 +203,9 @@ class ShardRows implements Rows {
   async #write(writes: readonly RowWrite[]): Promise<void> {
     if (writes.length === 0) return
     const { database, newId } = this.#requests
-    const last = [...new Map(writes.map((write) => [hex(write.key), write])).values()]
-    await database.write({ opening: this.#opening, after: this.#written, id: newId() }, last)
-    this.#written++
+    const latestPerKey = [...new Map(writes.map((write) => [hex(write.key), write])).values()]
+    await database.writeRows({ opening: this.#opening, after: this.#lastWriteNumber, id: newId() }, latestPerKey)
+    this.#lastWriteNumber++
   }
 
   async compact(): Promise<void> {
@@ -203,6 +213,6 @@ class ShardRows implements Rows {
   }
 
   scan(): AsyncIterable<readonly Row[]> {
-    return this.#requests.database.scan(this.#opening)
+    return this.#requests.database.scanRows(this.#opening)
   }
 }

@@ -1,26 +1,30 @@
 /** Translates the TLS parameters of a Redis or Ignite URL into Node.js TLS options. */
 import type { ConnectionOptions } from 'node:tls'
 import { checkIdentityOr, readText } from '@sojourn/net'
-import { type Address, type DatabaseHost, refuse } from './address.js'
+import { type Address, type DatabaseHost, locationError } from './address.js'
 
 /** Paths of files: the trusted authorities, and this client's certificate and key. */
 export const TLS_PARAMETERS = ['ca', 'cert', 'key'] as const
 
 /** Returns the options for a host, or undefined without TLS. It rereads the files, because certificates are renewed. */
-export type TlsFor = (host: string) => ConnectionOptions | undefined
+export type TlsOptionsProvider = (host: string) => ConnectionOptions | undefined
 
 /**
- * @param secure the scheme that turns TLS on
- * @param listed the servers in the location
+ * @param tlsScheme the scheme that turns TLS on
+ * @param listedHosts the servers in the location
  * @throws INVALID_OPTION
  */
-export const tlsOf = ({ scheme, parameters }: Address, secure: string, listed: readonly DatabaseHost[]): TlsFor => {
+export const parseTlsParameters = (
+  { scheme, parameters }: Address,
+  tlsScheme: string,
+  listedHosts: readonly DatabaseHost[],
+): TlsOptionsProvider => {
   const given = TLS_PARAMETERS.filter((name) => parameters.has(name))
-  if (scheme !== secure) {
-    if (given.length > 0) throw refuse(`${given[0]} is for TLS. Begin the address with ${secure}://`)
+  if (scheme !== tlsScheme) {
+    if (given.length > 0) throw locationError(`${given[0]} is for TLS. Begin the address with ${tlsScheme}://`)
     return () => undefined
   }
-  const names = listed.map(({ host }) => host)
+  const names = listedHosts.map(({ host }) => host)
   return (host) => ({
     ...Object.fromEntries(given.map((name) => [name, readText(parameters.get(name)!, name)])),
     // A cluster may redirect to addresses that are not in its certificate, so also accept the listed names.

@@ -6,7 +6,7 @@ import { WorldTime } from '../../../sim/src/machine/time.js'
 // Internal modules: the engines' leases, and the simulator's virtual time.
 import type { OpenedShard } from '../../src/shared/database.js'
 import { HeartbeatLeases, type HeartbeatStore, type ProcessHeartbeat } from '../../src/shared/heartbeats.js'
-import { resolveEngine } from '../../src/shared/options.js'
+import { resolveEngineOptions } from '../../src/shared/options.js'
 
 const LEASE_MS = 100
 const END_MS = 60_000
@@ -26,20 +26,20 @@ const storeIn = (time: WorldTime, delay: () => Promise<void>): HeartbeatStore<Op
       lostAt = time.now
     })
   return {
-    post: (own, expired) =>
+    postHeartbeat: (own, expired) =>
       trip(() => {
         if (own) heartbeats.set(own.term, own)
         for (const term of expired) heartbeats.delete(term)
         return { heartbeats: [...heartbeats.values()], mayBeIncomplete: time.now - lostAt < LEASE_MS }
       }),
-    runOf: () => trip(() => owner),
-    take: (shard, former, run) =>
+    readLatestRun: () => trip(() => owner),
+    takeOverShard: (shard, former, run) =>
       trip(() => {
         if (owner !== former) return undefined
         owner = run
-        return { shard, run, head: 0, written: 0, first: 1, bytes: 0, place: undefined }
+        return { shard, run, head: 0, written: 0, firstEntry: 1, bytes: 0, storageId: undefined }
       }),
-    ends: async () => [],
+    readLogEnds: async () => [],
   }
 }
 
@@ -55,7 +55,7 @@ it('[PROC-4] no process opens a shard while another process still relies on its 
   let [openings, overlaps] = [0, 0]
   const member = async (id: string) => {
     const region = { region: 'eu', member: { id, address: '' }, shards: 1, leaseMs: LEASE_MS, clock, random }
-    const leases = new HeartbeatLeases(store, region, resolveEngine({}, 'test'))
+    const leases = new HeartbeatLeases(store, region, resolveEngineOptions({}, 'test'))
     while (time.now < END_MS) {
       const opening = await leases.open(0, `${id} ${time.now}`)
       if (opening === undefined) continue

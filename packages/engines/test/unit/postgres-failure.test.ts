@@ -1,9 +1,9 @@
 /** Classification of PostgreSQL driver errors as transient or permanent. */
 import { describe, expect, it } from 'vitest'
 // Internal module: the classification of driver errors.
-import { failureOf, isTransient } from '../../src/postgres/failure.js'
+import { isTransient, toStoreError } from '../../src/postgres/failure.js'
 
-const failure = (code: string) => failureOf(Object.assign(new Error(code), { code }), 'PostgreSQL at db:5432')
+const failure = (code: string) => toStoreError(Object.assign(new Error(code), { code }), 'PostgreSQL at db:5432')
 
 describe('[STORE-1] a PostgreSQL error', () => {
   it.each(['ECONNREFUSED', 'ENOTFOUND', '57P03'])('is transient if a server restart can cause it: %s', (code) =>

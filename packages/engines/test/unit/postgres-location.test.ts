@@ -1,7 +1,7 @@
 /** Parsing of PostgreSQL URLs and of libpq's environment variables. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 // Internal module: the engine's URL parser.
-import { nameOf, parseLocation } from '../../src/postgres/location.js'
+import { describeServers, parseLocation } from '../../src/postgres/location.js'
 
 describe('[STORE-1] the PostgreSQL URL parser', () => {
   it('extracts hosts, credentials, database, schema and TLS settings', () => {
@@ -75,7 +75,7 @@ describe('[STORE-1] the PostgreSQL URL parser', () => {
     expect(hosts('postgres:///shop?host=/run/postgresql')).toEqual(['/run/postgresql 5432'])
     expect(hosts('postgres:///shop?host=a,b&port=1,2')).toEqual(['a 1', 'b 2'])
     expect(hosts('postgres:///shop?host=a,b&port=1')).toEqual(['a 1', 'b 1'])
-    expect(nameOf(parseLocation('postgres://app:secret@a:1,b:2/shop'))).toBe('PostgreSQL at a:1, b:2')
+    expect(describeServers(parseLocation('postgres://app:secret@a:1,b:2/shop'))).toBe('PostgreSQL at a:1, b:2')
   })
 
   it.each([

@@ -130,7 +130,7 @@ export class Commits {
     const isShown = (reading: Reading) =>
       reading.state === 'held' && subjects.isLive(key, reading.record, settings.ports.clock.now())
     const stored = () => andThen(store.readCommitted(key), isShown)
-    return store.written(key) ? this.#afterJournal(key, isShown, stored) : stored()
+    return store.whenJournaled(key) ? this.#afterJournal(key, isShown, stored) : stored()
   }
 
   /**
@@ -140,7 +140,7 @@ export class Commits {
    */
   #afterJournal<T>(key: SessionKey, toResult: (reading: Reading) => T, onRefused: () => MaybePromise<T>): Promise<T> {
     const { store } = this.#runtime
-    const written = store.written(key)!
+    const written = store.whenJournaled(key)!
     const answer = toResult(store.read(key, 'call') as Reading)
     return written.then(() => answer, onRefused)
   }
@@ -151,11 +151,11 @@ export class Commits {
     const { record } = entry
     if (record.kind === 'ended') return true
     if (this.#runtime.subjects.cutoffEnding(key, record)) return false
-    if (entry.opener === id) return true
+    if (entry.verifiedId === id) return true
     const credentials = record.identity?.credentials
     const found = opening(credentials, secret, now)
     // Cache the result: a secret that has not been superseded does not expire.
-    if (found === 'open' && opensUntil(credentials, () => secret) === undefined) entry.opener = id
+    if (found === 'open' && opensUntil(credentials, () => secret) === undefined) entry.verifiedId = id
     if (found === 'reused' && isVisible(record, now)) this.#runtime.automaticEnds.reuse(key)
     return found === 'open'
   }
@@ -222,7 +222,9 @@ export class Commits {
 
   /** Returns a live session; synchronous if the record can be read at once. @throws STORE_CORRUPT if no peer has it */
   shown<T extends object>(id: string, resolved: OpenedId): MaybePromise<Session<T> | undefined> {
-    return this.#runtime.store.written(resolved.key) ? this.#pending<T>(id, resolved) : this.#stored<T>(id, resolved)
+    return this.#runtime.store.whenJournaled(resolved.key)
+      ? this.#pending<T>(id, resolved)
+      : this.#stored<T>(id, resolved)
   }
 
   #pending<T extends object>(id: string, resolved: OpenedId): Promise<Session<T> | undefined> {
@@ -306,7 +308,7 @@ class StoredSession implements SessionSource {
   }
 
   get isNamed(): boolean {
-    return this.#entry.isNamed
+    return this.#entry.hasSubject
   }
 
   data(): unknown {

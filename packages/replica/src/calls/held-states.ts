@@ -22,13 +22,13 @@ export class HeldStates {
 
   /** Resolves when the pending write of a session has reached the journal or failed. Undefined if none is pending. */
   written(key: SessionKey): Promise<void> | undefined {
-    return this.#runtime.store.written(key)
+    return this.#runtime.store.whenJournaled(key)
   }
 
   /** Returns the latest state of a session if it is live, journaled and in memory, and otherwise undefined. */
   latest(key: SessionKey): HeldState | undefined {
     const { store, subjects, settings, fenced } = this.#runtime
-    if (fenced || !this.catchUp.isOver || store.written(key)) return undefined
+    if (fenced || !this.catchUp.isOver || store.whenJournaled(key)) return undefined
     const reading = store.read(key, 'memory') as Reading
     const now = settings.ports.clock.now()
     const isLive = reading.state === 'held' && subjects.isLive(key, reading.record, now)

@@ -82,8 +82,8 @@ export class EventCopy {
   /** Starts each journal with an entry without events, followed by a gap if older events are no longer retained. */
   async #begin(oldest: number): Promise<void> {
     await this.#forEachTarget(async (target) => {
-      await target.successor.note({ time: 0, sequence: 0, bytes: new Uint8Array(0) })
-      if (oldest > 1) await target.successor.note(undefined)
+      await target.successor.appendNotes({ time: 0, sequence: 0, bytes: new Uint8Array(0) })
+      if (oldest > 1) await target.successor.appendNotes(undefined)
       target.base = target.successor.journal.head
     })
     this.#through = oldest
@@ -112,7 +112,7 @@ export class EventCopy {
   async #copyGap(number: number): Promise<void> {
     await this.#forEachTarget(async ({ successor, ends }) => {
       if (this.#isInGap && ends.length > 0) ends.pop()
-      else await successor.note(undefined)
+      else await successor.appendNotes(undefined)
       ends.push(number)
     })
     this.#isInGap = true
@@ -126,7 +126,7 @@ export class EventCopy {
     this.#isInGap = false
     await this.#forEachTarget(async ({ successor, ends, facts }) => {
       if (facts.length === 0) return
-      await successor.note({ time, sequence, bytes: facts.finish() })
+      await successor.appendNotes({ time, sequence, bytes: facts.finish() })
       ends.push(this.#through!)
     })
   }

@@ -105,7 +105,7 @@ export class ShardCopy {
     }
     this.#freezing = freezing
     links.isolate('the region moves')
-    await this.#records.hold()
+    await this.#records.blockWrites()
     do check()
     while (!(await this.#events.step()))
     await this.#records.finish(attempt, (successor) => this.#events.positionsIn(successor))
@@ -125,7 +125,7 @@ export class ShardCopy {
     if (freezing === undefined) return
     this.#freezing = undefined
     await freezing.marking?.catch(() => {})
-    await this.#records.release(freezing.marking !== undefined)
+    await this.#records.unblockWrites(freezing.marking !== undefined)
     if (freezing.hasIsolated && !this.#runtime.fenced) this.#runtime.links.rejoin()
   }
 

@@ -104,7 +104,7 @@ export abstract class Delivery {
     this.courier.check()
     const { reading, written } = await store.load(
       [key],
-      ([reading]) => ({ reading, written: store.written(key) }),
+      ([reading]) => ({ reading, written: store.whenJournaled(key) }),
       'scan',
     )
     await written

@@ -113,7 +113,7 @@ export class Intake {
       if (decision.isRefused) refused++
       if (decision.next) taken.push({ key, decision, reading, bytes: encoded[at]! })
       // A duplicate item may have just arrived over another link, so wait until that copy is in the journal.
-      const written = decision.next === undefined && store.written(key)
+      const written = decision.next === undefined && store.whenJournaled(key)
       if (written) writes.add(written)
       if (decision.next) latest.set(key, decision.next)
     }
@@ -145,7 +145,7 @@ export class Intake {
     const before = recordOf(reading)
     if (before?.kind === 'live' && next?.kind === 'live' && restoreChoice(before.lease, next.lease, store.actor))
       this.#replaced.set(key, before.lease)
-    const made = store.enter(key, reading, decision, options)
+    const made = store.commitDecision(key, reading, decision, options)
     conflicts.note(key, made, options.source!)
     return made.done
   }
@@ -161,7 +161,7 @@ export class Intake {
       const lease = record?.kind === 'live' && restoreChoice(before, record.lease, store.actor)
       if (!lease) return []
       const decision = takeItem(record, { type: 'lease', key, lease }, this.#context)
-      return store.enter(key, reading, decision, { isAdmitted: true }).done ?? []
+      return store.commitDecision(key, reading, decision, { isAdmitted: true }).done ?? []
     })
   }
 
@@ -189,7 +189,7 @@ export class Intake {
       this.#restoreChoices()
     })
     if (refused > 0) this.#refused(region, refused)
-    await Promise.all(keys.map((key) => store.written(key)))
+    await Promise.all(keys.map((key) => store.whenJournaled(key)))
     await store.whenWritable()
   }
 }

@@ -121,7 +121,8 @@ export class Link {
   get status() {
     const { store, progress, clock } = this.#host
     const unacked = this.#outbound.unacked
-    const since = unacked > 0 ? store.tail.firstAfter(progress.heldBy(this.peer.feed, store.actor)) : undefined
+    const since =
+      unacked > 0 ? store.tail.firstCommitTimeAfter(progress.heldBy(this.peer.feed, store.actor)) : undefined
     return {
       state: this.#outbound.state,
       unacked,

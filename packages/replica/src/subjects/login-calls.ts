@@ -288,7 +288,7 @@ export class LoginCalls {
       if (writeId && store.writeIds.has(writeId)) {
         const again = this.#commits.repeated(newId, writeId, successor!)
         if ('refusal' in again) throw again.refusal
-        return store.enter(newId.key, successor!, again, {})
+        return store.commitDecision(newId.key, successor!, again, {})
       }
       if (before!.state === 'corrupt') throw UNREADABLE.refusal
       const entry = before!.state === 'held' ? before : undefined
@@ -302,8 +302,8 @@ export class LoginCalls {
       if ('refusal' in decided) throw decided.refusal
       const ending = this.#commits.ending(id.key, entry?.record, now, 'rotated')
       if ('refusal' in ending) throw ending.refusal
-      const created = store.enter(newId.key, successor!, decided, { writeId })
-      const ended = store.enter(id.key, before!, ending, { isAdmitted: true })
+      const created = store.commitDecision(newId.key, successor!, decided, { writeId })
+      const ended = store.commitDecision(id.key, before!, ending, { isAdmitted: true })
       return { ...created, sequence: ended.sequence, done: ended.done, bytes: created.bytes + ended.bytes }
     })
   }

@@ -5,7 +5,7 @@
 import { type Clock, isSojournError, type Timer } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { ActivityRecorder, addUp, joinActivities, SAMPLE_MS } from '@sojourn/region/admin'
-import { readIfThere } from '@sojourn/store'
+import { readIfExists } from '@sojourn/store'
 import type { ActivitySample, AdminAnswer } from '@sojourn/wire'
 import type { DataPaths } from '../data-paths.js'
 import { writeUnsynced } from '../files.js'
@@ -64,7 +64,7 @@ export class ActivityPart implements Part {
   /** Servers on a database have no history file. They load it from each other, so it survives a rolling restart. */
   async #loadHistory(): Promise<void> {
     const { paths, openedRegion } = this.#options
-    if (paths.historyFile !== undefined) this.#history.add(jsonIn(readIfThere(paths.historyFile) ?? ''))
+    if (paths.historyFile !== undefined) this.#history.add(jsonIn(readIfExists(paths.historyFile) ?? ''))
     else this.#history.add([...(await openedRegion().wholeRegion.onProcesses('history')).values()].flat())
   }
 

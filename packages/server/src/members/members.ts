@@ -4,7 +4,7 @@
  */
 import { SojournError } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
-import { readIfThere, writeWhole } from '@sojourn/store'
+import { readIfExists, writeWhole } from '@sojourn/store'
 import type { MemberEntry, MemberStatus } from '@sojourn/wire'
 import { checkMember, mergeEntries, parseEntries } from './entry.js'
 
@@ -150,7 +150,7 @@ export class Members {
 }
 
 const readEntries = (file: string | undefined): readonly MemberEntry[] => {
-  const text = file === undefined ? undefined : readIfThere(file)
+  const text = file === undefined ? undefined : readIfExists(file)
   if (text === undefined) return []
   const { format, regions } = (jsonIn(text) ?? {}) as { format?: unknown; regions?: unknown }
   if (format !== 1)

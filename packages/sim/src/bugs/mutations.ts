@@ -243,8 +243,8 @@ export const MUTATIONS: readonly SeededBug[] = [
     'keep-what-the-disk-refused',
     'a write that failed stays in memory',
     'store/dist/records/reader.js',
-    'failed({ key }) {\n        this.#pending.delete(key);',
-    'failed({ key, entry }) { this.#pending.delete(key); if (entry) return this.#cache.set(key, entry);',
+    'onRefused({ key }) {\n        this.#pending.delete(key);',
+    'onRefused({ key, entry }) { this.#pending.delete(key); if (entry) return this.#cache.set(key, entry);',
     400,
   ),
   mutation(

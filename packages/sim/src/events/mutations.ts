@@ -85,7 +85,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'drop-a-refused-expiry',
     'an expiry that the disk refuses is not recorded again',
     'replica/dist/reaper.js',
-    'store.lookAgain(key, record, 0, 0)',
+    'store.updateExpiryState(key, record, 0, 0)',
     'true',
     200,
   ),

@@ -1,12 +1,12 @@
 /**
- * The fixture of the engine contract tests. `Bench` opens storage for one test, and returns bytes as text so that
- * assertions are readable.
+ * The fixture of the engine contract tests. `EngineFixture` opens storage for one test, and returns bytes as text so
+ * that assertions are readable.
  */
 import { createHash } from 'node:crypto'
 import type { ErrorCode, RowWrite, StorageEngine } from '@sojourn/core/internal'
 import { isSojournError } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage } from '../engines/complete.js'
-import { needs } from './runner.js'
+import { requireOrSkip } from './runner.js'
 
 /** An engine and an empty location, new for each test. */
 export interface EnginePlace {
@@ -19,19 +19,22 @@ export interface EnginePlace {
 }
 
 /** The open storage of one test, which can be reopened or taken over. */
-export class Bench {
-  readonly #fixture: EnginePlace
+export class EngineFixture {
+  readonly #setup: EnginePlace
   #storage: CompleteStorage
 
   private constructor(fixture: EnginePlace, storage: CompleteStorage) {
-    this.#fixture = fixture
+    this.#setup = fixture
     this.#storage = storage
   }
 
-  static async with(newFixture: () => Promise<EnginePlace>, use: (bench: Bench) => Promise<void>): Promise<void> {
+  static async with(
+    newFixture: () => Promise<EnginePlace>,
+    use: (bench: EngineFixture) => Promise<void>,
+  ): Promise<void> {
     const fixture = await newFixture()
     try {
-      const bench = new Bench(fixture, await openAt(fixture))
+      const bench = new EngineFixture(fixture, await openAt(fixture))
       try {
         await use(bench)
       } finally {
@@ -43,15 +46,15 @@ export class Bench {
   }
 
   /** Returns those of the texts that the engine's files contain. */
-  async held(...texts: readonly string[]): Promise<string[]> {
+  async textsInFiles(...texts: readonly string[]): Promise<string[]> {
     const out: string[] = []
-    for (const text of texts) if (await this.#fixture.holds?.(Buffer.from(text))) out.push(text)
+    for (const text of texts) if (await this.#setup.holds?.(Buffer.from(text))) out.push(text)
     return out
   }
 
   /** Reports an erasure test as skipped if the fixture cannot search the files, because it then proved nothing. */
-  skipUnlessErasureShows(): void {
-    needs(this.#fixture.holds, '`holds` of the place')
+  skipUnlessFilesSearchable(): void {
+    requireOrSkip(this.#setup.holds, '`holds` of the place')
   }
 
   get journal() {
@@ -68,25 +71,25 @@ export class Bench {
   }
 
   openAnother(): Promise<CompleteStorage> {
-    return openAt(this.#fixture)
+    return openAt(this.#setup)
   }
 
   /** Opens the location again while it is open, and returns the previous owner's storage. */
   async takeOver(): Promise<CompleteStorage> {
-    const former = this.#storage
+    const previousOwner = this.#storage
     this.#storage = await this.openAnother()
-    return former
+    return previousOwner
   }
 
   async append(...entries: readonly Uint8Array[]): Promise<void> {
     for (const entry of entries) await this.journal.append(this.journal.head, entry)
   }
 
-  /** Returns the entries after a number, formatted by {@link shown}. */
+  /** Returns the entries after a number, formatted by {@link formatBytes}. */
   async entries(after: number): Promise<[number: number, bytes: string][]> {
     const out: [number, string][] = []
     for await (const chunk of this.journal.read(after))
-      for (const { number, bytes } of chunk) out.push([number, shown(bytes)])
+      for (const { number, bytes } of chunk) out.push([number, formatBytes(bytes)])
     return out
   }
 
@@ -94,15 +97,16 @@ export class Bench {
     return this.rows.write([put(key, value)], sync)
   }
 
-  /** Returns a value, formatted by {@link shown}. */
+  /** Returns a value, formatted by {@link formatBytes}. */
   async get(key: string | Uint8Array): Promise<string> {
-    return shown(await this.rows.get(Buffer.from(key)))
+    return formatBytes(await this.rows.get(Buffer.from(key)))
   }
 
-  /** Returns all rows, formatted by {@link shown}. */
-  async all(): Promise<[key: string, value: string][]> {
+  /** Returns all rows, formatted by {@link formatBytes}. */
+  async allRows(): Promise<[key: string, value: string][]> {
     const out: [string, string][] = []
-    for await (const chunk of this.rows.scan()) for (const [key, value] of chunk) out.push([shown(key), shown(value)])
+    for await (const chunk of this.rows.scan())
+      for (const [key, value] of chunk) out.push([formatBytes(key), formatBytes(value)])
     return out
   }
 }
@@ -111,12 +115,12 @@ const openAt = async ({ engine, location }: EnginePlace): Promise<CompleteStorag
   completeStorage(await engine.open(location))
 
 /** Formats bytes as short text, for comparisons and test output. */
-export const shown = (bytes: Uint8Array | string | undefined): string => {
+export const formatBytes = (bytes: Uint8Array | string | undefined): string => {
   if (bytes === undefined) return 'none'
   if (bytes.length > 32) return `${bytes.length} bytes, ${createHash('sha256').update(bytes).digest('hex')}`
   return `<${Buffer.from(bytes).toString('hex')}>`
 }
-export const NONE = shown(undefined)
+export const NO_VALUE = formatBytes(undefined)
 
 export const put = (key: string | Uint8Array, value: string | Uint8Array): RowWrite => ({
   type: 'put',
@@ -130,13 +134,19 @@ export const LARGE_BYTES = 1024 * 1024
 export const hasCode = (code: ErrorCode) => (error: unknown) => isSojournError(error, code)
 
 /** Returns `length` bytes that differ for each `salt`. */
-export const bytesOf = (length: number, salt: number): Buffer =>
+export const sampleBytes = (length: number, salt: number): Buffer =>
   Buffer.alloc(
     length,
     Uint8Array.from({ length: 256 }, (_, index) => (index * 7 + salt) & 0xff),
   )
 
-export const ENTRIES = [bytesOf(300, 1), Buffer.alloc(0), bytesOf(LARGE_BYTES, 2), Buffer.of(0), bytesOf(256, 3)]
-export const NUMBERED = ENTRIES.map((bytes, index): [number, string] => [index + 1, shown(bytes)])
+export const ENTRIES = [
+  sampleBytes(300, 1),
+  Buffer.alloc(0),
+  sampleBytes(LARGE_BYTES, 2),
+  Buffer.of(0),
+  sampleBytes(256, 3),
+]
+export const NUMBERED_ENTRIES = ENTRIES.map((bytes, index): [number, string] => [index + 1, formatBytes(bytes)])
 
-export type Cases = { readonly [title: string]: (bench: Bench) => Promise<void> }
+export type Cases = { readonly [title: string]: (bench: EngineFixture) => Promise<void> }

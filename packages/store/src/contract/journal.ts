@@ -1,9 +1,9 @@
 /** The journal cases of the storage engine contract: numbering, fencing, reading and dropping entries. */
 import assert from 'node:assert/strict'
-import { bytesOf, type Cases, ENTRIES, hasCode, LARGE_BYTES, NUMBERED, shown } from './fixture.js'
-import { needs } from './runner.js'
+import { type Cases, ENTRIES, formatBytes, hasCode, LARGE_BYTES, NUMBERED_ENTRIES, sampleBytes } from './fixture.js'
+import { requireOrSkip } from './runner.js'
 
-export const JOURNAL: Cases = {
+export const JOURNAL_CASES: Cases = {
   'a new journal is empty': async (bench) => {
     assert.equal(bench.journal.head, 0)
     assert.deepEqual(await bench.entries(0), [])
@@ -31,43 +31,46 @@ export const JOURNAL: Cases = {
 }
 
 /** Cases for engines whose journal can be read while it is appended to (`readsAnytime`). */
-export const FOLLOWED: Cases = {
+export const CONCURRENT_READ_CASES: Cases = {
   'entries are read while others are appended': async (bench) => {
-    needs(bench.journal.readsAnytime, '`readsAnytime`')
+    requireOrSkip(bench.journal.readsAnytime, '`readsAnytime`')
     await bench.append(...ENTRIES)
-    assert.deepEqual(await bench.entries(0), NUMBERED)
+    assert.deepEqual(await bench.entries(0), NUMBERED_ENTRIES)
     for (const [index, bytes] of ENTRIES.entries()) {
       const { head } = bench.journal
       assert.deepEqual(await bench.entries(head), [])
       await bench.append(bytes)
-      assert.deepEqual(await bench.entries(head), [[head + 1, shown(bytes)]])
-      assert.deepEqual(await bench.entries(index), [...NUMBERED, ...again(index + 1)].slice(index))
+      assert.deepEqual(await bench.entries(head), [[head + 1, formatBytes(bytes)]])
+      assert.deepEqual(await bench.entries(index), [...NUMBERED_ENTRIES, ...reappendedEntries(index + 1)].slice(index))
     }
   },
 
   'a reader misses nothing while entries are appended, and deleted after it has read them': async (bench) => {
-    needs(bench.journal.readsAnytime, '`readsAnytime`')
-    for (let count = 0; count < 6; count++) await bench.append(bytesOf(LARGE_BYTES, count))
+    requireOrSkip(bench.journal.readsAnytime, '`readsAnytime`')
+    for (let count = 0; count < 6; count++) await bench.append(sampleBytes(LARGE_BYTES, count))
     const read: [number, string][] = []
     for await (const entries of bench.journal.read(0))
       for (const { number, bytes } of entries) {
-        read.push([number, shown(bytes)])
-        if (number <= 6) await bench.append(bytesOf(LARGE_BYTES, number + 5))
+        read.push([number, formatBytes(bytes)])
+        if (number <= 6) await bench.append(sampleBytes(LARGE_BYTES, number + 5))
         await bench.journal.drop(number)
       }
     const last = read.at(-1)![0]
     assert.ok(last >= 6)
-    const expected = Array.from({ length: last }, (_, index) => [index + 1, shown(bytesOf(LARGE_BYTES, index))])
+    const expected = Array.from({ length: last }, (_, index) => [
+      index + 1,
+      formatBytes(sampleBytes(LARGE_BYTES, index)),
+    ])
     assert.deepEqual(read, expected)
     assert.equal((await bench.entries(last)).length, 12 - last)
   },
 }
 
 /** The expected entries when the first `count` are appended again after all others. */
-const again = (count: number): [number, string][] =>
-  NUMBERED.slice(0, count).map(([number, bytes]) => [number + ENTRIES.length, bytes])
+const reappendedEntries = (count: number): [number, string][] =>
+  NUMBERED_ENTRIES.slice(0, count).map(([number, bytes]) => [number + ENTRIES.length, bytes])
 
-export const KEPT_JOURNAL: Cases = {
+export const JOURNAL_PERSISTENCE_CASES: Cases = {
   'bytes grow with each append, and do not grow when entries are dropped': async (bench) => {
     for (const entry of ENTRIES) {
       const before = bench.journal.bytes
@@ -82,14 +85,14 @@ export const KEPT_JOURNAL: Cases = {
 
   'dropped entries are removed, and the head stays': async (bench) => {
     // Enough data to fill several segments.
-    for (let count = 0; count < 12; count++) await bench.append(bytesOf(LARGE_BYTES, count))
+    for (let count = 0; count < 12; count++) await bench.append(sampleBytes(LARGE_BYTES, count))
     await bench.journal.sync()
-    const whole = bench.journal.bytes
+    const fullBytes = bench.journal.bytes
     await bench.journal.drop(0)
-    assert.deepEqual([bench.journal.head, bench.journal.bytes], [12, whole])
+    assert.deepEqual([bench.journal.head, bench.journal.bytes], [12, fullBytes])
     await bench.journal.drop(12)
     assert.equal(bench.journal.head, 12)
-    assert.ok(bench.journal.bytes < whole / 2, `${bench.journal.bytes} of ${whole} bytes are left`)
+    assert.ok(bench.journal.bytes < fullBytes / 2, `${bench.journal.bytes} of ${fullBytes} bytes are left`)
     await bench.append(ENTRIES[0]!)
     assert.equal(bench.journal.head, 13)
   },
@@ -100,10 +103,13 @@ export const KEPT_JOURNAL: Cases = {
     await bench.reopen()
     assert.equal(bench.journal.head, ENTRIES.length)
     for (let after = 0; after <= ENTRIES.length; after++)
-      assert.deepEqual(await bench.entries(after), NUMBERED.slice(after))
+      assert.deepEqual(await bench.entries(after), NUMBERED_ENTRIES.slice(after))
     await bench.append(Buffer.from('next'))
     await bench.reopen()
-    assert.deepEqual(await bench.entries(ENTRIES.length - 1), [NUMBERED.at(-1), [ENTRIES.length + 1, shown('next')]])
+    assert.deepEqual(await bench.entries(ENTRIES.length - 1), [
+      NUMBERED_ENTRIES.at(-1),
+      [ENTRIES.length + 1, formatBytes('next')],
+    ])
   },
 
   'refused entries are never read': async (bench) => {
@@ -111,11 +117,11 @@ export const KEPT_JOURNAL: Cases = {
     await assert.rejects(async () => bench.journal.append(0, Buffer.from('late')), hasCode('STORE_FENCED'))
     await bench.append(ENTRIES[1]!)
     await bench.reopen()
-    assert.deepEqual(await bench.entries(0), NUMBERED.slice(0, 2))
+    assert.deepEqual(await bench.entries(0), NUMBERED_ENTRIES.slice(0, 2))
   },
 
   'every entry after the dropped ones is kept': async (bench) => {
-    const entries = Array.from({ length: 12 }, (_, index) => bytesOf(LARGE_BYTES, index))
+    const entries = Array.from({ length: 12 }, (_, index) => sampleBytes(LARGE_BYTES, index))
     await bench.append(...entries)
     await bench.journal.sync()
     await bench.journal.drop(7)
@@ -125,7 +131,7 @@ export const KEPT_JOURNAL: Cases = {
     const kept = await bench.entries(0)
     const [first] = kept[0]!
     assert.ok(first <= 8)
-    const expected = [...entries.map(shown), shown('after')].map((bytes, index) => [index + 1, bytes])
+    const expected = [...entries.map(formatBytes), formatBytes('after')].map((bytes, index) => [index + 1, bytes])
     assert.deepEqual(kept, expected.slice(first - 1))
   },
 
@@ -138,6 +144,6 @@ export const KEPT_JOURNAL: Cases = {
     assert.deepEqual(await bench.entries(ENTRIES.length), [])
     await bench.append(Buffer.from('next'))
     await bench.reopen()
-    assert.deepEqual(await bench.entries(ENTRIES.length), [[ENTRIES.length + 1, shown('next')]])
+    assert.deepEqual(await bench.entries(ENTRIES.length), [[ENTRIES.length + 1, formatBytes('next')]])
   },
 }

@@ -7,11 +7,11 @@ export interface ContractRunner {
   readonly test: (name: string, body: (context?: unknown) => Promise<void>) => void
 }
 
-class MissingPart extends Error {}
+class MissingPartError extends Error {}
 
 /** Skips the running case unless the engine or its fixture has this optional part. */
-export const needs = <T>(part: T | undefined | false, name: string): T => {
-  if (!part) throw new MissingPart(`needs ${name}`)
+export const requireOrSkip = <T>(part: T | undefined | false, name: string): T => {
+  if (!part) throw new MissingPartError(`needs ${name}`)
   return part
 }
 
@@ -20,7 +20,7 @@ export const declareCase = ({ test }: ContractRunner, title: string, body: () =>
   // Use a rest parameter, because Jest would treat a named one as `done` and reject the returned promise.
   test(title, (...[context]) =>
     body().catch((error: unknown) => {
-      if (!(error instanceof MissingPart)) throw error
+      if (!(error instanceof MissingPartError)) throw error
       const runner = context as { skip?(reason: string): void } | undefined
       if (runner?.skip) runner.skip(error.message)
       else console.warn(`SKIPPED: ${title}: ${error.message}`)

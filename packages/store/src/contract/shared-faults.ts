@@ -3,60 +3,61 @@ import assert from 'node:assert/strict'
 import { inspect } from 'node:util'
 import type { Storage } from '@sojourn/core/internal'
 import { isSojournError, SojournError, systemClock, yieldToLoop } from '@sojourn/core/internal'
-import { hasCode, put, shown } from './fixture.js'
-import { append, entriesOf, type SharedCases, until } from './shared-fixture.js'
+import { formatBytes, hasCode, put } from './fixture.js'
+import { append, readEntryTexts, retryUntil, type SharedCases } from './shared-fixture.js'
 
 /** Waits for some ticks of the event loop, so that a fault hits calls at different moments. */
-const ticks = async (count: number): Promise<void> => {
+const waitTicks = async (count: number): Promise<void> => {
   for (let tick = 0; tick < count; tick++) await yieldToLoop(systemClock)
 }
 
-const textOf = async ({ rows }: Storage, key: string): Promise<string> => shown(await rows.get(Buffer.from(key)))
+const readRowText = async ({ rows }: Storage, key: string): Promise<string> =>
+  formatBytes(await rows.get(Buffer.from(key)))
 
 const ROUNDS = 20
 
-export const SHARED_FAULTS: SharedCases = {
+export const FAULT_CASES: SharedCases = {
   'writes are executed once if connections break or answers are lost': async (bench) => {
-    const network = bench.hook('network')
-    const storage = await (await bench.process()).open()
+    const network = bench.requirePart('network')
+    const storage = await (await bench.startProcess()).open()
     const expected: string[] = []
     for (let round = 0; round < ROUNDS; round++) {
       const text = `round ${round}`
       expected.push(text)
       if (round % 2 === 0) network.loseAnswers()
       const writing = Promise.all([append(storage, text), storage.rows.write([put('key', text)], true)])
-      await ticks(2 ** (round % 10))
+      await waitTicks(2 ** (round % 10))
       network.cut()
       network.heal()
       await writing
-      assert.equal(await textOf(storage, 'key'), shown(text))
+      assert.equal(await readRowText(storage, 'key'), formatBytes(text))
     }
-    assert.deepEqual(await entriesOf(storage), expected)
+    assert.deepEqual(await readEntryTexts(storage), expected)
   },
 
   'a write whose answer was lost is not reported as refused if the next owner has it': async (bench) => {
-    const [network, direct] = [bench.hook('network'), bench.hook('direct')]
-    const [a, b] = [await bench.process({ leaseMs: 1, shards: 8 }), await bench.process({ location: direct })]
+    const [network, direct] = [bench.requirePart('network'), bench.requirePart('direct')]
+    const [a, b] = [await bench.startProcess({ leaseMs: 1, shards: 8 }), await bench.startProcess({ location: direct })]
     for (let round = 0; round < 8; round++) {
-      const former = await a.open(round)
-      await append(former, 'one')
-      const outcome = append(former, 'two').then(
+      const previousOwner = await a.open(round)
+      await append(previousOwner, 'one')
+      const outcome = append(previousOwner, 'two').then(
         () => 'kept',
         (error) => (error.mayHaveApplied ? 'unknown' : 'refused'),
       )
-      await ticks(2 ** round - 1)
+      await waitTicks(2 ** round - 1)
       network.loseAnswers()
       const next = await b.open(round)
       await append(next, 'three')
       network.cut()
       network.heal()
-      assert.notEqual(await outcome, (await entriesOf(next)).includes('two') ? 'refused' : 'kept')
+      assert.notEqual(await outcome, (await readEntryTexts(next)).includes('two') ? 'refused' : 'kept')
     }
   },
 
   'writes keep their order on a slow network': async (bench) => {
-    const network = bench.hook('network')
-    const process = await bench.process({ shards: 4 })
+    const network = bench.requirePart('network')
+    const process = await bench.startProcess({ shards: 4 })
     network.delay()
     const shards = await Promise.all([0, 1, 2, 3].map((shard) => process.open(shard)))
     const texts = ['one', 'two', 'three']
@@ -68,35 +69,35 @@ export const SHARED_FAULTS: SharedCases = {
     }
     await Promise.all(shards.map(write))
     for (const storage of shards) {
-      assert.deepEqual(await entriesOf(storage), texts)
-      assert.equal(await textOf(storage, 'key'), shown('three'))
+      assert.deepEqual(await readEntryTexts(storage), texts)
+      assert.equal(await readRowText(storage, 'key'), formatBytes('three'))
     }
   },
 
   'calls fail in time if the server hangs, and work when it is back': async (bench) => {
-    const [network, impatient] = [bench.hook('network'), bench.hook('impatient')]
+    const [network, impatient] = [bench.requirePart('network'), bench.requirePart('impatient')]
     // Retry the setup, because on a busy machine a call with a short timeout can fail even without a fault.
     let shard = 0
-    const begin = async () => {
-      const process = await bench.process({ engine: impatient, shards: 64 })
+    const openAndAppend = async () => {
+      const process = await bench.startProcess({ engine: impatient, shards: 64 })
       const storage = await process.tryOpen(shard++ % 64)
       if (!storage) return undefined
       await append(storage, 'one')
-      return { process, storage, entries: await entriesOf(storage) }
+      return { process, storage, entries: await readEntryTexts(storage) }
     }
-    const { process, storage } = await until(begin)
+    const { process, storage } = await retryUntil(openAndAppend)
     network.stall()
-    const calls = [append(storage, 'late'), textOf(storage, 'key'), process.storage.renew()]
+    const calls = [append(storage, 'late'), readRowText(storage, 'key'), process.storage.renew()]
     await Promise.all(calls.map((call) => assert.rejects(call, hasCode('STORE_FAILED'))))
     // Closing must finish even though the lease cannot be released.
     await storage.close()
     network.heal()
-    assert.deepEqual((await until(begin)).entries, ['one'])
+    assert.deepEqual((await retryUntil(openAndAppend)).entries, ['one'])
   },
 
   'an owner notices that the database has lost its last writes': async (bench) => {
-    const forget = bench.hook('forget')
-    const process = await bench.process()
+    const forget = bench.requirePart('forget')
+    const process = await bench.startProcess()
     const storage = await process.open()
     await append(storage, 'kept')
     await storage.rows.write([put('key', 'kept')], true)
@@ -105,39 +106,39 @@ export const SHARED_FAULTS: SharedCases = {
       await append(storage, 'lost')
       await storage.rows.write([put('key', 'lost')], true)
     })
-    assert.equal((await until(() => process.owners()))[0], undefined)
+    assert.equal((await retryUntil(() => process.owners()))[0], undefined)
     await assert.rejects(append(storage, 'next'), hasCode('STORE_FENCED'))
     await assert.rejects(storage.rows.write([put('key', 'next')], true), hasCode('STORE_FENCED'))
     await storage.close()
     // After a loss of data, an engine may make a process wait for one lease period, so use a short lease.
-    const again = await (await bench.process({ leaseMs: 1 })).open()
-    assert.equal(await textOf(again, 'key'), shown('kept'))
-    await append(again, 'next')
-    assert.deepEqual(await entriesOf(again), ['kept', 'next'])
+    const reopened = await (await bench.startProcess({ leaseMs: 1 })).open()
+    assert.equal(await readRowText(reopened, 'key'), formatBytes('kept'))
+    await append(reopened, 'next')
+    assert.deepEqual(await readEntryTexts(reopened), ['kept', 'next'])
   },
 
   'an owner cannot write if the database has lost its lease': async (bench) => {
-    const forget = bench.hook('forget')
-    const [a, b] = [await bench.process({ leaseMs: 1 }), await bench.process({ leaseMs: 1 })]
-    const former = await a.open()
-    await append(former, 'one')
+    const forget = bench.requirePart('forget')
+    const [a, b] = [await bench.startProcess({ leaseMs: 1 }), await bench.startProcess({ leaseMs: 1 })]
+    const previousOwner = await a.open()
+    await append(previousOwner, 'one')
     let next: Storage | undefined
     await forget(async () => {
       next = await b.open()
     })
     await assert.rejects(append(next!, 'late'), hasCode('STORE_FENCED'))
     await next!.close()
-    assert.deepEqual(await entriesOf(await b.open()), ['one'])
+    assert.deepEqual(await readEntryTexts(await b.open()), ['one'])
   },
 
   'confirmed writes are kept when another server takes over': async (bench) => {
-    const failOver = bench.hook('failOver')
-    const process = await bench.process()
+    const failOver = bench.requirePart('failOver')
+    const process = await bench.startProcess()
     const confirmed: string[] = []
-    let isOver = false
+    let shouldStop = false
     const writing = (async () => {
       let storage = await process.open()
-      for (let count = 0; !isOver; count++) {
+      for (let count = 0; !shouldStop; count++) {
         const at = storage.journal.head
         try {
           await append(storage, `${count}`)
@@ -152,19 +153,19 @@ export const SHARED_FAULTS: SharedCases = {
       }
       return storage
     })()
-    await until(async () => confirmed.length > 10)
+    await retryUntil(async () => confirmed.length > 10)
     await failOver()
     const before = confirmed.length
-    await until(async () => confirmed.length > before + 10)
-    isOver = true
-    const entries = await entriesOf(await writing)
+    await retryUntil(async () => confirmed.length > before + 10)
+    shouldStop = true
+    const entries = await readEntryTexts(await writing)
     for (const [at, text] of confirmed.entries()) if (text !== undefined) assert.equal(entries[at], text)
   },
 
   'the error for an unusable location names the cause and omits the password': async (bench) => {
     const { engine, impatient = engine } = bench.fixture
-    for (const { location, code, says, hides } of bench.hook('refused')) {
-      const error: unknown = await bench.process({ location, engine: impatient }).then(
+    for (const { location, code, says, hides } of bench.requirePart('refused')) {
+      const error: unknown = await bench.startProcess({ location, engine: impatient }).then(
         () => undefined,
         (reason: unknown) => reason,
       )

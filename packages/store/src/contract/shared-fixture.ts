@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import type { ErrorCode, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
 import { systemClock, systemPause, systemRandom } from '@sojourn/core/internal'
-import { shown } from './fixture.js'
-import { needs } from './runner.js'
+import { formatBytes } from './fixture.js'
+import { requireOrSkip } from './runner.js'
 
 /** The network between the processes and the database. */
 export interface TestNetwork {
@@ -41,7 +41,9 @@ export interface SharedPlace {
 export interface RefusedLocation {
   readonly location: string
   readonly code: ErrorCode
+  /** A pattern that the error's message must match. */
   readonly says: RegExp
+  /** Secrets that the error must not contain. */
   readonly hides: readonly string[]
 }
 
@@ -61,7 +63,7 @@ const DEADLINE_MS = 120_000
 
 export class SharedBench {
   readonly fixture: SharedPlace
-  readonly #open: { close(): Promise<void> }[] = []
+  readonly #toClose: { close(): Promise<void> }[] = []
 
   private constructor(fixture: SharedPlace) {
     this.fixture = fixture
@@ -74,61 +76,65 @@ export class SharedBench {
     } finally {
       bench.fixture.network?.heal()
       // Close in reverse order: shards first, then the processes that opened them.
-      for (const each of bench.#open.reverse()) await each.close()
+      for (const each of bench.#toClose.reverse()) await each.close()
       await bench.fixture.remove?.()
     }
   }
 
   /** Returns an optional part of the fixture, or skips the case if it is missing. */
-  hook<Name extends keyof SharedPlace>(name: Name): NonNullable<SharedPlace[Name]> {
-    return needs(this.fixture[name], `\`${name}\` of the place`)!
+  requirePart<Name extends keyof SharedPlace>(name: Name): NonNullable<SharedPlace[Name]> {
+    return requireOrSkip(this.fixture[name], `\`${name}\` of the place`)!
   }
 
   /** Connects another process of the region. */
-  async process({ leaseMs = LONG_LEASE_MS, region = REGION, ...more }: ProcessOptions = {}): Promise<TestProcess> {
-    const { engine, location } = { ...this.fixture, ...more }
+  async startProcess({
+    leaseMs = LONG_LEASE_MS,
+    region = REGION,
+    ...overrides
+  }: ProcessOptions = {}): Promise<TestProcess> {
+    const { engine, location } = { ...this.fixture, ...overrides }
     const id = Buffer.from(systemRandom.bytes(8)).toString('hex')
     const member = { id, address: `ws://${id}.example:7400` }
     const ports = { clock: systemClock, random: systemRandom }
-    const options = { region, member, leaseMs, shards: more.shards, ...ports }
+    const options = { region, member, leaseMs, shards: overrides.shards, ...ports }
     const storage = await engine.connect(location, options)
-    this.#open.push(storage)
-    return new TestProcess(id, storage, (shard) => this.#open.push(shard))
+    this.#toClose.push(storage)
+    return new TestProcess(id, storage, (shard) => this.#toClose.push(shard))
   }
 }
 
 class TestProcess {
   readonly id: string
   readonly storage: SharedStorage
-  readonly #opened: (storage: Storage) => void
+  readonly #onOpened: (storage: Storage) => void
 
-  constructor(id: string, storage: SharedStorage, opened: (storage: Storage) => void) {
+  constructor(id: string, storage: SharedStorage, onOpened: (storage: Storage) => void) {
     this.id = id
     this.storage = storage
-    this.#opened = opened
+    this.#onOpened = onOpened
   }
 
   /** Opens a shard, or returns undefined if another process owns it. */
   async tryOpen(shard = 0): Promise<Storage | undefined> {
     const storage = await this.storage.open(shard)
-    if (storage) this.#opened(storage)
+    if (storage) this.#onOpened(storage)
     return storage
   }
 
   /** Opens a shard, waiting until it is free. */
   open(shard = 0): Promise<Storage> {
-    return until(() => this.tryOpen(shard))
+    return retryUntil(() => this.tryOpen(shard))
   }
 
   /** Returns the id of each shard's owner. It retries, because a short lease can time out on a busy machine. */
   async owners(): Promise<(string | undefined)[]> {
-    const { owners } = await until(() => this.storage.renew())
+    const { owners } = await retryUntil(() => this.storage.renew())
     return owners.map((owner) => owner?.id)
   }
 }
 
 /** Retries a call until it returns a value other than undefined or false, ignoring errors until the deadline. */
-export const until = async <T>(call: () => Promise<T | undefined | false>): Promise<T> => {
+export const retryUntil = async <T>(call: () => Promise<T | undefined | false>): Promise<T> => {
   const end = systemClock.monotonic() + DEADLINE_MS
   for (;;) {
     let result: T | undefined | false
@@ -148,10 +154,11 @@ export const append = async ({ journal }: Storage, text: string): Promise<void> 
 }
 
 /** Returns the entries of a journal as text. */
-export const entriesOf = async ({ journal }: Storage): Promise<string[]> => {
+export const readEntryTexts = async ({ journal }: Storage): Promise<string[]> => {
   const texts: string[] = []
   for await (const entries of journal.read(0))
-    for (const { number, bytes } of entries) texts[number - 1] = bytes ? Buffer.from(bytes).toString() : shown(bytes)
+    for (const { number, bytes } of entries)
+      texts[number - 1] = bytes ? Buffer.from(bytes).toString() : formatBytes(bytes)
   return texts
 }
 

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import type { Storage } from '@sojourn/core/internal'
 import { isSojournError, systemClock, yieldToLoop } from '@sojourn/core/internal'
-import { del, hasCode, put, shown } from './fixture.js'
-import { type ContractRunner, declareCase, needs } from './runner.js'
-import { SHARED_FAULTS } from './shared-faults.js'
-import { append, entriesOf, SharedBench, type SharedCases, type SharedPlace } from './shared-fixture.js'
+import { del, formatBytes, hasCode, put } from './fixture.js'
+import { type ContractRunner, declareCase, requireOrSkip } from './runner.js'
+import { FAULT_CASES } from './shared-faults.js'
+import { append, readEntryTexts, SharedBench, type SharedCases, type SharedPlace } from './shared-fixture.js'
 
 /**
  * Declares the tests. Also use `describeEngine` for a single shard.
@@ -24,37 +24,38 @@ export const describeSharedEngine = (
   runner: ContractRunner,
 ): void =>
   runner.describe(name, () => {
-    for (const [title, use] of Object.entries({ ...SHARED, ...LEASES, ...SHARED_FAULTS }))
-      declareCase(runner, title, () => SharedBench.with(newFixture, use))
+    for (const [title, runCase] of Object.entries({ ...OWNERSHIP_CASES, ...LEASE_CASES, ...FAULT_CASES }))
+      declareCase(runner, title, () => SharedBench.with(newFixture, runCase))
   })
 
-const SHARED: SharedCases = {
+const OWNERSHIP_CASES: SharedCases = {
   'processes that start together create a region once': async (bench) => {
-    const all = await Promise.all(Array.from({ length: 10 }, () => bench.process({ shards: 4 })))
+    const all = await Promise.all(Array.from({ length: 10 }, () => bench.startProcess({ shards: 4 })))
     assert.deepEqual(new Set(all.map(({ storage }) => storage.shards)), new Set([4]))
     const owners = await Promise.all(all.map((process) => process.tryOpen()))
     assert.equal(owners.filter(Boolean).length, 1)
   },
 
   'the number of shards and the region are fixed': async (bench) => {
-    const { storage } = await bench.process()
+    const { storage } = await bench.startProcess()
     assert.ok(Number.isInteger(Math.log2(storage.shards)))
-    assert.equal((await bench.process({ shards: 2 * storage.shards })).storage.shards, storage.shards)
-    await assert.rejects(bench.process({ region: 'us' }), hasCode('STORE_FOREIGN'))
-    assert.equal((await bench.process({ shards: storage.shards })).storage.shards, storage.shards)
-    assert.equal((await bench.process()).storage.shards, storage.shards)
+    assert.equal((await bench.startProcess({ shards: 2 * storage.shards })).storage.shards, storage.shards)
+    await assert.rejects(bench.startProcess({ region: 'us' }), hasCode('STORE_FOREIGN'))
+    assert.equal((await bench.startProcess({ shards: storage.shards })).storage.shards, storage.shards)
+    assert.equal((await bench.startProcess()).storage.shards, storage.shards)
   },
 
   'only one of several concurrent claims on a note sets its text': async (bench) => {
-    const all = await Promise.all(Array.from({ length: 4 }, () => bench.process()))
-    const claim = ({ id, storage }: (typeof all)[number]) => needs(storage.notes?.claim, '`notes.claim`')('first', id)
+    const all = await Promise.all(Array.from({ length: 4 }, () => bench.startProcess()))
+    const claim = ({ id, storage }: (typeof all)[number]) =>
+      requireOrSkip(storage.notes?.claim, '`notes.claim`')('first', id)
     const texts = await Promise.all(all.map(claim))
     assert.ok(all.some(({ id }) => id === texts[0]))
     assert.deepEqual(new Set([...texts, await all[0]!.storage.notes!.read('first')]), new Set([texts[0]]))
   },
 
   'a shard has one owner, and the next one continues where it ended': async (bench) => {
-    const [a, b] = [await bench.process(), await bench.process()]
+    const [a, b] = [await bench.startProcess(), await bench.startProcess()]
     const first = await a.open()
     await append(first, 'one')
     await first.rows.write([put('key', 'value')], false)
@@ -64,14 +65,14 @@ const SHARED: SharedCases = {
     await first.close()
     const second = await b.tryOpen()
     assert.ok(second)
-    assert.deepEqual(await entriesOf(second), ['one', 'two'])
-    assert.equal(shown(await second.rows.get(Buffer.from('key'))), shown('value'))
+    assert.deepEqual(await readEntryTexts(second), ['one', 'two'])
+    assert.equal(formatBytes(await second.rows.get(Buffer.from('key'))), formatBytes('value'))
     await append(second, 'three')
     assert.equal(second.journal.head, 3)
   },
 
   'each shard has its own journal and rows': async (bench) => {
-    const process = await bench.process({ shards: 4 })
+    const process = await bench.startProcess({ shards: 4 })
     const shards = await Promise.all([0, 1, 2, 3].map((shard) => process.open(shard)))
     const write = async (storage: Storage, shard: number) => {
       for (let count = 0; count <= shard; count++) await append(storage, `${shard} ${count}`)
@@ -82,14 +83,14 @@ const SHARED: SharedCases = {
     await shards[3]!.rows.write([del('key')], true)
     for (const [shard, storage] of shards.slice(0, 3).entries()) {
       const expected = Array.from({ length: shard + 1 }, (_, count) => `${shard} ${count}`)
-      assert.deepEqual(await entriesOf(storage), expected)
-      assert.equal(shown(await storage.rows.get(Buffer.from('key'))), shown(`${shard}`))
+      assert.deepEqual(await readEntryTexts(storage), expected)
+      assert.equal(formatBytes(await storage.rows.get(Buffer.from('key'))), formatBytes(`${shard}`))
       assert.equal(await storage.rows.get(Buffer.from('only 3')), undefined)
     }
   },
 
   'every process sees all members and owners': async (bench) => {
-    const [a, b] = [await bench.process({ shards: 2 }), await bench.process()]
+    const [a, b] = [await bench.startProcess({ shards: 2 }), await bench.startProcess()]
     await a.open(0)
     await b.open(1)
     await a.storage.renew()
@@ -111,45 +112,45 @@ const SHARED: SharedCases = {
   },
 
   'a note is visible to every process until it is removed': async (bench) => {
-    const [a, b] = [await bench.process(), await bench.process()]
-    const [ofA, ofB] = [needs(a.storage.notes, '`notes`'), b.storage.notes!]
-    assert.equal(await ofB.read('restored'), undefined)
+    const [a, b] = [await bench.startProcess(), await bench.startProcess()]
+    const [notesOfA, notesOfB] = [requireOrSkip(a.storage.notes, '`notes`'), b.storage.notes!]
+    assert.equal(await notesOfB.read('restored'), undefined)
     for (const text of ['first', 'second', undefined]) {
-      await ofA.write('restored', text)
-      assert.equal(await ofB.read('restored'), text)
-      assert.equal(await ofB.read('other'), undefined)
+      await notesOfA.write('restored', text)
+      assert.equal(await notesOfB.read('restored'), text)
+      assert.equal(await notesOfB.read('other'), undefined)
     }
   },
 }
 
-const LEASES: SharedCases = {
+const LEASE_CASES: SharedCases = {
   'another process can take an expired lease, which fences the previous owner': async (bench) => {
-    const [a, b] = [await bench.process({ leaseMs: 1 }), await bench.process()]
-    const former = await a.open()
-    await append(former, 'one')
-    await former.rows.write([put('a', '1')], true)
+    const [a, b] = [await bench.startProcess({ leaseMs: 1 }), await bench.startProcess()]
+    const previousOwner = await a.open()
+    await append(previousOwner, 'one')
+    await previousOwner.rows.write([put('a', '1')], true)
     const next = await b.open()
-    const refused = async () => {
-      await assert.rejects(append(former, 'late'), hasCode('STORE_FENCED'))
+    const assertFenced = async () => {
+      await assert.rejects(append(previousOwner, 'late'), hasCode('STORE_FENCED'))
       for (const sync of [false, true])
-        await assert.rejects(former.rows.write([put('a', 'late'), del('b')], sync), hasCode('STORE_FENCED'))
-      await assert.rejects(former.journal.drop(1), hasCode('STORE_FENCED'))
+        await assert.rejects(previousOwner.rows.write([put('a', 'late'), del('b')], sync), hasCode('STORE_FENCED'))
+      await assert.rejects(previousOwner.journal.drop(1), hasCode('STORE_FENCED'))
     }
-    await refused()
+    await assertFenced()
     await append(next, 'two')
     await next.rows.write([put('b', '2')], true)
-    await refused()
+    await assertFenced()
     // Closing must not release the lease of the next owner.
-    await former.close()
+    await previousOwner.close()
     assert.equal(await a.tryOpen(), undefined)
     assert.deepEqual(await a.owners(), [b.id, ...Array(b.storage.shards - 1)])
-    assert.deepEqual(await entriesOf(next), ['one', 'two'])
+    assert.deepEqual(await readEntryTexts(next), ['one', 'two'])
     const rows = await Promise.all(['a', 'b'].map((key) => next.rows.get(Buffer.from(key))))
-    assert.deepEqual(rows.map(shown), [shown('1'), shown('2')])
+    assert.deepEqual(rows.map(formatBytes), [formatBytes('1'), formatBytes('2')])
   },
 
   'a lease that expired is not renewed': async (bench) => {
-    const process = await bench.process({ leaseMs: 1 })
+    const process = await bench.startProcess({ leaseMs: 1 })
     await process.open()
     // Longer than the lease, by any clock.
     const end = systemClock.monotonic() + 20
@@ -159,17 +160,17 @@ const LEASES: SharedCases = {
 
   'a lease lasts as long as it is renewed': async (bench) => {
     const leaseMs = 1_000
-    const [a, b] = [await bench.process({ leaseMs }), await bench.process()]
+    const [a, b] = [await bench.startProcess({ leaseMs }), await bench.startProcess()]
     let renewedAt = systemClock.monotonic()
     await a.open()
     const end = renewedAt + 3 * leaseMs
     while (systemClock.monotonic() < end) {
-      const askedAt = systemClock.monotonic()
+      const requestedAt = systemClock.monotonic()
       const [owner] = await a.owners()
       // On a very busy machine, a renewal may really be late.
       if (systemClock.monotonic() - renewedAt > leaseMs) return
       assert.equal(owner, a.id)
-      renewedAt = askedAt
+      renewedAt = requestedAt
       const taken = await b.tryOpen()
       if (systemClock.monotonic() - renewedAt < leaseMs) assert.equal(taken, undefined)
       else if (taken) return
@@ -178,8 +179,8 @@ const LEASES: SharedCases = {
 
   'no confirmed entry is lost and no refused one is kept while owners replace each other': async (bench) => {
     const confirmed: string[] = []
-    const own = async (name: string) => {
-      const storage = await (await bench.process({ leaseMs: 1 })).open()
+    const appendUntilFenced = async (name: string) => {
+      const storage = await (await bench.startProcess({ leaseMs: 1 })).open()
       for (let count = 0; count < 200; count++) {
         const text = `${name} ${count}`
         const at = storage.journal.head
@@ -193,9 +194,9 @@ const LEASES: SharedCases = {
         confirmed[at] = text
       }
     }
-    await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(own))
-    const last = await (await bench.process()).open()
+    await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(appendUntilFenced))
+    const last = await (await bench.startProcess()).open()
     assert.ok(confirmed.length >= 200)
-    assert.deepEqual(await entriesOf(last), confirmed)
+    assert.deepEqual(await readEntryTexts(last), confirmed)
   },
 }

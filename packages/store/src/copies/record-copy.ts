@@ -46,8 +46,8 @@ export const recordsIn = (rows: readonly Row[]): EncodedRecord[] =>
  * @example await fillStore(levelEngine, './data/eu', copyOfRecords(records), { isForeign: true })
  */
 export const copyOfRecords = async function* (records: readonly EncodedRecord[]): AsyncGenerator<readonly Row[]> {
-  const isNew = ([, encoded]: EncodedRecord) => documentFormatOf(decodeRecord(encoded, OWN_LIMITS)) === 2
-  if (records.some(isNew)) yield formatRows(FORMATS.newest)
+  const needsNewestFormat = ([, encoded]: EncodedRecord) => documentFormatOf(decodeRecord(encoded, OWN_LIMITS)) === 2
+  if (records.some(needsNewestFormat)) yield formatRows(FORMATS.newest)
   for (let start = 0; start < records.length; start += CHUNK_ROWS)
     yield records.slice(start, start + CHUNK_ROWS).map(([key, encoded], at) => {
       const rowKey = recordRowKey(key)

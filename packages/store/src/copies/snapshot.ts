@@ -2,11 +2,11 @@
 import type { Clock, MaybePromise, Row, RowWrite, SessionKey, Storage, StorageEngine } from '@sojourn/core/internal'
 import { FORMATS, SojournError, yieldToLoop } from '@sojourn/core/internal'
 import type { IndexView } from '../index/index-view.js'
-import { isFlat, migratedRows } from '../migration/flat-rows.js'
-import { formatIn, formatRows, type StoreFormat } from '../opening/format.js'
+import { isFlatCopy, migratedRows } from '../migration/flat-rows.js'
+import { decodeFormatRow, formatRows, type StoreFormat } from '../opening/format.js'
 import { encodeState, type StoreState } from '../opening/state.js'
 import type { Journaled } from '../records/reader.js'
-import { encodeRecordRow, FORMAT_KEY, isRowKey, recordRowKey, rowOf, STATE_KEY } from '../records/row.js'
+import { encodeRecordRow, FORMAT_KEY, isBackupRowKey, recordRowKey, rowOf, STATE_KEY } from '../records/row.js'
 
 /** The part of a store that a copy reads. */
 export interface SnapshotSource {
@@ -41,7 +41,7 @@ export const snapshotRows = async function* (
     if (store.format.current > FORMATS.first) yield formatRows(store.format.current)
     for (const keys of store.index.keys())
       for (let start = 0; start < keys.length; start += ROWS_PER_CHUNK) {
-        yield await rowsOf(store, keys.slice(start, start + ROWS_PER_CHUNK), corrupt)
+        yield await readRecordRows(store, keys.slice(start, start + ROWS_PER_CHUNK), corrupt)
         await yieldToLoop(clock)
       }
     for (;;) {
@@ -51,7 +51,7 @@ export const snapshotRows = async function* (
         if (next === undefined) break
         changed.push(next.key)
       }
-      if (changed.length > 0) yield await rowsOf(store, changed, corrupt)
+      if (changed.length > 0) yield await readRecordRows(store, changed, corrupt)
       // Stop at the first partial chunk. Later changes may be left out, because they are newer than the copy's state.
       if (changed.length < ROWS_PER_CHUNK) break
     }
@@ -74,17 +74,21 @@ export const endsCopy = (rows: readonly Row[]): boolean => rows.some(([key]) => 
  * Reads the rows of `keys`.
  * @param corrupt is updated with the keys that cannot be read, and those that a peer has repaired since
  */
-const rowsOf = async (store: SnapshotSource, keys: readonly SessionKey[], corrupt: Set<SessionKey>): Promise<Row[]> => {
+const readRecordRows = async (
+  store: SnapshotSource,
+  keys: readonly SessionKey[],
+  corrupt: Set<SessionKey>,
+): Promise<Row[]> => {
   const rows: Row[] = []
   for (const [at, key] of keys.entries()) {
     store.readAhead(keys, at)
     // Only journaled states are copied, because the disk may refuse others.
-    const held = await store.journaled(key)
-    if (held.state === 'corrupt') corrupt.add(key)
+    const journaled = await store.journaled(key)
+    if (journaled.state === 'corrupt') corrupt.add(key)
     else corrupt.delete(key)
-    if (held.state !== 'held') continue
+    if (journaled.state !== 'held') continue
     const rowKey = recordRowKey(key)
-    const row = rowOf(key, held.record, held.encoded, held.sequence, store.index.originOf(key))
+    const row = rowOf(key, journaled.record, journaled.encoded, journaled.sequence, store.index.originOf(key))
     rows.push([rowKey, encodeRecordRow(rowKey, row)])
   }
   return rows
@@ -121,14 +125,14 @@ export const fillStore = async (
     await refuseUnlessEmpty(storage, location)
     let count = 0
     // One chunk is held back, so that the last write can be synced, which includes all earlier ones.
-    let last: RowWrite[] = []
+    let heldBackWrites: RowWrite[] = []
     for await (const chunk of checkedRows(rows, isForeign)) {
       const writes = chunk.map(([key, value]): RowWrite => ({ type: 'put', key, value }))
       count += writes.length
-      if (last.length > 0) await storage.rows.write(last, false)
-      last = writes
+      if (heldBackWrites.length > 0) await storage.rows.write(heldBackWrites, false)
+      heldBackWrites = writes
     }
-    await storage.rows.write(last, true)
+    await storage.rows.write(heldBackWrites, true)
     return count
   } finally {
     await storage.close()
@@ -151,8 +155,8 @@ export const checkedRows = async function* (
 ): AsyncGenerator<readonly Row[]> {
   for await (const chunk of inCurrentFormat(rows))
     yield chunk.filter(([key, value]) => {
-      if (!isRowKey(key)) throw new SojournError('STORE_FORMAT', 'the copy has an unknown row')
-      if (Buffer.compare(key, FORMAT_KEY) === 0) formatIn(value, 'the copy')
+      if (!isBackupRowKey(key)) throw new SojournError('STORE_FORMAT', 'the copy has an unknown row')
+      if (Buffer.compare(key, FORMAT_KEY) === 0) decodeFormatRow(value, 'the copy')
       return !isForeign || Buffer.compare(key, STATE_KEY) !== 0
     })
 }
@@ -167,7 +171,7 @@ const inCurrentFormat = async function* (rows: AsyncIterable<readonly Row[]>): A
       yield first.value
       yield* { [Symbol.asyncIterator]: () => source }
     })()
-    yield* isFlat(first.value) ? migratedRows(all) : all
+    yield* isFlatCopy(first.value) ? migratedRows(all) : all
   } finally {
     // If the consumer stops early, the remaining rows were never read, so the source must be closed here.
     await source.return?.()
@@ -183,9 +187,9 @@ export const copiesIn = async function* (
 ): AsyncGenerator<AsyncIterable<readonly Row[]>> {
   const source = rows[Symbol.asyncIterator]()
   let chunk: readonly Row[] = []
-  let isOver = false
-  const copy = async function* (): AsyncGenerator<readonly Row[]> {
-    while (!isOver) {
+  let isSourceDone = false
+  const nextCopy = async function* (): AsyncGenerator<readonly Row[]> {
+    while (!isSourceDone) {
       const end = chunk.findIndex(([key]) => Buffer.compare(key, STATE_KEY) === 0) + 1
       if (end > 0) {
         yield chunk.slice(0, end)
@@ -194,17 +198,17 @@ export const copiesIn = async function* (
       }
       if (chunk.length > 0) yield chunk
       const next = await source.next()
-      isOver = next.done === true
+      isSourceDone = next.done === true
       chunk = next.done ? [] : next.value
     }
   }
   try {
-    while (!isOver) {
+    while (!isSourceDone) {
       if (chunk.length === 0) {
         const next = await source.next()
         if (next.done) return
         chunk = next.value
-      } else yield copy()
+      } else yield nextCopy()
     }
   } finally {
     await source.return?.()

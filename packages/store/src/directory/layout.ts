@@ -5,11 +5,11 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { refuseOption, SojournError } from '@sojourn/core/internal'
-import { MARKER } from './region-marker.js'
-import { readIfThere } from './small-files.js'
+import { REGION_FILE } from './region-marker.js'
+import { readIfExists } from './small-files.js'
 
 /** Every directory with a store contains one of these, in all versions. */
-const STORE_FILES = [MARKER, 'rows', 'CURRENT']
+const STORE_FILES = [REGION_FILE, 'rows', 'CURRENT']
 /** The subdirectory in which `sojourn serve` keeps the store. */
 export const SERVER_STORE = 'store'
 
@@ -26,7 +26,7 @@ export const shardsFileOf = (directory: string): string => join(directory, 'shar
  */
 export const shardsAt = (directory: string): number | undefined => {
   const file = shardsFileOf(directory)
-  const text = existsSync(file) ? readIfThere(file) : undefined
+  const text = existsSync(file) ? readIfExists(file) : undefined
   if (text === undefined) return hasStoreFiles(directory) ? 1 : undefined
   const shards = Number(text)
   if (Number.isInteger(shards) && shards >= 1) return shards

@@ -29,9 +29,9 @@ import {
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { SojournError } from '@sojourn/core/internal'
-import { isLocked, loadLevel, reasonOf } from '../engines/level-module.js'
+import { isLocked, loadLevel, unwrapOpenError } from '../engines/level-module.js'
 import { makeFilesPrivate, makePrivateDirectory } from './private-directory.js'
-import { fileError, tried } from './small-files.js'
+import { fileError, tryOrUndefined } from './small-files.js'
 
 const OWNER_FILE = /^owner\.(\d{1,15})$/
 const PREFIX = 'owner.'
@@ -43,19 +43,20 @@ export interface DirectoryLock {
    * Takes the kernel lock. Without it, only the owner file keeps out other processes, if they can see this one.
    * @throws STORE_LOCKED, STORE_FAILED
    */
-  secure(): Promise<void>
+  takeKernelLock(): Promise<void>
   /**
    * Writes the owner file. Call it after the storage engine has opened the directory, because the engine's own lock may
    * reveal an owner of an earlier version that this process cannot see.
    * @throws STORE_LOCKED, STORE_FAILED
    */
-  confirm(): void
+  writeOwnerFile(): void
   /** True if another owner has taken the directory, for example on a network disk that lost its locks. */
-  readonly isTaken: boolean
+  readonly isTakenOver: boolean
   /** Releases the lock. It never rejects. */
   release(): Promise<void>
 }
 
+/** The content of the owner file. */
 interface Owner {
   readonly pid: number
   readonly host: string
@@ -84,7 +85,7 @@ interface OwnerFile {
  * written
  * @example
  * const lock = lockDirectory('/var/lib/sojourn/store')
- * try { await lock.secure(); … open it, then lock.confirm() … } finally { await lock.release() }
+ * try { await lock.takeKernelLock(); …; lock.writeOwnerFile() } finally { await lock.release() }
  */
 export const lockDirectory = (path: string): DirectoryLock => {
   try {
@@ -98,27 +99,27 @@ export const lockDirectory = (path: string): DirectoryLock => {
 class Lock implements DirectoryLock {
   readonly directory: string
   /** The attempt file. It is closed once LevelDB's file is open, because Bun closes only that one with a thread. */
-  #descriptor: number | undefined
+  #attemptDescriptor: number | undefined
   #level: { close(): Promise<void> } | undefined
   #ownerFile: { readonly path: string; readonly text: string; readonly inode: bigint | undefined } | undefined
 
   constructor(directory: string) {
     this.directory = directory
-    refuseLive(directory, latestOwnerFile(directory))
+    refuseIfOwnerAlive(directory, latestOwnerFile(directory))
     const [attemptPath, levelLockPath] = [join(directory, 'owner', 'attempt'), join(directory, 'owner', 'LOCK')]
-    this.#descriptor = openSync(attemptPath, 'a', 0o600)
+    this.#attemptDescriptor = openSync(attemptPath, 'a', 0o600)
     // Check in this order, because another thread opens the second file before it closes the first.
-    if (!isOpenHere(attemptPath, this.#descriptor) && !isOpenHere(levelLockPath)) return
+    if (!isOpenInThisProcess(attemptPath, this.#attemptDescriptor) && !isOpenInThisProcess(levelLockPath)) return
     this.#endAttempt()
     throw lockedError(directory)
   }
 
   #endAttempt(): void {
-    if (this.#descriptor !== undefined) closeSync(this.#descriptor)
-    this.#descriptor = undefined
+    if (this.#attemptDescriptor !== undefined) closeSync(this.#attemptDescriptor)
+    this.#attemptDescriptor = undefined
   }
 
-  async secure(): Promise<void> {
+  async takeKernelLock(): Promise<void> {
     const folder = join(this.directory, 'owner')
     const open = async () => {
       const level = new (await loadLevel())(folder)
@@ -137,17 +138,17 @@ class Lock implements DirectoryLock {
     } catch (cause) {
       throw isLocked(cause)
         ? lockedError(this.directory)
-        : fileError(`${this.directory} cannot be locked`, reasonOf(cause))
+        : fileError(`${this.directory} cannot be locked`, unwrapOpenError(cause))
     }
   }
 
-  confirm(): void {
+  writeOwnerFile(): void {
     const { directory } = this
     const latest = latestOwnerFile(directory)
-    if (this.#level === undefined) refuseLive(directory, latest)
+    if (this.#level === undefined) refuseIfOwnerAlive(directory, latest)
     const name = `${PREFIX}${latest.number + 1}`
     const path = join(directory, name)
-    const text = JSON.stringify({ ...thisProcess(directory), isSecured: this.#level !== undefined })
+    const text = JSON.stringify({ ...describeThisProcess(directory), isSecured: this.#level !== undefined })
     try {
       writeFileSync(path, text, { flag: 'wx', mode: 0o600 })
       this.#ownerFile = { path, text, inode: inodeOf(path) }
@@ -160,7 +161,7 @@ class Lock implements DirectoryLock {
   }
 
   /**
-   * True if the owner file is still ours. If the directory was deleted and recreated, another one has the same name.
+   * True if the owner file is still ours. In a recreated directory, another owner's file can have its name.
    */
   get #hasOwnerFile(): boolean {
     const ownerFile = this.#ownerFile
@@ -168,11 +169,11 @@ class Lock implements DirectoryLock {
     // Some file systems renumber inodes.
     return (
       inodeOf(ownerFile.path) === ownerFile.inode ||
-      tried(() => readFileSync(ownerFile.path, 'utf8')) === ownerFile.text
+      tryOrUndefined(() => readFileSync(ownerFile.path, 'utf8')) === ownerFile.text
     )
   }
 
-  get isTaken(): boolean {
+  get isTakenOver(): boolean {
     const { directory } = this
     if (this.#ownerFile === undefined || this.#hasOwnerFile || !existsSync(directory)) return false
     return latestOwnerFile(directory).number > 0
@@ -180,7 +181,7 @@ class Lock implements DirectoryLock {
 
   async release(): Promise<void> {
     // Truncate the file instead of replacing it, which also works on a full disk.
-    if (this.#hasOwnerFile) tried(() => truncateSync(this.#ownerFile!.path))
+    if (this.#hasOwnerFile) tryOrUndefined(() => truncateSync(this.#ownerFile!.path))
     this.#ownerFile = undefined
     this.#endAttempt()
     await this.#level?.close().catch(() => {})
@@ -192,11 +193,11 @@ const inodeOf = (path: string) => statSync(path, { bigint: true, throwIfNoEntry:
 /**
  * Returns true if this process has the file open. Windows lists no descriptors, but its locks work within a process.
  */
-const isOpenHere = (path: string, except?: number): boolean => {
+const isOpenInThisProcess = (path: string, except?: number): boolean => {
   const file = statSync(path, { bigint: true, throwIfNoEntry: false })
   if (file === undefined) return false
-  return (tried(() => readdirSync('/dev/fd')) ?? []).map(Number).some((descriptor) => {
-    const open = descriptor === except ? undefined : tried(() => fstatSync(descriptor, { bigint: true }))
+  return (tryOrUndefined(() => readdirSync('/dev/fd')) ?? []).map(Number).some((descriptor) => {
+    const open = descriptor === except ? undefined : tryOrUndefined(() => fstatSync(descriptor, { bigint: true }))
     return open?.ino === file.ino && open.dev === file.dev
   })
 }
@@ -204,46 +205,48 @@ const isOpenHere = (path: string, except?: number): boolean => {
 const latestOwnerFile = (directory: string): OwnerFile => {
   const number = Math.max(0, ...readdirSync(directory).map((name) => Number(OWNER_FILE.exec(name)?.[1] ?? 0)))
   const path = join(directory, `${PREFIX}${number}`)
-  const owner = tried(() => ({ ...JSON.parse(readFileSync(path, 'utf8')), since: statSync(path).mtime }))
+  const owner = tryOrUndefined(() => ({ ...JSON.parse(readFileSync(path, 'utf8')), since: statSync(path).mtime }))
   return { number, owner: Number.isSafeInteger(owner?.pid) ? owner : undefined }
 }
 
-const SHARING =
+const SHARING_ADVICE =
   'To share its sessions between processes, open it with `openRegion` in each of them, or run `sojourn serve` and connect to it. `openReplica`, and versions without `openRegion`, need the directory alone. Processes with separate directories do not share their users.'
-const ONE_MACHINE =
+const ONE_MACHINE_ADVICE =
   'A directory serves one machine. For several machines, give a database as `location`, or run `sojourn serve` and connect to it. Containers on one machine can share the directory, if each opens it with `openRegion`.'
 
 const lockedError = (directory: string): SojournError => {
   const { owner } = latestOwnerFile(directory)
-  const isElsewhere = owner !== undefined && owner.host !== hostname()
-  const isHere = !isElsewhere && owner?.pid === process.pid
-  const who = isHere ? `this process (${process.pid})` : `process ${owner?.pid} on ${JSON.stringify(owner?.host)}`
-  const since = owner ? `: ${who} has had it since ${owner.since.toISOString()}` : ''
+  const isOtherHost = owner !== undefined && owner.host !== hostname()
+  const isThisProcess = !isOtherHost && owner?.pid === process.pid
+  const ownerName = isThisProcess
+    ? `this process (${process.pid})`
+    : `process ${owner?.pid} on ${JSON.stringify(owner?.host)}`
+  const since = owner ? `: ${ownerName} has had it since ${owner.since.toISOString()}` : ''
   return new SojournError(
     'STORE_LOCKED',
-    `${directory} is open already${since}. ${isElsewhere ? ONE_MACHINE : SHARING}`,
+    `${directory} is open already${since}. ${isOtherHost ? ONE_MACHINE_ADVICE : SHARING_ADVICE}`,
   )
 }
 
 /** Refuses a directory whose owner is alive but has no kernel lock, such as an earlier version. @throws STORE_LOCKED */
-const refuseLive = (directory: string, { owner }: OwnerFile): void => {
-  if (owner && !owner.isSecured && isAlive(owner, thisProcess(directory))) throw lockedError(directory)
+const refuseIfOwnerAlive = (directory: string, { owner }: OwnerFile): void => {
+  if (owner && !owner.isSecured && isAlive(owner, describeThisProcess(directory))) throw lockedError(directory)
 }
 
 /** Returns true only if the owner is certainly another process that is still running. */
-const isAlive = (owner: Owner, own: Owner): boolean => {
-  if (owner.directory !== own.directory || owner.boot !== own.boot || owner.pids !== own.pids) return false
-  return owner.pid !== own.pid && owner.started !== undefined && owner.started === startTimeOf(owner.pid)
+const isAlive = (owner: Owner, self: Owner): boolean => {
+  if (owner.directory !== self.directory || owner.boot !== self.boot || owner.pids !== self.pids) return false
+  return owner.pid !== self.pid && owner.started !== undefined && owner.started === startTimeOf(owner.pid)
 }
 
-const thisProcess = (directory: string): Owner => {
+const describeThisProcess = (directory: string): Owner => {
   const { dev, ino } = statSync(directory, { bigint: true })
   return {
     pid: process.pid,
     started: startTimeOf('self'),
     host: hostname(),
-    boot: tried(() => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()),
-    pids: tried(() => readlinkSync('/proc/self/ns/pid')),
+    boot: tryOrUndefined(() => readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()),
+    pids: tryOrUndefined(() => readlinkSync('/proc/self/ns/pid')),
     directory: `${dev}:${ino}`,
   }
 }
@@ -253,7 +256,7 @@ const thisProcess = (directory: string): Owner => {
  * contain any character (proc_pid_stat(5)). Returns undefined if the process has ended, or without /proc.
  */
 const startTimeOf = (pid: number | 'self'): string | undefined => {
-  const stat = tried(() => readFileSync(`/proc/${pid}/stat`, 'utf8'))
+  const stat = tryOrUndefined(() => readFileSync(`/proc/${pid}/stat`, 'utf8'))
   const [state, ...fields] = stat?.slice(stat.lastIndexOf(')') + 2).split(' ') ?? []
   return state === undefined || state === 'Z' || state === 'X' ? undefined : fields[18]
 }

@@ -2,20 +2,20 @@
 import { chmodSync, existsSync, fsyncSync, mkdirSync, readdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { refuseOption } from '@sojourn/core/internal'
-import { fileError, tried } from './small-files.js'
+import { fileError, tryOrUndefined } from './small-files.js'
 
 const DIRECTORY_MODE = 0o700
 const FILE_MODE = 0o600
 
 /** Matches a database address: a URL, even if `path.join` has dropped a slash, or PostgreSQL's `host=… dbname=…`. */
-const ADDRESS =
+const DATABASE_ADDRESS =
   /:\/\/|\b(postgres(ql)?|rediss?|valkeys?|mongodb(\+srv)?|ignites?):\/|\b(host|dbname|user|password)=\S+ +\w+=/i
 
 /** Returns the part of a path that does not exist yet. */
-const newPartOf = (path: string): string => {
-  let known = path
-  while (!existsSync(known) && dirname(known) !== known) known = dirname(known)
-  return known === '.' ? path : path.slice(known.length)
+const missingPartOf = (path: string): string => {
+  let existingPart = path
+  while (!existsSync(existingPart) && dirname(existingPart) !== existingPart) existingPart = dirname(existingPart)
+  return existingPart === '.' ? path : path.slice(existingPart.length)
 }
 
 /** Detects `--permission` with an invalid descriptor, since Node.js checks the permission before the descriptor. */
@@ -37,7 +37,7 @@ const isSyncDenied = (): boolean => {
  */
 export const makePrivateDirectory = (path: string): void => {
   // Otherwise, each machine would silently keep its own sessions, in a directory whose name contains the password.
-  if (ADDRESS.test(newPartOf(path)))
+  if (DATABASE_ADDRESS.test(missingPartOf(path)))
     refuseOption(
       'location',
       'is taken for a directory, but looks like the address of a database. Give an address to openRegion, or to a server as SOJOURN_LOCATION. It begins with postgres://, redis://, mongodb:// or ignite://, without quotes or a prefix',
@@ -52,7 +52,7 @@ export const makePrivateDirectory = (path: string): void => {
   } catch (cause) {
     throw fileError(`${path} cannot be created as a directory`, cause)
   }
-  restrict(path, DIRECTORY_MODE)
+  tryChmod(path, DIRECTORY_MODE)
 }
 
 /**
@@ -60,9 +60,9 @@ export const makePrivateDirectory = (path: string): void => {
  * are protected by the directory.
  */
 export const makeFilesPrivate = (directory: string): void => {
-  for (const entry of tried(() => readdirSync(directory, { withFileTypes: true })) ?? [])
-    if (entry.isFile()) restrict(join(directory, entry.name), FILE_MODE)
+  for (const entry of tryOrUndefined(() => readdirSync(directory, { withFileTypes: true })) ?? [])
+    if (entry.isFile()) tryChmod(join(directory, entry.name), FILE_MODE)
 }
 
 /** Ignores errors, because a volume may belong to another user or not support modes. */
-const restrict = (path: string, mode: number): void => tried(() => chmodSync(path, mode))
+const tryChmod = (path: string, mode: number): void => tryOrUndefined(() => chmodSync(path, mode))

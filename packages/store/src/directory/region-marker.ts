@@ -6,8 +6,8 @@ import { SojournError } from '@sojourn/core/internal'
 import { fileError, writeWhole } from './small-files.js'
 
 /** The name of the file. It contains a line of JSON with the region and the CRC-32 of its name. */
-export const MARKER = 'region'
-const DIVIDED = ' (divided into shards, which only openRegion opens)'
+export const REGION_FILE = 'region'
+const SHARDED_SUFFIX = ' (divided into shards, which only openRegion opens)'
 
 /**
  * Assigns a directory to a region, or verifies the assignment. A store continues its earlier feeds, so if it were
@@ -17,12 +17,13 @@ const DIVIDED = ' (divided into shards, which only openRegion opens)'
  * @throws STORE_FOREIGN if it belongs to another region; STORE_FAILED
  */
 export const assignRegion = (directory: string, region: string): boolean => {
-  const path = join(directory, MARKER)
-  const owner = read(path)
-  if (owner === region) return true
-  if (owner !== undefined && bareName(owner) !== region) throw foreign(directory, owner, region)
-  write(path, region)
-  return owner !== undefined
+  const path = join(directory, REGION_FILE)
+  const storedRegion = readMarker(path)
+  if (storedRegion === region) return true
+  if (storedRegion !== undefined && unquotedName(storedRegion) !== region)
+    throw foreignRegionError(directory, storedRegion, region)
+  writeMarker(path, region)
+  return storedRegion !== undefined
 }
 
 /**
@@ -31,8 +32,9 @@ export const assignRegion = (directory: string, region: string): boolean => {
  * @throws STORE_FOREIGN if it belongs to another region
  */
 export const refuseForeign = (directory: string, region: string): void => {
-  const owner = read(join(directory, MARKER))
-  if (owner !== undefined && bareName(owner) !== region) throw foreign(directory, owner, region)
+  const storedRegion = readMarker(join(directory, REGION_FILE))
+  if (storedRegion !== undefined && unquotedName(storedRegion) !== region)
+    throw foreignRegionError(directory, storedRegion, region)
 }
 
 /**
@@ -42,9 +44,9 @@ export const refuseForeign = (directory: string, region: string): void => {
  * @throws STORE_FAILED
  */
 export const markAsSharded = (directory: string, region: string, writer: string): void => {
-  const path = join(directory, MARKER)
-  const name = `${region}${DIVIDED}`
-  if (read(path) !== name) write(path, name, writer)
+  const path = join(directory, REGION_FILE)
+  const name = `${region}${SHARDED_SUFFIX}`
+  if (readMarker(path) !== name) writeMarker(path, name, writer)
 }
 
 /**
@@ -53,29 +55,29 @@ export const markAsSharded = (directory: string, region: string, writer: string)
  * @throws STORE_FAILED
  */
 export const regionIn = (directory: string): string | undefined => {
-  const name = read(join(directory, MARKER))
-  return name && bareName(name.replace(DIVIDED, ''))
+  const name = readMarker(join(directory, REGION_FILE))
+  return name && unquotedName(name.replace(SHARDED_SUFFIX, ''))
 }
 
 /** Strips the quotes and spaces of an env file, which earlier versions included in the name. */
-const bareName = (name: string): string =>
+const unquotedName = (name: string): string =>
   name
     .trim()
     .replace(/^(["'])(.*)\1$/, '$2')
     .trim()
 
-const foreign = (directory: string, owner: string, region: string): SojournError => {
-  const [theirs, ours] = [owner, region].map((name) => JSON.stringify(name))
+const foreignRegionError = (directory: string, storedRegion: string, region: string): SojournError => {
+  const [theirs, ours] = [storedRegion, region].map((name) => JSON.stringify(name))
   return new SojournError(
     'STORE_FOREIGN',
     `${directory} belongs to region ${theirs}, and cannot be opened as ${ours}. A new region needs no copy: give it an empty directory, ` +
       `and its peers fill it. To start ${ours} with the sessions of ${theirs}, take a backup of ${theirs}, ` +
-      `and run \`sojourn restore <file> --from-region ${owner}\` for ${ours}.`,
+      `and run \`sojourn restore <file> --from-region ${storedRegion}\` for ${ours}.`,
   )
 }
 
 /** Reads the marker. Returns undefined if it is missing or corrupt, and then any region may open the directory. */
-const read = (path: string): string | undefined => {
+const readMarker = (path: string): string | undefined => {
   try {
     const { region, crc } = JSON.parse(readFileSync(path, 'utf8')) as { region: unknown; crc: unknown }
     return typeof region === 'string' && crc32(region) === crc ? region : undefined
@@ -86,5 +88,5 @@ const read = (path: string): string | undefined => {
   }
 }
 
-const write = (path: string, region: string, writer?: string): void =>
+const writeMarker = (path: string, region: string, writer?: string): void =>
   writeWhole(path, `${JSON.stringify({ region, crc: crc32(region) })}\n`, writer)

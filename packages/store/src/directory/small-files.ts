@@ -16,19 +16,23 @@ const REPLACE_PAUSE_MS = 10
  * Creates the error for a file that cannot be used, with the remedy if there is a common one.
  * @example throw fileError(`${path} cannot be read`, cause)
  */
-export const fileError = (what: string, cause: unknown): SojournError => {
+export const fileError = (description: string, cause: unknown): SojournError => {
   if (cause instanceof SojournError) return cause
   const text = cause instanceof Error ? cause.message : String(cause)
-  return new SojournError('STORE_FAILED', `${what} (${text})${PERMISSION_DENIED.test(text) ? OWNERSHIP_HINT : ''}`, {
-    cause,
-  })
+  return new SojournError(
+    'STORE_FAILED',
+    `${description} (${text})${PERMISSION_DENIED.test(text) ? OWNERSHIP_HINT : ''}`,
+    {
+      cause,
+    },
+  )
 }
 
 /**
  * Runs a step, and returns undefined if it throws. It is for callers that have a fallback, whatever the cause.
- * @example tried(() => readFileSync('/proc/self/stat', 'utf8')) ?? ''
+ * @example tryOrUndefined(() => readFileSync('/proc/self/stat', 'utf8')) ?? ''
  */
-export const tried = <T>(step: () => T): T | undefined => {
+export const tryOrUndefined = <T>(step: () => T): T | undefined => {
   try {
     return step()
   } catch {
@@ -38,10 +42,10 @@ export const tried = <T>(step: () => T): T | undefined => {
 
 /**
  * Returns the text of a file, or undefined if it does not exist.
- * @example readIfThere('./data/members.json') ?? '{}'
+ * @example readIfExists('./data/members.json') ?? '{}'
  * @throws STORE_FAILED
  */
-export const readIfThere = (path: string): string | undefined => {
+export const readIfExists = (path: string): string | undefined => {
   try {
     return readFileSync(path, 'utf8')
   } catch (cause) {
@@ -53,12 +57,12 @@ export const readIfThere = (path: string): string | undefined => {
 /**
  * Replaces a file atomically, by writing a draft and renaming it.
  * @example writeWhole('./data/members.json', '{}')
- * @param writer a unique suffix for the draft, if several processes may write at the same time
+ * @param draftSuffix a unique suffix for the draft, if several processes may write at the same time
  * @param isSynced false for a file that need not survive a restart
  * @throws STORE_FAILED
  */
-export const writeWhole = (path: string, text: string, writer = 'new', isSynced = true): void => {
-  const draft = `${path}.${writer}`
+export const writeWhole = (path: string, text: string, draftSuffix = 'new', isSynced = true): void => {
+  const draft = `${path}.${draftSuffix}`
   try {
     // Remove any draft that a crash left, because it would keep its old mode.
     rmSync(draft, { force: true })
@@ -69,17 +73,17 @@ export const writeWhole = (path: string, text: string, writer = 'new', isSynced 
     } finally {
       closeSync(file)
     }
-    replace(draft, path)
+    renameWithRetries(draft, path)
     if (isSynced) syncDirectory(dirname(path))
   } catch (cause) {
-    tried(() => rmSync(draft))
+    tryOrUndefined(() => rmSync(draft))
     throw fileError(`${path} cannot be written`, cause)
   }
 }
 
-const replace = (draft: string, path: string): void => {
+const renameWithRetries = (draft: string, path: string): void => {
   for (let attempt = 1; attempt < REPLACE_ATTEMPTS; attempt++) {
-    if (tried(() => renameSync(draft, path) ?? true)) return
+    if (tryOrUndefined(() => renameSync(draft, path) ?? true)) return
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, REPLACE_PAUSE_MS)
   }
   renameSync(draft, path)

@@ -19,9 +19,9 @@ export interface WrappedKey {
   /** Identifies the data key within its store, starting at 1. */
   readonly number: number
   /** The id of the ring's key that wraps it. */
-  readonly ring: string
+  readonly ringKeyId: string
   /** An upper bound on the values that it has encrypted. It is raised and stored before more are encrypted. */
-  readonly reserved: number
+  readonly reservedUses: number
   readonly wrapped: Uint8Array
 }
 
@@ -31,39 +31,46 @@ export interface DataKey extends WrappedKey {
 }
 
 /** Binds a wrapped key to its number, its ring key and its count, so that none of them can be altered. */
-const associatedDataOf = ({ number, ring, reserved }: Omit<WrappedKey, 'wrapped'>): Uint8Array =>
-  new ByteWriter().text('sojourn data key').uint(ENCRYPTION_FORMAT).uint(number).text(ring).uint(reserved).finish()
+const associatedDataOf = ({ number, ringKeyId, reservedUses }: Omit<WrappedKey, 'wrapped'>): Uint8Array =>
+  new ByteWriter()
+    .text('sojourn data key')
+    .uint(ENCRYPTION_FORMAT)
+    .uint(number)
+    .text(ringKeyId)
+    .uint(reservedUses)
+    .finish()
 
 /** Wraps a data key with the ring's active key. @throws ENCRYPTION_KEY */
-export const wrap = async (
+export const wrapDataKey = async (
   ring: Ring,
   random: Random,
-  about: { readonly number: number; readonly reserved: number },
+  metadata: { readonly number: number; readonly reservedUses: number },
   key: KeyObject,
 ): Promise<DataKey> => {
-  const named = { ...about, ring: ring.active }
+  const header = { ...metadata, ringKeyId: ring.active }
   const wrapped = encryptBytes(
     await ring.key(ring.active),
     random.bytes(NONCE_BYTES),
-    associatedDataOf(named),
+    associatedDataOf(header),
     key.export(),
   )
-  return { ...named, wrapped, key }
+  return { ...header, wrapped, key }
 }
 
 /** Unwraps a data key with the ring key that it names. @throws ENCRYPTION_KEY */
-export const unwrap = async (ring: Ring, from: WrappedKey): Promise<DataKey> => {
-  const bytes = decryptBytes(await ring.key(from.ring), associatedDataOf(from), from.wrapped)
+export const unwrapDataKey = async (ring: Ring, wrappedKey: WrappedKey): Promise<DataKey> => {
+  const bytes = decryptBytes(await ring.key(wrappedKey.ringKeyId), associatedDataOf(wrappedKey), wrappedKey.wrapped)
   if (bytes === undefined)
     throw keyRefused(
-      `key ${JSON.stringify(from.ring)} of the key ring is not the one that the store was encrypted with`,
+      `key ${JSON.stringify(wrappedKey.ringKeyId)} of the key ring is not the one that the store was encrypted with`,
     )
-  return { ...from, key: createSecretKey(bytes) }
+  return { ...wrappedKey, key: createSecretKey(bytes) }
 }
 
 const encode = (keys: readonly WrappedKey[]): Uint8Array => {
   const out = new ByteWriter().uint(ENCRYPTION_FORMAT).uint(keys.length)
-  for (const { number, ring, reserved, wrapped } of keys) out.uint(number).text(ring).uint(reserved).raw(wrapped)
+  for (const { number, ringKeyId, reservedUses, wrapped } of keys)
+    out.uint(number).text(ringKeyId).uint(reservedUses).raw(wrapped)
   return out.finish()
 }
 
@@ -78,9 +85,9 @@ const decode = (body: Uint8Array): WrappedKey[] => {
     )
   const keys: WrappedKey[] = []
   for (let count = from.uint(from.left); count > 0; count--) {
-    const named = { number: from.uint(), ring: from.text(MAX_ID_BYTES), reserved: from.uint() }
-    if (!isKeyId(named.ring)) from.fail('a data key names no key of a ring')
-    keys.push({ ...named, wrapped: from.raw(WRAPPED_BYTES) })
+    const header = { number: from.uint(), ringKeyId: from.text(MAX_ID_BYTES), reservedUses: from.uint() }
+    if (!isKeyId(header.ringKeyId)) from.fail('a data key names no key of a ring')
+    keys.push({ ...header, wrapped: from.raw(WRAPPED_BYTES) })
   }
   return keys
 }
@@ -90,15 +97,15 @@ const decode = (body: Uint8Array): WrappedKey[] => {
  * @throws STORE_CORRUPT if both copies of the row are corrupt; STORE_FORMAT
  */
 export const readDataKeys = async (rows: Pick<Rows, 'get'>): Promise<readonly WrappedKey[] | undefined> => {
-  let isThere = false
+  let hasRow = false
   for (const key of DATA_KEY_ROWS) {
-    const given = rows.get(key)
-    const row = given instanceof Promise ? await given : given
-    isThere ||= row !== undefined
+    const maybeRow = rows.get(key)
+    const row = maybeRow instanceof Promise ? await maybeRow : maybeRow
+    hasRow ||= row !== undefined
     const body = row && verifyChecksum(key, row)
     if (body) return decode(body)
   }
-  if (!isThere) return undefined
+  if (!hasRow) return undefined
   throw new SojournError(
     'STORE_CORRUPT',
     'the data keys of the store are corrupt, and without them nobody can read it. Move its directory away. The peers fill a new one',

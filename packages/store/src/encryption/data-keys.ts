@@ -6,7 +6,7 @@ import { createSecretKey } from 'node:crypto'
 import type { Random, Rows } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import { decryptBytes, encryptBytes, KEY_BYTES, NONCE_BYTES } from './aes-gcm.js'
-import { type DataKey, dataKeyWrites, unwrap, type WrappedKey, wrap } from './data-key-row.js'
+import { type DataKey, dataKeyWrites, unwrapDataKey, type WrappedKey, wrapDataKey } from './data-key-row.js'
 import type { Ring } from './key-ring.js'
 
 /**
@@ -41,12 +41,13 @@ export interface DataKeysOptions extends KeyUseLimits {
   readonly random: Random
 }
 
-/** The keys in use. */
+/** The keys that a store uses, as its status shows them. */
 export interface KeysInUse {
   /** The id of the ring's key that wraps the current data key. */
   readonly active: string
   /** The ids of the ring's keys that are needed to open the store. */
   readonly ringKeys: readonly string[]
+  /** The number of data keys. */
   readonly dataKeys: number
 }
 
@@ -64,9 +65,9 @@ export class DataKeys {
   #nonces: Uint8Array = new Uint8Array(0)
   #noncesUsed = 0
   /** The reserved uses that are left. */
-  #left = 0
+  #remainingUses = 0
   /** When fewer uses than this are left, more are reserved in the background. */
-  #lowWater: number
+  #refillThreshold: number
   /** The latest change of the stored keys. Changes are chained, so that they run one at a time. */
   #changing: Promise<void> = Promise.resolve()
   #reserving: Promise<void> | undefined
@@ -77,23 +78,23 @@ export class DataKeys {
     this.#random = random
     this.#maxUses = maxUses
     this.#reservedUses = reservedUses
-    this.#lowWater = reservedUses / 2
+    this.#refillThreshold = reservedUses / 2
     this.#ring = ring
     this.#keys = keys
-    this.#adopt(keys)
+    this.#useKeys(keys)
   }
 
   /**
-   * Unwraps the keys. It writes nothing, because rows must be scanned before the first write; {@link ready} makes the
-   * first reservation.
-   * @param held the result of {@link readDataKeys}; empty for a new store
+   * Unwraps the keys. It writes nothing, because rows must be scanned before the first write; {@link reserveUses} makes
+   * the first reservation.
+   * @param storedKeys the result of {@link readDataKeys}; empty for a new store
    * @throws ENCRYPTION_KEY
    */
-  static async open(ring: Ring, held: readonly WrappedKey[], options: DataKeysOptions): Promise<DataKeys> {
+  static async open(ring: Ring, storedKeys: readonly WrappedKey[], options: DataKeysOptions): Promise<DataKeys> {
     // Checked for a new store, too, so that a missing active key is reported at opening.
     await ring.key(ring.active)
     const keys: DataKey[] = []
-    for (const each of held) keys.push(await unwrap(ring, each))
+    for (const each of storedKeys) keys.push(await unwrapDataKey(ring, each))
     return new DataKeys(ring, keys, options)
   }
 
@@ -101,79 +102,87 @@ export class DataKeys {
    * Reserves uses for `count` values. Returns undefined if they may be encrypted now, and otherwise a promise.
    * @throws STORE_FAILED
    */
-  ready(count: number): Promise<void> | undefined {
-    if (this.#left < count) return this.#reserve(count)
-    if (this.#left < this.#lowWater && this.#reserving === undefined)
+  reserveUses(count: number): Promise<void> | undefined {
+    if (this.#remainingUses < count) return this.#reserve(count)
+    if (this.#remainingUses < this.#refillThreshold && this.#reserving === undefined)
       this.#reserve(count).catch(() => {
-        // Lower the mark, so that another attempt follows before the rest is used up.
-        this.#lowWater = this.#left - this.#reservedUses / 16
+        // Lower the threshold, so that another attempt follows before the rest is used up.
+        this.#refillThreshold = this.#remainingUses - this.#reservedUses / 16
       })
     return undefined
   }
 
   #reserve(count: number): Promise<void> {
-    this.#reserving ??= this.#change(() => this.#extendReservation(Math.max(count, this.#reservedUses))).finally(() => {
-      this.#reserving = undefined
-    })
+    this.#reserving ??= this.#enqueueChange(() => this.#extendReservation(Math.max(count, this.#reservedUses))).finally(
+      () => {
+        this.#reserving = undefined
+      },
+    )
     return this.#reserving
   }
 
-  async #extendReservation(more: number): Promise<void> {
-    const last = this.#keys.at(-1)
-    const isSpent = last === undefined || last.ring !== this.#ring.active || last.reserved + more > this.#maxUses
-    if (isSpent) return this.#createKey(this.#keys, more)
-    const reserved = last.reserved + more
-    await this.#persist([...this.#keys.slice(0, -1), await this.#wrapped(last, reserved)], () => this.#left + more)
-    this.#lowWater = this.#reservedUses / 2
+  async #extendReservation(extraUses: number): Promise<void> {
+    const currentKey = this.#keys.at(-1)
+    const needsNewKey =
+      currentKey === undefined ||
+      currentKey.ringKeyId !== this.#ring.active ||
+      currentKey.reservedUses + extraUses > this.#maxUses
+    if (needsNewKey) return this.#createKey(this.#keys, extraUses)
+    const reservedUses = currentKey.reservedUses + extraUses
+    await this.#persist(
+      [...this.#keys.slice(0, -1), await this.#rewrap(currentKey, reservedUses)],
+      () => this.#remainingUses + extraUses,
+    )
+    this.#refillThreshold = this.#reservedUses / 2
   }
 
   /** Creates a data key, and makes it the current one. */
-  async #createKey(others: readonly DataKey[], reserved: number): Promise<void> {
+  async #createKey(others: readonly DataKey[], reservedUses: number): Promise<void> {
     const key = createSecretKey(this.#random.bytes(KEY_BYTES))
-    const about = { number: (others.at(-1)?.number ?? 0) + 1, reserved }
-    await this.#persist([...others, await wrap(this.#ring, this.#random, about, key)], () => reserved)
-    this.#lowWater = this.#reservedUses / 2
+    const metadata = { number: (others.at(-1)?.number ?? 0) + 1, reservedUses }
+    await this.#persist([...others, await wrapDataKey(this.#ring, this.#random, metadata, key)], () => reservedUses)
+    this.#refillThreshold = this.#reservedUses / 2
   }
 
-  #wrapped({ number, key }: DataKey, reserved: number): Promise<DataKey> {
-    return wrap(this.#ring, this.#random, { number, reserved }, key)
+  #rewrap({ number, key }: DataKey, reservedUses: number): Promise<DataKey> {
+    return wrapDataKey(this.#ring, this.#random, { number, reservedUses }, key)
   }
 
   /**
    * Stores the keys, and then starts using them.
-   * @param left returns the remaining uses of the last key, which must change in the same tick as the key
+   * @param remainingUses returns the remaining uses of the last key, which must change in the same tick as the key
    */
-  async #persist(keys: readonly DataKey[], left = () => this.#left): Promise<void> {
+  async #persist(keys: readonly DataKey[], remainingUses = () => this.#remainingUses): Promise<void> {
     await this.#rows.write(dataKeyWrites(keys), true)
-    this.#left = left()
-    this.#adopt(keys)
+    this.#remainingUses = remainingUses()
+    this.#useKeys(keys)
   }
 
-  #adopt(keys: readonly DataKey[]): void {
+  #useKeys(keys: readonly DataKey[]): void {
     this.#keys = keys
     this.#byNumber.clear()
     for (const each of keys) this.#byNumber.set(each.number, each)
     this.#prefix = Buffer.alloc(NUMBER_BYTES)
-    this.#prefix.writeUInt32BE(this.#number)
+    this.#prefix.writeUInt32BE(this.#currentNumber)
   }
 
-  #change(change: () => Promise<void>): Promise<void> {
+  #enqueueChange(change: () => Promise<void>): Promise<void> {
     const changing = this.#changing.then(change)
     this.#changing = changing.catch(() => {})
     return changing
   }
 
-  get #number(): number {
+  get #currentNumber(): number {
     return this.#keys.at(-1)?.number ?? 0
   }
 
-  /** Encrypts a value with the current data key. Call {@link ready} first. */
+  /** Encrypts a value with the current data key. Call {@link reserveUses} first. */
   encrypt(associatedData: Uint8Array, body: Uint8Array): Buffer {
-    const last = this.#keys.at(-1)
-    if (last === undefined || this.#left < 1)
+    const currentKey = this.#keys.at(-1)
+    if (currentKey === undefined || this.#remainingUses < 1)
       throw new SojournError('STORE_FAILED', 'the store could not record the use of its data key. Is its disk full?')
-    this.#left--
-    return encryptBytes(last.key, this.#nonce(), associatedData, body, this.#prefix)
+    this.#remainingUses--
+    return encryptBytes(currentKey.key, this.#nonce(), associatedData, body, this.#prefix)
   }
 
   #nonce(): Uint8Array {
@@ -187,24 +196,24 @@ export class DataKeys {
   }
 
   /** Decrypts a value. Returns undefined if it was altered, or was encrypted with different associated data. */
-  open(associatedData: Uint8Array, encrypted: Uint8Array): Buffer | undefined {
+  decrypt(associatedData: Uint8Array, encrypted: Uint8Array): Buffer | undefined {
     if (encrypted.length < NUMBER_BYTES) return undefined
-    const key = this.#byNumber.get(numberOf(encrypted))
+    const key = this.#byNumber.get(keyNumberOf(encrypted))
     return key && decryptBytes(key.key, associatedData, encrypted.subarray(NUMBER_BYTES))
   }
 
   /** Returns true if the bytes were encrypted with the current data key. */
   isCurrent(encrypted: Uint8Array): boolean {
-    return encrypted.length >= NUMBER_BYTES && numberOf(encrypted) === this.#number
+    return encrypted.length >= NUMBER_BYTES && keyNumberOf(encrypted) === this.#currentNumber
   }
 
   /** True if other data keys or ring keys are still needed besides the current ones. */
-  get hasOld(): boolean {
-    return this.#keys.length > 1 || (this.#keys.length === 1 && this.#keys[0]!.ring !== this.#ring.active)
+  get hasOldKeys(): boolean {
+    return this.#keys.length > 1 || (this.#keys.length === 1 && this.#keys[0]!.ringKeyId !== this.#ring.active)
   }
 
   get inUse(): KeysInUse {
-    const ringKeys = [...new Set(this.#keys.map(({ ring }) => ring))]
+    const ringKeys = [...new Set(this.#keys.map(({ ringKeyId }) => ringKeyId))]
     return { active: this.#ring.active, ringKeys, dataKeys: this.#keys.length }
   }
 
@@ -213,24 +222,24 @@ export class DataKeys {
    * @param ring the new ring; default: the current one
    * @throws ENCRYPTION_KEY, STORE_FAILED; the keys are unchanged then
    */
-  renew(ring?: Ring): Promise<void> {
-    return this.#change(async () => {
-      const before = this.#ring
-      this.#ring = ring ?? before
+  rotate(ring?: Ring): Promise<void> {
+    return this.#enqueueChange(async () => {
+      const previousRing = this.#ring
+      this.#ring = ring ?? previousRing
       try {
         const old: DataKey[] = []
-        for (const each of this.#keys) old.push(await this.#wrapped(each, each.reserved))
+        for (const each of this.#keys) old.push(await this.#rewrap(each, each.reservedUses))
         await this.#createKey(old, this.#reservedUses)
       } catch (error) {
-        this.#ring = before
+        this.#ring = previousRing
         throw error
       }
     })
   }
 
   /** Deletes the data keys before a number. Call it once nothing that they encrypted is needed. @throws STORE_FAILED */
-  forgetBefore(number: number): Promise<void> {
-    return this.#change(() => this.#persist(this.#keys.filter((each) => each.number >= number)))
+  deleteKeysBefore(number: number): Promise<void> {
+    return this.#enqueueChange(() => this.#persist(this.#keys.filter((each) => each.number >= number)))
   }
 
   /** Resolves when no change is in progress. */
@@ -240,9 +249,9 @@ export class DataKeys {
 
   /** The number of the current data key. */
   get current(): number {
-    return this.#number
+    return this.#currentNumber
   }
 }
 
-const numberOf = (encrypted: Uint8Array): number =>
+const keyNumberOf = (encrypted: Uint8Array): number =>
   ((encrypted[0]! << 24) | (encrypted[1]! << 16) | (encrypted[2]! << 8) | encrypted[3]!) >>> 0

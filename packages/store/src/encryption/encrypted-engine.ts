@@ -55,8 +55,8 @@ export class EncryptedEngine implements StorageEngine {
     try {
       const storedKeys = await readDataKeys(storage.rows)
       const { encryption } = this.#options
-      if (encryption) return await this.#encrypted(storage, encryption, storedKeys)
-      if (storedKeys) throw lacksRing(storedKeys)
+      if (encryption) return await this.#withEncryption(storage, encryption, storedKeys)
+      if (storedKeys) throw missingRingError(storedKeys)
       return storage
     } catch (error) {
       await storage.close()
@@ -64,13 +64,13 @@ export class EncryptedEngine implements StorageEngine {
     }
   }
 
-  async #encrypted(
+  async #withEncryption(
     storage: CompleteStorage,
     encryption: Encryption,
     storedKeys: readonly WrappedKey[] | undefined,
   ): Promise<CompleteStorage> {
     if (storedKeys === undefined) await refuseUnencrypted(storage)
-    const ring = new Ring(encryption, this.#options.keepsKey ? storedKeys?.at(-1)?.ring : undefined)
+    const ring = new Ring(encryption, this.#options.keepsKey ? storedKeys?.at(-1)?.ringKeyId : undefined)
     const keys = await DataKeys.open(ring, storedKeys ?? [], { ...this.#options, rows: storage.rows })
     const rows = new EncryptedRows(storage.rows, keys)
     const journal = new EncryptedJournal(storage.journal, keys)
@@ -89,8 +89,8 @@ export class EncryptedEngine implements StorageEngine {
   }
 }
 
-const lacksRing = (storedKeys: readonly WrappedKey[]): Error => {
-  const ids = [...new Set(storedKeys.map(({ ring }) => JSON.stringify(ring)))].join(', ')
+const missingRingError = (storedKeys: readonly WrappedKey[]): Error => {
+  const ids = [...new Set(storedKeys.map(({ ringKeyId }) => JSON.stringify(ringKeyId)))].join(', ')
   return keyRefused(`the store is encrypted, and no key ring was given. Give the encryption keys ${ids}`)
 }
 
@@ -102,8 +102,8 @@ const lacksRing = (storedKeys: readonly WrappedKey[]): Error => {
 const refuseUnencrypted = async ({ journal, rows }: CompleteStorage): Promise<void> => {
   let isEmpty = journal.head === 0
   if (isEmpty)
-    for await (const some of rows.scan())
-      if (some.length > 0) {
+    for await (const chunk of rows.scan())
+      if (chunk.length > 0) {
         isEmpty = false
         break
       }

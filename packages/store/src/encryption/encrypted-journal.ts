@@ -2,17 +2,17 @@
 import type { Journal, JournalEntry } from '@sojourn/core/internal'
 import type { DataKeys } from './data-keys.js'
 
-/** The first byte of a place, which differs from that of rows. */
-const ENTRY = 0x6a
+/** The first byte of an entry's associated data. Rows use a different one. */
+const ENTRY_TAG = 0x6a
 
-/** Segments store numbers in 6 bytes, so the upper ones stay 0. */
-const place = Buffer.alloc(9)
-place[0] = ENTRY
+/** The tag, and the entry's number in 8 bytes. Segments store numbers in 6 bytes, so the upper two stay 0. */
+const associatedData = Buffer.alloc(9)
+associatedData[0] = ENTRY_TAG
 
-/** Reuses its memory: the result is valid until the next call. */
-const placeOf = (number: number): Uint8Array => {
-  place.writeUIntBE(number, 3, 6)
-  return place
+/** Returns the associated data for an entry. It reuses a buffer, so the result is valid only until the next call. */
+const associatedDataOf = (number: number): Uint8Array => {
+  associatedData.writeUIntBE(number, 3, 6)
+  return associatedData
 }
 
 export class EncryptedJournal implements Required<Journal> {
@@ -33,19 +33,20 @@ export class EncryptedJournal implements Required<Journal> {
   }
 
   append(after: number, bytes: Uint8Array): Promise<void> | undefined {
-    // The engine refuses it, so sealing it is unnecessary.
+    // The engine will refuse an append at the wrong position, so there is no need to encrypt it.
     if (after !== this.#journal.head) return this.#journal.append(after, bytes)
-    const unready = this.#keys.ready(1)
-    return unready ? this.#late(unready, after, bytes) : this.#append(after, bytes)
+    const reservation = this.#keys.reserveUses(1)
+    return reservation ? this.#appendAfterReservation(reservation, after, bytes) : this.#encryptAndAppend(after, bytes)
   }
 
-  #append(after: number, bytes: Uint8Array): Promise<void> | undefined {
-    return this.#journal.append(after, this.#keys.encrypt(placeOf(after + 1), bytes))
+  #encryptAndAppend(after: number, bytes: Uint8Array): Promise<void> | undefined {
+    return this.#journal.append(after, this.#keys.encrypt(associatedDataOf(after + 1), bytes))
   }
 
-  async #late(unready: Promise<void>, after: number, bytes: Uint8Array): Promise<void> {
-    for (let more: Promise<void> | undefined = unready; more; more = this.#keys.ready(1)) await more
-    await this.#append(after, bytes)
+  async #appendAfterReservation(reservation: Promise<void>, after: number, bytes: Uint8Array): Promise<void> {
+    for (let pending: Promise<void> | undefined = reservation; pending; pending = this.#keys.reserveUses(1))
+      await pending
+    await this.#encryptAndAppend(after, bytes)
   }
 
   sync(): Promise<void> {
@@ -54,7 +55,10 @@ export class EncryptedJournal implements Required<Journal> {
 
   async *read(after: number): AsyncIterable<readonly JournalEntry[]> {
     for await (const entries of this.#journal.read(after))
-      yield entries.map(({ number, bytes }) => ({ number, bytes: bytes && this.#keys.open(placeOf(number), bytes) }))
+      yield entries.map(({ number, bytes }) => ({
+        number,
+        bytes: bytes && this.#keys.decrypt(associatedDataOf(number), bytes),
+      }))
   }
 
   get readsAnytime(): boolean {

@@ -9,15 +9,15 @@ import { isDataKeyRow } from '../records/row.js'
 import type { DataKeys } from './data-keys.js'
 
 /** The first byte of a row's associated data. Journal entries use a different one. */
-const ROW = 0x72
+const ROW_TAG = 0x72
 
-let scratch = Buffer.of(ROW)
+let scratch = Buffer.of(ROW_TAG)
 
 /** Returns the associated data for a row. It reuses a buffer, so the result is valid only until the next call. */
 const associatedDataOf = (key: Uint8Array): Uint8Array => {
   if (scratch.length !== 1 + key.length) {
     scratch = Buffer.alloc(1 + key.length)
-    scratch[0] = ROW
+    scratch[0] = ROW_TAG
   }
   scratch.set(key, 1)
   return scratch
@@ -44,20 +44,21 @@ export class EncryptedRows implements Rows {
   get(key: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     if (isDataKeyRow(key)) return undefined
     const value = this.#rows.get(key)
-    return value instanceof Promise ? value.then((late) => this.#decrypted(key, late)) : this.#decrypted(key, value)
+    return value instanceof Promise ? value.then((stored) => this.#decrypt(key, stored)) : this.#decrypt(key, value)
   }
 
-  #decrypted(key: Uint8Array, value: Uint8Array | undefined): Uint8Array | undefined {
-    return value && (this.#keys.open(associatedDataOf(key), value) ?? UNREADABLE)
+  #decrypt(key: Uint8Array, value: Uint8Array | undefined): Uint8Array | undefined {
+    return value && (this.#keys.decrypt(associatedDataOf(key), value) ?? UNREADABLE)
   }
 
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
     return this.#enqueue(async () => {
       const { length } = writes
       // The journal draws on the same reservation, so check again until it suffices in the tick that encrypts.
-      for (let more = this.#keys.ready(length); more; more = this.#keys.ready(length)) await more
+      for (let reservation = this.#keys.reserveUses(length); reservation; reservation = this.#keys.reserveUses(length))
+        await reservation
       await this.#rows.write(
-        writes.map((write) => this.#encrypted(write)),
+        writes.map((write) => this.#encryptWrite(write)),
         sync,
       )
     })
@@ -73,7 +74,7 @@ export class EncryptedRows implements Rows {
     return working
   }
 
-  #encrypted(write: RowWrite): RowWrite {
+  #encryptWrite(write: RowWrite): RowWrite {
     if (isDataKeyRow(write.key)) throw new SojournError('STORE_FAILED', 'the row of the data keys is not for others')
     if (write.type === 'del') return write
     return { type: 'put', key: write.key, value: this.#keys.encrypt(associatedDataOf(write.key), write.value) }
@@ -81,10 +82,10 @@ export class EncryptedRows implements Rows {
 
   async *scan(): AsyncIterable<readonly Row[]> {
     for await (const rows of this.#rows.scan()) {
-      const opened = rows.flatMap(([key, value]): Row[] =>
-        isDataKeyRow(key) ? [] : [[key, this.#decrypted(key, value) ?? UNREADABLE]],
+      const decrypted = rows.flatMap(([key, value]): Row[] =>
+        isDataKeyRow(key) ? [] : [[key, this.#decrypt(key, value) ?? UNREADABLE]],
       )
-      if (opened.length > 0) yield opened
+      if (decrypted.length > 0) yield decrypted
     }
   }
 
@@ -94,16 +95,21 @@ export class EncryptedRows implements Rows {
    */
   reencrypt(keys: readonly Uint8Array[]): Promise<void> {
     return this.#enqueue(async () => {
-      const old: Row[] = []
+      const outdated: Row[] = []
       for (const key of keys) {
         const value = await this.#rows.get(key)
-        const body = value && !this.#keys.isCurrent(value) && this.#keys.open(associatedDataOf(key), value)
-        if (body) old.push([key, body])
+        const body = value && !this.#keys.isCurrent(value) && this.#keys.decrypt(associatedDataOf(key), value)
+        if (body) outdated.push([key, body])
       }
-      if (old.length === 0) return
-      for (let more = this.#keys.ready(old.length); more; more = this.#keys.ready(old.length)) await more
+      if (outdated.length === 0) return
+      for (
+        let reservation = this.#keys.reserveUses(outdated.length);
+        reservation;
+        reservation = this.#keys.reserveUses(outdated.length)
+      )
+        await reservation
       await this.#rows.write(
-        old.map(([key, value]) => this.#encrypted({ type: 'put', key, value })),
+        outdated.map(([key, value]) => this.#encryptWrite({ type: 'put', key, value })),
         false,
       )
     })

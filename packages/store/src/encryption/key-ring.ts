@@ -56,7 +56,7 @@ export const ringKeyBytes = (key: unknown): Uint8Array | undefined => {
 
 const isProvider = (encryption: Encryption): encryption is KeyProvider => 'key' in encryption
 
-const PARTS = ['keys', 'key', 'active']
+const RING_OPTIONS = ['keys', 'key', 'active']
 
 /** Validates a key ring or provider. A fault names the invalid part, such as `keys.2026-11`, but never shows a key. */
 export const encryptionFault = (value: object): OptionFault | undefined => {
@@ -64,10 +64,10 @@ export const encryptionFault = (value: object): OptionFault | undefined => {
   const [unknownPart] = Object.keys(others)
   // A provider may have additional fields.
   if (unknownPart !== undefined && typeof key !== 'function') {
-    const near = nearestName(unknownPart, PARTS)
+    const suggestion = nearestName(unknownPart, RING_OPTIONS)
     return fault(
       unknownPart,
-      `is not an option of a key ring. ${near ? `Did you mean ${near}? ` : ''}Give keys, or key, and active`,
+      `is not an option of a key ring. ${suggestion ? `Did you mean ${suggestion}? ` : ''}Give keys, or key, and active`,
     )
   }
   if (!isKeyId(active))
@@ -80,11 +80,14 @@ export const encryptionFault = (value: object): OptionFault | undefined => {
   if (typeof keys !== 'object' || keys === null)
     return fault('keys', 'is not an object. Give keys by their ids, of 32 bytes each')
   const ids = Object.keys(keys)
-  const bad = ids.find((id) => !isKeyId(id))
-  if (bad !== undefined) return fault('keys', `has an invalid id. Give ids of ${KEY_IDS}`)
-  const wrong = Object.entries(keys).find(([, each]) => ringKeyBytes(each) === undefined)
-  if (wrong)
-    return fault(`keys.${wrong[0]}`, `is ${sizeOf(wrong[1])}. Give ${KEY_BYTES} bytes, or their hex or base64url`)
+  const invalidId = ids.find((id) => !isKeyId(id))
+  if (invalidId !== undefined) return fault('keys', `has an invalid id. Give ids of ${KEY_IDS}`)
+  const invalidEntry = Object.entries(keys).find(([, each]) => ringKeyBytes(each) === undefined)
+  if (invalidEntry)
+    return fault(
+      `keys.${invalidEntry[0]}`,
+      `is ${describeSize(invalidEntry[1])}. Give ${KEY_BYTES} bytes, or their hex or base64url`,
+    )
   if (!ids.includes(active))
     return fault(
       'active',
@@ -95,7 +98,7 @@ export const encryptionFault = (value: object): OptionFault | undefined => {
 
 const fault = (option: string, what: string): OptionFault => ({ option, what })
 
-const sizeOf = (key: unknown): string =>
+const describeSize = (key: unknown): string =>
   key instanceof Uint8Array
     ? `${key.length} bytes`
     : typeof key === 'string'
@@ -103,8 +106,8 @@ const sizeOf = (key: unknown): string =>
       : 'no bytes'
 
 /** Creates an ENCRYPTION_KEY error. Its text may name the id of a key, but must not contain the key. */
-export const keyRefused = (what: string, cause?: unknown): SojournError =>
-  new SojournError('ENCRYPTION_KEY', what, { cause })
+export const keyRefused = (message: string, cause?: unknown): SojournError =>
+  new SojournError('ENCRYPTION_KEY', message, { cause })
 
 /** A key ring in use, which fetches each key once. */
 export class Ring {

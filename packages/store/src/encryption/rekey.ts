@@ -1,4 +1,7 @@
-/** Replaces the keys of a running store: seals everything with a new data key under the ring's active key. */
+/**
+ * Rotates the keys of a running store (a *rekey*). It creates a new data key, wraps it with the active key of the
+ * operator's key ring, re-encrypts all rows, and deletes the older data keys.
+ */
 import type { Clock, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, SojournError, yieldToLoop } from '@sojourn/core/internal'
 import type { IndexView } from '../index/index-view.js'
@@ -15,11 +18,11 @@ import type { KeysInUse } from './data-keys.js'
 import type { StoreEncryption } from './encrypted-engine.js'
 import { type Encryption, Ring } from './key-ring.js'
 
-/** The number of rows sealed per turn, about a millisecond of work. */
-const ROWS_A_TURN = 64
+/** The number of rows that are re-encrypted per tick, about a millisecond of work. */
+const ROWS_PER_TICK = 64
 
-/** The part of the store that is sealed anew. */
-export interface Rekeyed {
+/** The part of the store that a rekey needs. */
+export interface RekeyableStore {
   readonly index: Pick<IndexView, 'keys' | 'size'>
   checkpoint(): Promise<void>
 }
@@ -29,35 +32,35 @@ export interface EncryptionStatus extends KeysInUse {
   /** Records that may still be encrypted with older data keys, until a rekey. */
   readonly waiting: number
   readonly isRekeying: boolean
-  /** The reason why the last rekey failed, if it did, since the store was opened. */
+  /** The error message of the last rekey. Undefined if it succeeded, or if none has run since the store was opened. */
   readonly failure: string | undefined
 }
 
 /**
  * Runs one rekey of an open store at a time.
  * @example
- * const rekey = new Rekey(engine.seal, store, clock)
+ * const rekey = new Rekey(engine.encryption, store, clock)
  * await rekey.run({ keys: { '2026-11': before, '2026-12': key }, active: '2026-12' })
  */
 export class Rekey {
-  readonly #seal: StoreEncryption
-  readonly #store: Rekeyed
+  readonly #encryption: StoreEncryption
+  readonly #store: RekeyableStore
   readonly #clock: Clock
   #running: Promise<void> | undefined
-  #done = 0
+  #reencryptedCount = 0
   #failure: string | undefined
-  #closed = false
+  #isClosed = false
 
-  constructor(seal: StoreEncryption, store: Rekeyed, clock: Clock) {
-    this.#seal = seal
+  constructor(encryption: StoreEncryption, store: RekeyableStore, clock: Clock) {
+    this.#encryption = encryption
     this.#store = store
     this.#clock = clock
   }
 
   get status(): EncryptionStatus {
-    const { keys } = this.#seal
+    const { keys } = this.#encryption
     const { size } = this.#store.index
-    const waiting = keys.hasOld ? Math.max(0, size - (this.#running ? this.#done : 0)) : 0
+    const waiting = keys.hasOldKeys ? Math.max(0, size - (this.#running ? this.#reencryptedCount : 0)) : 0
     return { ...keys.inUse, waiting, isRekeying: this.#running !== undefined, failure: this.#failure }
   }
 
@@ -69,11 +72,11 @@ export class Rekey {
    * @throws ENCRYPTION_KEY, STORE_FAILED, STORE_CORRUPT, REPLICA_CLOSED
    */
   run(encryption?: Encryption): Promise<void> {
-    return this.#begin(encryption && new Ring(encryption))
+    return this.#start(encryption && new Ring(encryption))
   }
 
-  #begin(ring: Ring | undefined): Promise<void> {
-    if (this.#running && ring) return this.#running.catch(() => {}).then(() => this.#begin(ring))
+  #start(ring: Ring | undefined): Promise<void> {
+    if (this.#running && ring) return this.#running.catch(() => {}).then(() => this.#start(ring))
     this.#running ??= this.#run(ring)
       .catch((error: unknown) => {
         this.#failure = isSojournError(error) ? error.message : 'STORE_FAILED: the rekey met an unexpected error'
@@ -86,40 +89,40 @@ export class Rekey {
   }
 
   async #run(ring: Ring | undefined): Promise<void> {
-    const { keys, rows } = this.#seal
+    const { keys, rows } = this.#encryption
     this.#failure = undefined
-    this.#done = 0
+    this.#reencryptedCount = 0
     this.#checkOpen()
-    await keys.renew(ring)
+    await keys.rotate(ring)
     const { current } = keys
     this.#checkOpen()
     await this.#store.checkpoint()
-    // All other kinds of rows: the checkpoint has dropped the copy of the index.
+    // Re-encrypt the rows that are not records. The index has no stored copy while the store is open.
     await rows.reencrypt([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, UNVERIFIED_KEY, WRITE_IDS_KEY])
-    for (const some of this.#store.index.keys())
-      for (let start = 0; start < some.length; start += ROWS_A_TURN)
-        await this.#rows(some.slice(start, start + ROWS_A_TURN))
-    await keys.forgetBefore(current)
+    for (const sessionKeys of this.#store.index.keys())
+      for (let start = 0; start < sessionKeys.length; start += ROWS_PER_TICK)
+        await this.#reencryptRecords(sessionKeys.slice(start, start + ROWS_PER_TICK))
+    await keys.deleteKeysBefore(current)
     // Otherwise, somebody with the old ring key could decrypt replaced rows as long as they are in the files.
     this.#checkOpen()
     await rows.compact()
   }
 
-  /** Records that are added or changed meanwhile use the new key already. */
-  async #rows(some: readonly SessionKey[]): Promise<void> {
+  /** Re-encrypts one batch. Records that are added or changed during a rekey already use the new key. */
+  async #reencryptRecords(sessionKeys: readonly SessionKey[]): Promise<void> {
     this.#checkOpen()
-    await this.#seal.rows.reencrypt(some.map(recordRowKey))
-    this.#done += some.length
+    await this.#encryption.rows.reencrypt(sessionKeys.map(recordRowKey))
+    this.#reencryptedCount += sessionKeys.length
     await yieldToLoop(this.#clock)
   }
 
   #checkOpen(): void {
-    if (this.#closed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
+    if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
   }
 
   /** Stops a running rekey. */
   async close(): Promise<void> {
-    this.#closed = true
+    this.#isClosed = true
     await this.#running?.catch(() => {})
   }
 }

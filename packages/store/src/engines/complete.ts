@@ -41,7 +41,7 @@ const completeJournal = (journal: Journal): Required<Journal> =>
 const completeRows = (rows: Rows): CompleteStorage['rows'] =>
   rows.compact === undefined || rows.getMany !== undefined
     ? {
-        get: rows.getMany ? batched((keys) => rows.getMany!(keys)) : (key) => rows.get(key),
+        get: rows.getMany ? batchReads((keys) => rows.getMany!(keys)) : (key) => rows.get(key),
         write: (writes, sync) => rows.write(writes, sync),
         scan: () => rows.scan(),
         compact: async () => rows.compact?.(),
@@ -56,17 +56,17 @@ interface PendingRead {
 }
 
 /** Combines the reads of one tick into `getMany` calls. */
-const batched = (getMany: NonNullable<Rows['getMany']>): Rows['get'] => {
+const batchReads = (getMany: NonNullable<Rows['getMany']>): Rows['get'] => {
   let pending: PendingRead[] = []
-  const read = async (some: readonly PendingRead[]) => {
+  const read = async (batch: readonly PendingRead[]) => {
     try {
-      const values = await getMany(some.map(({ key }) => key))
-      for (const [at, { resolve }] of some.entries()) resolve(values[at])
+      const values = await getMany(batch.map(({ key }) => key))
+      for (const [at, { resolve }] of batch.entries()) resolve(values[at])
     } catch (error) {
-      for (const { reject } of some) reject(error)
+      for (const { reject } of batch) reject(error)
     }
   }
-  const readAll = async () => {
+  const flushReads = async () => {
     // Wait for a microtask, so that the caller can request more rows first.
     await undefined
     const all = pending
@@ -75,6 +75,6 @@ const batched = (getMany: NonNullable<Rows['getMany']>): Rows['get'] => {
   }
   return (key) =>
     new Promise((resolve, reject) => {
-      if (pending.push({ key, resolve, reject }) === 1) void readAll()
+      if (pending.push({ key, resolve, reject }) === 1) void flushReads()
     })
 }

@@ -24,7 +24,7 @@ export const loadLevel = async (): Promise<LevelDb> => {
 export const codeOf = (error: unknown): string | undefined => (error as { code?: string } | undefined)?.code
 
 /** Unwraps the cause of a failed `open`. */
-export const reasonOf = (error: unknown): unknown =>
+export const unwrapOpenError = (error: unknown): unknown =>
   codeOf(error) === 'LEVEL_DATABASE_NOT_OPEN' ? ((error as Error).cause ?? error) : error
 
-export const isLocked = (error: unknown): boolean => codeOf(reasonOf(error)) === 'LEVEL_LOCKED'
+export const isLocked = (error: unknown): boolean => codeOf(unwrapOpenError(error)) === 'LEVEL_LOCKED'

@@ -10,7 +10,7 @@ import { type Row, type Rows, type RowWrite, SojournError } from '@sojourn/core/
 import type { Level } from 'level'
 import { makeFilesPrivate } from '../directory/private-directory.js'
 import { fileError } from '../directory/small-files.js'
-import { codeOf, isLocked, loadLevel, reasonOf } from './level-module.js'
+import { codeOf, isLocked, loadLevel, unwrapOpenError } from './level-module.js'
 import { MIN_BUFFER_BYTES, nextBufferBytes, rowBytesIn } from './write-buffer.js'
 
 /** `Level` with the methods that its types omit because browsers lack them. */
@@ -26,7 +26,7 @@ const ROWS_PER_CHUNK = 1_024
 const LARGE_LOG_BYTES = 3 * MIN_BUFFER_BYTES
 
 /** The size of the buffer is checked again after this many written bytes. */
-const CHECK_BYTES = MIN_BUFFER_BYTES / 2
+const RESIZE_CHECK_BYTES = MIN_BUFFER_BYTES / 2
 
 /** No table reaches this key, so compacting it only writes the buffer to a table. */
 const BEYOND_ROWS = Uint8Array.of(0xff, 0xff)
@@ -35,26 +35,28 @@ const BEYOND_ROWS = Uint8Array.of(0xff, 0xff)
 const COMPACTED_RANGES = 16
 
 /** The first byte of the keys of records; a hash follows. */
-const RECORDS = 0x72
+const RECORD_KEY_PREFIX = 0x72
 
 /** The boundaries of the ranges: before the first key, among the records, and after the last key. */
 const RANGE_ENDS = Array.from({ length: COMPACTED_RANGES + 1 }, (_, range) => {
   if (range === 0) return Uint8Array.of(0)
-  return range === COMPACTED_RANGES ? Uint8Array.of(0xff) : Uint8Array.of(RECORDS, (range * 256) / COMPACTED_RANGES)
+  return range === COMPACTED_RANGES
+    ? Uint8Array.of(0xff)
+    : Uint8Array.of(RECORD_KEY_PREFIX, (range * 256) / COMPACTED_RANGES)
 })
 
 /** LevelDB writes new tables before it removes old ones, about this many bytes at a time. */
 const COMPACTION_BYTES = 128 * 1024 * 1024
 
 /** Converts LevelDB's errors. */
-const translate = (error: unknown, doing: string): SojournError => {
+const translateError = (error: unknown, operation: string): SojournError => {
   if (error instanceof SojournError) return error
-  const reason = reasonOf(error)
-  const text = `${doing}: ${(reason as Error).message}`
+  const reason = unwrapOpenError(error)
+  const text = `${operation}: ${(reason as Error).message}`
   if (isLocked(error))
     return new SojournError('STORE_LOCKED', `${text}. An earlier version has it open. Stop it first`, { cause: error })
   if (codeOf(reason) === 'LEVEL_CORRUPTION') return new SojournError('STORE_CORRUPT', text, { cause: error })
-  return fileError(doing, reason)
+  return fileError(operation, reason)
 }
 
 /** Opens LevelDB without compression, so that a flipped bit damages one row instead of its whole block. */
@@ -98,14 +100,14 @@ const syncLogs = async (directory: string): Promise<void> => {
 
 export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   readonly #directory: string
-  readonly #isTaken: () => boolean
+  readonly #isTakenOver: () => boolean
   #level: Database
   /** Resolves when all writes so far have ended. */
   #writing: Promise<void> = Promise.resolve()
   /** Set while the database is being reopened. Reads wait for it. */
   #reopening: Promise<void> | undefined
   /** After a disk error, LevelDB accepts no writes until it is reopened. */
-  #isBroken = false
+  #needsReopen = false
   #isRepaired: boolean
   #compacting: Promise<void> = Promise.resolve()
   /** The number of compactions that are running or queued. */
@@ -122,35 +124,35 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     level: Database,
     bufferBytes: number,
     isRepaired: boolean,
-    isTaken: () => boolean,
+    isTakenOver: () => boolean,
   ) {
     this.#bufferBytes = bufferBytes
     this.#directory = directory
-    this.#isTaken = isTaken
+    this.#isTakenOver = isTakenOver
     this.#level = level
     this.#isRepaired = isRepaired
   }
 
   /**
    * Opens the database, and repairs it if it is corrupt.
-   * @param isTaken returns true if another owner has taken the directory
+   * @param isTakenOver returns true if another owner has taken the directory
    * @throws STORE_LOCKED, STORE_CORRUPT, STORE_FAILED
    */
-  static async open(directory: string, isTaken = () => false): Promise<LevelRows> {
+  static async open(directory: string, isTakenOver = () => false): Promise<LevelRows> {
     let bufferBytes = MIN_BUFFER_BYTES
     try {
       // A small buffer would turn a large log into many tables, and writes would wait until they are merged.
-      const logBytes = existsSync(directory) ? bytesIn(directory, '.log') : 0
+      const logBytes = existsSync(directory) ? sizeOfFiles(directory, '.log') : 0
       if (logBytes > LARGE_LOG_BYTES) bufferBytes = 2 * logBytes
-      return new LevelRows(directory, await openLevel(directory, bufferBytes), bufferBytes, false, isTaken)
+      return new LevelRows(directory, await openLevel(directory, bufferBytes), bufferBytes, false, isTakenOver)
     } catch (error) {
-      const failure = translate(error, `opening ${directory}`)
+      const failure = translateError(error, `opening ${directory}`)
       if (failure.code !== 'STORE_CORRUPT') throw failure
     }
     try {
-      return new LevelRows(directory, await repairLevel(directory, bufferBytes), bufferBytes, true, isTaken)
+      return new LevelRows(directory, await repairLevel(directory, bufferBytes), bufferBytes, true, isTakenOver)
     } catch (error) {
-      throw translate(error, `opening ${directory} after a repair`)
+      throw translateError(error, `opening ${directory} after a repair`)
     }
   }
 
@@ -163,7 +165,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     try {
       return this.#level.getSync(key)
     } catch (error) {
-      throw translate(error, 'reading a row')
+      throw translateError(error, 'reading a row')
     }
   }
 
@@ -181,14 +183,14 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   async #writeWithRecovery(writes: readonly RowWrite[], sync: boolean): Promise<void> {
     this.#checkOwner()
-    if (this.#isBroken) await this.#reopen(openLevel)
+    if (this.#needsReopen) await this.#reopen(openLevel)
     try {
-      if (this.#bytesUntilCheck <= 0) await this.#resize()
+      if (this.#bytesUntilCheck <= 0) await this.#resizeBuffer()
       await this.#write(writes, sync)
     } catch (error) {
-      const failure = translate(error, 'writing rows')
+      const failure = translateError(error, 'writing rows')
       if (failure.code !== 'STORE_CORRUPT' || this.#isRepaired) {
-        this.#isBroken = true
+        this.#needsReopen = true
         throw failure
       }
       // A compaction found a corrupt table, and LevelDB accepts no writes until it is reopened. It is repaired once.
@@ -199,7 +201,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   }
 
   #checkOwner(): void {
-    if (this.#isTaken()) throw new SojournError('STORE_FENCED', `${this.#directory} has another owner by now`)
+    if (this.#isTakenOver()) throw new SojournError('STORE_FENCED', `${this.#directory} has another owner by now`)
   }
 
   get #nextBufferBytes(): number {
@@ -212,17 +214,17 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
    * Resizes the write buffer by reopening LevelDB. Reads wait meanwhile, so the log is flushed first to keep that
    * short. A running `compact` postpones it.
    */
-  async #resize(): Promise<void> {
-    this.#bytesUntilCheck = CHECK_BYTES
+  async #resizeBuffer(): Promise<void> {
+    this.#bytesUntilCheck = RESIZE_CHECK_BYTES
     const bufferBytes = this.#nextBufferBytes
     if (bufferBytes === this.#bufferBytes || this.#compactions > 0 || !this.#hasSpace()) return
-    await this.#flush()
+    await this.#flushBuffer()
     this.#checkOwner()
     await this.#reopen(openLevel, bufferBytes)
   }
 
   /** Writes the buffer to a table. If that fails, the log stays, and the next write or opening reports the cause. */
-  async #flush(): Promise<void> {
+  async #flushBuffer(): Promise<void> {
     await this.#level.compactRange(BEYOND_ROWS, BEYOND_ROWS, { keyEncoding: 'view' }).catch(() => {})
   }
 
@@ -240,7 +242,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   /** The free space that LevelDB needs to open, because it first writes its logs to tables. */
   get #reopenBytes(): number {
-    return Math.max(LARGE_LOG_BYTES, bytesIn(this.#directory, '.log') + MIN_BUFFER_BYTES)
+    return Math.max(LARGE_LOG_BYTES, sizeOfFiles(this.#directory, '.log') + MIN_BUFFER_BYTES)
   }
 
   #hasSpace(bytes = this.#reopenBytes): boolean {
@@ -259,14 +261,14 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
       this.#level = await open(this.#directory, bufferBytes)
       this.#bufferBytes = bufferBytes
       makeFilesPrivate(this.#directory)
-      this.#isBroken = false
+      this.#needsReopen = false
     })()
     this.#reopening = reopening
     try {
       await reopening
     } catch (error) {
-      this.#isBroken = true
-      throw translate(error, `opening ${this.#directory} anew`)
+      this.#needsReopen = true
+      throw translateError(error, `opening ${this.#directory} anew`)
     } finally {
       this.#reopening = undefined
     }
@@ -282,7 +284,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
         yield rows
       }
     } catch (error) {
-      throw translate(error, 'scanning rows')
+      throw translateError(error, 'scanning rows')
     } finally {
       await iterator.close()
     }
@@ -298,7 +300,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   }
 
   async #compact(): Promise<void> {
-    const bytes = this.#reopenBytes + Math.min(bytesIn(this.#directory), COMPACTION_BYTES)
+    const bytes = this.#reopenBytes + Math.min(sizeOfFiles(this.#directory), COMPACTION_BYTES)
     if (!this.#hasSpace(bytes))
       throw new SojournError(
         'STORE_FAILED',
@@ -336,7 +338,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     try {
       await this.#level.compactRange(start, end, { keyEncoding: 'view' })
     } catch (error) {
-      throw translate(error, 'compacting the rows')
+      throw translateError(error, 'compacting the rows')
     }
   }
 
@@ -345,12 +347,12 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     await this.#compacting
     await this.#writing
     // Flush a large buffer, so that the next opening need not replay its log.
-    if (this.#bufferBytes > LARGE_LOG_BYTES && !this.#isTaken()) await this.#flush()
+    if (this.#bufferBytes > LARGE_LOG_BYTES && !this.#isTakenOver()) await this.#flushBuffer()
     await this.#level.close()
   }
 }
 
-const bytesIn = (directory: string, suffix = ''): number =>
+const sizeOfFiles = (directory: string, suffix = ''): number =>
   readdirSync(directory)
     .filter((name) => name.endsWith(suffix))
     .reduce((sum, name) => {

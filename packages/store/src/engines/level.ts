@@ -24,7 +24,7 @@ export const IN_MEMORY = ':memory:'
 export const levelEngine: StorageEngine = {
   async open(location, region) {
     refuseRestored(location)
-    return open(location, region, warnOfMigration)
+    return openDirectory(location, region, warnOfMigration)
   },
 }
 
@@ -33,14 +33,14 @@ export const levelEngine: StorageEngine = {
  * restored directories, because its callers handle the restore note themselves.
  * @example const engine = reportingLevelEngine(({ state, records }) => console.info(state, records))
  */
-export const reportingLevelEngine = (migrating: (migration: Migration) => void = warnOfMigration): StorageEngine => ({
-  open: (location, region) => open(location, region, migrating),
+export const reportingLevelEngine = (onMigration: (migration: Migration) => void = warnOfMigration): StorageEngine => ({
+  open: (location, region) => openDirectory(location, region, onMigration),
 })
 
-const open = async (
+const openDirectory = async (
   location: string,
   region: string | undefined,
-  migrating: (migration: Migration) => void,
+  onMigration: (migration: Migration) => void,
 ): Promise<CompleteStorage> => {
   if (location === IN_MEMORY) return openMemory()
   refuseIfSharded(location)
@@ -48,10 +48,10 @@ const open = async (
   makePrivateDirectory(location)
   const lock = lockDirectory(location)
   try {
-    await lock.secure()
-    await migrateDirectory(lock.directory, migrating)
-    const isKnown = region !== undefined && assignRegion(lock.directory, region)
-    return await openParts(lock, isKnown)
+    await lock.takeKernelLock()
+    await migrateDirectory(lock.directory, onMigration)
+    const hadStore = region !== undefined && assignRegion(lock.directory, region)
+    return await openParts(lock, hadStore)
   } catch (error) {
     await lock.release()
     throw error
@@ -60,22 +60,22 @@ const open = async (
 
 /**
  * Opens the rows and the journal of a locked directory.
- * @param isKnown true if the directory already contained a store
+ * @param hadStore true if the directory already contained a store
  */
-const openParts = async (lock: DirectoryLock, isKnown: boolean): Promise<CompleteStorage> => {
-  const [rowsAt, journalAt] = [join(lock.directory, 'rows'), join(lock.directory, 'journal')]
-  for (const part of [rowsAt, journalAt]) makePrivateDirectory(part)
-  const isEmptied = isKnown && [rowsAt, journalAt].every((part) => readdirSync(part).length === 0)
-  const rows = await LevelRows.open(rowsAt, () => lock.isTaken)
+const openParts = async (lock: DirectoryLock, hadStore: boolean): Promise<CompleteStorage> => {
+  const [rowsPath, journalPath] = [join(lock.directory, 'rows'), join(lock.directory, 'journal')]
+  for (const part of [rowsPath, journalPath]) makePrivateDirectory(part)
+  const isEmptied = hadStore && [rowsPath, journalPath].every((part) => readdirSync(part).length === 0)
+  const rows = await LevelRows.open(rowsPath, () => lock.isTakenOver)
   try {
-    lock.confirm()
-    const journal = SegmentJournal.open(journalAt)
-    for (const part of [lock.directory, rowsAt, journalAt]) makeFilesPrivate(part)
-    const { ino, birthtimeNs } = statSync(journalAt, { bigint: true })
+    lock.writeOwnerFile()
+    const journal = SegmentJournal.open(journalPath)
+    for (const part of [lock.directory, rowsPath, journalPath]) makeFilesPrivate(part)
+    const { ino, birthtimeNs } = statSync(journalPath, { bigint: true })
     return {
       journal,
       rows,
-      // Identifies this directory. A copy of it gets a different value.
+      // The port's `place` identifies this directory. A copy of it gets a different value.
       place: `${ino} ${birthtimeNs}`,
       isEmptied,
       async close() {

@@ -32,10 +32,10 @@ class MemoryJournal implements Required<Journal> {
   async *read(after: number): AsyncIterable<readonly JournalEntry[]> {
     for (let last = after; last < this.#head; ) {
       const start = Math.max(0, last - this.#head + this.#entries.length)
-      const some = this.#entries.slice(start, start + ENTRIES_PER_CHUNK)
-      if (some.length === 0) return
-      yield some
-      last = some.at(-1)!.number
+      const chunk = this.#entries.slice(start, start + ENTRIES_PER_CHUNK)
+      if (chunk.length === 0) return
+      yield chunk
+      last = chunk.at(-1)!.number
     }
   }
 
@@ -47,20 +47,20 @@ class MemoryJournal implements Required<Journal> {
 
 const ROWS_PER_CHUNK = 1_024
 
-const nameOf = ({ buffer, byteOffset, byteLength }: Uint8Array): string =>
+const mapKeyOf = ({ buffer, byteOffset, byteLength }: Uint8Array): string =>
   Buffer.from(buffer, byteOffset, byteLength).toString('latin1')
 
 class MemoryRows implements Rows {
   readonly #rows = new Map<string, Row>()
 
   get(key: Uint8Array): Uint8Array | undefined {
-    return this.#rows.get(nameOf(key))?.[1]
+    return this.#rows.get(mapKeyOf(key))?.[1]
   }
 
   async write(writes: readonly RowWrite[]): Promise<void> {
     for (const write of writes)
-      if (write.type === 'put') this.#rows.set(nameOf(write.key), [write.key, write.value])
-      else this.#rows.delete(nameOf(write.key))
+      if (write.type === 'put') this.#rows.set(mapKeyOf(write.key), [write.key, write.value])
+      else this.#rows.delete(mapKeyOf(write.key))
   }
 
   async compact(): Promise<void> {}

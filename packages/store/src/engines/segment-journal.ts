@@ -21,7 +21,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { type Journal, type JournalEntry, SojournError } from '@sojourn/core/internal'
 import { fileError } from '../directory/small-files.js'
-import { FRAME_BYTES, type Frames, readFrames, writeFrame } from './frames.js'
+import { FRAME_HEADER_BYTES, type Frames, readFrames, writeFrame } from './frames.js'
 
 const SUFFIX = '.journal'
 const NAME_DIGITS = 16
@@ -45,7 +45,7 @@ interface Segment {
   readonly path: string
   bytes: number
   /** Where the last read ended, so that a reader that follows the journal need not parse the file again. */
-  next?: { readonly number: number; readonly at: number }
+  resumeAt?: { readonly number: number; readonly at: number }
 }
 
 const syncData = promisify(fdatasync)
@@ -55,16 +55,16 @@ export class SegmentJournal implements Required<Journal> {
   readonly readsAnytime = true
   readonly #directory: string
   readonly #segmentBytes: number
-  /** Oldest first. Entries are appended to the last one. */
+  /** The segments, oldest first. Entries are appended to the last one. */
   readonly #segments: Segment[]
   /** The size of all segments but the last. */
   #earlierBytes: number
   #file: number
   #head: number
   /** True if a failed append left bytes that could not be removed. */
-  #isTorn = false
+  #hasTornTail = false
   /** The descriptors of earlier segments that still have unsynced entries. */
-  #unsynced: number[] = []
+  #unsyncedFiles: number[] = []
   #isDirectoryUnsynced = true
   /** The running sync, and the one that starts after it. */
   #syncing: Promise<void> | undefined
@@ -108,7 +108,7 @@ export class SegmentJournal implements Required<Journal> {
   }
 
   get bytes(): number {
-    return this.#earlierBytes + this.#last.bytes
+    return this.#earlierBytes + this.#activeSegment.bytes
   }
 
   append(after: number, bytes: Uint8Array): undefined {
@@ -116,7 +116,7 @@ export class SegmentJournal implements Required<Journal> {
       throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.#head}, not at ${after}`)
     try {
       this.#repairTail()
-      if (this.#last.bytes >= this.#segmentBytes) this.#rotate()
+      if (this.#activeSegment.bytes >= this.#segmentBytes) this.#rotate()
       this.#write(bytes)
     } catch (error) {
       throw fileError('appending to the journal', error)
@@ -124,26 +124,26 @@ export class SegmentJournal implements Required<Journal> {
     this.#head++
   }
 
-  get #last(): Segment {
+  get #activeSegment(): Segment {
     return this.#segments.at(-1)!
   }
 
   #write(bytes: Uint8Array): void {
-    const length = FRAME_BYTES + bytes.length
-    const frame = this.#bufferOf(length)
+    const length = FRAME_HEADER_BYTES + bytes.length
+    const frame = this.#frameBuffer(length)
     writeFrame(frame, 0, this.#head + 1, bytes)
-    const segment = this.#last
+    const segment = this.#activeSegment
     try {
       writeAll(this.#file, frame, length, segment.bytes)
       segment.bytes += length
     } catch (error) {
-      this.#isTorn = true
+      this.#hasTornTail = true
       this.#repairTail()
       throw error
     }
   }
 
-  #bufferOf(length: number): Buffer {
+  #frameBuffer(length: number): Buffer {
     if (length > MAX_SCRATCH_BYTES) return Buffer.allocUnsafe(length)
     if (this.#scratch.length < length) this.#scratch = Buffer.alloc(Math.min(2 * length, MAX_SCRATCH_BYTES))
     return this.#scratch
@@ -151,17 +151,17 @@ export class SegmentJournal implements Required<Journal> {
 
   /** Removes the bytes that a failed append left. */
   #repairTail(): void {
-    if (!this.#isTorn) return
-    ftruncateSync(this.#file, this.#last.bytes)
-    this.#isTorn = false
+    if (!this.#hasTornTail) return
+    ftruncateSync(this.#file, this.#activeSegment.bytes)
+    this.#hasTornTail = false
   }
 
   #rotate(): void {
     const segment = newSegment(this.#directory, this.#head + 1)
     const file = openSync(segment.path, 'r+', 0o600)
-    this.#unsynced.push(this.#file)
+    this.#unsyncedFiles.push(this.#file)
     this.#file = file
-    this.#earlierBytes += this.#last.bytes
+    this.#earlierBytes += this.#activeSegment.bytes
     this.#segments.push(segment)
     this.#isDirectoryUnsynced = true
   }
@@ -185,16 +185,16 @@ export class SegmentJournal implements Required<Journal> {
 
   async #sync(): Promise<void> {
     const file = this.#file
-    const ended = this.#unsynced
+    const rotatedFiles = this.#unsyncedFiles
     const isDirectoryUnsynced = this.#isDirectoryUnsynced
-    this.#unsynced = []
+    this.#unsyncedFiles = []
     this.#isDirectoryUnsynced = false
     try {
-      for (const each of [...ended, file]) await syncData(each)
+      for (const each of [...rotatedFiles, file]) await syncData(each)
       if (isDirectoryUnsynced) await syncDirectory(this.#directory)
-      for (const each of ended) closeSync(each)
+      for (const each of rotatedFiles) closeSync(each)
     } catch (error) {
-      this.#unsynced.unshift(...ended)
+      this.#unsyncedFiles.unshift(...rotatedFiles)
       this.#isDirectoryUnsynced ||= isDirectoryUnsynced
       throw fileError('syncing the journal', error)
     }
@@ -208,7 +208,7 @@ export class SegmentJournal implements Required<Journal> {
         this.#segments.findLastIndex(({ first }) => first <= last + 1),
       )
       const next = this.#segments[index + 1]
-      const entries = this.#readThrough(this.#segments[index]!, last, next ? next.first - 1 : this.#head)
+      const entries = this.#readSegmentEntries(this.#segments[index]!, last, next ? next.first - 1 : this.#head)
       // Everything was dropped.
       if (entries.length === 0) return
       yield entries
@@ -217,15 +217,15 @@ export class SegmentJournal implements Required<Journal> {
   }
 
   /** Reads the entries of a segment after `after`. Missing ones are returned without bytes. */
-  #readThrough(segment: Segment, after: number, through: number): readonly JournalEntry[] {
-    const { first, next, path, bytes } = segment
-    const isContinued = next?.number === after + 1
+  #readSegmentEntries(segment: Segment, after: number, through: number): readonly JournalEntry[] {
+    const { first, resumeAt, path, bytes } = segment
+    const isContinued = resumeAt?.number === after + 1
     const { entries: read, end } = isContinued
-      ? readFrames(readFrom(path, next.at, bytes), 0, next.number)
+      ? readFrames(readFileRange(path, resumeAt.at, bytes), 0, resumeAt.number)
       : readSegment(segment)
     const entries = read.filter(({ number }) => number > after && number <= through)
     const last = entries.at(-1)?.number ?? Math.max(after, first - 1)
-    if (last === through) segment.next = { number: through + 1, at: isContinued ? next.at + end : end }
+    if (last === through) segment.resumeAt = { number: through + 1, at: isContinued ? resumeAt.at + end : end }
     for (let number = last + 1; number <= through; number++) entries.push({ number, bytes: undefined })
     return entries
   }
@@ -238,7 +238,7 @@ export class SegmentJournal implements Required<Journal> {
     try {
       // Delete first, because a full disk may have no space for the new segment.
       this.#removeThrough(through)
-      if (this.#last.first > through) return
+      if (this.#activeSegment.first > through) return
       this.#rotate()
       this.#removeThrough(through)
     } catch (error) {
@@ -257,12 +257,12 @@ export class SegmentJournal implements Required<Journal> {
   async close(): Promise<void> {
     await this.#nextSync?.catch(() => {})
     await this.#syncing?.catch(() => {})
-    for (const file of this.#unsynced) closeSync(file)
+    for (const file of this.#unsyncedFiles) closeSync(file)
     closeSync(this.#file)
   }
 }
 
-const readFrom = (path: string, start: number, end: number): Buffer => {
+const readFileRange = (path: string, start: number, end: number): Buffer => {
   const out = Buffer.allocUnsafe(end - start)
   const file = openSync(path, 'r')
   try {
@@ -311,13 +311,13 @@ const readSegment = ({ first, path, bytes: length }: Segment): Frames & { readon
   const frames = readFrames(bytes, Math.min(HEADER.length, bytes.length), first)
   // A power failure can leave an empty file, or one with zeros. With damaged bits in the header, the file is ours if
   // the version or the first entry is valid, or if it has no entries, because each checkpoint starts such a segment.
-  const isOurs =
+  const isReadable =
     header.equals(HEADER.subarray(0, header.length)) ||
     header.every((byte) => byte === 0) ||
     isDamagedHeader(header) ||
     (bytes.length === HEADER.length && !isOfOtherVersion(header)) ||
     frames.entries[0]?.bytes !== undefined
-  if (!isOurs) throw new SojournError('STORE_FORMAT', `${path} is not a journal segment that this version reads`)
+  if (!isReadable) throw new SojournError('STORE_FORMAT', `${path} is not a journal segment that this version reads`)
   return { ...frames, end: Math.max(frames.end, HEADER.length), hasHeader: header.equals(HEADER) }
 }
 

@@ -36,16 +36,16 @@ export class Columns {
   readonly #feedNumbers = new Map<FeedId, number>()
 
   grow(capacity: number): void {
-    const grown = <A extends Uint32Array | Float64Array | Uint16Array | Uint8Array>(array: A, into: A): A => {
+    const copyInto = <A extends Uint32Array | Float64Array | Uint16Array | Uint8Array>(array: A, into: A): A => {
       into.set(array)
       return into
     }
-    this.words = grown(this.words, new Uint32Array(capacity * KEY_WORDS))
-    this.sequences = grown(this.sequences, new Float64Array(capacity))
-    this.versions = grown(this.versions, new Uint32Array(capacity * 2))
-    this.flags = grown(this.flags, new Uint8Array(capacity))
-    this.#originFeeds = grown(this.#originFeeds, new Uint16Array(capacity))
-    this.#originSequences = grown(this.#originSequences, new Float64Array(capacity))
+    this.words = copyInto(this.words, new Uint32Array(capacity * KEY_WORDS))
+    this.sequences = copyInto(this.sequences, new Float64Array(capacity))
+    this.versions = copyInto(this.versions, new Uint32Array(capacity * 2))
+    this.flags = copyInto(this.flags, new Uint8Array(capacity))
+    this.#originFeeds = copyInto(this.#originFeeds, new Uint16Array(capacity))
+    this.#originSequences = copyInto(this.#originSequences, new Float64Array(capacity))
   }
 
   get bytes(): number {
@@ -64,13 +64,13 @@ export class Columns {
   }
 
   setOrigin(slot: number, origin: Origin | undefined): void {
-    this.#originFeeds[slot] = origin ? this.#numberOf(origin.feed) : 0
+    this.#originFeeds[slot] = origin ? this.#feedNumberOf(origin.feed) : 0
     this.#originSequences[slot] = origin?.sequence ?? 0
   }
 
-  #numberOf(feed: FeedId): number {
-    const known = this.#feedNumbers.get(feed)
-    if (known !== undefined) return known
+  #feedNumberOf(feed: FeedId): number {
+    const existing = this.#feedNumbers.get(feed)
+    if (existing !== undefined) return existing
     if (this.#feeds.length >= MAX_FEEDS) return 0
     const feedNumber = this.#feeds.push(feed)
     this.#feedNumbers.set(feed, feedNumber)
@@ -83,7 +83,7 @@ export class Columns {
   }
 
   unpackFeeds(from: Buffer): void {
-    for (let at = 0; at < from.length; at += FEED_BYTES) this.#numberOf(from.toString('hex', at, at + FEED_BYTES))
+    for (let at = 0; at < from.length; at += FEED_BYTES) this.#feedNumberOf(from.toString('hex', at, at + FEED_BYTES))
   }
 
   /** Writes a slot and its due time to a copy, little endian. */

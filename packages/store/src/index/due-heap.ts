@@ -4,7 +4,7 @@
  */
 
 /** The position of a slot that is not in the heap. */
-const NOWHERE = -1
+const NOT_IN_HEAP = -1
 
 export class DueHeap {
   #heap = new Int32Array(0)
@@ -18,13 +18,13 @@ export class DueHeap {
   grow(capacity: number): void {
     const heap = new Int32Array(capacity)
     heap.set(this.#heap)
-    const position = new Int32Array(capacity).fill(NOWHERE)
+    const position = new Int32Array(capacity).fill(NOT_IN_HEAP)
     position.set(this.#position)
-    const at = new Float64Array(capacity)
-    at.set(this.#dueAt)
+    const dueAt = new Float64Array(capacity)
+    dueAt.set(this.#dueAt)
     this.#heap = heap
     this.#position = position
-    this.#dueAt = at
+    this.#dueAt = dueAt
   }
 
   get bytes(): number {
@@ -33,7 +33,7 @@ export class DueHeap {
 
   /** The slot with the earliest time, or -1. */
   get top(): number {
-    return this.#count === 0 ? NOWHERE : this.#heap[0]!
+    return this.#count === 0 ? NOT_IN_HEAP : this.#heap[0]!
   }
 
   /** The earliest time, or infinity. */
@@ -43,29 +43,29 @@ export class DueHeap {
 
   /** Returns the due time of a slot, or infinity if it is not in the heap. */
   timeOf(slot: number): number {
-    return this.#position[slot] === NOWHERE ? Number.POSITIVE_INFINITY : this.#dueAt[slot]!
+    return this.#position[slot] === NOT_IN_HEAP ? Number.POSITIVE_INFINITY : this.#dueAt[slot]!
   }
 
   /** Adds or moves a slot. */
-  set(slot: number, at: number): void {
+  set(slot: number, dueAt: number): void {
     let position = this.#position[slot]!
-    if (position === NOWHERE) {
+    if (position === NOT_IN_HEAP) {
       position = this.#count++
-      this.#dueAt[slot] = at
+      this.#dueAt[slot] = dueAt
       this.#setAt(slot, position)
       this.#siftUp(position)
       return
     }
-    const before = this.#dueAt[slot]!
-    this.#dueAt[slot] = at
-    if (at < before) this.#siftUp(position)
+    const previousDueAt = this.#dueAt[slot]!
+    this.#dueAt[slot] = dueAt
+    if (dueAt < previousDueAt) this.#siftUp(position)
     else this.#siftDown(position)
   }
 
   remove(slot: number): void {
     const position = this.#position[slot]!
-    if (position === NOWHERE) return
-    this.#position[slot] = NOWHERE
+    if (position === NOT_IN_HEAP) return
+    this.#position[slot] = NOT_IN_HEAP
     const moved = this.#heap[--this.#count]!
     if (moved === slot) return
     this.#setAt(moved, position)
@@ -80,13 +80,13 @@ export class DueHeap {
 
   #siftUp(from: number): void {
     const slot = this.#heap[from]!
-    const at = this.#dueAt[slot]!
+    const dueAt = this.#dueAt[slot]!
     let position = from
     while (position > 0) {
       const parent = (position - 1) >> 1
-      const above = this.#heap[parent]!
-      if (this.#dueAt[above]! <= at) break
-      this.#setAt(above, position)
+      const parentSlot = this.#heap[parent]!
+      if (this.#dueAt[parentSlot]! <= dueAt) break
+      this.#setAt(parentSlot, position)
       position = parent
     }
     this.#setAt(slot, position)
@@ -94,15 +94,15 @@ export class DueHeap {
 
   #siftDown(from: number): void {
     const slot = this.#heap[from]!
-    const at = this.#dueAt[slot]!
+    const dueAt = this.#dueAt[slot]!
     let position = from
     for (;;) {
       let child = 2 * position + 1
       if (child >= this.#count) break
       if (child + 1 < this.#count && this.#dueAt[this.#heap[child + 1]!]! < this.#dueAt[this.#heap[child]!]!) child++
-      const below = this.#heap[child]!
-      if (this.#dueAt[below]! >= at) break
-      this.#setAt(below, position)
+      const childSlot = this.#heap[child]!
+      if (this.#dueAt[childSlot]! >= dueAt) break
+      this.#setAt(childSlot, position)
       position = child
     }
     this.#setAt(slot, position)

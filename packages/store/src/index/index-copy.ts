@@ -29,5 +29,5 @@ export const readIndexCopy = async (rows: Rows, index: SessionIndex, count: numb
 }
 
 /** Returns the writes that delete an outdated copy. */
-export const droppedIndexCopy = (count: number): RowWrite[] =>
+export const indexCopyDeletions = (count: number): RowWrite[] =>
   Array.from({ length: count }, (_, part) => ({ type: 'del', key: indexRowKey(part) }))

@@ -12,23 +12,26 @@ const MAX_LOAD = 0.8
 const MIN_BUCKETS = 1_024
 const GROWTH = 1.25
 
-const DIGITS = Uint8Array.from({ length: 128 }, (_, code) => {
+const HEX_DIGIT_VALUES = Uint8Array.from({ length: 128 }, (_, code) => {
   const digit = Number.parseInt(String.fromCharCode(code), 16)
   return Number.isNaN(digit) ? 0 : digit
 })
-const BYTES = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
+const HEX_OF_BYTE = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
 
 /** Writes the words of a key (32 lower-case hex digits) to `out`, starting at `at`. */
 export const writeKeyWords = (key: SessionKey, out: Uint32Array, at: number): void => {
   for (let word = 0, digit = 0; word < KEY_WORDS; word++) {
     let value = 0
-    for (let end = digit + 8; digit < end; digit++) value = (value << 4) | DIGITS[key.charCodeAt(digit)]!
+    for (let end = digit + 8; digit < end; digit++) value = (value << 4) | HEX_DIGIT_VALUES[key.charCodeAt(digit)]!
     out[at + word] = value
   }
 }
 
 const hexOf = (word: number): string =>
-  BYTES[word >>> 24]! + BYTES[(word >>> 16) & 0xff]! + BYTES[(word >>> 8) & 0xff]! + BYTES[word & 0xff]!
+  HEX_OF_BYTE[word >>> 24]! +
+  HEX_OF_BYTE[(word >>> 16) & 0xff]! +
+  HEX_OF_BYTE[(word >>> 8) & 0xff]! +
+  HEX_OF_BYTE[word & 0xff]!
 
 /** Returns the key whose words start at `at`. */
 export const keyOfWords = (words: Uint32Array, at: number): SessionKey =>
@@ -42,7 +45,7 @@ export class KeyTable {
   /** Random, so that clients who choose ids cannot cause collisions. */
   readonly #seed: number
   /** The words of the key to find. */
-  readonly #wanted = new Uint32Array(KEY_WORDS)
+  readonly #searchWords = new Uint32Array(KEY_WORDS)
 
   /** @param seed 32 random bits */
   constructor(seed: number) {
@@ -56,7 +59,7 @@ export class KeyTable {
 
   /** Returns the slot of a key, or -1. */
   find(key: SessionKey, words: Uint32Array): number {
-    writeKeyWords(key, this.#wanted, 0)
+    writeKeyWords(key, this.#searchWords, 0)
     const bucket = this.#probe(words)
     return this.#buckets[bucket]! - 1
   }
@@ -70,13 +73,13 @@ export class KeyTable {
 
   /** Removes a key, whose words must still be at its slot. */
   remove(slot: number, words: Uint32Array): void {
-    for (let word = 0; word < KEY_WORDS; word++) this.#wanted[word] = words[slot * KEY_WORDS + word]!
+    for (let word = 0; word < KEY_WORDS; word++) this.#searchWords[word] = words[slot * KEY_WORDS + word]!
     const size = this.#buckets.length
     let hole = this.#probe(words)
     this.#count--
     // Backward-shift deletion: move later entries up unless they would precede their home, so no markers are needed.
     for (let bucket = (hole + 1) % size; this.#buckets[bucket] !== 0; bucket = (bucket + 1) % size) {
-      const home = this.#home(words, this.#buckets[bucket]! - 1)
+      const home = this.#homeBucket(words, this.#buckets[bucket]! - 1)
       if ((bucket - home + size) % size < (bucket - hole + size) % size) continue
       this.#buckets[hole] = this.#buckets[bucket]!
       hole = bucket
@@ -95,19 +98,19 @@ export class KeyTable {
     return Math.floor((hash * this.#buckets.length) / 2 ** 32)
   }
 
-  #home(words: Uint32Array, slot: number): number {
+  #homeBucket(words: Uint32Array, slot: number): number {
     return this.#bucketFor(this.#hash(words[slot * KEY_WORDS]!, words[slot * KEY_WORDS + 1]!))
   }
 
-  /** Returns the bucket of the key in `#wanted`, or the free bucket at which the search ends. */
+  /** Returns the bucket of the key in `#searchWords`, or the free bucket at which the search ends. */
   #probe(words: Uint32Array): number {
-    const [a, b, c, d] = [this.#wanted[0]!, this.#wanted[1]!, this.#wanted[2]!, this.#wanted[3]!]
+    const [a, b, c, d] = [this.#searchWords[0]!, this.#searchWords[1]!, this.#searchWords[2]!, this.#searchWords[3]!]
     const size = this.#buckets.length
     let bucket = this.#bucketFor(this.#hash(a, b))
     for (;;) {
-      const found = this.#buckets[bucket]!
-      if (found === 0) return bucket
-      const at = (found - 1) * KEY_WORDS
+      const occupant = this.#buckets[bucket]!
+      if (occupant === 0) return bucket
+      const at = (occupant - 1) * KEY_WORDS
       if (words[at] === a && words[at + 1] === b && words[at + 2] === c && words[at + 3] === d) return bucket
       if (++bucket === size) bucket = 0
     }
@@ -115,7 +118,7 @@ export class KeyTable {
 
   #put(slot: number, words: Uint32Array): void {
     const size = this.#buckets.length
-    let bucket = this.#home(words, slot)
+    let bucket = this.#homeBucket(words, slot)
     while (this.#buckets[bucket] !== 0) if (++bucket === size) bucket = 0
     this.#buckets[bucket] = slot + 1
   }
@@ -126,8 +129,8 @@ export class KeyTable {
   }
 
   #grow(size: number, words: Uint32Array): void {
-    const before = this.#buckets
+    const oldBuckets = this.#buckets
     this.#buckets = new Int32Array(Math.ceil(size))
-    for (const found of before) if (found !== 0) this.#put(found - 1, words)
+    for (const occupant of oldBuckets) if (occupant !== 0) this.#put(occupant - 1, words)
   }
 }

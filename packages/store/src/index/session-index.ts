@@ -23,14 +23,14 @@ const SLOTS_PER_CHUNK = 4_096
 export class SessionIndex {
   readonly #table: KeyTable
   readonly #order = new FeedOrder()
-  readonly #due = new DueHeap()
+  readonly #dueHeap = new DueHeap()
   readonly #sums = new VersionSums()
   readonly #columns = new Columns()
   readonly #subjects = new SubjectLists()
   #capacity = 0
   /** The first slot that was never used. */
-  #unused = 0
-  readonly #free: number[] = []
+  #firstUnusedSlot = 0
+  readonly #freeSlots: number[] = []
   #counts = { records: 0, ended: 0, expired: 0, corrupt: 0 }
 
   /** @param seed 32 random bits, so that nobody can choose keys that collide */
@@ -55,13 +55,13 @@ export class SessionIndex {
 
   /** The size of all arrays in bytes. */
   get bytes(): number {
-    return this.#columns.bytes + this.#table.bytes + this.#order.bytes + this.#due.bytes + this.#subjects.bytes
+    return this.#columns.bytes + this.#table.bytes + this.#order.bytes + this.#dueHeap.bytes + this.#subjects.bytes
   }
 
   #grow(capacity: number): void {
     this.#columns.grow(capacity)
     this.#order.grow(capacity)
-    this.#due.grow(capacity)
+    this.#dueHeap.grow(capacity)
     this.#subjects.grow(capacity)
     this.#capacity = capacity
   }
@@ -120,7 +120,7 @@ export class SessionIndex {
     const isNew = slot < 0
     if (isNew) slot = this.#add(key)
     else {
-      this.#uncount(slot)
+      this.#removeFromTotals(slot)
       this.#order.remove(slot)
     }
     this.#order.append(slot)
@@ -129,7 +129,7 @@ export class SessionIndex {
     this.#columns.versions[2 * slot + 1] = change.version.low
     this.#columns.setOrigin(slot, change.origin)
     this.#subjects.set(slot, change.subject)
-    this.#count(
+    this.#addToTotals(
       slot,
       FLAG.used |
         (change.isEnded ? FLAG.ended : 0) |
@@ -138,62 +138,62 @@ export class SessionIndex {
         (change.isCutoff ? FLAG.cutoff : 0),
     )
     // Nearly every request extends the deadline, so a later due time is ignored until the earlier one has passed.
-    if (!(this.#due.timeOf(slot) <= change.dueAt)) this.#due.set(slot, change.dueAt)
+    if (!(this.#dueHeap.timeOf(slot) <= change.dueAt)) this.#dueHeap.set(slot, change.dueAt)
     return isNew
   }
 
   #add(key: SessionKey): number {
-    let slot = this.#free.pop()
+    let slot = this.#freeSlots.pop()
     if (slot === undefined) {
-      if (this.#unused === this.#capacity) this.#grow(Math.ceil(this.#capacity * GROWTH))
-      slot = this.#unused++
+      if (this.#firstUnusedSlot === this.#capacity) this.#grow(Math.ceil(this.#capacity * GROWTH))
+      slot = this.#firstUnusedSlot++
     }
     writeKeyWords(key, this.#columns.words, slot * KEY_WORDS)
     this.#table.add(slot, this.#columns.words)
     return slot
   }
 
-  #count(slot: number, flags: number): void {
+  #addToTotals(slot: number, flags: number): void {
     this.#columns.flags[slot] = flags
-    this.#tally(flags, 1)
+    this.#adjustCounts(flags, 1)
     const { words, versions } = this.#columns
     if ((flags & (FLAG.due | FLAG.corrupt)) === 0)
       this.#sums.add(words[slot * KEY_WORDS]!, versions[2 * slot]!, versions[2 * slot + 1]!)
   }
 
-  #uncount(slot: number): void {
+  #removeFromTotals(slot: number): void {
     const flags = this.#columns.flags[slot]!
     this.#columns.flags[slot] = 0
-    this.#tally(flags, -1)
+    this.#adjustCounts(flags, -1)
     const { words, versions } = this.#columns
     if ((flags & (FLAG.due | FLAG.corrupt)) === 0)
       this.#sums.subtract(words[slot * KEY_WORDS]!, versions[2 * slot]!, versions[2 * slot + 1]!)
   }
 
-  #tally(flags: number, by: 1 | -1): void {
-    this.#counts.records += by
-    if (flags & FLAG.ended) this.#counts.ended += by
-    else if (flags & FLAG.expired) this.#counts.expired += by
-    if (flags & FLAG.corrupt) this.#counts.corrupt += by
+  #adjustCounts(flags: number, delta: 1 | -1): void {
+    this.#counts.records += delta
+    if (flags & FLAG.ended) this.#counts.ended += delta
+    else if (flags & FLAG.expired) this.#counts.expired += delta
+    if (flags & FLAG.corrupt) this.#counts.corrupt += delta
   }
 
   /** Removes a purged record. */
   remove(key: SessionKey): void {
     const slot = this.#find(key)
     if (slot < 0) return
-    this.#uncount(slot)
+    this.#removeFromTotals(slot)
     this.#subjects.set(slot, undefined)
     this.#order.remove(slot)
-    this.#due.remove(slot)
+    this.#dueHeap.remove(slot)
     this.#table.remove(slot, this.#columns.words)
-    this.#free.push(slot)
+    this.#freeSlots.push(slot)
   }
 
   #setFlags(slot: number, set: number, clear = 0): void {
     const flags = (this.#columns.flags[slot]! | set) & ~clear
     if (flags === this.#columns.flags[slot]) return
-    this.#uncount(slot)
-    this.#count(slot, flags)
+    this.#removeFromTotals(slot)
+    this.#addToTotals(slot, flags)
   }
 
   /**
@@ -204,29 +204,29 @@ export class SessionIndex {
     const slot = this.#find(key)
     if (slot < 0 || (this.#columns.flags[slot]! & FLAG.corrupt) !== 0) return
     this.#setFlags(slot, FLAG.corrupt)
-    this.#due.set(slot, dueAt)
+    this.#dueHeap.set(slot, dueAt)
   }
 
   /** Adds a record or commit that cannot be read. */
   putCorrupt(key: SessionKey, sequence: number, dueAt: number): void {
     const version = { high: 0, low: 0 }
-    const known = { isEnded: false, isExpired: false, isDue: false, isCutoff: false, subject: undefined }
-    this.put(key, { sequence, origin: undefined, version, ...known, dueAt })
+    const noFlags = { isEnded: false, isExpired: false, isDue: false, isCutoff: false, subject: undefined }
+    this.put(key, { sequence, origin: undefined, version, ...noFlags, dueAt })
     this.markCorrupt(key, dueAt)
   }
 
   *corruptKeys(): Iterable<SessionKey> {
-    if (this.#counts.corrupt > 0) yield* this.#flagged(FLAG.corrupt)
+    if (this.#counts.corrupt > 0) yield* this.#keysWithFlag(FLAG.corrupt)
   }
 
-  *#flagged(flag: number): Iterable<SessionKey> {
-    for (let slot = 0; slot < this.#unused; slot++)
+  *#keysWithFlag(flag: number): Iterable<SessionKey> {
+    for (let slot = 0; slot < this.#firstUnusedSlot; slot++)
       if ((this.#columns.flags[slot]! & flag) !== 0) yield this.#columns.keyAt(slot)
   }
 
   /** Returns the keys of the records that store cutoffs. */
   cutoffKeys(): Iterable<SessionKey> {
-    return this.#flagged(FLAG.cutoff)
+    return this.#keysWithFlag(FLAG.cutoff)
   }
 
   /** Returns the keys of a subject's live records, unordered. A hash collision can add others, so check each record. */
@@ -234,13 +234,13 @@ export class SessionIndex {
     return this.#subjects.slotsOf(subject).map((slot) => this.#columns.keyAt(slot))
   }
 
-  /** Removes everything. */
+  /** Removes all records. */
   clear(): void {
     for (const keys of this.keys()) for (const key of keys) this.remove(key)
   }
 
   /** Marks a record as expired or due. Both can be reverted if the clock was set back. */
-  markPassed(key: SessionKey, isExpired: boolean, isDue: boolean): void {
+  setExpiryFlags(key: SessionKey, isExpired: boolean, isDue: boolean): void {
     const slot = this.#find(key)
     if (slot < 0) return
     const set = (isExpired ? FLAG.expired : 0) | (isDue ? FLAG.due : 0)
@@ -250,17 +250,17 @@ export class SessionIndex {
   /** Sets the time of the next check. */
   setDue(key: SessionKey, at: number): void {
     const slot = this.#find(key)
-    if (slot >= 0) this.#due.set(slot, at)
+    if (slot >= 0) this.#dueHeap.set(slot, at)
   }
 
   /** The next due time, milliseconds since the epoch, or infinity. */
   get nextDue(): number {
-    return this.#due.earliest
+    return this.#dueHeap.earliest
   }
 
   /** Returns the first key that is due by `now`. It is returned again until it is postponed or committed. */
   firstDue(now: number): SessionKey | undefined {
-    return this.#due.earliest <= now ? this.#columns.keyAt(this.#due.top) : undefined
+    return this.#dueHeap.earliest <= now ? this.#columns.keyAt(this.#dueHeap.top) : undefined
   }
 
   /**
@@ -272,7 +272,7 @@ export class SessionIndex {
     for (let slot = this.#order.first; slot >= 0; ) {
       let at = 0
       for (; slot >= 0 && at < chunk.byteLength; at += SLOT_BYTES, slot = this.#order.after(slot)) {
-        this.#columns.pack(slot, this.#due.timeOf(slot), chunk, at)
+        this.#columns.pack(slot, this.#dueHeap.timeOf(slot), chunk, at)
         chunk.setUint32(at + SUBJECT_AT, this.#subjects.wordAt(slot), true)
       }
       yield new Uint8Array(chunk.buffer, 0, at)
@@ -297,13 +297,13 @@ export class SessionIndex {
     }
     const from = new DataView(part.buffer, part.byteOffset, part.byteLength)
     for (let at = 0; at < from.byteLength; at += SLOT_BYTES) {
-      if (this.#unused === this.#capacity) this.#grow(Math.ceil(this.#capacity * GROWTH))
-      const slot = this.#unused++
+      if (this.#firstUnusedSlot === this.#capacity) this.#grow(Math.ceil(this.#capacity * GROWTH))
+      const slot = this.#firstUnusedSlot++
       const { flags, dueAt } = this.#columns.unpack(slot, from, at)
       this.#table.add(slot, this.#columns.words)
       this.#order.append(slot)
-      this.#count(slot, flags)
-      this.#due.set(slot, dueAt)
+      this.#addToTotals(slot, flags)
+      this.#dueHeap.set(slot, dueAt)
       this.#subjects.setWord(slot, from.getUint32(at + SUBJECT_AT, true))
     }
   }
@@ -365,15 +365,15 @@ export class SessionIndex {
     return this.#sums.ranges
   }
 
-  /** Splits ranges of `above` key bits into ranges of `bits` bits, and returns the low halves of their sums. */
-  sumsBelow(ranges: readonly number[], above: number, bits: number): Uint32Array {
-    const children = 2 ** (bits - above)
+  /** Splits ranges of `parentBits` key bits into ranges of `bits` bits, and returns the low halves of their sums. */
+  sumsBelow(ranges: readonly number[], parentBits: number, bits: number): Uint32Array {
+    const children = 2 ** (bits - parentBits)
     const offsets = new Map(ranges.map((range, index) => [range, index * children]))
     const sums = new Uint32Array(ranges.length * children)
     const { words, versions } = this.#columns
-    for (let slot = 0; slot < this.#unused; slot++) {
+    for (let slot = 0; slot < this.#firstUnusedSlot; slot++) {
       const word = words[slot * KEY_WORDS]!
-      const offset = offsets.get(word >>> (32 - above))
+      const offset = offsets.get(word >>> (32 - parentBits))
       if (offset !== undefined && this.#isSummed(slot))
         sums[offset + ((word >>> (32 - bits)) % children)]! += versions[2 * slot + 1]!
     }
@@ -387,7 +387,7 @@ export class SessionIndex {
   ): { readonly key: SessionKey; readonly high: number; readonly low: number }[] {
     const out = []
     const { words, versions } = this.#columns
-    for (let slot = 0; slot < this.#unused; slot++)
+    for (let slot = 0; slot < this.#firstUnusedSlot; slot++)
       if (ranges.has(words[slot * KEY_WORDS]! >>> (32 - bits)) && this.#isSummed(slot))
         out.push({ key: this.#columns.keyAt(slot), high: versions[2 * slot]!, low: versions[2 * slot + 1]! })
     return out
@@ -399,7 +399,7 @@ export class SessionIndex {
 
   /** Yields the current keys in order, grouped by first byte. `slice` restricts them to one first byte. */
   keys(slice?: number): Iterable<readonly SessionKey[]> {
-    return keysInOrder(this.#columns, this.#unused, slice)
+    return keysInOrder(this.#columns, this.#firstUnusedSlot, slice)
   }
 }
 

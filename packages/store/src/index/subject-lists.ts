@@ -18,7 +18,7 @@ export class SubjectLists {
   /** The slot of the next session in the chain plus 1, or 0. */
   #next = new Int32Array(0)
   #capacity = 0
-  #isUsed = false
+  #hasSubjects = false
 
   get bytes(): number {
     return this.#words.byteLength + this.#heads.byteLength + this.#next.byteLength
@@ -27,7 +27,7 @@ export class SubjectLists {
   /** Sets the number of slots. Without subjects, no memory is used. */
   grow(capacity: number): void {
     this.#capacity = capacity
-    if (this.#isUsed) this.#rebuild()
+    if (this.#hasSubjects) this.#rebuild()
   }
 
   #rebuild(): void {
@@ -36,16 +36,16 @@ export class SubjectLists {
     this.#words.set(words)
     this.#heads = new Int32Array(Math.ceil(this.#capacity / SLOTS_PER_CHAIN))
     this.#next = new Int32Array(this.#capacity)
-    for (const [slot, word] of words.entries()) if (word !== 0) this.#chain(slot, word)
+    for (const [slot, word] of words.entries()) if (word !== 0) this.#link(slot, word)
   }
 
-  #chain(slot: number, word: number): void {
+  #link(slot: number, word: number): void {
     const chain = word % this.#heads.length
     this.#next[slot] = this.#heads[chain]!
     this.#heads[chain] = slot + 1
   }
 
-  #unchain(slot: number, word: number): void {
+  #unlink(slot: number, word: number): void {
     const chain = word % this.#heads.length
     const after = this.#next[slot]!
     if (this.#heads[chain] === slot + 1) {
@@ -63,27 +63,27 @@ export class SubjectLists {
   }
 
   setWord(slot: number, word: number): void {
-    if (!this.#isUsed) {
+    if (!this.#hasSubjects) {
       if (word === 0) return
-      this.#isUsed = true
+      this.#hasSubjects = true
       this.#rebuild()
     }
-    const before = this.#words[slot]!
-    if (before === word) return
-    if (before !== 0) this.#unchain(slot, before)
+    const previousWord = this.#words[slot]!
+    if (previousWord === word) return
+    if (previousWord !== 0) this.#unlink(slot, previousWord)
     this.#words[slot] = word
-    if (word !== 0) this.#chain(slot, word)
+    if (word !== 0) this.#link(slot, word)
   }
 
   /** Returns the subject word of a slot, for a stored copy of the index. */
   wordAt(slot: number): number {
-    return this.#isUsed ? this.#words[slot]! : 0
+    return this.#hasSubjects ? this.#words[slot]! : 0
   }
 
   /** Returns the slots of a subject, unordered. A hash collision can add slots of another subject. */
   slotsOf(subject: SubjectHash): number[] {
     const slots: number[] = []
-    if (!this.#isUsed) return slots
+    if (!this.#hasSubjects) return slots
     const word = wordOf(subject)
     for (let link = this.#heads[word % this.#heads.length]!; link !== 0; link = this.#next[link - 1]!)
       if (this.#words[link - 1] === word) slots.push(link - 1)

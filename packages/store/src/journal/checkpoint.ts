@@ -33,14 +33,14 @@ export interface CheckpointOptions {
   readonly rows: Rows
   readonly clock: Clock
   readonly limits: Pick<Limits, 'checkpointBytes' | 'checkpointRows' | 'maxUncheckpointedBytes'>
-  readonly writer: Pick<JournalWriter<JournalCommit>, 'head' | 'fenced' | 'fence'>
-  readonly readers: Pick<JournalReaders, 'isKeeping' | 'noted' | 'drop'>
+  readonly writer: Pick<JournalWriter<JournalCommit>, 'head' | 'fenceError' | 'fence'>
+  readonly readers: Pick<JournalReaders, 'isRetaining' | 'checkpointWrites' | 'drop'>
   readonly unverified: Pick<Unverified, 'save'>
   /** Returns the state to store once the rows contain everything through a journal entry. */
   readonly state: (checkpoint: number) => StoreState
   /** Returns further writes to store atomically with that state. */
   readonly extraWrites?: ((checkpoint: number) => readonly RowWrite[]) | undefined
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 /** The new row of a key, or `undefined` to delete it. */
@@ -59,18 +59,18 @@ export class Checkpoint {
   #retryMs = MIN_RETRY_MS
   #isBackingOff = false
   /** Callers that wait for {@link whenWritable}. */
-  #blocked: (() => void)[] = []
+  #blockedWriters: (() => void)[] = []
   /** The last entry that a checkpoint has covered. Later ones are still needed. */
-  #through: number
-  /** The size of the journal without the entries after {@link #through}. */
+  #checkpointedThrough: number
+  /** The size of the journal without the entries after {@link #checkpointedThrough}. */
   #journalBytes: number
-  #closed = false
+  #isClosed = false
   readonly totals = { checkpoints: 0, rows: 0, failed: 0 }
 
   /** @param through the last entry whose records are all in the rows */
   constructor(options: CheckpointOptions, through: number) {
     this.#options = options
-    this.#through = through
+    this.#checkpointedThrough = through
     this.#journalBytes = options.journal.bytes
   }
 
@@ -114,12 +114,12 @@ export class Checkpoint {
 
   /** Resolves when more changes fit, or after closing. Returns undefined if they fit now. */
   whenWritable(): Promise<void> | undefined {
-    if (this.#hasCapacity || this.#closed) return undefined
-    return new Promise((resolve) => this.#blocked.push(resolve))
+    if (this.#hasCapacity || this.#isClosed) return undefined
+    return new Promise((resolve) => this.#blockedWriters.push(resolve))
   }
 
   #wakeBlocked(): void {
-    if (this.#hasCapacity || this.#closed) for (const resolve of this.#blocked.splice(0)) resolve()
+    if (this.#hasCapacity || this.#isClosed) for (const resolve of this.#blockedWriters.splice(0)) resolve()
   }
 
   /** Queues a change that has reached the journal. */
@@ -131,17 +131,17 @@ export class Checkpoint {
   }
 
   /** Counts a recovered entry toward the next checkpoint. Otherwise, each crash would lengthen the next replay. */
-  replayed(bytes: number): void {
+  countReplayed(bytes: number): void {
     this.#journalBytes -= bytes
   }
 
   /** Starts a checkpoint if one is due. Called after each append. */
   poll(): void {
     const { journal, limits } = this.#options
-    if (this.#running || this.#isBackingOff || this.#closed) return
-    const grown = journal.bytes - this.#journalBytes
-    const isCheap = grown >= EARLY_BYTES && this.#bytes <= grown * EARLY_SHARE
-    const isDue = isCheap || grown >= limits.checkpointBytes || this.#bytes * 4 >= limits.maxUncheckpointedBytes
+    if (this.#running || this.#isBackingOff || this.#isClosed) return
+    const journalGrowth = journal.bytes - this.#journalBytes
+    const isCheap = journalGrowth >= EARLY_BYTES && this.#bytes <= journalGrowth * EARLY_SHARE
+    const isDue = isCheap || journalGrowth >= limits.checkpointBytes || this.#bytes * 4 >= limits.maxUncheckpointedBytes
     if (isDue) this.#start()
     else if (this.#timer === undefined) this.#startIn(MAX_AGE_MS)
   }
@@ -151,7 +151,7 @@ export class Checkpoint {
     this.#timer = this.#options.clock.after(delayMs, () => {
       this.#timer = undefined
       this.#isBackingOff = false
-      if (!this.#closed && !this.#running) this.#start()
+      if (!this.#isClosed && !this.#running) this.#start()
     })
   }
 
@@ -162,7 +162,7 @@ export class Checkpoint {
       () => {
         this.#retryMs = MIN_RETRY_MS
       },
-      (error: unknown) => this.#retry(error),
+      (error: unknown) => this.#scheduleRetry(error),
     )
     this.#track(run)
   }
@@ -178,18 +178,18 @@ export class Checkpoint {
   }
 
   /** Writes everything that is in the journal now to the rows. @throws REPLICA_CLOSED, STORE_FAILED, STORE_CORRUPT */
-  async now(): Promise<void> {
+  async runNow(): Promise<void> {
     // Wait for a running checkpoint, which does not include the changes since its start.
     while (this.#running) await this.#running
-    if (this.#closed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
+    if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
     const run = this.run()
     this.#track(run.catch(() => {}))
     await run
   }
 
-  #retry(error: unknown): void {
+  #scheduleRetry(error: unknown): void {
     this.totals.failed++
-    this.#options.failed(error)
+    this.#options.onError(error)
     this.#isBackingOff = true
     if (isSojournError(error, 'STORE_FENCED')) return
     this.#startIn(this.#retryMs)
@@ -203,7 +203,7 @@ export class Checkpoint {
    */
   async run(): Promise<void> {
     const { writer } = this.#options
-    if (writer.fenced) throw writer.fenced
+    if (writer.fenceError) throw writer.fenceError
     try {
       await this.#run()
     } catch (error) {
@@ -216,25 +216,29 @@ export class Checkpoint {
     const { journal, rows: into, clock, writer, readers, state } = this.#options
     const through = writer.head
     // Capture the state now, because the rows may lack later changes.
-    const noted = state(through)
+    const capturedState = state(through)
     const extraWrites = this.#options.extraWrites?.(through) ?? []
     this.#journalBytes = journal.bytes
     const keys = [...this.#dirty.keys()]
-    for (let start = 0, rows = 0; start < keys.length; start += rows) {
-      rows = this.#rowsPerBatch
-      await this.#write(keys.slice(start, start + rows))
+    for (let start = 0, batchSize = 0; start < keys.length; start += batchSize) {
+      batchSize = this.#rowsPerBatch
+      await this.#writeBatch(keys.slice(start, start + batchSize))
       await yieldToLoop(clock)
     }
-    if (through === this.#through && !readers.isKeeping) return
+    if (through === this.#checkpointedThrough && !readers.isRetaining) return
     // Sync first: after a power failure, the state must not refer to commits that were lost.
     await journal.sync()
     await into.write(
-      [{ type: 'put', key: STATE_KEY, value: encodeState(noted) }, ...extraWrites, ...readers.noted()],
+      [
+        { type: 'put', key: STATE_KEY, value: encodeState(capturedState) },
+        ...extraWrites,
+        ...readers.checkpointWrites(),
+      ],
       true,
     )
     await readers.drop(through)
     // Set this last, so that the next checkpoint retries a failed drop even if nothing has changed.
-    this.#through = through
+    this.#checkpointedThrough = through
     this.#journalBytes = journal.bytes
     this.totals.checkpoints++
   }
@@ -245,13 +249,13 @@ export class Checkpoint {
     return checkpointRows * (1 + Math.min(7, Math.floor((8 * this.#bytes) / maxUncheckpointedBytes)))
   }
 
-  async #write(keys: readonly SessionKey[]): Promise<void> {
+  async #writeBatch(keys: readonly SessionKey[]): Promise<void> {
     const { journal, rows, unverified } = this.#options
-    const taken = keys.flatMap((key) => {
+    const dirtyRows = keys.flatMap((key) => {
       const dirty = this.#dirty.get(key)
       return dirty ? [[key, dirty] as const] : []
     })
-    const writes = taken.map(([key, { row }]): RowWrite => {
+    const writes = dirtyRows.map(([key, { row }]): RowWrite => {
       const rowKey = recordRowKey(key)
       return row ? { type: 'put', key: rowKey, value: encodeRecordRow(rowKey, row) } : { type: 'del', key: rowKey }
     })
@@ -261,7 +265,7 @@ export class Checkpoint {
     if (saving) await saving
     await rows.write(writes, false)
     this.totals.rows += writes.length
-    for (const [key, dirty] of taken) {
+    for (const [key, dirty] of dirtyRows) {
       if (this.#dirty.get(key) !== dirty) continue
       this.#dirty.delete(key)
       this.#bytes -= dirty.bytes
@@ -274,7 +278,7 @@ export class Checkpoint {
    * @throws STORE_FAILED, STORE_CORRUPT; the changes are then still in the journal
    */
   async close(): Promise<void> {
-    this.#closed = true
+    this.#isClosed = true
     this.#timer?.cancel()
     this.#wakeBlocked()
     await this.#running

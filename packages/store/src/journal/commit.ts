@@ -28,8 +28,9 @@ import type { JournalCommit } from './entry.js'
 export interface Commit extends JournalCommit, PendingRecord {
   /** The encoded row, built early while the record is still in the CPU cache. Undefined for a purge. */
   readonly row: RecordRow | undefined
+  /** The change in the session's lifecycle, if there is one. */
   readonly event: Transition | undefined
-  /** `'local'`, or the region that sent it. */
+  /** `'local'`, or the region that sent the change. */
   readonly source: string
   /** Resolves when the journal has the commit. It is set when the commit is passed to the writer. */
   done: Promise<void> | undefined
@@ -37,9 +38,9 @@ export interface Commit extends JournalCommit, PendingRecord {
 
 /**
  * Creates the commit that removes a record.
- * @param sequence that of the previous commit, because a purge has none of its own
+ * @param sequence the sequence of the previous commit, because a purge has none of its own
  */
-export const purgeOf = (key: SessionKey, sequence: number): Commit => ({
+export const purgeCommit = (key: SessionKey, sequence: number): Commit => ({
   key,
   sequence,
   base: 0,
@@ -68,9 +69,9 @@ export interface Committed {
 }
 
 export interface TransactOptions {
-  /** Default: `'local'`. */
+  /** The region that sent the change. Default: `'local'`. */
   readonly source?: string
-  /** The feed and sequence under which a peer sent it. */
+  /** The feed and sequence under which a peer sent the change. */
   readonly origin?: Origin | undefined
   /** The item as a peer sent it. */
   readonly bytes?: Uint8Array | undefined
@@ -82,7 +83,7 @@ export interface TransactOptions {
   readonly isAdmitted?: boolean
   /** Stored with the commit, so that a retry is recognized. See `write-ids.ts`. */
   readonly writeId?: WriteId | undefined
-  /** Throws to refuse a record of this encoded size. @throws an error that refuses a record of this encoded size */
+  /** Called before the commit with the record's encoded size. It throws to refuse a record that is too large. */
   readonly checkSize?: (bytes: number, next: SessionRecord, before: Reading, view: View | undefined) => void
 }
 
@@ -92,7 +93,7 @@ export type Annotator = (commit: Commit, before: Reading, options: TransactOptio
 export interface NextState {
   readonly entry: Entry
   readonly encoded: Uint8Array
-  /** The encoded item, if the whole record is sent instead of a delta. See {@link Items}. */
+  /** The encoded item, if the whole record is sent instead of a delta. See {@link ItemEncoder}. */
   readonly item: Uint8Array | undefined
 }
 
@@ -104,18 +105,18 @@ export const nextState = (
   next: SessionRecord,
   sequence: number,
 ): NextState => {
-  const whole = decision.item || decision.encoded ? undefined : encodeRecordItem(key, next, documentOf(next))
+  const recordItem = decision.item || decision.encoded ? undefined : encodeRecordItem(key, next, documentOf(next))
   const encoded =
-    whole?.encoded ?? (decision.encoded ? new Uint8Array(decision.encoded) : encodeRecord(next, documentOf(next)))
+    recordItem?.encoded ?? (decision.encoded ? new Uint8Array(decision.encoded) : encodeRecord(next, documentOf(next)))
   // Derive the view before the record is compacted, while its decoded form is available.
   const view = nextView(reading, decision, next)
   const entry = newEntry(resting(next, encoded), sequence, encoded.length)
   entry.view = view
-  if (reading.state === 'held' && hasIdentityOf(next, reading.record)) entry.opener = reading.opener
-  return { entry, encoded, item: whole?.item }
+  if (reading.state === 'held' && hasSameIdentity(next, reading.record)) entry.verifiedId = reading.verifiedId
+  return { entry, encoded, item: recordItem?.item }
 }
 
-const hasIdentityOf = (next: SessionRecord, before: SessionRecord): boolean =>
+const hasSameIdentity = (next: SessionRecord, before: SessionRecord): boolean =>
   next.kind === 'live' && before.kind === 'live' && next.identity === before.identity
 
 /** Derives the next view from the previous one if that is cheap. Otherwise, it is built on first use. */
@@ -131,7 +132,7 @@ const nextView = (reading: Reading, { sets }: Decision, next: SessionRecord): Vi
  * Encodes the items of one store, once for all links. Items can share blocks of memory, because the journal's tail
  * drops them in order.
  */
-export class Items {
+export class ItemEncoder {
   readonly #out = new ByteWriter(BLOCK_BYTES)
   readonly #isAccepted: (change: Uint8Array) => boolean
 
@@ -143,7 +144,12 @@ export class Items {
    * Returns the item to send: the one that was received, or the delta. It sends the whole record instead if that is
    * shorter, or if receivers would refuse the delta.
    */
-  of(key: SessionKey, { item, isRevived }: Decision, record: Uint8Array, received: Uint8Array | undefined): Uint8Array {
+  encode(
+    key: SessionKey,
+    { item, isRevived }: Decision,
+    record: Uint8Array,
+    received: Uint8Array | undefined,
+  ): Uint8Array {
     const out = this.#out
     out.clear()
     // Copy the received item, because it is a view that would keep its whole frame in memory.

@@ -32,6 +32,7 @@ export interface JournalCommit {
   readonly base: number
   /** The encoded item; undefined for a purge. */
   readonly item: Uint8Array | undefined
+  /** The peer's feed and sequence, if the record contains nothing but that peer's changes. */
   readonly origin: Origin | undefined
 }
 
@@ -58,9 +59,9 @@ const readNotes = (from: ByteReader): Notes => {
  * Returns the notes of an entry, or undefined if it has commits that were written without notes.
  * @throws STORE_CORRUPT
  */
-export const notesIn = (bytes: Uint8Array): Notes | undefined => {
+export const decodeNotes = (bytes: Uint8Array): Notes | undefined => {
   if (bytes[0] === WITH_NOTES) return readNotes(new ByteReader(bytes, 'STORE_CORRUPT'))
-  return commitsIn(bytes)?.length === 0 ? NO_NOTES : undefined
+  return decodeCommits(bytes)?.length === 0 ? NO_NOTES : undefined
 }
 
 /** The content of one entry, in the order in which it is encoded. */
@@ -86,19 +87,19 @@ export const MAX_UNSETTLED_WRITES = 0xffff
  * does not exist, and so can still take over the shard.
  */
 const writeWriteId = (out: ByteWriter, { caller, number, settled }: WriteId): void => {
-  counts.writeUIntBE(number, 0, NUMBER_BYTES)
-  counts.writeUInt16BE(Math.min(number - settled, MAX_UNSETTLED_WRITES), NUMBER_BYTES)
-  out.u8(PART.purge).uint(0).hex(caller).raw(counts)
+  writeIdScratch.writeUIntBE(number, 0, NUMBER_BYTES)
+  writeIdScratch.writeUInt16BE(Math.min(number - settled, MAX_UNSETTLED_WRITES), NUMBER_BYTES)
+  out.u8(PART.purge).uint(0).hex(caller).raw(writeIdScratch)
 }
 
-const writeIdIn = (key: SessionKey): WriteId => {
-  counts.write(key.slice(2 * CALLER_BYTES), 'hex')
-  const number = counts.readUIntBE(0, NUMBER_BYTES)
-  return { caller: key.slice(0, 2 * CALLER_BYTES), number, settled: number - counts.readUInt16BE(NUMBER_BYTES) }
+const decodeWriteId = (key: SessionKey): WriteId => {
+  writeIdScratch.write(key.slice(2 * CALLER_BYTES), 'hex')
+  const number = writeIdScratch.readUIntBE(0, NUMBER_BYTES)
+  return { caller: key.slice(0, 2 * CALLER_BYTES), number, settled: number - writeIdScratch.readUInt16BE(NUMBER_BYTES) }
 }
 
 const NUMBER_BYTES = 6
-const counts = Buffer.alloc(KEY_BYTES - CALLER_BYTES)
+const writeIdScratch = Buffer.alloc(KEY_BYTES - CALLER_BYTES)
 const writer = new ByteWriter(16 * 1024)
 
 export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array => {
@@ -108,16 +109,16 @@ export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array =>
   if (incarnation) writeIncarnation(writer.u8(PART.incarnation), incarnation)
   let feed: string | undefined
   for (const { key, sequence, base, item, origin } of commits) {
-    const since = base === 0 ? 0 : sequence - base
+    const baseDistance = base === 0 ? 0 : sequence - base
     if (item === undefined) writer.u8(PART.purge).uint(Math.max(1, sequence)).hex(key)
     else if (origin) {
       // The commits of a tick mostly come from one or two peers, so a repeated feed is written only once.
-      writer.u8(PART.itemOfPeer).uint(sequence).uint(since).uint(origin.sequence)
+      writer.u8(PART.itemOfPeer).uint(sequence).uint(baseDistance).uint(origin.sequence)
       writer.u8(origin.feed === feed ? 0 : 1)
       if (origin.feed !== feed) writer.hex(origin.feed)
       feed = origin.feed
       writer.bytes(item)
-    } else writer.u8(PART.item).uint(sequence).uint(since).bytes(item)
+    } else writer.u8(PART.item).uint(sequence).uint(baseDistance).bytes(item)
   }
   if (writeIds) for (const id of writeIds) writeWriteId(writer, id)
   if (progress) writeProgress(writer.u8(PART.progress), progress)
@@ -125,7 +126,7 @@ export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array =>
 }
 
 /** Returns the commits of an entry, or undefined if it is corrupt. @throws STORE_FORMAT */
-export const commitsIn = (bytes: Uint8Array): readonly JournalCommit[] | undefined => {
+export const decodeCommits = (bytes: Uint8Array): readonly JournalCommit[] | undefined => {
   try {
     return decodeEntry(bytes).commits
   } catch (error) {
@@ -153,17 +154,17 @@ export const decodeEntry = (bytes: Uint8Array): EntryContent => {
       if (sequence > 0) commits.push({ sequence, key, base: 0, item: undefined, origin: undefined })
       else {
         writeIds ??= []
-        writeIds.push(writeIdIn(key))
+        writeIds.push(decodeWriteId(key))
       }
     } else if (part === PART.item || part === PART.itemOfPeer) {
       const sequence = from.uint()
-      const since = from.uint(sequence)
-      const base = since === 0 ? 0 : sequence - since
+      const baseDistance = from.uint(sequence)
+      const base = baseDistance === 0 ? 0 : sequence - baseDistance
       let origin: Origin | undefined
       if (part === PART.itemOfPeer) {
-        const through = from.uint()
+        const originSequence = from.uint()
         if (from.u8() === 1) feed = from.hex(16)
-        origin = { feed: feed ?? from.fail('an item names no feed'), sequence: through }
+        origin = { feed: feed ?? from.fail('an item names no feed'), sequence: originSequence }
       }
       const item = from.bytes(from.left)
       commits.push({ key: keyOfItem(item), sequence, base, item, origin })

@@ -4,7 +4,7 @@
  */
 import type { Clock, Journal } from '@sojourn/core/internal'
 import { ByteWriter } from '@sojourn/core/internal'
-import { type JournalCommit, type Notes, notesIn } from './entry.js'
+import { decodeNotes, type JournalCommit, type Notes } from './entry.js'
 import { entriesBetween } from './readers.js'
 
 /** The memory that a cached entry needs in addition to its notes, in bytes. */
@@ -25,7 +25,7 @@ export interface JournalNotesOptions {
   readonly writer: () => { readonly head: number; write(): Promise<void> }
 }
 
-const weightOf = ({ notes }: NotedEntry): number => ENTRY_OVERHEAD + notes!.bytes.length
+const memoryBytesOf = ({ notes }: NotedEntry): number => ENTRY_OVERHEAD + notes!.bytes.length
 
 export class JournalNotes<Annotator = unknown> {
   readonly #options: JournalNotesOptions
@@ -37,7 +37,7 @@ export class JournalNotes<Annotator = unknown> {
   readonly #recent: NotedEntry[] = []
   #bytes = 0
   #slab = new Uint8Array(0)
-  #used = 0
+  #slabOffset = 0
 
   constructor(options: JournalNotesOptions) {
     this.#options = options
@@ -66,26 +66,26 @@ export class JournalNotes<Annotator = unknown> {
   /** Packs the notes into a slab next to the previous ones. In pooled memory, each could keep a whole pool alive. */
   #moveToSlab(): Uint8Array {
     const { length } = this.out
-    if (this.#used + length > this.#slab.length) {
+    if (this.#slabOffset + length > this.#slab.length) {
       this.#slab = new Uint8Array(Math.max(SLAB_BYTES, length))
-      this.#used = 0
+      this.#slabOffset = 0
     }
-    this.#used += length
-    return this.out.moveTo(this.#slab, this.#used - length)
+    this.#slabOffset += length
+    return this.out.moveTo(this.#slab, this.#slabOffset - length)
   }
 
   /** @internal Called when the journal has an entry. */
-  appended(number: number, notes: Notes | undefined): void {
+  onAppended(number: number, notes: Notes | undefined): void {
     if (notes) {
       const entry = { number, notes }
       this.#recent.push(entry)
-      this.#bytes += weightOf(entry)
-      if (this.#bytes > this.#options.maxBytes) this.#forget(Math.ceil(this.#recent.length / 4))
-    } else if (this.#bytes > 0) this.#forget(this.#recent.length)
+      this.#bytes += memoryBytesOf(entry)
+      if (this.#bytes > this.#options.maxBytes) this.#evictOldest(Math.ceil(this.#recent.length / 4))
+    } else if (this.#bytes > 0) this.#evictOldest(this.#recent.length)
   }
 
-  #forget(count: number): void {
-    for (const entry of this.#recent.splice(0, count)) this.#bytes -= weightOf(entry)
+  #evictOldest(count: number): void {
+    for (const entry of this.#recent.splice(0, count)) this.#bytes -= memoryBytesOf(entry)
   }
 
   /** Yields the entries after `after` and through `through`, in chunks. @throws STORE_FAILED */
@@ -95,6 +95,6 @@ export class JournalNotes<Annotator = unknown> {
     if (after + 1 >= first) yield this.#recent.slice(after + 1 - first, through + 1 - first)
     else
       for await (const entries of entriesBetween(this.#options.journal, after, through))
-        yield entries.map(({ number, bytes }) => ({ number, notes: bytes && notesIn(bytes) }))
+        yield entries.map(({ number, bytes }) => ({ number, notes: bytes && decodeNotes(bytes) }))
   }
 }

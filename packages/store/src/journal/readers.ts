@@ -6,7 +6,7 @@ import type { Clock, Journal, JournalEntry, RowWrite } from '@sojourn/core/inter
 import { ByteReader, ByteWriter, SojournError, sleep } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 import { READERS_KEY, verifyChecksum, withChecksum } from '../records/row.js'
-import { commitsIn, type JournalCommit } from './entry.js'
+import { decodeCommits, type JournalCommit } from './entry.js'
 
 const MAX_READERS = 16
 const MAX_NAME_BYTES = 64
@@ -17,7 +17,7 @@ const DROP_STEPS = 16
 
 /** How long readers get to finish entries that must be dropped, and how often their progress is checked. */
 const RELEASE_WAIT_MS = 1_000
-const STEP_MS = 50
+const RELEASE_POLL_MS = 50
 
 /** The next part of the journal. */
 export interface JournalPart {
@@ -45,7 +45,7 @@ export interface JournalReader {
 export type ReaderPositions = ReadonlyMap<string, Pick<JournalReader, 'through' | 'bookmark'>>
 
 /** Returns the write that stores the positions. */
-export const readerWrite = (positions: ReaderPositions): RowWrite => {
+export const positionsWrite = (positions: ReaderPositions): RowWrite => {
   if (positions.size === 0) return { type: 'del', key: READERS_KEY }
   const out = new ByteWriter().u8(WITH_BOOKMARKS)
   for (const [name, { through, bookmark }] of positions) {
@@ -99,15 +99,15 @@ export class JournalReaders {
   readonly #options: JournalReadersOptions
   readonly #positions = new Map<string, ReaderPosition>()
   /** True if the stored positions were corrupt, so that any reader may have missed entries. */
-  readonly #isLost: boolean
-  #isKeeping = false
+  readonly #arePositionsLost: boolean
+  #isRetaining = false
   /** Entries through this one are no longer retained for any reader. */
-  #released = 0
+  #releasedThrough = 0
 
   private constructor(options: JournalReadersOptions, row: Uint8Array | undefined) {
     this.#options = options
     const body = row && verifyChecksum(READERS_KEY, row)
-    this.#isLost = row !== undefined && body === undefined
+    this.#arePositionsLost = row !== undefined && body === undefined
     const from = new ByteReader(body ?? new Uint8Array(0), 'STORE_CORRUPT')
     const hasBookmarks = body?.[0] === WITH_BOOKMARKS
     if (hasBookmarks) from.skip(1)
@@ -128,7 +128,7 @@ export class JournalReaders {
     const readers = new JournalReaders(options, await rows.get(READERS_KEY))
     const ahead = [...readers.#positions.values()].filter(({ through }) => through > journal.head)
     for (const reader of ahead) reader.through = journal.head
-    if (ahead.length > 0) await rows.write(readers.noted(), true)
+    if (ahead.length > 0) await rows.write(readers.checkpointWrites(), true)
     return readers
   }
 
@@ -148,7 +148,7 @@ export class JournalReaders {
     if (!this.#positions.has(name)) {
       if (this.#positions.size >= MAX_READERS)
         throw new SojournError('OVERLOADED', `${MAX_READERS} readers follow the journal`, { limit: MAX_READERS })
-      this.#positions.set(name, { through: this.#isLost ? 0 : head(), bookmark: [], isFollowed: true })
+      this.#positions.set(name, { through: this.#arePositionsLost ? 0 : head(), bookmark: [], isFollowed: true })
       await this.save(true)
     }
     const reader = this.#positions.get(name)!
@@ -183,7 +183,7 @@ export class JournalReaders {
   async *#read(after: number): AsyncIterable<JournalPart> {
     const { storage, head } = this.#options
     for await (const entries of entriesBetween(storage.journal, after, head()))
-      for (const { number, bytes } of entries) yield { through: number, commits: bytes && commitsIn(bytes) }
+      for (const { number, bytes } of entries) yield { through: number, commits: bytes && decodeCommits(bytes) }
   }
 
   get positions(): ReaderPositions {
@@ -191,18 +191,18 @@ export class JournalReaders {
   }
 
   /** Returns the writes that store the positions. */
-  noted(): RowWrite[] {
-    return this.#positions.size === 0 ? [] : [readerWrite(this.#positions)]
+  checkpointWrites(): RowWrite[] {
+    return this.#positions.size === 0 ? [] : [positionsWrite(this.#positions)]
   }
 
   /** Stores the positions, as every checkpoint does. @throws STORE_FAILED, STORE_FENCED */
   async save(sync: boolean): Promise<void> {
-    await this.#options.storage.rows.write([readerWrite(this.#positions)], sync)
+    await this.#options.storage.rows.write([positionsWrite(this.#positions)], sync)
   }
 
   /** True if the last {@link drop} kept entries for a reader. */
-  get isKeeping(): boolean {
-    return this.#isKeeping
+  get isRetaining(): boolean {
+    return this.#isRetaining
   }
 
   /**
@@ -213,12 +213,15 @@ export class JournalReaders {
   async drop(through: number): Promise<void> {
     const { storage, maxBytes } = this.#options
     for (let steps = DROP_STEPS; ; steps = Math.max(1, steps - 1)) {
-      const [slowest = through, ...others] = this.#behind(through)
+      const [slowest = through, ...others] = this.#positionsBehind(through)
       await storage.journal.drop(slowest)
-      this.#isKeeping = slowest < through
-      if (!this.#isKeeping || storage.journal.bytes <= maxBytes) return
+      this.#isRetaining = slowest < through
+      if (!this.#isRetaining || storage.journal.bytes <= maxBytes) return
       const next = others.find((other) => other > slowest) ?? through
-      this.#released = Math.max(this.#released, Math.min(next, slowest + Math.ceil((through - slowest) / steps)))
+      this.#releasedThrough = Math.max(
+        this.#releasedThrough,
+        Math.min(next, slowest + Math.ceil((through - slowest) / steps)),
+      )
     }
   }
 
@@ -226,10 +229,10 @@ export class JournalReaders {
    * Returns the positions of the readers that are behind `through`, lowest first. A reader that nobody follows stops
    * retaining entries once it has missed some.
    */
-  #behind(through: number): number[] {
+  #positionsBehind(through: number): number[] {
     return [...this.#positions.values()]
-      .filter((reader) => reader.isFollowed || reader.through >= this.#released)
-      .map((reader) => Math.max(reader.through, this.#released))
+      .filter((reader) => reader.isFollowed || reader.through >= this.#releasedThrough)
+      .map((reader) => Math.max(reader.through, this.#releasedThrough))
       .filter((position) => position < through)
       .sort((a, b) => a - b)
   }
@@ -240,8 +243,12 @@ export class JournalReaders {
    */
   async release(through: number): Promise<void> {
     const { clock, head } = this.#options
-    for (let waited = 0; waited < RELEASE_WAIT_MS && this.#behind(through).length > 0; waited += STEP_MS)
-      await sleep(clock, STEP_MS)
-    this.#released = Math.max(this.#released, Math.min(through, head()))
+    for (
+      let waitedMs = 0;
+      waitedMs < RELEASE_WAIT_MS && this.#positionsBehind(through).length > 0;
+      waitedMs += RELEASE_POLL_MS
+    )
+      await sleep(clock, RELEASE_POLL_MS)
+    this.#releasedThrough = Math.max(this.#releasedThrough, Math.min(through, head()))
   }
 }

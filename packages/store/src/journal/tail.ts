@@ -26,11 +26,11 @@ export class JournalTail {
   #start = 0
   #bytes = 0
   /** All commits after this sequence are in the tail. */
-  #floor: number
+  #evictedThrough: number
 
   constructor(limits: TailLimits, head: number) {
     this.#limits = limits
-    this.#floor = head
+    this.#evictedThrough = head
   }
 
   get bytes(): number {
@@ -44,9 +44,9 @@ export class JournalTail {
       this.#commits.length - this.#start > this.#limits.maxRecentCommits ||
       this.#bytes > this.#limits.maxRecentBytes
     ) {
-      const dropped = this.#commits[this.#start++]!
-      this.#bytes -= dropped.item.length
-      this.#floor = dropped.sequence
+      const evicted = this.#commits[this.#start++]!
+      this.#bytes -= evicted.item.length
+      this.#evictedThrough = evicted.sequence
     }
     if (this.#start * 2 > this.#commits.length && this.#start > 1_024) {
       this.#commits = this.#commits.slice(this.#start)
@@ -56,7 +56,7 @@ export class JournalTail {
 
   /** Returns true if all commits after a sequence are in the tail. */
   covers(after: number): boolean {
-    return after >= this.#floor
+    return after >= this.#evictedThrough
   }
 
   /** Yields the commits after a sequence, in order. */
@@ -65,7 +65,7 @@ export class JournalTail {
   }
 
   /** Returns the time of the first commit after a sequence that is still in the tail. */
-  firstAfter(sequence: number): number | undefined {
+  firstCommitTimeAfter(sequence: number): number | undefined {
     return this.#commits[this.#indexAfter(sequence)]?.committedAt
   }
 

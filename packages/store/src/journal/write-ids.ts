@@ -16,16 +16,17 @@ const MAX_CALLERS = 1_024
 const INCOMPLETE_MS = 60_000
 
 interface CallerWrites {
-  settled: number
+  /** The caller will never retry a write with a lower number. */
+  settledBelow: number
   /** The applied writes by number, oldest first. The value is true once the journal has the write. */
-  readonly made: Map<number, boolean>
+  readonly applied: Map<number, boolean>
 }
 
 export class WriteIds {
   readonly #clock: Clock
   /** By caller, ordered from least to most recently active. */
   readonly #callers = new Map<string, CallerWrites>()
-  #last: string | undefined
+  #lastCaller: string | undefined
   /** Until this monotonic time, a write may have been applied even though its id is unknown. */
   #incompleteUntil = Number.NEGATIVE_INFINITY
 
@@ -36,8 +37,8 @@ export class WriteIds {
   /** Returns true if the write was already applied. @throws CONNECTION_LOST if that is unknown */
   has({ caller, number, isRepeated }: WriteId): boolean {
     const writes = this.#callers.get(caller)
-    if (writes?.made.has(number)) return true
-    if (number < (writes?.settled ?? 0) || (isRepeated && this.#isIncomplete))
+    if (writes?.applied.has(number)) return true
+    if (number < (writes?.settledBelow ?? 0) || (isRepeated && this.#isIncomplete))
       throw new SojournError('CONNECTION_LOST', 'the shard does not know if its previous owner made this write', {
         mayHaveApplied: true,
       })
@@ -59,24 +60,24 @@ export class WriteIds {
    */
   add({ caller, number, settled }: WriteId, isJournaled: boolean): void {
     const writes = this.#writesOf(caller)
-    writes.settled = Math.max(writes.settled, settled, number - MAX_UNSETTLED_WRITES)
-    for (const known of writes.made.keys()) {
-      if (known >= writes.settled) break
-      writes.made.delete(known)
+    writes.settledBelow = Math.max(writes.settledBelow, settled, number - MAX_UNSETTLED_WRITES)
+    for (const appliedNumber of writes.applied.keys()) {
+      if (appliedNumber >= writes.settledBelow) break
+      writes.applied.delete(appliedNumber)
     }
-    if (!writes.made.get(number)) writes.made.set(number, isJournaled)
+    if (!writes.applied.get(number)) writes.applied.set(number, isJournaled)
   }
 
   /** Forgets a write that the journal has refused. */
-  refused({ caller, number }: WriteId): void {
-    const made = this.#callers.get(caller)?.made
-    if (made?.get(number) === false) made.delete(number)
+  removeRefused({ caller, number }: WriteId): void {
+    const applied = this.#callers.get(caller)?.applied
+    if (applied?.get(number) === false) applied.delete(number)
   }
 
   #writesOf(caller: string): CallerWrites {
-    const writes = this.#callers.get(caller) ?? { settled: 0, made: new Map() }
-    if (caller === this.#last) return writes
-    this.#last = caller
+    const writes = this.#callers.get(caller) ?? { settledBelow: 0, applied: new Map() }
+    if (caller === this.#lastCaller) return writes
+    this.#lastCaller = caller
     this.#callers.delete(caller)
     this.#callers.set(caller, writes)
     if (this.#callers.size > MAX_CALLERS) this.#callers.delete(this.#callers.keys().next().value!)
@@ -87,17 +88,17 @@ export class WriteIds {
    * Returns the write that stores the journaled ids.
    * @param checkpoint the last journal entry that they cover
    */
-  noted(checkpoint: number): RowWrite {
+  checkpointWrite(checkpoint: number): RowWrite {
     const out = new ByteWriter().uint(checkpoint).u8(this.#isIncomplete ? 1 : 0)
-    for (const [caller, { settled, made }] of this.#callers) {
-      const numbers = [...made].filter(([, isJournaled]) => isJournaled)
-      out.hex(caller).uint(settled).uint(numbers.length)
+    for (const [caller, { settledBelow, applied }] of this.#callers) {
+      const numbers = [...applied].filter(([, isJournaled]) => isJournaled)
+      out.hex(caller).uint(settledBelow).uint(numbers.length)
       for (const [number] of numbers) out.uint(number)
     }
     return { type: 'put', key: WRITE_IDS_KEY, value: withChecksum(WRITE_IDS_KEY, out.finish()) }
   }
 
-  /** Reads the row of {@link noted}. @param checkpoint the entry after which the journal is replayed */
+  /** Reads the row of {@link checkpointWrite}. @param checkpoint the entry after which the journal is replayed */
   load(row: Uint8Array | undefined, checkpoint: number): void {
     const body = row && verifyChecksum(WRITE_IDS_KEY, row)
     if (body === undefined) {
@@ -105,13 +106,13 @@ export class WriteIds {
       return
     }
     const from = new ByteReader(body, 'STORE_CORRUPT')
-    const [notedAt, wasIncomplete] = [from.uint(), from.flag()]
-    if (wasIncomplete || notedAt !== checkpoint) this.markIncomplete()
+    const [savedCheckpoint, wasIncomplete] = [from.uint(), from.flag()]
+    if (wasIncomplete || savedCheckpoint !== checkpoint) this.markIncomplete()
     // Ignore ids from beyond the checkpoint: the journal has lost its tail, and may lack those writes too.
-    while (from.left > 0 && notedAt <= checkpoint) {
+    while (from.left > 0 && savedCheckpoint <= checkpoint) {
       const writes = this.#writesOf(from.hex(CALLER_BYTES))
-      writes.settled = from.uint()
-      for (let count = from.uint(from.left); count > 0; count--) writes.made.set(from.uint(), true)
+      writes.settledBelow = from.uint()
+      for (let count = from.uint(from.left); count > 0; count--) writes.applied.set(from.uint(), true)
     }
   }
 }

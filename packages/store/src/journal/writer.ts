@@ -13,7 +13,7 @@ import type { WriteIds } from './write-ids.js'
 /** As in Redis: sync before each commit is confirmed, sync once a second, or leave it to the system. */
 export type Fsync = 'always' | 'everysec' | 'never'
 
-/** The interval of syncs and progress entries. Milliseconds. */
+/** The interval of background syncs and progress entries. */
 const INTERVAL_MS = 1_000
 
 export interface JournalWriterOptions<C> {
@@ -23,18 +23,20 @@ export interface JournalWriterOptions<C> {
   readonly format: Pick<StoreFormat, 'current'>
   readonly clock: Clock
   readonly fsync: Fsync
+  /** The maximum number of commits that may wait for the journal. */
   readonly maxPending: number
   /** The size limit of the pending items. */
   readonly maxPendingBytes: number
+  /** Returns the store's replication and expiry progress, which is journaled once a second. */
   readonly progress: () => StoreProgress
   /** Called before the commits resolve, when they are as durable as `fsync` requires. */
-  readonly appended: (commits: readonly C[]) => void
+  readonly onAppended: (commits: readonly C[]) => void
   /** Called for commits that the journal has refused. */
-  readonly failed: (commits: readonly C[], error: unknown) => void
+  readonly onRefused: (commits: readonly C[], error: unknown) => void
   /** Called for errors that no commit waits for. */
-  readonly fault: (error: unknown) => void
+  readonly onBackgroundError: (error: unknown) => void
   /** Called once when another owner has taken the store, before the waiting commits fail. */
-  readonly fenced: (error: SojournError) => void
+  readonly onFenced: (error: SojournError) => void
 }
 
 interface Batch<C> {
@@ -61,14 +63,14 @@ const newBatch = <C>(): Batch<C> => {
 }
 
 /** Creates the error for commits that were never appended, because the entry before them may be lost. */
-const unwritten = (cause: SojournError): SojournError =>
+const notWrittenError = (cause: SojournError): SojournError =>
   new SojournError(cause.code, 'an earlier commit may be lost, so this one was not written', { cause })
 
 /** Appends one entry at a time. Commits that arrive meanwhile form the next one. */
 export class JournalWriter<C extends JournalCommit> {
   readonly #options: JournalWriterOptions<C>
   /** The batch that is being collected. */
-  #next: Batch<C> | undefined
+  #nextBatch: Batch<C> | undefined
   #running: Promise<void> | undefined
   #isFlushScheduled = false
   #pending = 0
@@ -80,7 +82,7 @@ export class JournalWriter<C extends JournalCommit> {
   #isProgressDue = false
   #hasProgressed = false
   #timer: Timer | undefined
-  #fenced: SojournError | undefined
+  #fenceError: SojournError | undefined
   #isRemote = false
 
   constructor(options: JournalWriterOptions<C>) {
@@ -99,14 +101,14 @@ export class JournalWriter<C extends JournalCommit> {
   }
 
   /** The error after which nothing can be written, because another owner has taken the store. */
-  get fenced(): SojournError | undefined {
-    return this.#fenced
+  get fenceError(): SojournError | undefined {
+    return this.#fenceError
   }
 
   fence(error: SojournError): void {
-    if (this.#fenced) return
-    this.#fenced = error
-    this.#options.fenced(error)
+    if (this.#fenceError) return
+    this.#fenceError = error
+    this.#options.onFenced(error)
   }
 
   /** True if appends are asynchronous, as with a database across a network. */
@@ -116,7 +118,7 @@ export class JournalWriter<C extends JournalCommit> {
 
   /** Checks that another commit can be accepted. @throws OVERLOADED, STORE_FENCED, before anything is changed */
   admit(): void {
-    if (this.#fenced) throw this.#fenced
+    if (this.#fenceError) throw this.#fenceError
     const { maxPending, maxPendingBytes } = this.#options
     if (this.#pending >= maxPending)
       throw new SojournError('OVERLOADED', `${maxPending} commits wait for the disk (limits.maxPendingCommits)`, {
@@ -131,7 +133,7 @@ export class JournalWriter<C extends JournalCommit> {
   }
 
   /** Appends the entry that starts an incarnation (a run of the store). Call it before any other append. */
-  async begin(incarnation: Incarnation): Promise<void> {
+  async beginIncarnation(incarnation: Incarnation): Promise<void> {
     const { journal, fsync, format, progress } = this.#options
     const entry = encodeEntry({ format: format.current, incarnation, commits: [], progress: progress() })
     const appending = journal.append(this.#head, entry)
@@ -139,7 +141,7 @@ export class JournalWriter<C extends JournalCommit> {
     await appending
     this.#head++
     if (fsync !== 'never') await journal.sync()
-    this.#schedule()
+    this.#scheduleInterval()
   }
 
   /**
@@ -151,26 +153,26 @@ export class JournalWriter<C extends JournalCommit> {
     this.#pending++
     this.#pendingBytes += commit.item?.length ?? 0
     const done = this.write()
-    this.#next!.commits.push(commit)
+    this.#nextBatch!.commits.push(commit)
     return done
   }
 
   /** Appends an entry at the end of this tick, even without commits. Resolves and rejects like {@link add}. */
   write(): Promise<void> {
-    this.#next ??= newBatch()
+    this.#nextBatch ??= newBatch()
     this.#flushSoon()
-    return this.#next.done
+    return this.#nextBatch.done
   }
 
   /** Adds a write id to this tick's entry, even if the write changed nothing, because a retry might. */
-  made(id: WriteId): void {
+  addWriteId(id: WriteId): void {
     this.write()
-    this.#next!.writeIds.push(id)
+    this.#nextBatch!.writeIds.push(id)
     this.#options.writeIds.add(id, false)
   }
 
   /** Schedules a progress entry within a second. */
-  progressed(): void {
+  scheduleProgressEntry(): void {
     this.#hasProgressed = true
   }
 
@@ -185,9 +187,9 @@ export class JournalWriter<C extends JournalCommit> {
 
   #flush(): void {
     if (this.#running) return
-    const batch = this.#next ?? (this.#isProgressDue ? newBatch<C>() : undefined)
+    const batch = this.#nextBatch ?? (this.#isProgressDue ? newBatch<C>() : undefined)
     if (batch === undefined) return
-    this.#next = undefined
+    this.#nextBatch = undefined
     const { journal, fsync, notes } = this.#options
     try {
       batch.notes = notes.take(batch.commits)
@@ -197,17 +199,17 @@ export class JournalWriter<C extends JournalCommit> {
       const format = this.#options.format.current
       const entry = encodeEntry({ format, incarnation: undefined, commits, writeIds, progress }, batch.notes)
       const appending = journal.append(this.#head, entry)
-      if (appending === undefined && fsync !== 'always') this.#settle(batch)
-      else this.#running = this.#finish(batch, appending)
+      if (appending === undefined && fsync !== 'always') this.#completeBatch(batch)
+      else this.#running = this.#awaitAppend(batch, appending)
     } catch (error) {
       this.#fail(batch, error)
     }
   }
 
-  async #finish(batch: Batch<C>, appending: Promise<void> | undefined): Promise<void> {
+  async #awaitAppend(batch: Batch<C>, appending: Promise<void> | undefined): Promise<void> {
     try {
       await appending
-      this.#settle(batch, this.#options.fsync === 'always' ? await this.#trySync() : undefined)
+      this.#completeBatch(batch, this.#options.fsync === 'always' ? await this.#trySync() : undefined)
     } catch (error) {
       this.#fail(batch, error)
     }
@@ -227,17 +229,17 @@ export class JournalWriter<C extends JournalCommit> {
   }
 
   /** Applies an appended batch to memory, even if its sync failed, because it would be there after a restart. */
-  #settle(batch: Batch<C>, syncError?: SojournError): void {
+  #completeBatch(batch: Batch<C>, syncError?: SojournError): void {
     this.#head++
     this.#isUnsynced = this.#options.fsync === 'everysec'
     this.#pending -= batch.commits.length
     for (const { item } of batch.commits) this.#pendingBytes -= item?.length ?? 0
     for (const id of batch.writeIds) this.#options.writeIds.add(id, true)
-    this.#options.notes.appended(this.#head, batch.notes)
-    if (batch.commits.length > 0 || batch.notes?.bytes.length) this.#options.appended(batch.commits)
+    this.#options.notes.onAppended(this.#head, batch.notes)
+    if (batch.commits.length > 0 || batch.notes?.bytes.length) this.#options.onAppended(batch.commits)
     if (syncError) {
       batch.reject(syncError)
-      this.#options.fault(syncError)
+      this.#options.onBackgroundError(syncError)
     } else batch.resolve()
   }
 
@@ -246,41 +248,41 @@ export class JournalWriter<C extends JournalCommit> {
    * the entry after all, the next append reveals that by being refused.
    */
   #fail(batch: Batch<C>, error: unknown): void {
-    const later = this.#next
-    this.#next = undefined
+    const followingBatch = this.#nextBatch
+    this.#nextBatch = undefined
     // Retry the progress entry only at the next interval, because a broken journal would refuse it in a loop.
     this.#hasProgressed ||= this.#isProgressDue || batch.progress !== undefined
     this.#isProgressDue = false
     this.#options.notes.out.clear()
-    for (const id of [...batch.writeIds, ...(later?.writeIds ?? [])]) this.#options.writeIds.refused(id)
+    for (const id of [...batch.writeIds, ...(followingBatch?.writeIds ?? [])]) this.#options.writeIds.removeRefused(id)
     this.#pending = 0
     this.#pendingBytes = 0
     if (isSojournError(error, 'STORE_FENCED')) this.fence(error)
-    this.#options.failed([...batch.commits, ...(later?.commits ?? [])], error)
+    this.#options.onRefused([...batch.commits, ...(followingBatch?.commits ?? [])], error)
     batch.reject(error)
-    later?.reject(isSojournError(error) && error.mayHaveApplied ? unwritten(error) : error)
+    followingBatch?.reject(isSojournError(error) && error.mayHaveApplied ? notWrittenError(error) : error)
   }
 
   /** Resolves when all commits are in the journal or have failed. */
   async idle(): Promise<void> {
     for (;;) {
       if (this.#running) await this.#running
-      else if (this.#next) await this.#next.done.catch(() => {})
+      else if (this.#nextBatch) await this.#nextBatch.done.catch(() => {})
       else return
     }
   }
 
-  #schedule(): void {
+  #scheduleInterval(): void {
     this.#timer = this.#options.clock.after(INTERVAL_MS, () => {
       this.#writeProgress()
       this.#sync().then(() => {
-        if (this.#timer) this.#schedule()
+        if (this.#timer) this.#scheduleInterval()
       })
     })
   }
 
   #writeProgress(): void {
-    if (!this.#hasProgressed || this.#fenced) return
+    if (!this.#hasProgressed || this.#fenceError) return
     this.#hasProgressed = false
     this.#isProgressDue = true
     this.#flush()
@@ -293,7 +295,7 @@ export class JournalWriter<C extends JournalCommit> {
       await this.#options.journal.sync()
     } catch (error) {
       this.#isUnsynced = true
-      this.#options.fault(error)
+      this.#options.onBackgroundError(error)
     }
   }
 

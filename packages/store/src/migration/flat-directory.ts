@@ -12,8 +12,8 @@ import { type MigrationProgress, migratedRows } from './flat-rows.js'
 
 /** LevelDB's main file. Renaming it, once the converted rows are on disk, is the commit point of the conversion. */
 const CURRENT = 'CURRENT'
-const DONE = 'CURRENT.converted'
-const DRAFT = 'rows.converting'
+const CONVERTED_MARKER = 'CURRENT.converted'
+const DRAFT_FOLDER = 'rows.converting'
 const OLD_FILE = /^(CURRENT\.converted|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(ldb|sst|log|dbtmp))$/
 
 /** The progress of a conversion. */
@@ -30,33 +30,33 @@ export interface Migration extends MigrationProgress {
  * @throws STORE_LOCKED if version 0.1.0 has it open; STORE_FORMAT, STORE_CORRUPT, STORE_FAILED
  */
 export const migrateDirectory = async (directory: string, report: (migration: Migration) => void): Promise<void> => {
-  const at = (name: string) => join(directory, name)
-  let last: MigrationProgress = { records: 0, of: 0, corrupt: 0 }
-  if (existsSync(at(CURRENT))) {
-    if (existsSync(at('rows'))) throw usedByBoth(directory)
-    report({ ...last, directory, state: 'begun' })
-    rmSync(at(DRAFT), { recursive: true, force: true })
+  const pathOf = (name: string) => join(directory, name)
+  let latestProgress: MigrationProgress = { records: 0, of: 0, corrupt: 0 }
+  if (existsSync(pathOf(CURRENT))) {
+    if (existsSync(pathOf('rows'))) throw twoStoresError(directory)
+    report({ ...latestProgress, directory, state: 'begun' })
+    rmSync(pathOf(DRAFT_FOLDER), { recursive: true, force: true })
     try {
-      await convert(directory, at(DRAFT), (progress) => {
-        last = progress
+      await convert(directory, pathOf(DRAFT_FOLDER), (progress) => {
+        latestProgress = progress
         report({ ...progress, directory, state: 'under way' })
       })
     } catch (error) {
       // The disk may be full. The old store is intact.
-      rmSync(at(DRAFT), { recursive: true, force: true })
+      rmSync(pathOf(DRAFT_FOLDER), { recursive: true, force: true })
       throw error
     }
-    syncDirectory(at(DRAFT))
+    syncDirectory(pathOf(DRAFT_FOLDER))
     syncDirectory(directory)
-    renameSync(at(CURRENT), at(DONE))
+    renameSync(pathOf(CURRENT), pathOf(CONVERTED_MARKER))
     syncDirectory(directory)
   }
-  if (!existsSync(at(DONE))) return
-  if (existsSync(at(DRAFT))) renameSync(at(DRAFT), at('rows'))
+  if (!existsSync(pathOf(CONVERTED_MARKER))) return
+  if (existsSync(pathOf(DRAFT_FOLDER))) renameSync(pathOf(DRAFT_FOLDER), pathOf('rows'))
   syncDirectory(directory)
-  const old = readdirSync(directory).filter((name) => OLD_FILE.test(name) && name !== DONE)
-  for (const name of [...old, DONE]) rmSync(at(name), { force: true })
-  report({ ...last, directory, state: 'done' })
+  const old = readdirSync(directory).filter((name) => OLD_FILE.test(name) && name !== CONVERTED_MARKER)
+  for (const name of [...old, CONVERTED_MARKER]) rmSync(pathOf(name), { force: true })
+  report({ ...latestProgress, directory, state: 'done' })
 }
 
 /** Reports a conversion as a process warning, for apps that have no log. */
@@ -74,15 +74,15 @@ const convert = async (from: string, to: string, report: (progress: MigrationPro
     makePrivateDirectory(to)
     const rows = await LevelRows.open(to)
     try {
-      let last: readonly Row[] = []
+      let heldBackRows: readonly Row[] = []
       const write = (sync: boolean) =>
         rows.write(
-          last.map(([key, value]) => ({ type: 'put', key, value })),
+          heldBackRows.map(([key, value]) => ({ type: 'put', key, value })),
           sync,
         )
       for await (const chunk of migratedRows(old.scan(), report)) {
         await write(false)
-        last = chunk
+        heldBackRows = chunk
       }
       // The last write is synced, which includes all earlier ones.
       await write(true)
@@ -94,7 +94,7 @@ const convert = async (from: string, to: string, report: (progress: MigrationPro
   }
 }
 
-const usedByBoth = (directory: string): SojournError =>
+const twoStoresError = (directory: string): SojournError =>
   new SojournError(
     'STORE_FORMAT',
     `${directory} was converted from version 0.1.0, and then version 0.1.0 was run in it again: it holds two stores. To keep the sessions of this ` +

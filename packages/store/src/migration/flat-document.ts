@@ -17,7 +17,8 @@ const FREE_BEFORE = 128
 const FREE_AFTER = SPACING - FREE_BEFORE - 1
 
 /** The old marker of an object: a single byte with the tag 2. */
-const isMarker = ({ value }: LiveOp): boolean => value instanceof Uint8Array && value.length === 1 && value[0] === 2
+const isObjectMarker = ({ value }: LiveOp): boolean =>
+  value instanceof Uint8Array && value.length === 1 && value[0] === 2
 
 /** A field and the fields below it. */
 interface Field {
@@ -30,7 +31,7 @@ interface Field {
 /** The operation that created the map containing a field. */
 interface Parent extends OpId {
   /** True if the same operation created it in the flat document. */
-  readonly isKept: boolean
+  readonly hasOriginalId: boolean
 }
 
 /**
@@ -41,29 +42,30 @@ interface Parent extends OpId {
  */
 export const nestedDocument = (flat: Fold): Fold => {
   const root: Field = { path: '', depth: 0, live: [], fields: new Map() }
-  for (const [path, register] of flat.registers) fieldAt(root, path).live.push(...register.map(spaced))
+  for (const [path, register] of flat.registers) fieldAt(root, path).live.push(...register.map(withSpacedCounter))
   const seen = new Map<ActorId, Seen>()
   for (const [actor, { seq, maxOp }] of flat.seen) seen.set(actor, { seq, maxOp: maxOp * SPACING + FREE_AFTER })
-  return { heads: flat.heads, registers: new Nesting(seen).registers(root, undefined), seen }
+  return { heads: flat.heads, registers: new DocumentNester(seen).registers(root, undefined), seen }
 }
 
-const spaced = (live: LiveOp): LiveOp => {
+const withSpacedCounter = (live: LiveOp): LiveOp => {
   const fault = isMap(live)
     ? 'a map in a flat document'
-    : isMarker(live)
+    : isObjectMarker(live)
       ? undefined
       : scalarFault(live.value as Scalar)
-  if (fault) throw corrupt(fault)
+  if (fault) throw corruptError(fault)
   return { ...live, counter: live.counter * SPACING }
 }
 
-const corrupt = (what: string): SojournError => new SojournError('STORE_CORRUPT', `a stored document has ${what}`)
+const corruptError = (problem: string): SojournError =>
+  new SojournError('STORE_CORRUPT', `a stored document has ${problem}`)
 
 const fieldAt = (root: Field, path: Pointer): Field => {
   const fault = pointerFault(path)
-  if (fault) throw corrupt(`a wrong field: ${fault}`)
+  if (fault) throw corruptError(`a wrong field: ${fault}`)
   const segments = path.slice(1).split('/')
-  if (segments.length > FREE_BEFORE) throw corrupt('a field nested too deep')
+  if (segments.length > FREE_BEFORE) throw corruptError('a field nested too deep')
   let field = root
   for (const [index, raw] of segments.entries()) {
     const key = raw.replaceAll('~1', '/').replaceAll('~0', '~')
@@ -79,7 +81,7 @@ const fieldAt = (root: Field, path: Pointer): Field => {
   return field
 }
 
-class Nesting {
+class DocumentNester {
   readonly #seen: Map<ActorId, Seen>
 
   constructor(seen: Map<ActorId, Seen>) {
@@ -94,26 +96,29 @@ class Nesting {
   }
 
   #register(key: string, field: Field, map: Parent | undefined): Register {
-    const markers = field.live.filter(isMarker)
+    const markers = field.live.filter(isObjectMarker)
     // Version 0.1.0 showed an object with fields even if a scalar was written later, so drop the hidden values.
-    const isObject = field.fields.size > 0 || isMarker(field.live.at(-1)!)
-    if (isObject) return this.#objects(key, field, markers, map)
-    const scalars = field.live.filter((live) => !isMarker(live))
-    return scalars.map((live, index) => ({ ...live, ...this.#within(map, field, key, live, index) })).sort(compareOpIds)
+    const isObject = field.fields.size > 0 || isObjectMarker(field.live.at(-1)!)
+    if (isObject) return this.#objectRegister(key, field, markers, map)
+    const scalars = field.live.filter((live) => !isObjectMarker(live))
+    return scalars
+      .map((live, index) => ({ ...live, ...this.#opIdWithin(map, field, key, live, index) }))
+      .sort(compareOpIds)
   }
 
   /**
    * Converts the markers of an object to maps. All fields go into the first map; the others were created concurrently,
    * and are shown merged with it.
    */
-  #objects(key: string, field: Field, markers: readonly LiveOp[], map: Parent | undefined): Register {
+  #objectRegister(key: string, field: Field, markers: readonly LiveOp[], map: Parent | undefined): Register {
     const objects = markers.length > 0 ? markers : [this.#syntheticMarker(field)]
-    const register = objects.map((made, index): LiveOp => {
-      const known = map === undefined || made.counter > map.counter ? made : sameChange(map, made)
-      const isKept = markers.length > 0 && known !== undefined && map?.isKept !== false
-      const { counter, actor } = isKept || !map ? (known ?? made) : this.#replacementOp(map, key, made, index)
-      const inside = index === 0 ? this.registers(field, { counter, actor, isKept }) : NOTHING
-      return { counter, actor, value: new MapNode(inside, true, counter), increments: undefined, time: 0 }
+    const register = objects.map((creation, index): LiveOp => {
+      const known = map === undefined || creation.counter > map.counter ? creation : renumberAfterParent(map, creation)
+      const hasOriginalId = markers.length > 0 && known !== undefined && map?.hasOriginalId !== false
+      const { counter, actor } =
+        hasOriginalId || !map ? (known ?? creation) : this.#replacementOp(map, key, creation, index)
+      const children = index === 0 ? this.registers(field, { counter, actor, hasOriginalId }) : NO_REGISTERS
+      return { counter, actor, value: new MapNode(children, true, counter), increments: undefined, time: 0 }
     })
     return register.sort(compareOpIds)
   }
@@ -122,20 +127,20 @@ class Nesting {
    * Invents the operation for an object without a marker, which was deleted while another region wrote a field in it.
    */
   #syntheticMarker({ depth, fields }: Field): LiveOp {
-    const below = [...fields.values()].flatMap((field) => liveIn(field))
-    const made = below.filter(({ live, field }) => !isMadeCounter(live, field))
-    const { live, field } = (made.length > 0 ? made : below).reduce((a, b) =>
+    const below = [...fields.values()].flatMap((field) => liveOpsUnder(field))
+    const creation = below.filter(({ live, field }) => !isCreatedByIncrement(live, field))
+    const { live, field } = (creation.length > 0 ? creation : below).reduce((a, b) =>
       compareOpIds(a.live, b.live) < 0 ? a : b,
     )
     return { ...live, counter: live.counter - (field.depth - depth) }
   }
 
   /** Returns the id of an operation within a map. It is renumbered if it would precede the map's creation. */
-  #within(map: Parent | undefined, field: Field, key: string, live: LiveOp, index: number): OpId {
-    if (map && isMadeCounter(live, field)) return this.#counterIn(map, key, live)
+  #opIdWithin(map: Parent | undefined, field: Field, key: string, live: LiveOp, index: number): OpId {
+    if (map && isCreatedByIncrement(live, field)) return this.#counterOpIn(map, key, live)
     const { counter, actor } = live
     if (map === undefined || counter > map.counter) return { counter, actor }
-    return sameChange(map, live) ?? this.#replacementOp(map, key, live, index)
+    return renumberAfterParent(map, live) ?? this.#replacementOp(map, key, live, index)
   }
 
   /**
@@ -143,16 +148,21 @@ class Nesting {
    * after a merge.
    */
   #replacementOp(map: Parent, key: string, { counter, actor }: OpId, index: number): OpId {
-    return this.#derivedOp(`sojourn field\0${nameOf(map)}\0${key}\0${nameOf({ counter, actor })}`, map, 1, index + 1)
+    return this.#derivedOp(
+      `sojourn field\0${formatOpId(map)}\0${key}\0${formatOpId({ counter, actor })}`,
+      map,
+      1,
+      index + 1,
+    )
   }
 
   /**
    * Returns the id that an increment creates in this map today, so that increments from before and after an upgrade add
    * up.
    */
-  #counterIn(map: Parent, key: string, { counter }: OpId): OpId {
-    const times = Math.min(counter / SPACING, FREE_AFTER)
-    return this.#derivedOp(`sojourn counter\0${nameOf(map)}\0${key}`, map, times, times)
+  #counterOpIn(map: Parent, key: string, { counter }: OpId): OpId {
+    const increments = Math.min(counter / SPACING, FREE_AFTER)
+    return this.#derivedOp(`sojourn counter\0${formatOpId(map)}\0${key}`, map, increments, increments)
   }
 
   #derivedOp(name: string, map: Parent, seq: number, after: number): OpId {
@@ -166,29 +176,29 @@ class Nesting {
  * A change could create an object after the fields that it set in it. Both are always seen together, so the field's
  * operation gets a number after the object's.
  */
-const sameChange = (map: Parent, { counter, actor }: OpId): OpId | undefined => {
+const renumberAfterParent = (map: Parent, { counter, actor }: OpId): OpId | undefined => {
   const base = map.counter - (map.counter % SPACING)
   const distance = (base - counter) / SPACING
-  return map.isKept && actor === map.actor && base + distance > map.counter && distance <= MAX_DISTANCE
+  return map.hasOriginalId && actor === map.actor && base + distance > map.counter && distance <= MAX_DISTANCE
     ? { counter: base + distance, actor }
     : undefined
 }
 const MAX_DISTANCE = 64
 
-const NOTHING: Registers = new Map()
+const NO_REGISTERS: Registers = new Map()
 
-const nameOf = ({ counter, actor }: OpId): string => `${counter}@${actor}`
+const formatOpId = ({ counter, actor }: OpId): string => `${counter}@${actor}`
 
 const actorOf = (name: string): ActorId => hash('sha256', name, 'hex').slice(0, 32)
 
-const liveIn = (field: Field): { readonly live: LiveOp; readonly field: Field }[] => [
+const liveOpsUnder = (field: Field): { readonly live: LiveOp; readonly field: Field }[] => [
   ...field.live.map((live) => ({ live, field })),
-  ...[...field.fields.values()].flatMap(liveIn),
+  ...[...field.fields.values()].flatMap(liveOpsUnder),
 ]
 
 /**
  * Returns true if an increment created the field. Concurrent first increments in several regions wrote the same change,
  * under an actor named after the field.
  */
-const isMadeCounter = ({ value, actor }: LiveOp, { path }: Field): boolean =>
+const isCreatedByIncrement = ({ value, actor }: LiveOp, { path }: Field): boolean =>
   value === 0 && actor === actorOf(`sojourn counter\0${path}`)

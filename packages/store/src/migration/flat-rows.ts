@@ -15,11 +15,11 @@ import {
   readLease,
   SojournError,
 } from '@sojourn/core/internal'
-import { encodeState, readHeld, type StoreState } from '../opening/state.js'
+import { encodeState, readFeedPositions, type StoreState } from '../opening/state.js'
 import { encodeRecordRow, isRecordRow, keyOfRecordRow, rowOf, STATE_KEY, verifyChecksum } from '../records/row.js'
 import { nestedDocument } from './flat-document.js'
 
-const FORMAT = 1
+const FLAT_FORMAT = 1
 const FLAT_STATE_KEY: Uint8Array = Buffer.from('mstate')
 
 /**
@@ -41,7 +41,7 @@ export interface MigrationProgress {
 }
 
 /** Returns true if the first rows of a copy are from version 0.1.0, whose feed and state rows precede all records. */
-export const isFlat = ([first]: readonly Row[]): boolean =>
+export const isFlatCopy = ([first]: readonly Row[]): boolean =>
   first !== undefined && (isFeedRow(first[0]) || isStateRow(first[0]))
 
 /**
@@ -80,7 +80,7 @@ export const migratedRows = async function* (
 const CORRUPT_ROW = new Uint8Array(0)
 
 /** The error codes that indicate a corrupt record. */
-const CORRUPT: readonly ErrorCode[] = ['STORE_CORRUPT', 'RECORD_INVALID']
+const CORRUPTION_CODES: readonly ErrorCode[] = ['STORE_CORRUPT', 'RECORD_INVALID']
 
 const migratedRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: number; row?: Uint8Array } => {
   const body = verifyChecksum(rowKey, value)
@@ -95,7 +95,7 @@ const migratedRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: number;
     decodeRecord(encoded, OWN_LIMITS)
     return { sequence, row: encodeRecordRow(rowKey, rowOf(key, record, encoded, sequence, undefined)) }
   } catch (error) {
-    if (CORRUPT.some((code) => isSojournError(error, code))) return { sequence: 0 }
+    if (CORRUPTION_CODES.some((code) => isSojournError(error, code))) return { sequence: 0 }
     throw error
   }
 }
@@ -128,9 +128,10 @@ const readFlatState = (value: Uint8Array): StoreState | undefined => {
   if (body === undefined) return undefined
   const from = new ByteReader(body, 'STORE_FORMAT')
   const format = from.uint()
-  if (format !== FORMAT) from.fail(`the rows of version 0.1.0 have format ${FORMAT}, and these have format ${format}`)
-  const known = { actor: from.hex(16), head: from.uint(), expiredThrough: from.uint() }
-  const [lineage, vector] = [readHeld(from), readHeld(from)]
+  if (format !== FLAT_FORMAT)
+    from.fail(`the rows of version 0.1.0 have format ${FLAT_FORMAT}, and these have format ${format}`)
+  const header = { actor: from.hex(16), head: from.uint(), expiredThrough: from.uint() }
+  const [lineage, vector] = [readFeedPositions(from), readFeedPositions(from)]
   from.end()
-  return { ...known, lineage, vector, checkpoint: 0, indexRows: 0, isIndexCurrent: true }
+  return { ...header, lineage, vector, checkpoint: 0, indexRows: 0, isIndexCurrent: true }
 }

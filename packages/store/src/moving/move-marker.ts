@@ -45,7 +45,7 @@ export const moveMarkerWrite = ({ attempt = '', filledFor, stateRow = new Uint8A
 }
 
 /** Decodes the marker in a state row. Returns undefined for an ordinary state row. */
-export const moveMarkerIn = (row: Uint8Array | undefined): MoveMarker | undefined => {
+export const decodeMoveMarker = (row: Uint8Array | undefined): MoveMarker | undefined => {
   const body = row && verifyChecksum(STATE_KEY, row)
   if (body?.[0] !== MARKER_FORMAT) return undefined
   const from = new ByteReader(body.subarray(1), 'STORE_CORRUPT')
@@ -73,7 +73,7 @@ export const withoutMoveMarker = async (
 ): Promise<WithoutMoveMarker> => {
   const { rows } = storage
   const row = await rows.get(STATE_KEY)
-  const marker = moveMarkerIn(row)
+  const marker = decodeMoveMarker(row)
   if (row === undefined) await move?.checkFilled?.(undefined)
   if (marker === undefined) return { hadMarker: false, stateRow: row, storage }
   if (move === undefined)
@@ -90,7 +90,7 @@ export const withoutMoveMarker = async (
 
 /** Restores the wrapped state row, if the marker is still there. @throws STORE_FAILED, STORE_FENCED */
 export const removeMoveMarker = async (rows: Rows): Promise<void> => {
-  const marker = moveMarkerIn(await rows.get(STATE_KEY))
+  const marker = decodeMoveMarker(await rows.get(STATE_KEY))
   if (marker === undefined) return
   const value = marker.stateRow
   await rows.write([value ? { type: 'put', key: STATE_KEY, value } : { type: 'del', key: STATE_KEY }], true)

@@ -44,24 +44,24 @@ export interface ReshardOptions {
   readonly isForeign: boolean
 }
 
-const recordIn = ({ encoded }: RecordRow): SessionRecord => decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT')
+const decodeRowRecord = ({ encoded }: RecordRow): SessionRecord => decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT')
 
 /** The new shards for one range of keys: the several that one old shard splits into, or the one that joins several. */
 class ShardRange {
   readonly #options: ReshardOptions
-  readonly #isJoined: boolean
+  readonly #isJoining: boolean
   readonly #shards = new Map<number, { readonly storage: Storage; readonly writes: RowWrite[] }>()
   /** Cutoffs and the records of provider sessions. They belong to subjects, not to a range of keys. */
-  readonly #shared = new Map<SessionKey, RecordRow>()
+  readonly #subjectRecords = new Map<SessionKey, RecordRow>()
   /** The shards with logins of a provider's session, by the key of its record. */
-  readonly #logins = new Map<SessionKey, Set<number>>()
+  readonly #shardsByProviderSession = new Map<SessionKey, Set<number>>()
   #queuedBytes = 0
   #sequence = 0
-  #written = 0
+  #rowsWritten = 0
 
   constructor(options: ReshardOptions) {
     this.#options = options
-    this.#isJoined = options.to < options.from
+    this.#isJoining = options.to < options.from
   }
 
   async open(shard: number): Promise<void> {
@@ -71,40 +71,44 @@ class ShardRange {
   }
 
   /** Distributes the copy of one old shard. */
-  async take(copy: AsyncIterable<readonly Row[]>): Promise<void> {
-    for await (const rows of checkedRows(copy, this.#isJoined || this.#options.isForeign)) {
+  async distribute(copy: AsyncIterable<readonly Row[]>): Promise<void> {
+    for await (const rows of checkedRows(copy, this.#isJoining || this.#options.isForeign)) {
       for (const [rowKey, value] of rows)
-        if (isRecordRow(rowKey)) this.#takeRecord(rowKey, value)
+        if (isRecordRow(rowKey)) this.#distributeRecord(rowKey, value)
         else this.#put(this.#shards.keys(), rowKey, value)
       if (this.#queuedBytes >= MAX_QUEUED_BYTES) await this.#flush(false)
     }
   }
 
-  #takeRecord(rowKey: Uint8Array, value: Uint8Array): void {
+  #distributeRecord(rowKey: Uint8Array, value: Uint8Array): void {
     const key = keyOfRecordRow(rowKey)
     const shard = this.#options.shardOf(key)
     const row = decodeRecordRow(rowKey, value)
-    const record = row && (row.isEnded || (row.subject && !this.#isJoined)) ? recordIn(row) : undefined
+    const record = row && (row.isEnded || (row.subject && !this.#isJoining)) ? decodeRowRecord(row) : undefined
     if (record && (row!.isCutoff || providerSubjectOf(record))) {
-      this.#share(key, row!, record)
+      this.#keepSubjectRecord(key, row!, record)
       return
     }
     const provider = record?.kind === 'live' ? providerSessionOf(record) : undefined
-    const holder = provider && cutoffKey(provider)
-    if (holder) this.#logins.set(holder, (this.#logins.get(holder) ?? new Set<number>()).add(shard))
-    this.#put([shard], rowKey, row && this.#isJoined ? this.#encoded(rowKey, row) : value)
+    const providerKey = provider && cutoffKey(provider)
+    if (providerKey)
+      this.#shardsByProviderSession.set(
+        providerKey,
+        (this.#shardsByProviderSession.get(providerKey) ?? new Set<number>()).add(shard),
+      )
+    this.#put([shard], rowKey, row && this.#isJoining ? this.#encodeRow(rowKey, row) : value)
   }
 
-  #share(key: SessionKey, row: RecordRow, record: SessionRecord): void {
-    const known = this.#isJoined ? this.#shared.get(key) : undefined
-    const joined = known ? joinRecords(recordIn(known), record) : record
+  #keepSubjectRecord(key: SessionKey, row: RecordRow, record: SessionRecord): void {
+    const earlier = this.#isJoining ? this.#subjectRecords.get(key) : undefined
+    const joined = earlier ? joinRecords(decodeRowRecord(earlier), record) : record
     // Re-encode the record, because the row is a view that would keep a large chunk in memory.
-    this.#shared.set(key, rowOf(key, joined, encodeRecord(joined), row.sequence, row.origin))
+    this.#subjectRecords.set(key, rowOf(key, joined, encodeRecord(joined), row.sequence, row.origin))
   }
 
   /** Encodes a row. Joined shards have used the same sequences and different peer feeds, so rows are renumbered. */
-  #encoded(rowKey: Uint8Array, row: RecordRow): Uint8Array {
-    return encodeRecordRow(rowKey, this.#isJoined ? { ...row, sequence: ++this.#sequence, origin: undefined } : row)
+  #encodeRow(rowKey: Uint8Array, row: RecordRow): Uint8Array {
+    return encodeRecordRow(rowKey, this.#isJoining ? { ...row, sequence: ++this.#sequence, origin: undefined } : row)
   }
 
   #put(shards: Iterable<number>, key: Uint8Array, value: Uint8Array): void {
@@ -113,7 +117,7 @@ class ShardRange {
       if (writes === undefined) throw new SojournError('STORE_CORRUPT', 'the copy has a record in the wrong shard')
       writes.push({ type: 'put', key, value })
       this.#queuedBytes += value.length
-      this.#written++
+      this.#rowsWritten++
     }
   }
 
@@ -127,14 +131,14 @@ class ShardRange {
   /** Writes the shared records, syncs, and returns the number of rows written. */
   async finish(): Promise<number> {
     const all = [...this.#shards.keys()]
-    for (const [key, row] of this.#shared) {
+    for (const [key, row] of this.#subjectRecords) {
       const rowKey = recordRowKey(key)
-      const shards = row.isCutoff ? all : (this.#logins.get(key) ?? all.slice(0, 1))
-      this.#put(shards, rowKey, this.#encoded(rowKey, row))
+      const shards = row.isCutoff ? all : (this.#shardsByProviderSession.get(key) ?? all.slice(0, 1))
+      this.#put(shards, rowKey, this.#encodeRow(rowKey, row))
       if (this.#queuedBytes >= MAX_QUEUED_BYTES) await this.#flush(false)
     }
     await this.#flush(true)
-    return this.#written
+    return this.#rowsWritten
   }
 
   async close(): Promise<void> {
@@ -153,7 +157,7 @@ export const reshard = async (rows: AsyncIterable<readonly Row[]>, options: Resh
   const { from, to } = options
   const ranges = Math.min(from, to)
   const copies = copiesIn(rows)
-  const wrongCount = () => new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${from}`)
+  const shardCountError = () => new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${from}`)
   let count = 0
   try {
     for (let number = 0; number < ranges; number++) {
@@ -162,15 +166,15 @@ export const reshard = async (rows: AsyncIterable<readonly Row[]>, options: Resh
         for (let at = 0; at < to / ranges; at++) await range.open((number * to) / ranges + at)
         for (let at = 0; at < from / ranges; at++) {
           const copy = await copies.next()
-          if (copy.done) throw wrongCount()
-          await range.take(copy.value)
+          if (copy.done) throw shardCountError()
+          await range.distribute(copy.value)
         }
         count += await range.finish()
       } finally {
         await range.close()
       }
     }
-    if (!(await copies.next()).done) throw wrongCount()
+    if (!(await copies.next()).done) throw shardCountError()
     return count
   } finally {
     await copies.return(undefined)

@@ -18,10 +18,10 @@ import {
   yieldToLoop,
 } from '@sojourn/core/internal'
 import type { FeedCursor } from '../index/feed-order.js'
-import { type ReaderPositions, readerWrite } from '../journal/readers.js'
+import { positionsWrite, type ReaderPositions } from '../journal/readers.js'
 import type { RecordStore } from '../record-store.js'
 import { rowOf, STATE_KEY } from '../records/row.js'
-import { moveMarkerIn, moveMarkerWrite, removeMoveMarker } from './move-marker.js'
+import { decodeMoveMarker, moveMarkerWrite, removeMoveMarker } from './move-marker.js'
 import type { Successor } from './successor.js'
 
 /** A step ends at either limit, and its rows are in memory until then. */
@@ -70,49 +70,50 @@ export class StoreCopy {
 
   /** Copies the next records. Returns true if it has reached the end of the feed. @throws STORE_FAILED, STORE_FENCED */
   async step(): Promise<boolean> {
-    const isAtEnd = await this.#queue()
+    const isAtEnd = await this.#queueNextRecords()
     await Promise.all(this.#options.successors.map((successor) => successor.flush()))
     return isAtEnd
   }
 
-  async #queue(): Promise<boolean> {
+  async #queueNextRecords(): Promise<boolean> {
     const { store, clock } = this.#options
     const untilBytes = this.#totals.bytes + BYTES_PER_STEP
     for (let count = 0; count < ROWS_PER_STEP && this.#totals.bytes < untilBytes; count++) {
       if (count % ROWS_PER_TICK === ROWS_PER_TICK - 1) await yieldToLoop(clock)
       store.readAhead(this.#cursor, count)
       const next = store.index.nextInFeed(this.#cursor)
-      if (next === undefined) return this.#mirrorDue()
-      await this.#copy(next.key)
+      if (next === undefined) return this.#mirrorExpiries()
+      await this.#copyRecord(next.key)
     }
     return false
   }
 
   /**
    * Copies one record.
-   * @param only restricts the copy to this successor
+   * @param onlySuccessor restricts the copy to this successor
    */
-  async #copy(key: SessionKey, only?: Successor): Promise<void> {
+  async #copyRecord(key: SessionKey, onlySuccessor?: Successor): Promise<void> {
     const { store, clock, successorOf } = this.#options
-    const held = await store.journaled(key)
-    const own = successorOf(key)
-    if (held.state === 'absent') return
-    if (only === undefined && !own.index.has(key)) this.#copied++
-    if (held.state === 'corrupt') {
+    const journaled = await store.journaled(key)
+    const homeSuccessor = successorOf(key)
+    if (journaled.state === 'absent') return
+    if (onlySuccessor === undefined && !homeSuccessor.index.has(key)) this.#copied++
+    if (journaled.state === 'corrupt') {
       // It may be a cutoff, which every successor needs. Digest comparisons with peers bring it to the others.
-      own.putCorrupt(key, store.index.get(key)?.sequence ?? 0, clock.now() + CORRUPT_MS)
+      homeSuccessor.putCorrupt(key, store.index.get(key)?.sequence ?? 0, clock.now() + CORRUPT_MS)
       return
     }
-    const { record, encoded, sequence } = held
+    const { record, encoded, sequence } = journaled
     const row = rowOf(key, record, encoded, sequence, store.index.originOf(key))
-    for (const successor of only ? [only] : this.#successorsOf(key, record)) {
+    for (const successor of onlySuccessor ? [onlySuccessor] : this.#successorsOf(key, record)) {
       successor.put(key, row, clock.now(), store.expiredThrough)
       this.#totals.bytes += encoded.length
     }
     this.#totals.rows++
     // The record of a provider session may have been copied before this login, and so not to this successor.
     const provider = record.kind === 'live' && record.others ? providerSessionOf(record) : undefined
-    if (provider !== undefined && !own.index.has(cutoffKey(provider))) await this.#copy(cutoffKey(provider), own)
+    if (provider !== undefined && !homeSuccessor.index.has(cutoffKey(provider)))
+      await this.#copyRecord(cutoffKey(provider), homeSuccessor)
   }
 
   #successorsOf(key: SessionKey, record: SessionRecord): Iterable<Successor> {
@@ -125,17 +126,17 @@ export class StoreCopy {
   }
 
   /** Mirrors the reported expiries and the purges to the successors. Returns false if more are left. */
-  #mirrorDue(): boolean {
+  #mirrorExpiries(): boolean {
     const { store, successors, successorOf } = this.#options
     const { expiredThrough } = store
-    let left = ROWS_PER_STEP
+    let remainingRows = ROWS_PER_STEP
     for (const successor of successors) {
       const { index } = successor
       for (let key = index.firstDue(expiredThrough); key !== undefined; key = index.firstDue(expiredThrough)) {
-        if (left-- === 0) return false
-        const known = store.index.get(key)
-        if (known) {
-          index.markPassed(key, known.isExpired, known.isDue)
+        if (remainingRows-- === 0) return false
+        const sourceEntry = store.index.get(key)
+        if (sourceEntry) {
+          index.setExpiryFlags(key, sourceEntry.isExpired, sourceEntry.isDue)
           index.setDue(key, expiredThrough + RECHECK_MS)
         } else {
           successor.remove(key)
@@ -147,14 +148,14 @@ export class StoreCopy {
   }
 
   /** Blocks all writes of the store. Resolves when its memory reflects every write that the storage has accepted. */
-  async hold(): Promise<void> {
+  async blockWrites(): Promise<void> {
     const { gate, writer, storage } = this.#options.store.parts
     await gate.shut()
-    while (writer.head < storage.journal.head && !writer.fenced) await sleep(this.#options.clock, 1, true)
+    while (writer.head < storage.journal.head && !writer.fenceError) await sleep(this.#options.clock, 1, true)
   }
 
   /**
-   * Copies the remaining records and the state. Call it after {@link hold}.
+   * Copies the remaining records and the state. Call it after {@link blockWrites}.
    * @param positionsIn the positions of the journal's readers in a successor
    * @throws STORE_FAILED, STORE_FENCED
    */
@@ -162,16 +163,16 @@ export class StoreCopy {
     const { store, successors } = this.#options
     let state = store.stateAt(0)
     // The reaper keeps running, so capture the state first: it must not be ahead of the successors' records.
-    while (!(await this.#queue())) {
+    while (!(await this.#queueNextRecords())) {
       await Promise.all(successors.map((successor) => successor.flush()))
       state = store.stateAt(0)
     }
     const unverifiedKeys = [...store.unverified.keys()]
     await Promise.all(
       successors.map((successor) => {
-        const extraWrites = [...store.parts.extraWrites(successor.journal.head), readerWrite(positionsIn(successor))]
-        const own = unverifiedKeys.filter((key) => successor.index.has(key))
-        return successor.finish(attempt, state, extraWrites, own)
+        const extraWrites = [...store.parts.extraWrites(successor.journal.head), positionsWrite(positionsIn(successor))]
+        const ownKeys = unverifiedKeys.filter((key) => successor.index.has(key))
+        return successor.finish(attempt, state, extraWrites, ownKeys)
       }),
     )
   }
@@ -181,19 +182,19 @@ export class StoreCopy {
    * @throws STORE_FAILED, STORE_FENCED
    */
   async writeMoveMarker(attempt: string): Promise<void> {
-    const { journal, rows } = this.#options.store.parts.gate.behind
+    const { journal, rows } = this.#options.store.parts.gate.ungated
     const row = await rows.get(STATE_KEY)
     await journal.sync()
     await rows.write(
-      [moveMarkerWrite({ attempt, stateRow: moveMarkerIn(row) ? moveMarkerIn(row)!.stateRow : row })],
+      [moveMarkerWrite({ attempt, stateRow: decodeMoveMarker(row) ? decodeMoveMarker(row)!.stateRow : row })],
       true,
     )
   }
 
   /** Unblocks the store's writes. A marker that cannot be removed is harmless; the next checkpoint overwrites it. */
-  async release(isMarked: boolean): Promise<void> {
+  async unblockWrites(isMarked: boolean): Promise<void> {
     const { gate } = this.#options.store.parts
-    if (isMarked) await removeMoveMarker(gate.behind.rows).catch(() => {})
+    if (isMarked) await removeMoveMarker(gate.ungated.rows).catch(() => {})
     gate.open()
   }
 

@@ -1,4 +1,7 @@
-/** A shard of the place to which a region moves, while it is filled (ADR 53). */
+/**
+ * A *successor* is a shard that replaces another one when a region moves or splits (ADR 53). `StoreCopy` fills it while
+ * the old shard keeps running. A move marker in its state row keeps it from being opened as an ordinary store.
+ */
 import {
   isSojournError,
   type Random,
@@ -16,14 +19,14 @@ import { encodeEntry, type JournalCommit, type Notes } from '../journal/entry.js
 import { encodeState, type StoreState } from '../opening/state.js'
 import { encodeRecordRow, indexChangeOf, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
 import { Unverified } from '../records/unverified.js'
-import { moveMarkerIn, moveMarkerWrite } from './move-marker.js'
+import { decodeMoveMarker, moveMarkerWrite } from './move-marker.js'
 import { keysToWipe, wipe } from './wipe.js'
 
-/** Fails its checksum, so the successor asks its peers for the record. */
+/** The placeholder of a corrupt record. It fails its checksum, so the successor asks its peers for the record. */
 const UNREADABLE = Uint8Array.of(0)
 
 /** The purge of a key that does not exist. An entry with a commit and without notes is a gap to readers of events. */
-const NOTHING: JournalCommit = { key: '0'.repeat(32), sequence: 1, base: 0, item: undefined, origin: undefined }
+const GAP_COMMIT: JournalCommit = { key: '0'.repeat(32), sequence: 1, base: 0, item: undefined, origin: undefined }
 
 export interface SuccessorOptions {
   readonly encryption: Encryption | undefined
@@ -36,7 +39,7 @@ export interface SuccessorOptions {
  * Opens the storage of a successor with the region's key ring. The caller closes it. If an earlier copy was encrypted
  * with a key that has left the ring, its data keys are deleted, because that copy is about to be replaced.
  */
-const unsealed = async ({ journal, rows }: Storage, { encryption, random }: Omit<SuccessorOptions, 'check'>) => {
+const openWithKeyRing = async ({ journal, rows }: Storage, { encryption, random }: Omit<SuccessorOptions, 'check'>) => {
   const opened = { journal, rows, close: async () => {} }
   const engine = new EncryptedEngine({ open: async () => opened }, { encryption, random })
   const storage = await engine.open('').catch(async (error: unknown) => {
@@ -49,7 +52,7 @@ const unsealed = async ({ journal, rows }: Storage, { encryption, random }: Omit
 
 /** @example const successor = await Successor.begin(await target.open(3), { encryption, random, check }) */
 export class Successor {
-  /** Of the rows that are written or queued. */
+  /** The index of the rows that are written or queued. */
   readonly index: SessionIndex
   readonly #storage: CompleteStorage
   #writes: RowWrite[] = []
@@ -60,9 +63,9 @@ export class Successor {
   }
 
   /** Marks an empty shard, so that nothing opens it as a new store. @throws STORE_FAILED, STORE_FENCED */
-  static async reserve(opening: Storage, options: Omit<SuccessorOptions, 'check'>): Promise<void> {
-    if (opening.journal.head > 0 || (await opening.rows.get(STATE_KEY))) return
-    const { storage } = await unsealed(opening, options)
+  static async reserve(rawStorage: Storage, options: Omit<SuccessorOptions, 'check'>): Promise<void> {
+    if (rawStorage.journal.head > 0 || (await rawStorage.rows.get(STATE_KEY))) return
+    const { storage } = await openWithKeyRing(rawStorage, options)
     await storage.rows.write([moveMarkerWrite({})], true)
   }
 
@@ -70,20 +73,21 @@ export class Successor {
    * Marks a shard as a successor, and removes what an earlier copy has left. The caller closes the storage.
    * @throws STORE_FOREIGN if the shard is or was in use; ENCRYPTION_KEY, STORE_FAILED, STORE_FENCED
    */
-  static async begin(opening: Storage, { encryption, random, check }: SuccessorOptions): Promise<Successor> {
-    const keys = await keysToWipe(opening, check)
-    const { storage, keys: dataKeys } = await unsealed(opening, { encryption, random })
+  static async begin(rawStorage: Storage, { encryption, random, check }: SuccessorOptions): Promise<Successor> {
+    const keys = await keysToWipe(rawStorage, check)
+    const { storage, keys: dataKeys } = await openWithKeyRing(rawStorage, { encryption, random })
     const row = await storage.rows.get(STATE_KEY)
     // A row is empty if its data key was deleted.
-    const mark = row?.length === 0 ? {} : moveMarkerIn(row)
-    const isUsed = row === undefined ? opening.journal.head > 0 || keys.length > 0 : !mark || mark.attempt !== undefined
+    const marker = row?.length === 0 ? {} : decodeMoveMarker(row)
+    const isUsed =
+      row === undefined ? rawStorage.journal.head > 0 || keys.length > 0 : !marker || marker.attempt !== undefined
     if (isUsed) throw new SojournError('STORE_FOREIGN', 'the new location has sessions of its own. Give an empty one')
     // An earlier copy may have used a key that has been replaced since.
-    const stale = mark && dataKeys
-    await stale?.renew()
+    const staleKeys = marker && dataKeys
+    await staleKeys?.rotate()
     await storage.rows.write([moveMarkerWrite({})], true)
-    if (mark) await wipe(storage, check, keys)
-    await stale?.forgetBefore(stale.current)
+    if (marker) await wipe(storage, check, keys)
+    await staleKeys?.deleteKeysBefore(staleKeys.current)
     return new Successor(storage, random)
   }
 
@@ -114,10 +118,10 @@ export class Successor {
     return this.#storage.journal
   }
 
-  /** Appends an entry with events. @param notes undefined where events are missing */
-  async note(notes: Notes | undefined): Promise<void> {
+  /** Appends an entry with events. @param notes undefined to record that events are missing */
+  async appendNotes(notes: Notes | undefined): Promise<void> {
     const { journal } = this.#storage
-    const content = { incarnation: undefined, commits: notes ? [] : [NOTHING], progress: undefined }
+    const content = { incarnation: undefined, commits: notes ? [] : [GAP_COMMIT], progress: undefined }
     await journal.append(journal.head, encodeEntry(content, notes))
   }
 
@@ -129,17 +133,17 @@ export class Successor {
   async finish(
     filledFor: string,
     state: StoreState,
-    beside: readonly RowWrite[],
-    doubted: readonly SessionKey[],
+    extraWrites: readonly RowWrite[],
+    unverifiedKeys: readonly SessionKey[],
   ): Promise<void> {
     const { journal, rows } = this.#storage
-    if (doubted.length > 0) {
+    if (unverifiedKeys.length > 0) {
       const unverified = await Unverified.open(rows)
-      for (const key of doubted) unverified.add(key)
+      for (const key of unverifiedKeys) unverified.add(key)
       await unverified.save()
     }
     await journal.sync()
     const stateRow = encodeState({ ...state, checkpoint: journal.head })
-    await rows.write([...this.#writes.splice(0), ...beside, moveMarkerWrite({ filledFor, stateRow })], true)
+    await rows.write([...this.#writes.splice(0), ...extraWrites, moveMarkerWrite({ filledFor, stateRow })], true)
   }
 }

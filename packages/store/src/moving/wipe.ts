@@ -9,12 +9,12 @@ import { isDataKeyRow, STATE_KEY } from '../records/row.js'
  * Returns the keys of the rows to delete, packed into chunks. All are read first, because no scan may follow a write.
  * They take a fifth of the memory of an index.
  */
-export const keysToWipe = async ({ rows }: Storage, check: () => void): Promise<Uint8Array[]> => {
+export const keysToWipe = async ({ rows }: Storage, checkWanted: () => void): Promise<Uint8Array[]> => {
   const chunks: Uint8Array[] = []
-  for await (const some of rows.scan()) {
-    check()
+  for await (const chunk of rows.scan()) {
+    checkWanted()
     const out = new ByteWriter()
-    for (const [key] of some) if (!isDataKeyRow(key) && Buffer.compare(key, STATE_KEY) !== 0) out.bytes(key)
+    for (const [key] of chunk) if (!isDataKeyRow(key) && Buffer.compare(key, STATE_KEY) !== 0) out.bytes(key)
     if (out.length > 0) chunks.push(out.finish())
   }
   return chunks
@@ -23,13 +23,13 @@ export const keysToWipe = async ({ rows }: Storage, check: () => void): Promise<
 /**
  * Deletes the rows and the journal of a shard.
  * @example await wipe(await storage.open(3), () => {})
- * @param check throws if the work is no longer wanted
+ * @param checkWanted throws if the work is no longer wanted
  * @throws STORE_FAILED, STORE_FENCED
  */
-export const wipe = async (storage: Storage, check: () => void, keys?: readonly Uint8Array[]): Promise<void> => {
+export const wipe = async (storage: Storage, checkWanted: () => void, keys?: readonly Uint8Array[]): Promise<void> => {
   const { journal, rows } = storage
-  for (const chunk of keys ?? (await keysToWipe(storage, check))) {
-    check()
+  for (const chunk of keys ?? (await keysToWipe(storage, checkWanted))) {
+    checkWanted()
     const writes: RowWrite[] = []
     for (const from = new ByteReader(chunk, 'STORE_CORRUPT'); from.left > 0; )
       writes.push({ type: 'del', key: from.bytes(from.left) })

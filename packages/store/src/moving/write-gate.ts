@@ -9,22 +9,22 @@ export class WriteGate {
   /** The storage whose writes go through the gate. */
   readonly storage: CompleteStorage
   /** The underlying storage, which bypasses the gate. */
-  readonly behind: CompleteStorage
+  readonly ungated: CompleteStorage
   readonly #writes = new OpenWork()
   #appending: Promise<void> | undefined
   /** Set while the gate is shut. It is rejected if writes will never pass again. */
-  #shut: Deferred | undefined
+  #reopened: Deferred | undefined
 
-  constructor(behind: CompleteStorage) {
-    const { journal, rows } = behind
+  constructor(ungated: CompleteStorage) {
+    const { journal, rows } = ungated
     const append: typeof journal.append = (after, bytes) => {
-      if (this.#shut) return this.#shut.promise.then(() => append(after, bytes))
+      if (this.#reopened) return this.#reopened.promise.then(() => append(after, bytes))
       this.#appending = journal.append(after, bytes)
       return this.#appending
     }
-    this.behind = behind
+    this.ungated = ungated
     this.storage = {
-      ...behind,
+      ...ungated,
       journal: {
         get head() {
           return journal.head
@@ -36,11 +36,11 @@ export class WriteGate {
         sync: () => journal.sync(),
         read: (after) => journal.read(after),
         readsAnytime: journal.readsAnytime,
-        drop: (through) => this.#pass(() => journal.drop(through)),
+        drop: (through) => this.#whenOpen(() => journal.drop(through)),
       },
       rows: {
         get: (key) => rows.get(key),
-        write: (writes, sync) => this.#pass(() => rows.write(writes, sync)),
+        write: (writes, sync) => this.#whenOpen(() => rows.write(writes, sync)),
         scan: () => rows.scan(),
         compact: () => rows.compact(),
         limitBuffer: (maxBytes) => rows.limitBuffer?.(maxBytes),
@@ -48,26 +48,26 @@ export class WriteGate {
     }
   }
 
-  #pass(write: () => Promise<void>): Promise<void> {
-    return this.#shut ? this.#shut.promise.then(() => this.#pass(write)) : this.#writes.track(write())
+  #whenOpen(write: () => Promise<void>): Promise<void> {
+    return this.#reopened ? this.#reopened.promise.then(() => this.#whenOpen(write)) : this.#writes.track(write())
   }
 
   /** Blocks further writes. Resolves when those already in progress have finished. */
   async shut(): Promise<void> {
-    this.#shut ??= deferred()
-    this.#shut.promise.catch(() => {})
+    this.#reopened ??= deferred()
+    this.#reopened.promise.catch(() => {})
     await Promise.allSettled([this.#appending, this.#writes.idle()])
   }
 
   open(): void {
-    const shut = this.#shut
-    this.#shut = undefined
+    const shut = this.#reopened
+    this.#reopened = undefined
     shut?.resolve()
   }
 
   /** Fails the waiting writes, and all later ones. */
   refuse(error: Error): void {
     void this.shut()
-    this.#shut!.reject(error)
+    this.#reopened!.reject(error)
   }
 }

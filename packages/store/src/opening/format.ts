@@ -10,15 +10,15 @@ const OLDEST_FORMAT = 3
 
 /**
  * Returns a format if this build can read it.
- * @param what the name of the data, for the error
+ * @param dataName the name of the data, for the error
  * @throws STORE_FORMAT
  */
-export const checkFormat = (format: number, what: string): number => {
+export const checkFormat = (format: number, dataName: string): number => {
   if (format >= OLDEST_FORMAT && format <= FORMATS.newest) return format
-  const read = `${OLDEST_FORMAT} to ${FORMATS.newest}`
+  const supportedRange = `${OLDEST_FORMAT} to ${FORMATS.newest}`
   throw new SojournError(
     'STORE_FORMAT',
-    `${what} has format ${format}, and this build (${VERSION}) reads formats ${read}`,
+    `${dataName} has format ${format}, and this build (${VERSION}) reads formats ${supportedRange}`,
   )
 }
 
@@ -30,8 +30,8 @@ export const formatRows = (format: number): Row[] =>
   format > FORMATS.first ? [[FORMAT_KEY, withChecksum(FORMAT_KEY, Uint8Array.of(format))]] : []
 
 /** Reads the format row. A missing or corrupt one means the first format. @throws STORE_FORMAT */
-export const formatIn = (row: Uint8Array | undefined, what: string): number =>
-  checkFormat((row && verifyChecksum(FORMAT_KEY, row)?.[0]) ?? FORMATS.first, what)
+export const decodeFormatRow = (row: Uint8Array | undefined, dataName: string): number =>
+  checkFormat((row && verifyChecksum(FORMAT_KEY, row)?.[0]) ?? FORMATS.first, dataName)
 
 /** The state and every journal entry name the format, so it reaches the disk with the first record that needs it. */
 export class StoreFormat {
@@ -43,7 +43,7 @@ export class StoreFormat {
 
   /** @throws STORE_FORMAT, STORE_FAILED */
   static async open(rows: Rows): Promise<StoreFormat> {
-    return new StoreFormat(formatIn(await rows.get(FORMAT_KEY), 'the directory'))
+    return new StoreFormat(decodeFormatRow(await rows.get(FORMAT_KEY), 'the directory'))
   }
 
   /** The latest format that records may have. */

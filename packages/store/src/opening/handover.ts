@@ -9,7 +9,7 @@ import { HANDOVER_KEY, verifyChecksum, withChecksum } from '../records/row.js'
 import type { Recovered } from './recovery.js'
 
 /**
- * Identifies the final state of a store by the identity of its files, its last feed, the end of its journal, and the
+ * Identifies the final state of a store by its files (`place`), its last feed, the end of its journal, and the
  * sum of its records.
  */
 const fingerprintOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: FeedId, head: number): Uint8Array =>
@@ -26,7 +26,7 @@ const fingerprintOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: Fe
  * Returns the write that stores `bytes`, or none if the engine cannot distinguish a store from its copy.
  * @param head this process's last entry. If another owner appends more, the data becomes invalid
  */
-export const handOver = (
+export const handoverWrites = (
   storage: Storage,
   index: SessionIndex,
   feed: FeedId,
@@ -45,7 +45,7 @@ export const handOver = (
  * Returns the previous process's data once, after deleting it from the disk. Undefined if the store was not closed, is
  * a copy, or has lost data. Call it after the recovery and before the first entry.
  */
-export const takeOver = async (
+export const consumeHandover = async (
   storage: Storage,
   index: SessionIndex,
   { incarnation, corrupt, lostEntries, isStateLost }: Recovered,
@@ -57,7 +57,7 @@ export const takeOver = async (
   if (body === undefined || incarnation === undefined || isStateLost || lostEntries + corrupt.length > 0)
     return undefined
   const from = new ByteReader(body, 'STORE_CORRUPT')
-  const end = fingerprintOf(storage, index, incarnation.actor, storage.journal.head)
-  const isUnchanged = Buffer.compare(from.bytes(from.left), end) === 0
+  const fingerprint = fingerprintOf(storage, index, incarnation.actor, storage.journal.head)
+  const isUnchanged = Buffer.compare(from.bytes(from.left), fingerprint) === 0
   return isUnchanged ? from.raw(from.left) : undefined
 }

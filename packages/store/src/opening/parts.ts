@@ -29,8 +29,8 @@ import { Erasure } from '../records/erasure.js'
 import { STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
 import { Unverified } from '../records/unverified.js'
 import { formatRows, StoreFormat } from './format.js'
-import { handOver, takeOver } from './handover.js'
-import { type Recovered, recover, stateIn } from './recovery.js'
+import { consumeHandover, handoverWrites } from './handover.js'
+import { decodeStoredState, type Recovered, recover } from './recovery.js'
 import { encodeState, type Incarnation, nextIncarnation, type StoreProgress, type StoreState } from './state.js'
 
 const ERASURE_INTERVAL_MS = 12 * 3_600_000
@@ -62,7 +62,7 @@ export interface PartsOptions {
 
 export interface RecordStoreOptions extends PartsOptions {
   readonly committed: (commits: readonly Commit[]) => void
-  /** Called once for each unreadable record, until it is healed. */
+  /** Called once for each unreadable record, until it is repaired. */
   readonly corrupt: (key: SessionKey) => void
   /** Data for the next process, which receives it if it finds the store unchanged. */
   readonly handover?: () => Uint8Array | undefined
@@ -75,8 +75,8 @@ export interface PartsOwner<C> {
   /** Returns undefined while the store is still opening. */
   readonly progress: () => StoreProgress | undefined
   readonly stateAt: (checkpoint: number) => StoreState
-  readonly appended: (commits: readonly C[]) => void
-  readonly failed: (commits: readonly C[], error: unknown) => void
+  readonly onAppended: (commits: readonly C[]) => void
+  readonly onRefused: (commits: readonly C[], error: unknown) => void
 }
 
 export interface StoreParts<C extends JournalCommit> {
@@ -109,7 +109,7 @@ export const openParts = async <C extends JournalCommit>(
 ): Promise<StoreParts<C>> => {
   const storage = completeStorage(await options.engine.open(options.location, options.region))
   try {
-    return await partsOf(new WriteGate(storage), options, owner)
+    return await assembleParts(new WriteGate(storage), options, owner)
   } catch (error) {
     await storage.close()
     throw error
@@ -119,7 +119,7 @@ export const openParts = async <C extends JournalCommit>(
 const formatWrites = ({ current }: StoreFormat): RowWrite[] =>
   formatRows(current).map(([key, value]) => ({ type: 'put', key, value }))
 
-const partsOf = async <C extends JournalCommit>(
+const assembleParts = async <C extends JournalCommit>(
   gate: WriteGate,
   options: PartsOptions,
   owner: PartsOwner<C>,
@@ -128,14 +128,17 @@ const partsOf = async <C extends JournalCommit>(
   const { storage } = gate
   const { journal, rows } = storage
   rows.limitBuffer?.(limits.maxWriteBufferBytes)
-  const found = await withoutMoveMarker(storage, options.move)
-  const state = stateIn(found.stateRow, journal)
+  const stored = await withoutMoveMarker(storage, options.move)
+  const state = decodeStoredState(stored.stateRow, journal)
   const format = await StoreFormat.open(rows)
   format.raise(state?.format ?? 0)
   const writeIds = new WriteIds(clock)
   if (isShard) writeIds.load(await rows.get(WRITE_IDS_KEY), state?.checkpoint ?? 0)
-  const extraWrites = (through: number) => [...formatWrites(format), ...(isShard ? [writeIds.noted(through)] : [])]
-  const index = found.index ?? new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
+  const extraWrites = (through: number) => [
+    ...formatWrites(format),
+    ...(isShard ? [writeIds.checkpointWrite(through)] : []),
+  ]
+  const index = stored.index ?? new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
   const notes = new JournalNotes<Annotator>({ journal, clock, maxBytes: limits.maxRecentBytes, writer: () => writer })
   const writer: JournalWriter<C> = new JournalWriter<C>({
     journal,
@@ -147,35 +150,35 @@ const partsOf = async <C extends JournalCommit>(
     maxPending: limits.maxPendingCommits,
     maxPendingBytes: limits.maxPendingBytes,
     progress: () => owner.progress() ?? recovered.progress,
-    appended: owner.appended,
-    failed: owner.failed,
-    fault: failed,
-    fenced,
+    onAppended: owner.onAppended,
+    onRefused: owner.onRefused,
+    onBackgroundError: failed,
+    onFenced: fenced,
   })
   const head = () => writer.head
   const readers = await JournalReaders.open({ storage, clock, head, maxBytes: limits.maxHeldJournalBytes })
   const unverified = await Unverified.open(rows)
   const checkpoint = new Checkpoint(
-    { journal, rows, clock, limits, writer, readers, unverified, state: owner.stateAt, extraWrites, failed },
+    { journal, rows, clock, limits, writer, readers, unverified, state: owner.stateAt, extraWrites, onError: failed },
     state?.checkpoint ?? 0,
   )
   const now = clock.now()
   const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
-  const known = { storage: found.storage, index, isIndexed: index === found.index, state, now, corruptDueAt }
-  const recovered = await recover({ ...known, checkpoint, unverified, writeIds, format })
-  if (found.hadMarker) await removeMoveMarker(rows)
-  const inherited = await takeOver(storage, index, recovered)
+  const input = { storage: stored.storage, index, isIndexed: index === stored.index, state, now, corruptDueAt }
+  const recovered = await recover({ ...input, checkpoint, unverified, writeIds, format })
+  if (stored.hadMarker) await removeMoveMarker(rows)
+  const inherited = await consumeHandover(storage, index, recovered)
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
-  await writer.begin(incarnation)
+  await writer.beginIncarnation(incarnation)
   const erasure = new Erasure({
     rows,
     clock,
     intervalMs: options.erasureIntervalMs ?? ERASURE_INTERVAL_MS,
-    checkpoint: () => checkpoint.now(),
+    checkpoint: () => checkpoint.runNow(),
     readers,
     head,
-    failed,
+    onError: failed,
   })
   await erasure.start()
   const parts = { storage, index, checkpoint, unverified, readers, notes, writeIds, format, extraWrites, erasure }
@@ -198,9 +201,9 @@ export const closeParts = async <C extends JournalCommit>(
     await checkpoint.close()
     await unverified.save()
     const state = stateAt(writer.head, await writeIndexCopy(storage.rows, index))
-    const left = handOver(storage, index, incarnation.actor, writer.head, handover?.())
+    const handoverRows = handoverWrites(storage, index, incarnation.actor, writer.head, handover?.())
     await storage.rows.write(
-      [{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...extraWrites(writer.head), ...left],
+      [{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...extraWrites(writer.head), ...handoverRows],
       true,
     )
   } catch (error) {

@@ -12,7 +12,7 @@ import {
   OWN_LIMITS,
   takeItem,
 } from '@sojourn/core/internal'
-import { droppedIndexCopy, readIndexCopy } from '../index/index-copy.js'
+import { indexCopyDeletions, readIndexCopy } from '../index/index-copy.js'
 import type { SessionIndex } from '../index/session-index.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
 import { decodeEntry, type EntryContent, type JournalCommit } from '../journal/entry.js'
@@ -56,17 +56,20 @@ export interface Recovered {
 /** The stored state, corrected by the journal. */
 interface RecoveredState extends StoreState {
   /** The number of entries that the state covers, but that the journal has lost at its end. */
-  readonly unreached: number
+  readonly lostTailEntries: number
 }
 
 /** Decodes the store's state. Returns undefined if there is none or it is corrupt. @throws STORE_FORMAT */
-export const stateIn = (row: Uint8Array | undefined, journal: Storage['journal']): RecoveredState | undefined => {
+export const decodeStoredState = (
+  row: Uint8Array | undefined,
+  journal: Storage['journal'],
+): RecoveredState | undefined => {
   if (row === undefined) return undefined
   try {
     const state = decodeState(row)
     // A journal that has lost its tail reuses those numbers for new entries, which the rows do not contain.
     const checkpoint = Math.min(state.checkpoint, journal.head)
-    return { ...state, checkpoint, unreached: state.checkpoint - checkpoint }
+    return { ...state, checkpoint, lostTailEntries: state.checkpoint - checkpoint }
   } catch (error) {
     if (isSojournError(error, 'STORE_CORRUPT')) return undefined
     throw error
@@ -77,7 +80,7 @@ export const stateIn = (row: Uint8Array | undefined, journal: Storage['journal']
 const TRUSTED_NOW = Number.MAX_SAFE_INTEGER
 
 /** The error codes that indicate a corrupt record. */
-const CORRUPT: readonly ErrorCode[] = ['STORE_CORRUPT', 'FRAME_INVALID', 'CHANGE_INVALID', 'RECORD_INVALID']
+const CORRUPTION_CODES: readonly ErrorCode[] = ['STORE_CORRUPT', 'FRAME_INVALID', 'CHANGE_INVALID', 'RECORD_INVALID']
 
 /** The journal is replayed in batches of about this size, whose rows are read together. */
 const BATCH_BYTES = 64 * 1024
@@ -117,7 +120,7 @@ interface RecoveryOptions {
 export const recover = async (options: RecoveryOptions): Promise<Recovered> => {
   const recovery = new Recovery(options)
   await recovery.checkState()
-  await recovery.index()
+  await recovery.buildIndex()
   await recovery.replay()
   await recovery.correctState()
   options.index.sortFeed()
@@ -138,13 +141,13 @@ class Recovery {
   readonly #corrupt = new Set<SessionKey>()
   #lostEntries = 0
   #isStateLost = false
-  #replayed = 0
-  readonly #ahead: ReadAhead
+  #replayedCommits = 0
+  readonly #prefetcher: ReadAhead
 
   constructor(options: RecoveryOptions) {
     const { state } = options
     this.#options = options
-    this.#ahead = new ReadAhead(options.storage.rows)
+    this.#prefetcher = new ReadAhead(options.storage.rows)
     this.#incarnation = state && { actor: state.actor, lineage: state.lineage }
     this.#progress = { vector: state?.vector ?? [], expiredThrough: state?.expiredThrough ?? 0 }
     this.#head = this.#replayedThrough = state?.head ?? 0
@@ -164,23 +167,23 @@ class Recovery {
       corrupt: [...this.#corrupt],
       lostEntries: this.#lostEntries,
       isStateLost: this.#isStateLost,
-      replayed: this.#replayed,
+      replayed: this.#replayedCommits,
     }
   }
 
   async checkState(): Promise<void> {
     const { storage, state } = this.#options
     const isCorrupt = state === undefined && (await storage.rows.get(STATE_KEY)) !== undefined
-    if (isCorrupt || storage.isEmptied) this.#loseState()
+    if (isCorrupt || storage.isEmptied) this.#recordLostState()
   }
 
   /** Loads the index from its copy if the last close was clean, and otherwise scans the records. */
-  async index(): Promise<void> {
+  async buildIndex(): Promise<void> {
     const { storage, index, isIndexed, state } = this.#options
-    const isFresh = state?.isIndexCurrent && state.indexRows > 0 && storage.journal.head === state.checkpoint
-    if (!isFresh && !isIndexed) {
+    const isIndexCopyCurrent = state?.isIndexCurrent && state.indexRows > 0 && storage.journal.head === state.checkpoint
+    if (!isIndexCopyCurrent && !isIndexed) {
       // The journal has lost its tail, so any entries after the checkpoint, which the rows lack, are gone too.
-      this.#loseEntries(state?.unreached ?? 0)
+      this.#recordLostEntries(state?.lostTailEntries ?? 0)
       return this.#scan()
     }
     if (isIndexed || (await readIndexCopy(storage.rows, index, state!.indexRows))) {
@@ -201,12 +204,12 @@ class Recovery {
         if (!isRecordRow(rowKey)) continue
         const key = keyOfRecordRow(rowKey)
         const row = decodeRecordRow(rowKey, value)
-        if (row) this.#index(key, row)
+        if (row) this.#indexRow(key, row)
         else this.#markCorrupt(key, 0)
       }
   }
 
-  #index(key: SessionKey, row: RecordRow): void {
+  #indexRow(key: SessionKey, row: RecordRow): void {
     const { index, now } = this.#options
     this.#head = Math.max(this.#head, row.sequence)
     index.put(key, indexChangeOf(row, now, this.#progress.expiredThrough))
@@ -226,22 +229,22 @@ class Recovery {
     const after = this.#options.state?.checkpoint
     let expected = after === undefined ? undefined : after + 1
     for await (const entries of journal.read(after ?? 0))
-      for (const some of batchesOf(entries)) {
-        const contents = some.map(({ bytes }) => bytes && this.#decoded(bytes))
+      for (const batch of batchesOf(entries)) {
+        const contents = batch.map(({ bytes }) => bytes && this.#tryDecode(bytes))
         this.#readAhead(contents.flatMap((content) => content?.commits ?? []))
-        for (const [at, { number, bytes }] of some.entries()) {
-          this.#options.checkpoint.replayed(bytes?.length ?? 0)
+        for (const [at, { number, bytes }] of batch.entries()) {
+          this.#options.checkpoint.countReplayed(bytes?.length ?? 0)
           // Without a state, it is unknown which entries were dropped.
-          if (expected === undefined && number > 1) this.#loseState()
-          this.#loseEntries(number - (expected ?? number))
+          if (expected === undefined && number > 1) this.#recordLostState()
+          this.#recordLostEntries(number - (expected ?? number))
           expected = number + 1
           const content = contents[at]
           if (content) await this.#replayEntry(content)
-          else this.#loseEntries(1)
+          else this.#recordLostEntries(1)
         }
       }
-    if (expected === undefined && journal.head > 0) this.#loseState()
-    this.#loseEntries(journal.head + 1 - (expected ?? journal.head + 1))
+    if (expected === undefined && journal.head > 0) this.#recordLostState()
+    this.#recordLostEntries(journal.head + 1 - (expected ?? journal.head + 1))
   }
 
   /** Prefetches the rows that these commits build on. */
@@ -249,22 +252,22 @@ class Recovery {
     const { checkpoint, index } = this.#options
     for (const { key, sequence, base, item } of commits) {
       const isNeeded = item !== undefined && base !== 0 && base === index.sequenceOf(key) && base < sequence
-      if (isNeeded && !checkpoint.has(key) && !this.#ahead.request(key, base)) return
+      if (isNeeded && !checkpoint.has(key) && !this.#prefetcher.request(key, base)) return
     }
   }
 
-  #loseEntries(count: number): void {
+  #recordLostEntries(count: number): void {
     if (count <= 0) return
     this.#lostEntries += count
     this.#lostFrom ??= this.#replayedThrough
   }
 
-  #loseState(): void {
+  #recordLostState(): void {
     this.#isStateLost = true
     this.#lostFrom ??= 0
   }
 
-  #decoded(bytes: Uint8Array): EntryContent | undefined {
+  #tryDecode(bytes: Uint8Array): EntryContent | undefined {
     try {
       return decodeEntry(bytes)
     } catch (error) {
@@ -279,10 +282,13 @@ class Recovery {
    */
   async correctState(): Promise<void> {
     const { storage, state } = this.#options
-    if (!state?.unreached && !state?.indexRows) return
-    const noted = encodeState({ ...state, indexRows: 0 })
-    const writes = [...droppedIndexCopy(state.indexRows), { type: 'put', key: STATE_KEY, value: noted } as const]
-    await storage.rows.write(writes, state.unreached > 0)
+    if (!state?.lostTailEntries && !state?.indexRows) return
+    const correctedState = encodeState({ ...state, indexRows: 0 })
+    const writes = [
+      ...indexCopyDeletions(state.indexRows),
+      { type: 'put', key: STATE_KEY, value: correctedState } as const,
+    ]
+    await storage.rows.write(writes, state.lostTailEntries > 0)
   }
 
   async #replayEntry({ format = 0, incarnation, commits, writeIds = [], progress }: EntryContent): Promise<void> {
@@ -291,7 +297,7 @@ class Recovery {
     this.#incarnation = incarnation ?? this.#incarnation
     if (this.#lostFrom === undefined) this.#progress = progress ?? this.#progress
     for (const commit of commits) {
-      this.#replayed++
+      this.#replayedCommits++
       this.#replayedThrough = Math.max(this.#replayedThrough, commit.sequence)
       this.#head = Math.max(this.#head, commit.sequence)
       await this.#apply(commit)
@@ -301,9 +307,13 @@ class Recovery {
   async #apply(commit: JournalCommit): Promise<void> {
     const { index, checkpoint } = this.#options
     const { key, sequence, item } = commit
-    const known = index.sequenceOf(key)
+    const indexedSequence = index.sequenceOf(key)
     // Skip the commit if an interrupted checkpoint has already written it, or a later one, to the row.
-    if (known !== undefined && (item === undefined ? known > sequence : known >= sequence)) return
+    if (
+      indexedSequence !== undefined &&
+      (item === undefined ? indexedSequence > sequence : indexedSequence >= sequence)
+    )
+      return
     if (item === undefined) {
       index.remove(key)
       checkpoint.put(key, undefined)
@@ -316,7 +326,7 @@ class Recovery {
       return
     }
     this.#corrupt.delete(key)
-    this.#index(key, row)
+    this.#indexRow(key, row)
     checkpoint.put(key, row)
   }
 
@@ -333,7 +343,7 @@ class Recovery {
       if (isMissing || record === undefined) return undefined
       return rowOf(key, record, new Uint8Array(encoded ?? encodeRecord(record)), sequence, origin)
     } catch (error) {
-      if (CORRUPT.some((code) => isSojournError(error, code))) return undefined
+      if (CORRUPTION_CODES.some((code) => isSojournError(error, code))) return undefined
       throw error
     }
   }
@@ -344,7 +354,7 @@ class Recovery {
     const rowKey = recordRowKey(key)
     let row = checkpoint.row(key)
     if (row === undefined) {
-      const value = await (this.#ahead.take(key, index.sequenceOf(key)!) ?? storage.rows.get(rowKey))
+      const value = await (this.#prefetcher.take(key, index.sequenceOf(key)!) ?? storage.rows.get(rowKey))
       row = value && decodeRecordRow(rowKey, value)
     }
     return row && decodeRecord(row.encoded, OWN_LIMITS, 'STORE_CORRUPT')

@@ -43,26 +43,29 @@ export interface StoreState extends Incarnation, StoreProgress {
   readonly isIndexCurrent: boolean
 }
 
-const writeHeld = (out: ByteWriter, list: readonly VectorEntry[]): void => {
+const writeFeedPositions = (out: ByteWriter, list: readonly VectorEntry[]): void => {
   out.uint(list.length)
   for (const { feed, through } of list) out.hex(feed).uint(through)
 }
 
-export const readHeld = (from: ByteReader): VectorEntry[] => {
+export const readFeedPositions = (from: ByteReader): VectorEntry[] => {
   const out: VectorEntry[] = []
   for (let count = from.uint(from.left); count > 0; count--) out.push({ feed: from.hex(16), through: from.uint() })
   return out
 }
 
 export const writeIncarnation = (out: ByteWriter, { actor, lineage }: Incarnation): void =>
-  writeHeld(out.hex(actor), lineage)
-export const readIncarnation = (from: ByteReader): Incarnation => ({ actor: from.hex(16), lineage: readHeld(from) })
+  writeFeedPositions(out.hex(actor), lineage)
+export const readIncarnation = (from: ByteReader): Incarnation => ({
+  actor: from.hex(16),
+  lineage: readFeedPositions(from),
+})
 
 export const writeProgress = (out: ByteWriter, { vector, expiredThrough }: StoreProgress): void =>
-  writeHeld(out.uint(expiredThrough), vector)
+  writeFeedPositions(out.uint(expiredThrough), vector)
 export const readProgress = (from: ByteReader): StoreProgress => ({
   expiredThrough: from.uint(),
-  vector: readHeld(from),
+  vector: readFeedPositions(from),
 })
 
 /** Encodes the value of the state's row. */
@@ -84,8 +87,8 @@ export const decodeState = (row: Uint8Array): StoreState => {
   if (body === undefined) throw new SojournError('STORE_CORRUPT', 'the state of the store fails its checksum')
   const from = new ByteReader(body, 'STORE_CORRUPT')
   const format = checkFormat(from.uint(), 'the directory')
-  const counted = { format, head: from.uint(), checkpoint: from.uint(), indexRows: from.uint() }
-  return { ...counted, isIndexCurrent: format >= FORMATS.first, ...readIncarnation(from), ...readProgress(from) }
+  const header = { format, head: from.uint(), checkpoint: from.uint(), indexRows: from.uint() }
+  return { ...header, isIndexCurrent: format >= FORMATS.first, ...readIncarnation(from), ...readProgress(from) }
 }
 
 /** Creates the next incarnation, whose feed continues after `head`. */

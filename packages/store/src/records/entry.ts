@@ -2,11 +2,12 @@
 import { expiresAt, type SessionRecord, type View } from '@sojourn/core/internal'
 
 export interface Entry {
+  /** Distinguishes an existing record from the read results `absent` and `corrupt`. */
   readonly state: 'held'
   readonly record: SessionRecord
   /** Its latest sequence in this store's feed. */
   readonly sequence: number
-  /** Encoded size. */
+  /** The size of the encoded record in bytes. */
   readonly size: number
   /**
    * Copies of the fields that every read needs; 0 and false for a tombstone. In the record, they are spread over eight
@@ -15,11 +16,11 @@ export interface Entry {
   readonly createdAt: number
   readonly expiresAt: number
   readonly lastUsedAt: number
-  readonly isNamed: boolean
+  readonly hasSubject: boolean
   /** The session's data as callers see it, built on first use. */
   view: View | undefined
   /** The last id that was verified against the record's credentials. It is kept while they stay the same. */
-  opener: object | undefined
+  verifiedId: object | undefined
 }
 
 export const newEntry = (record: SessionRecord, sequence: number, size: number): Entry => {
@@ -32,8 +33,8 @@ export const newEntry = (record: SessionRecord, sequence: number, size: number):
     createdAt: live ? live.limit.createdAt : 0,
     expiresAt: live ? expiresAt(live) : 0,
     lastUsedAt: live ? live.lease.stamp.time : 0,
-    isNamed: live?.identity?.authentication !== undefined,
+    hasSubject: live?.identity?.authentication !== undefined,
     view: undefined,
-    opener: undefined,
+    verifiedId: undefined,
   }
 }

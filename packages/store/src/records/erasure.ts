@@ -21,10 +21,10 @@ export interface ErasureOptions {
   readonly intervalMs: number
   /** Writes the current journal to the rows, and drops it. */
   readonly checkpoint: () => Promise<void>
-  readonly readers: Pick<JournalReaders, 'release' | 'isKeeping'>
+  readonly readers: Pick<JournalReaders, 'release' | 'isRetaining'>
   /** The number of the journal's last entry. */
   readonly head: () => number
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 /** Compacts the rows once per interval if anything was deleted or overwritten. */
@@ -35,8 +35,8 @@ export class Erasure {
   /** True if the files may contain replaced data. */
   #isDue = false
   /** The end of the journal at the start of the last erasure. */
-  #through = 0
-  #closed = false
+  #lastErasureHead = 0
+  #isClosed = false
 
   constructor(options: ErasureOptions) {
     this.#options = options
@@ -44,8 +44,8 @@ export class Erasure {
 
   /** Continues the interval of the previous process; otherwise, frequent restarts would postpone it forever. */
   async start(): Promise<void> {
-    const { at: erasedAt, through } = erasedIn(await this.#options.rows.get(ERASED_KEY))
-    this.#through = through
+    const { at: erasedAt, through } = decodeLastErasure(await this.#options.rows.get(ERASED_KEY))
+    this.#lastErasureHead = through
     this.#isDue = true
     this.#schedule(this.#delayAfter(erasedAt))
   }
@@ -57,14 +57,14 @@ export class Erasure {
   }
 
   /** Called when a record was deleted or overwritten. */
-  replaced(): void {
+  onDataReplaced(): void {
     if (this.#isDue) return
     this.#isDue = true
     if (!this.#isRunning) this.#schedule(this.#options.intervalMs)
   }
 
   #schedule(delayMs: number): void {
-    if (this.#closed) return
+    if (this.#isClosed) return
     this.#timer = this.#options.clock.after(delayMs, () => {
       this.#isRunning = true
       this.#run().then((nextMs) => {
@@ -76,39 +76,39 @@ export class Erasure {
 
   /** Runs an erasure, and resolves with the delay until the next one. */
   async #run(): Promise<number> {
-    const { rows, clock, intervalMs, checkpoint, readers, head, failed } = this.#options
+    const { rows, clock, intervalMs, checkpoint, readers, head, onError } = this.#options
     const startedAt = clock.now()
     const through = head()
     this.#isDue = false
     try {
       // Release the entries from before the last erasure. Readers have had a whole interval to read them.
-      await readers.release(this.#through)
+      await readers.release(this.#lastErasureHead)
       // The first checkpoint may leave entries that were appended during it; the second drops them.
       await checkpoint()
       await checkpoint()
       await rows.compact()
-      if (this.#closed) return intervalMs
+      if (this.#isClosed) return intervalMs
       const value = withChecksum(ERASED_KEY, new ByteWriter().uint(startedAt).uint(through).finish())
       await rows.write([{ type: 'put', key: ERASED_KEY, value }], false)
-      this.#through = through
-      this.#isDue ||= readers.isKeeping
+      this.#lastErasureHead = through
+      this.#isDue ||= readers.isRetaining
       return this.#delayAfter(startedAt)
     } catch (error) {
       this.#isDue = true
-      if (!this.#closed && !isSojournError(error, 'REPLICA_CLOSED')) failed(error)
+      if (!this.#isClosed && !isSojournError(error, 'REPLICA_CLOSED')) onError(error)
       return Math.min(RETRY_MS, intervalMs)
     }
   }
 
   /** Stops scheduling. A running erasure ends when the storage is closed. */
   close(): void {
-    this.#closed = true
+    this.#isClosed = true
     this.#timer?.cancel()
   }
 }
 
 /** Decodes when the last erasure started, and the journal's head at that time. Both are 0 if unknown. */
-const erasedIn = (row: Uint8Array | undefined): { readonly at: number; readonly through: number } => {
+const decodeLastErasure = (row: Uint8Array | undefined): { readonly at: number; readonly through: number } => {
   const from = new ByteReader((row && verifyChecksum(ERASED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
   const next = () => (from.left > 0 ? from.uint() : 0)
   return { at: next(), through: next() }

@@ -7,17 +7,17 @@ const MAX_ROWS = 1_024
 /** The number of rows that are requested together. */
 export const ROWS_AHEAD = 256
 
-type Value = Promise<Uint8Array | undefined>
+type PendingRow = Promise<Uint8Array | undefined>
 
-interface Requested {
+interface PrefetchedRow {
   /** The record's sequence at the time of the request. */
   readonly sequence: number
-  readonly value: Value
+  readonly value: PendingRow
 }
 
 export class ReadAhead {
   readonly #rows: Pick<Rows, 'get'>
-  readonly #requested = new Map<SessionKey, Requested>()
+  readonly #requested = new Map<SessionKey, PrefetchedRow>()
 
   constructor(rows: Pick<Rows, 'get'>) {
     this.#rows = rows
@@ -36,7 +36,7 @@ export class ReadAhead {
   }
 
   /** Removes and returns a prefetched row. Returns undefined if there is none, or if the record has changed since. */
-  take(key: SessionKey, sequence: number): Value | undefined {
+  take(key: SessionKey, sequence: number): PendingRow | undefined {
     const requested = this.#requested.get(key)
     if (requested === undefined) return undefined
     this.#requested.delete(key)

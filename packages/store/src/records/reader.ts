@@ -29,7 +29,7 @@ export type Journaled = JournaledRecord | Missing
  * The purpose of a read. A `call` counts as a cache hit or miss, and a `decision` does not. A `scan` over many records
  * leaves the cache unchanged. With `memory`, a record that would have to be loaded counts as absent.
  */
-export type ReadFor = 'call' | 'decision' | 'scan' | 'memory'
+export type ReadPurpose = 'call' | 'decision' | 'scan' | 'memory'
 
 const ABSENT: Missing = { state: 'absent' }
 const CORRUPT: Missing = { state: 'corrupt' }
@@ -44,7 +44,7 @@ export interface PendingRecord {
   readonly bookmark: RecordBookmark | undefined
 }
 
-type Waiting = PendingRecord & {
+type QueuedRecord = PendingRecord & {
   /** Resolves when the journal has it, and rejects if it was refused. */
   readonly done: Promise<void>
 }
@@ -54,24 +54,24 @@ export interface RecordReaderOptions {
   readonly index: SessionIndex
   readonly checkpoint: Checkpoint
   readonly limits: Limits
-  readonly writer: Pick<JournalWriter<PendingRecord & JournalCommit>, 'isRemote' | 'fenced'>
-  /** Called once for each unreadable record, until it is healed. */
-  readonly corrupt: (key: SessionKey) => void
+  readonly writer: Pick<JournalWriter<PendingRecord & JournalCommit>, 'isRemote' | 'fenceError'>
+  /** Called once for each unreadable record, until it is repaired. */
+  readonly onCorrupt: (key: SessionKey) => void
 }
 
-export class RecordReader<P extends Waiting> {
+export class RecordReader<P extends QueuedRecord> {
   readonly #options: RecordReaderOptions
   readonly #cache: Cache<Entry>
   /** The latest pending state of each key. It takes precedence over the cache. */
   readonly #pending = new Map<SessionKey, P>()
-  readonly #ahead: ReadAhead
+  readonly #prefetcher: ReadAhead
   #hits = 0
   #misses = 0
 
   constructor(options: RecordReaderOptions) {
     this.#options = options
     this.#cache = new Cache(options.limits.maxCacheEntries, options.limits.maxCacheBytes)
-    this.#ahead = new ReadAhead(options.rows)
+    this.#prefetcher = new ReadAhead(options.rows)
   }
 
   get cached() {
@@ -82,36 +82,36 @@ export class RecordReader<P extends Waiting> {
    * Returns the latest state, including pending commits. It is a promise only if the engine is asynchronous.
    * @throws STORE_FAILED, STORE_FENCED
    */
-  read(key: SessionKey, why: ReadFor, bookmark?: RecordBookmark): MaybePromise<Reading> {
-    const reading = this.#find(key, why, bookmark)
+  read(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<Reading> {
+    const reading = this.#find(key, purpose, bookmark)
     // A commit may have arrived during the read.
-    return reading instanceof Promise ? reading.then((late) => this.#inMemory(key) ?? late) : reading
+    return reading instanceof Promise ? reading.then((loaded) => this.#inMemory(key) ?? loaded) : reading
   }
 
-  #find(key: SessionKey, why: ReadFor, bookmark: RecordBookmark | undefined): MaybePromise<Reading> {
+  #find(key: SessionKey, purpose: ReadPurpose, bookmark: RecordBookmark | undefined): MaybePromise<Reading> {
     this.#checkOwner()
-    const known = this.#inMemory(key, bookmark)
-    if (why === 'call') {
-      if (known) this.#hits++
+    const inMemory = this.#inMemory(key, bookmark)
+    if (purpose === 'call') {
+      if (inMemory) this.#hits++
       else if (this.#options.index.has(key)) this.#misses++
     }
-    if (known || why === 'memory') return known ?? ABSENT
-    return this.#load(key, why === 'scan' ? entryOf : this.#cacheEntry)
+    if (inMemory || purpose === 'memory') return inMemory ?? ABSENT
+    return this.#load(key, purpose === 'scan' ? entryOf : this.#cacheEntry)
   }
 
   /**
    * Prefetches for a scan. Call it before each read: at intervals, it requests the next rows together from a remote
    * engine.
-   * @param among the keys of the scan, or its cursor
+   * @param source the keys of the scan, or its cursor
    * @param at the number of reads so far
    */
-  readAhead(among: readonly SessionKey[] | FeedCursor, at: number): void {
+  readAhead(source: readonly SessionKey[] | FeedCursor, at: number): void {
     const { writer, index, checkpoint } = this.#options
     if (!writer.isRemote || at % ROWS_AHEAD > 0) return
-    for (const key of 'slot' in among ? keysAfter(index, among) : among.slice(at, at + ROWS_AHEAD)) {
+    for (const key of 'slot' in source ? keysAfter(index, source) : source.slice(at, at + ROWS_AHEAD)) {
       const sequence = index.sequenceOf(key)
       const isStored = sequence !== undefined && !index.isCorrupt(key) && !checkpoint.has(key)
-      if (isStored && !this.#inMemory(key)) this.#ahead.request(key, sequence)
+      if (isStored && !this.#inMemory(key)) this.#prefetcher.request(key, sequence)
     }
   }
 
@@ -119,12 +119,12 @@ export class RecordReader<P extends Waiting> {
    * Like {@link read}, but never returns a state that is not in the journal yet (ADR 6).
    * @throws STORE_FAILED, STORE_FENCED
    */
-  readCommitted(key: SessionKey, why: ReadFor, bookmark?: RecordBookmark): MaybePromise<Reading> {
+  readCommitted(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<Reading> {
     const settled = this.whenSettled(key)
-    if (settled === undefined) return this.#find(key, why, bookmark)
-    if (why === 'call') this.#hits++
+    if (settled === undefined) return this.#find(key, purpose, bookmark)
+    if (purpose === 'call') this.#hits++
     // Wait only for the current commit. Waiting for later ones too could take forever.
-    return settled.then(() => this.#cache.get(key) ?? this.#load(key, why === 'scan' ? entryOf : this.#cacheEntry))
+    return settled.then(() => this.#cache.get(key) ?? this.#load(key, purpose === 'scan' ? entryOf : this.#cacheEntry))
   }
 
   /** Resolves when the journal has accepted or refused a record's pending commit. Undefined if there is none. */
@@ -137,8 +137,8 @@ export class RecordReader<P extends Waiting> {
 
   /** Refuses reads after a fence, because the next owner may have changed any record. @throws STORE_FENCED */
   #checkOwner(): void {
-    const { fenced } = this.#options.writer
-    if (fenced) throw fenced
+    const { fenceError } = this.#options.writer
+    if (fenceError) throw fenceError
   }
 
   /**
@@ -150,7 +150,7 @@ export class RecordReader<P extends Waiting> {
     const row = this.#options.checkpoint.row(key)
     if (entry || (row && !this.#options.index.isCorrupt(key)))
       return new JournaledRecord((entry ?? row!).sequence, entry?.record, row?.encoded)
-    return this.#load(key, decoded)
+    return this.#load(key, journaledRecordOf)
   }
 
   /**
@@ -161,35 +161,37 @@ export class RecordReader<P extends Waiting> {
   load<T>(
     keys: readonly SessionKey[],
     run: (readings: readonly Reading[]) => MaybePromise<T>,
-    why: ReadFor,
+    purpose: ReadPurpose,
   ): MaybePromise<T> {
     const readings: MaybePromise<Reading>[] = []
     let isAsync = false
     for (const key of keys) {
-      const reading = this.#startRead(key, why)
+      const reading = this.#startRead(key, purpose)
       isAsync ||= reading instanceof Promise
       readings.push(reading)
     }
-    return isAsync ? this.loadLate(keys, readings, run, why) : run(readings as Reading[])
+    return isAsync ? this.finishLoad(keys, readings, run, purpose) : run(readings as Reading[])
   }
 
   /** Continues {@link load} after asynchronous reads. Records that changed meanwhile are read again. */
-  async loadLate<T>(
+  async finishLoad<T>(
     keys: readonly SessionKey[],
     readings: readonly MaybePromise<Reading>[],
     run: (readings: readonly Reading[]) => MaybePromise<T>,
-    why: ReadFor,
+    purpose: ReadPurpose,
   ): Promise<T> {
-    const before = await Promise.all(readings)
-    const now = keys.map((key, at) => (this.#isLatest(key, before[at]!) ? before[at]! : this.#startRead(key, why)))
-    return now.some((reading) => reading instanceof Promise)
-      ? this.loadLate(keys, now, run, why)
-      : run(now as Reading[])
+    const loaded = await Promise.all(readings)
+    const current = keys.map((key, at) =>
+      this.#isLatest(key, loaded[at]!) ? loaded[at]! : this.#startRead(key, purpose),
+    )
+    return current.some((reading) => reading instanceof Promise)
+      ? this.finishLoad(keys, current, run, purpose)
+      : run(current as Reading[])
   }
 
   /** Starts one of several reads. If another fails first, nobody awaits this one, so its rejection is suppressed. */
-  #startRead(key: SessionKey, why: ReadFor): MaybePromise<Reading> {
-    const reading = this.read(key, why)
+  #startRead(key: SessionKey, purpose: ReadPurpose): MaybePromise<Reading> {
+    const reading = this.read(key, purpose)
     if (reading instanceof Promise) reading.catch(() => {})
     return reading
   }
@@ -213,39 +215,39 @@ export class RecordReader<P extends Waiting> {
     const row = checkpoint.row(key)
     if (row) return this.#build(key, row, fromRow)
     try {
-      const value = this.#ahead.take(key, sequence) ?? rows.get(recordRowKey(key))
-      if (!(value instanceof Promise)) return this.#checked(key, value, fromRow)
+      const value = this.#prefetcher.take(key, sequence) ?? rows.get(recordRowKey(key))
+      if (!(value instanceof Promise)) return this.#verifyAndBuild(key, value, fromRow)
       // If the record changed meanwhile, the row is out of date.
-      const isOld = () => {
+      const isOutdated = () => {
         this.#checkOwner()
         return index.sequenceOf(key) !== sequence
       }
       return value.then(
-        (late) => (isOld() ? this.#load(key, fromRow) : this.#checked(key, late, fromRow)),
-        (error: unknown) => (isOld() ? this.#load(key, fromRow) : this.#unreadable(key, error)),
+        (loaded) => (isOutdated() ? this.#load(key, fromRow) : this.#verifyAndBuild(key, loaded, fromRow)),
+        (error: unknown) => (isOutdated() ? this.#load(key, fromRow) : this.#handleReadError(key, error)),
       )
     } catch (error) {
-      return this.#unreadable(key, error)
+      return this.#handleReadError(key, error)
     }
   }
 
   /** A row that the engine reports as corrupt is treated like one with a wrong checksum. */
-  #unreadable(key: SessionKey, error: unknown): Missing {
-    if (isSojournError(error, 'STORE_CORRUPT')) return this.#foundCorrupt(key)
+  #handleReadError(key: SessionKey, error: unknown): Missing {
+    if (isSojournError(error, 'STORE_CORRUPT')) return this.#reportCorrupt(key)
     throw error
   }
 
   /** Verifies a row against the index. An older version, which a damaged engine may return, is treated as corrupt. */
-  #checked<H>(key: SessionKey, value: Uint8Array | undefined, fromRow: FromRow<H>): H | Missing {
+  #verifyAndBuild<H>(key: SessionKey, value: Uint8Array | undefined, fromRow: FromRow<H>): H | Missing {
     const row = value && decodeRecordRow(recordRowKey(key), value)
     if (row && row.sequence === this.#options.index.sequenceOf(key)) return this.#build(key, row, fromRow)
-    return this.#foundCorrupt(key)
+    return this.#reportCorrupt(key)
   }
 
-  #foundCorrupt(key: SessionKey): Missing {
-    const { index, corrupt } = this.#options
+  #reportCorrupt(key: SessionKey): Missing {
+    const { index, onCorrupt } = this.#options
     if (!index.has(key)) return ABSENT
-    if (!index.isCorrupt(key)) corrupt(key)
+    if (!index.isCorrupt(key)) onCorrupt(key)
     return CORRUPT
   }
 
@@ -253,7 +255,7 @@ export class RecordReader<P extends Waiting> {
     try {
       return fromRow(row, key)
     } catch (error) {
-      return this.#unreadable(key, error)
+      return this.#handleReadError(key, error)
     }
   }
 
@@ -273,7 +275,7 @@ export class RecordReader<P extends Waiting> {
   }
 
   /** Moves a pending state to the cache, once the journal has its commit. */
-  settled(pending: P): void {
+  onJournaled(pending: P): void {
     const { key, entry, isCatchUp, bookmark } = pending
     if (entry && (!isCatchUp || this.#cache.has(key))) this.#cache.set(key, entry, bookmark)
     else this.#cache.delete(key)
@@ -281,7 +283,7 @@ export class RecordReader<P extends Waiting> {
   }
 
   /** Discards a pending state that the journal has refused, so that the previous state applies again. */
-  failed({ key }: P): void {
+  onRefused({ key }: P): void {
     this.#pending.delete(key)
     this.#cache.delete(key)
   }
@@ -306,7 +308,7 @@ const entryOf = ({ encoded, sequence }: RecordRow): Entry => {
 }
 
 /** Decodes the record at once, so that damaged bytes are never sent to a peer. */
-const decoded: FromRow<JournaledRecord> = ({ encoded, sequence }) =>
+const journaledRecordOf: FromRow<JournaledRecord> = ({ encoded, sequence }) =>
   new JournaledRecord(sequence, decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT'), encoded)
 
 /** Returns the encoded document of a record, if it is available without encoding. */

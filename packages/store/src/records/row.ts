@@ -65,7 +65,7 @@ export const keyOfRecordRow = (row: Uint8Array): SessionKey =>
 export const isRecordRow = (row: Uint8Array): boolean => row[0] === KEY_PREFIX.record && row.length === 1 + KEY_BYTES
 
 /** Returns true if a key belongs to a row that a backup may contain. */
-export const isRowKey = (row: Uint8Array): boolean =>
+export const isBackupRowKey = (row: Uint8Array): boolean =>
   isRecordRow(row) || (row.length === 1 && (row[0] === KEY_PREFIX.state || row[0] === KEY_PREFIX.format))
 
 /** Every value starts with a little-endian checksum, because LevelDB does not detect flipped bits. */
@@ -83,7 +83,7 @@ export const withChecksum = (key: Uint8Array, body: Uint8Array): Uint8Array => {
 
 /**
  * Writes the checksum into the first bytes of `row`, which are reserved for it.
- * @param row has room for the checksum
+ * @param row begins with four unused bytes
  */
 const fillChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array => {
   let checksum = crc32(row.subarray(CHECKSUM_BYTES), crc32(key))
@@ -95,8 +95,8 @@ const fillChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array => {
 export const verifyChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array | undefined => {
   if (row.length < CHECKSUM_BYTES) return undefined
   const body = row.subarray(CHECKSUM_BYTES)
-  const stated = Buffer.from(row.buffer, row.byteOffset, CHECKSUM_BYTES).readUInt32LE()
-  return crc32(body, crc32(key)) === stated ? body : undefined
+  const storedChecksum = Buffer.from(row.buffer, row.byteOffset, CHECKSUM_BYTES).readUInt32LE()
+  return crc32(body, crc32(key)) === storedChecksum ? body : undefined
 }
 
 /** A record's row. Its times and version can be derived, but are stored so that opening need not decode records. */
@@ -171,10 +171,10 @@ export const decodeRecordRow = (rowKey: Uint8Array, row: Uint8Array): RecordRow 
   const sequence = from.uint()
   const times = { expiresAt: from.uint(), dueAt: from.uint() }
   const version = { high: from.uint(), low: from.uint() }
-  const has = from.u8()
-  const origin = has & HAS.origin ? { feed: from.hex(16), sequence: from.uint() } : undefined
-  const subject = has & HAS.subject ? from.hex(KEY_BYTES) : undefined
+  const flags = from.u8()
+  const origin = flags & HAS.origin ? { feed: from.hex(16), sequence: from.uint() } : undefined
+  const subject = flags & HAS.subject ? from.hex(KEY_BYTES) : undefined
   const encoded = body.subarray(from.offset)
-  const isCutoff = (has & HAS.cutoff) !== 0
+  const isCutoff = (flags & HAS.cutoff) !== 0
   return { sequence, origin, version, ...times, isEnded: isEndedRecord(encoded), isCutoff, subject, encoded }
 }

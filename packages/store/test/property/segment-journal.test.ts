@@ -9,7 +9,7 @@ import fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
 import { mountSmall } from '../../../../test/support/stores/small-disk.js'
-import { FRAME_BYTES, writeFrame } from '../../src/engines/frames.js'
+import { FRAME_HEADER_BYTES, writeFrame } from '../../src/engines/frames.js'
 import { SegmentJournal, type SegmentJournalOptions } from '../../src/engines/segment-journal.js'
 
 const HEADER_BYTES = 8
@@ -79,7 +79,7 @@ const holding = (bytes: Uint8Array, place = newDirectory()): string => {
 /** The start of each frame, and the end of the last. */
 const boundsOf = (entries: readonly Uint8Array[]): number[] => {
   const bounds = [HEADER_BYTES]
-  for (const { length } of entries) bounds.push(bounds.at(-1)! + FRAME_BYTES + length)
+  for (const { length } of entries) bounds.push(bounds.at(-1)! + FRAME_HEADER_BYTES + length)
   return bounds
 }
 
@@ -95,13 +95,13 @@ const forged = fc
   .map((frames) =>
     Buffer.concat(
       frames.map(([number, bytes]) => {
-        const frame = Buffer.alloc(FRAME_BYTES + bytes.length)
+        const frame = Buffer.alloc(FRAME_HEADER_BYTES + bytes.length)
         writeFrame(frame, 0, number, bytes)
         return frame
       }),
     ),
   )
-const isForged = (bytes: Uint8Array) => bytes.length >= FRAME_BYTES && !bytes.every((byte) => byte === 0)
+const isForged = (bytes: Uint8Array) => bytes.length >= FRAME_HEADER_BYTES && !bytes.every((byte) => byte === 0)
 const entries = fc.array(fc.oneof({ weight: 4, arbitrary: entry }, { weight: 1, arbitrary: forged }), {
   minLength: 1,
   maxLength: 8,
@@ -170,7 +170,7 @@ describe('[STORE-2] damaged entries', () => {
         for (const place of places) {
           const index = place.entry % list.length
           // If its header is damaged, a forged entry inside cannot be told from a real one.
-          const skipped = isForged(list[index]!) || !place.mayBeHeader ? FRAME_BYTES : 0
+          const skipped = isForged(list[index]!) || !place.mayBeHeader ? FRAME_HEADER_BYTES : 0
           const start = bounds[index]! + skipped
           if (start === bounds[index + 1]) continue
           const bit = place.bit % ((bounds[index + 1]! - start) * 8)
@@ -208,7 +208,7 @@ describe('[STORE-2] damaged entries', () => {
       bytes[bit >> 3]! ^= 1 << (bit & 7)
       const hit = bounds.findIndex((bound) => bound > bit >> 3)
       const expected = numbered(list).map(([number, hex]) => [number, number === hit ? undefined : hex] as const)
-      const isHeaderOfLast = hit === list.length && bit >> 3 < bounds[hit - 1]! + FRAME_BYTES
+      const isHeaderOfLast = hit === list.length && bit >> 3 < bounds[hit - 1]! + FRAME_HEADER_BYTES
       await using(place, async (journal) => {
         // Such an entry may never have been complete; the loss of any other is noticed.
         const length = isHeaderOfLast ? list.length - 1 : list.length
@@ -221,9 +221,9 @@ describe('[STORE-2] damaged entries', () => {
   test('are detected at the end of a segment if later segments exist', async () => {
     const directory = newDirectory()
     const list = Array.from({ length: 9 }, (_, index) => Buffer.alloc(30, index))
-    await using(directory, (journal) => append(journal, list), { segmentBytes: 3 * (30 + FRAME_BYTES) })
+    await using(directory, (journal) => append(journal, list), { segmentBytes: 3 * (30 + FRAME_HEADER_BYTES) })
     const [first, second, third] = segmentsOf(directory)
-    truncateSync(first!, HEADER_BYTES + 2 * (30 + FRAME_BYTES) + 5)
+    truncateSync(first!, HEADER_BYTES + 2 * (30 + FRAME_HEADER_BYTES) + 5)
     writeFileSync(second!, '')
     const lost = numbered(list).map(([number, hex]) => [number, number >= 3 && number <= 6 ? undefined : hex])
     await using(directory, async (journal) => {
@@ -269,9 +269,9 @@ describe('[STORE-2] journal segments', () => {
               await journal.drop(through)
               dropped = Math.max(dropped, through)
               // Whole segments are deleted; the last one only if it is full.
-              const size = all.slice(dropped).reduce((sum, { length }) => sum + length + FRAME_BYTES, 0)
+              const size = all.slice(dropped).reduce((sum, { length }) => sum + length + FRAME_HEADER_BYTES, 0)
               expect(journal.bytes).toBeLessThanOrEqual(
-                size + 2 * (segmentBytes + 200 + FRAME_BYTES) + HEADER_BYTES * segmentsOf(directory).length,
+                size + 2 * (segmentBytes + 200 + FRAME_HEADER_BYTES) + HEADER_BYTES * segmentsOf(directory).length,
               )
             } else if (each.do === 'sync') syncs.push(journal.sync())
             else if (each.do === 'fenced')
@@ -361,7 +361,7 @@ describe('[STORE-2] journal segments', () => {
     // Even without an entry, or with a damaged one, as long as the version is intact.
     for (const [at, rest] of [
       [0, Buffer.alloc(0)],
-      [7, bytes.subarray(HEADER_BYTES, HEADER_BYTES + FRAME_BYTES - 1)],
+      [7, bytes.subarray(HEADER_BYTES, HEADER_BYTES + FRAME_HEADER_BYTES - 1)],
     ] as const) {
       const copy = Buffer.concat([bytes.subarray(0, HEADER_BYTES), rest])
       copy[at]! ^= 0x30

@@ -166,7 +166,7 @@ class Pair {
       index.markCorrupt(step.key, step.dueAt)
       model.markCorrupt(step.key, step.dueAt)
     } else if (step.do === 'markPassed') {
-      index.markPassed(step.key, step.isExpired, step.isDue)
+      index.setExpiryFlags(step.key, step.isExpired, step.isDue)
       model.change(step.key, { isExpired: step.isExpired, isDue: step.isDue })
     } else if (step.do === 'setDue') {
       index.setDue(step.key, step.at)

@@ -34,14 +34,14 @@ const slow = () => {
         endOfTurn: (callback) => void time.schedule(0, callback),
       },
       limits: { ...DEFAULT_LIMITS, maxUncheckpointedBytes: MAX_BYTES },
-      writer: { head: 1, fenced: undefined, fence: (error) => expect.unreachable(String(error)) },
+      writer: { head: 1, fenceError: undefined, fence: (error) => expect.unreachable(String(error)) },
       unverified: { save: () => undefined },
-      readers: { isKeeping: false, noted: () => [], drop: async () => {} },
+      readers: { isRetaining: false, checkpointWrites: () => [], drop: async () => {} },
       state: (through) => ({
         ...{ actor: '0'.repeat(32), lineage: [], vector: [], head: 0, expiredThrough: 0 },
         ...{ checkpoint: through, indexRows: 0, isIndexCurrent: true },
       }),
-      failed: (error) => expect.unreachable(String(error)),
+      onError: (error) => expect.unreachable(String(error)),
     },
     0,
   )
@@ -56,7 +56,7 @@ it('[KEEP-1] no automatic checkpoint starts while a requested checkpoint is runn
   const { time, writes, checkpoint, change } = slow()
   change(1)
   await time.advance(4.5 * MINUTE)
-  const asked = checkpoint.now()
+  const asked = checkpoint.runNow()
   await time.advance(2 * MINUTE)
   await asked
   expect(writes.most).toBe(1)
@@ -65,7 +65,7 @@ it('[KEEP-1] no automatic checkpoint starts while a requested checkpoint is runn
 
 it('[BOUND-2] changes made during a requested checkpoint are written afterwards, even though new writes are blocked', async () => {
   const { time, checkpoint, change } = slow()
-  const asked = checkpoint.now()
+  const asked = checkpoint.runNow()
   for (let key = 0; checkpoint.whenWritable() === undefined; key++) change(key)
   expect(() => checkpoint.admit()).toThrow()
   await time.advance(MINUTE)

@@ -327,7 +327,7 @@ describe('[CRYPT-4] re-encrypting a row', () => {
       const names = Array.from({ length: 50 }, (_, index) => `row ${index}`)
       const all = (value: string) => put(storage, Object.fromEntries(names.map((name) => [name, value])))
       await all('before')
-      await keys.renew()
+      await keys.rotate()
       const writing = all('after')
       const reencrypting = rows.reencrypt(names.map((name) => Buffer.from(name)))
       const gone = storage.rows.write([{ type: 'del', key: Buffer.from(names[0]!) }], false)

@@ -16,7 +16,7 @@ it('[ERASE-1] setting the clock back during an erasure of deleted data does not 
     async compact() {
       erased++
       ahead = 0
-      erasure.replaced()
+      erasure.onDataReplaced()
     },
   } as unknown as CompleteStorage['rows']
   const erasure = new Erasure({
@@ -30,9 +30,9 @@ it('[ERASE-1] setting the clock back during an erasure of deleted data does not 
     },
     intervalMs: 12 * HOUR,
     checkpoint: async () => {},
-    readers: { release: async () => {}, isKeeping: false },
+    readers: { release: async () => {}, isRetaining: false },
     head: () => 1,
-    failed: (error) => expect.unreachable(String(error)),
+    onError: (error) => expect.unreachable(String(error)),
   })
   await erasure.start()
   await time.advance(HOUR)

@@ -19,7 +19,7 @@ it('[SYNC-1] replication progress that becomes due during another append still r
   // One of these appends is under way at the end of the second.
   for (let startMs = 0; startMs < 1_000; startMs += 50) {
     const world = await opened(200)
-    world.store.advanceExpired(7)
+    world.store.setExpiredThrough(7)
     await world.time.advance(startMs)
     void world.create(keyOf(1), 10)
     expect(await progressAfterKill(world)).toBe(7)
@@ -29,7 +29,7 @@ it('[SYNC-1] replication progress that becomes due during another append still r
 it('[SYNC-1] replication progress that cannot be written to a full disk is written once there is space again', async () => {
   const world = await opened(0)
   world.disk.fullParts.add('journal')
-  world.store.advanceExpired(7)
+  world.store.setExpiredThrough(7)
   await world.time.advance(1_500)
   world.disk.fullParts.clear()
   expect(await progressAfterKill(world)).toBe(7)

@@ -12,7 +12,7 @@ const clock = { ...systemClock, monotonic: () => now }
 
 /** Returns the ids as the next owner loads them, if they were saved at entry `notedAt`. */
 const next = (ids: WriteIds, notedAt: number, checkpoint = notedAt): WriteIds => {
-  const noted = ids.noted(notedAt)
+  const noted = ids.checkpointWrite(notedAt)
   const loaded = new WriteIds(clock)
   loaded.load(noted.type === 'put' ? noted.value : undefined, checkpoint)
   return loaded
@@ -22,7 +22,7 @@ describe('[PROC-6] write ids', () => {
   it('survive a checkpoint only if the journal has them', () => {
     const ids = new WriteIds(clock)
     for (const number of [1, 2, 3]) ids.add(idOf(number), number === 1)
-    ids.refused(idOf(3))
+    ids.removeRefused(idOf(3))
     expect([1, 2, 3].map((number) => ids.has(idOf(number)))).toEqual([true, true, false])
     expect([1, 2, 3].map((number) => next(ids, 7).has(idOf(number)))).toEqual([true, false, false])
   })
@@ -30,7 +30,7 @@ describe('[PROC-6] write ids', () => {
   it('are dropped once their caller has the responses, and a late retry is refused', () => {
     const ids = new WriteIds(clock)
     for (let number = 1; number <= 1_000; number++) ids.add(idOf(number, number), true)
-    expect(ids.noted(1)).toMatchObject({ value: { length: 19 } })
+    expect(ids.checkpointWrite(1)).toMatchObject({ value: { length: 19 } })
     expect(() => ids.has(idOf(999))).toThrow('CONNECTION_LOST')
   })
 
