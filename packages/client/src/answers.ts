@@ -8,7 +8,8 @@ import type { PageAnswer, ReceiptAnswer, SubjectPageAnswer } from '@sojourn/wire
 import type { SuccessAnswer } from './calls.js'
 import { SessionSnapshot } from './session-snapshot.js'
 
-export const unexpected = ({ type }: SuccessAnswer): SojournError =>
+/** Builds the error for an answer whose type does not fit its request. */
+export const unexpectedAnswerError = ({ type }: SuccessAnswer): SojournError =>
   new SojournError('FRAME_UNEXPECTED', `the server gave an answer (${type}) that does not match the request`)
 
 /**
@@ -16,11 +17,11 @@ export const unexpected = ({ type }: SuccessAnswer): SojournError =>
  * @param base the cached state that the request named, to which a `revised` answer applies
  * @throws FRAME_UNEXPECTED, FRAME_INVALID
  */
-export const foundIn = (answer: SuccessAnswer, base?: SessionSnapshot): SessionSnapshot | undefined => {
-  if (answer.type === 'revised' && base) return base.revised(answer.revision, answer.opensUntil)
+export const snapshotIn = (answer: SuccessAnswer, base?: SessionSnapshot): SessionSnapshot | undefined => {
+  if (answer.type === 'revised' && base) return base.withRevision(answer.revision, answer.opensUntil)
   if (answer.type === 'found' || answer.type === 'foundWho') return new SessionSnapshot(answer)
   if (answer.type === 'none') return undefined
-  throw unexpected(answer)
+  throw unexpectedAnswerError(answer)
 }
 
 /**
@@ -32,7 +33,7 @@ export const resultIn = ({ gives }: CallDeclaration, answer: SuccessAnswer, now:
   switch (answer.type) {
     case 'made':
     case 'madeWho':
-      if (gives === 'new session') return new SessionSnapshot(answer).session(answer.id, now)
+      if (gives === 'new session') return new SessionSnapshot(answer).toSession(answer.id, now)
       break
     case 'counted':
       if (gives === 'number') return answer.count
@@ -44,19 +45,19 @@ export const resultIn = ({ gives }: CallDeclaration, answer: SuccessAnswer, now:
     case 'ends':
       if (gives === 'ends') return { positions: answer.positions, handles: answer.handles }
   }
-  throw unexpected(answer)
+  throw unexpectedAnswerError(answer)
 }
 
 /** @throws FRAME_UNEXPECTED */
 export const pageIn = (answer: SuccessAnswer): PageAnswer => {
   if (answer.type === 'page') return answer
-  throw unexpected(answer)
+  throw unexpectedAnswerError(answer)
 }
 
 /** @throws FRAME_UNEXPECTED */
 export const subjectPageIn = (answer: SuccessAnswer): SubjectPageAnswer => {
   if (answer.type === 'pageOf') return answer
-  throw unexpected(answer)
+  throw unexpectedAnswerError(answer)
 }
 
 const receiptIn = ({ ended, regions }: ReceiptAnswer): EndReceipt => ({

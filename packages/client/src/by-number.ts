@@ -14,8 +14,8 @@ export class ByNumber<T extends Numbered> {
   readonly #mask: number
   #size = 0
   /** No item has a lower number. */
-  #oldest = 1
-  #newest = 0
+  #lowestNumber = 1
+  #highestNumber = 0
 
   /** @param slots a power of two. The table is fast while it has fewer items than slots */
   constructor(slots: number) {
@@ -28,10 +28,10 @@ export class ByNumber<T extends Numbered> {
   }
 
   /** The lowest number in the table, or the next number if it is empty. */
-  get oldest(): number {
-    if (this.#size === 0) this.#oldest = this.#newest + 1
-    else while (this.get(this.#oldest) === undefined) this.#oldest++
-    return this.#oldest
+  get lowestNumber(): number {
+    if (this.#size === 0) this.#lowestNumber = this.#highestNumber + 1
+    else while (this.get(this.#lowestNumber) === undefined) this.#lowestNumber++
+    return this.#lowestNumber
   }
 
   get(number: number): T | undefined {
@@ -45,18 +45,18 @@ export class ByNumber<T extends Numbered> {
     const slot = item.number & this.#mask
     item.next = this.#slots[slot]
     this.#slots[slot] = item
-    this.#newest = item.number
+    this.#highestNumber = item.number
     this.#size++
   }
 
   /** @param item must be in the table */
   delete(item: T): void {
     const slot = item.number & this.#mask
-    let before = this.#slots[slot]
-    if (before === item) this.#slots[slot] = item.next
+    let previous = this.#slots[slot]
+    if (previous === item) this.#slots[slot] = item.next
     else {
-      while (before!.next !== item) before = before!.next
-      before!.next = item.next
+      while (previous!.next !== item) previous = previous!.next
+      previous!.next = item.next
     }
     item.next = undefined
     this.#size--

@@ -9,28 +9,29 @@ import { SessionSnapshot } from './session-snapshot.js'
 interface FailedCall {
   readonly request: ClientRequest
   /** True if the call was sent to another server before, which may have applied it. */
-  readonly wasElsewhere: boolean
+  readonly wasSentElsewhere: boolean
 }
 
 /** The name of a request in error messages. Callers know an `edit` as `replace`. */
-export const nameOf = ({ type }: ClientRequest): string => (type === 'edit' ? 'replace' : type)
+export const callNameOf = ({ type }: ClientRequest): string => (type === 'edit' ? 'replace' : type)
 
 /** True if a request changes nothing. */
 export const isRead = (request: ClientRequest): boolean => !callOf(request).changes
 
-export const indeterminate = (call: FailedCall) => (isRead(call.request) ? {} : { mayHaveApplied: true })
+/** Returns the error details for a call with an unknown outcome: a write may have been applied. */
+export const uncertaintyOf = (call: FailedCall) => (isRead(call.request) ? {} : { mayHaveApplied: true })
 
 export const connectionLostError = (call: FailedCall, why: string): SojournError =>
   new SojournError(
     'CONNECTION_LOST',
-    `${nameOf(call.request)}: the connection ended before the answer came, ${why}`,
-    indeterminate(call),
+    `${callNameOf(call.request)}: the connection ended before the answer came, ${why}`,
+    uncertaintyOf(call),
   )
 
-export const tooLarge = ({ request }: FailedCall, bytes: number, limit: number): SojournError =>
+export const tooLargeError = ({ request }: FailedCall, bytes: number, limit: number): SojournError =>
   new SojournError(
     'SESSION_TOO_LARGE',
-    `${nameOf(request)}: the data has ${bytes} bytes, and the server takes at most ${limit}`,
+    `${callNameOf(request)}: the data has ${bytes} bytes, and the server takes at most ${limit}`,
     {
       limit,
     },
@@ -53,7 +54,7 @@ export const unsupportedCallError = (call: FailedCall, welcome: Welcome): Sojour
   return new SojournError(
     'LINK_VERSION',
     `${type}: ${why}, which has no ${featureOf(call.request).words}. Upgrade the server to a version that has them`,
-    call.wasElsewhere ? indeterminate(call) : {},
+    call.wasSentElsewhere ? uncertaintyOf(call) : {},
   )
 }
 
@@ -63,10 +64,10 @@ export const unsupportedCallError = (call: FailedCall, welcome: Welcome): Sojour
  */
 export const errorOf = ({ code, message, details }: FailedAnswer, mayHaveApplied: boolean): SojournError => {
   const { session, who, ...rest } = details
-  const known = Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== undefined))
+  const definedDetails = Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== undefined))
   return new SojournError(code, message, {
-    ...known,
+    ...definedDetails,
     ...(mayHaveApplied && { mayHaveApplied }),
-    ...(session && { session: new SessionSnapshot(who ? { ...session, who } : session).session(session.id) }),
+    ...(session && { session: new SessionSnapshot(who ? { ...session, who } : session).toSession(session.id) }),
   })
 }

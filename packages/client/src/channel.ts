@@ -24,22 +24,24 @@ import {
 } from '@sojourn/wire'
 import type { ClientSettings } from './options.js'
 
-/** The channel calls `closed` exactly once, and nothing after it. */
+/** The channel calls `onClose` exactly once, and nothing after it. */
 export interface ChannelHandler {
   /** The server accepted the client. */
-  welcomed(channel: Channel): void
+  onWelcome(channel: Channel): void
   /** The server answered its first ping. */
-  proven(channel: Channel): void
-  answered(channel: Channel, answer: Answer): void
-  changed(channel: Channel, keys: readonly SessionKey[]): void
-  pushed(channel: Channel, pushed: Pushed): void
+  onFirstPong(channel: Channel): void
+  onAnswer(channel: Channel, answer: Answer): void
+  /** The server reports that these sessions have changed, so cached copies are stale. */
+  onInvalidation(channel: Channel, keys: readonly SessionKey[]): void
+  /** The server sends the change of a session, so that a cached copy can be updated. */
+  onPush(channel: Channel, pushed: Pushed): void
   /** The server has announced which server runs each shard. */
-  ownersAnnounced(channel: Channel, owners: ShardOwners): void
+  onOwners(channel: Channel, owners: ShardOwners): void
   /** The server is shutting down, and accepts no more requests. */
-  drain(channel: Channel): void
+  onDrain(channel: Channel): void
   /** Returns the number of the oldest pending call, so that the server can forget older answers. */
-  settled(): number
-  closed(channel: Channel, why: string): void
+  oldestPendingNumber(): number
+  onClose(channel: Channel, why: string): void
 }
 
 /** The largest size of a request without its data. */
@@ -48,9 +50,9 @@ const HEADROOM_BYTES = 8 * 1024
 export class Channel {
   readonly url: string
   /** The id under which the server remembers answers to this client. */
-  readonly client: string
+  readonly clientId: string
   /** The number of pending calls on this channel. */
-  waiting = 0
+  pendingCalls = 0
   readonly #settings: ClientSettings
   readonly #clock: Clock
   readonly #handler: ChannelHandler
@@ -59,25 +61,25 @@ export class Channel {
   readonly #batch: FrameBatch
   #welcome: Welcome | undefined
   readonly #task: Task
-  #isProven = false
-  #isGranted = false
-  /** The server's file of version stamps, if both sides have that capability. */
+  #hasFirstPong = false
+  #hasCacheGrants = false
+  /** The file in which the server publishes a version stamp for each session, if both sides have that capability. */
   #versionStamps: MarkFile | undefined
   /** The number of received `changed` messages. */
-  #changes = 0
-  #settled = 0
+  #invalidationCount = 0
+  #reportedOldestPending = 0
   #lastReceivedAt: number
-  #pings = 0
+  #pingCount = 0
   /** When the unanswered pings were sent, oldest first. */
   #pingTimes: number[] = []
-  #freshAt = Number.NEGATIVE_INFINITY
+  #invalidationsCurrentAt = Number.NEGATIVE_INFINITY
   /** An upper bound of the server's wall clock minus this process's monotonic clock. */
   #clockOffset = Number.POSITIVE_INFINITY
 
-  constructor(url: string, client: string, settings: ClientSettings, handler: ChannelHandler) {
+  constructor(url: string, clientId: string, settings: ClientSettings, handler: ChannelHandler) {
     const { clock, dial, limits, silenceMs, protocolOffer, token, tls } = settings
     this.url = url
-    this.client = client
+    this.clientId = clientId
     this.#settings = settings
     this.#clock = clock
     this.#task = new Task(clock)
@@ -93,17 +95,17 @@ export class Channel {
     this.#connection = dial(
       url,
       {
-        opened: () => this.send({ type: 'join', magic: CLIENT_MAGIC, ...protocolOffer, client, token }),
-        received: (frame) => this.#received(frame),
+        opened: () => this.send({ type: 'join', magic: CLIENT_MAGIC, ...protocolOffer, client: clientId, token }),
+        received: (frame) => this.#handleFrame(frame),
         drained: () => {},
-        closed: (why, code) => this.#ended(code === undefined ? why : `${code}: ${why}`),
+        closed: (why, code) => this.#handleClose(code === undefined ? why : `${code}: ${why}`),
       },
       { maxFrameBytes: limits.maxFrameBytes, connectTimeoutMs: silenceMs, tls },
     )
     this.#startHeartbeat()
   }
 
-  /** Set from `welcomed` on. */
+  /** The server's handshake message. It is available once `onWelcome` has been called. */
   get welcome(): Welcome {
     return this.#welcome!
   }
@@ -112,13 +114,13 @@ export class Channel {
   readonly can = (capability: ClientCapability): boolean => this.welcome.capabilities.includes(capability)
 
   /** True if the server remembers the calls of an earlier channel, and can replay its answers. */
-  remembers({ client, welcome }: Channel): boolean {
-    return client === this.client && welcome.server === this.welcome.server && this.welcome.resumes !== undefined
+  canResume({ clientId, welcome }: Channel): boolean {
+    return clientId === this.clientId && welcome.server === this.welcome.server && this.welcome.resumes !== undefined
   }
 
   /** True if the server invalidates cached copies before anybody can see a change, so that they are never stale. */
-  get isGranted(): boolean {
-    return this.#isGranted
+  get hasCacheGrants(): boolean {
+    return this.#hasCacheGrants
   }
 
   /** Returns the current version stamp of a session, or undefined if it cannot be read. */
@@ -127,8 +129,8 @@ export class Channel {
   }
 
   /** When the latest answered ping was sent (monotonic). All changes before that time have been reported. */
-  get freshAt(): number {
-    return this.#freshAt
+  get invalidationsCurrentAt(): number {
+    return this.#invalidationsCurrentAt
   }
 
   /** An upper bound of the server's wall clock. */
@@ -154,15 +156,15 @@ export class Channel {
   #flush(): void {
     const { out } = this.#batch
     if (this.#task.isClosed || out.length === 0) return
-    const settled = this.#handler.settled()
-    if (this.#welcome && settled > this.#settled) {
-      this.#settled = settled
-      writeFromClient(out, { type: 'settled', below: settled })
+    const oldestPending = this.#handler.oldestPendingNumber()
+    if (this.#welcome && oldestPending > this.#reportedOldestPending) {
+      this.#reportedOldestPending = oldestPending
+      writeFromClient(out, { type: 'settled', below: oldestPending })
     }
     this.#connection.send(out.toPooledBytes())
   }
 
-  #received(frame: Uint8Array): void {
+  #handleFrame(frame: Uint8Array): void {
     if (this.#task.isClosed) return
     this.#lastReceivedAt = this.#clock.monotonic()
     try {
@@ -176,49 +178,49 @@ export class Channel {
   }
 
   #dispatch(message: FromServer): void {
-    if (message.type === 'welcome') this.#welcomed(message)
+    if (message.type === 'welcome') this.#handleWelcome(message)
     else if (this.#welcome === undefined)
       throw new SojournError('FRAME_UNEXPECTED', 'the first frame of a server must be a welcome')
-    else if (message.type === 'pong') this.#ponged(message.number, message.clock)
-    else if (message.type === 'changed') this.#changed(message.keys)
-    else if (message.type === 'pushed') this.#handler.pushed(this, message)
-    else if (message.type === 'drain') this.#handler.drain(this)
-    else if (message.type === 'shards') this.#handler.ownersAnnounced(this, message)
-    else this.#handler.answered(this, message)
+    else if (message.type === 'pong') this.#handlePong(message.number, message.clock)
+    else if (message.type === 'changed') this.#handleInvalidation(message.keys)
+    else if (message.type === 'pushed') this.#handler.onPush(this, message)
+    else if (message.type === 'drain') this.#handler.onDrain(this)
+    else if (message.type === 'shards') this.#handler.onOwners(this, message)
+    else this.#handler.onAnswer(this, message)
   }
 
-  #changed(keys: readonly SessionKey[]): void {
-    this.#handler.changed(this, keys)
-    this.#changes++
-    if (this.#isGranted) this.send({ type: 'dropped', changes: this.#changes })
+  #handleInvalidation(keys: readonly SessionKey[]): void {
+    this.#handler.onInvalidation(this, keys)
+    this.#invalidationCount++
+    if (this.#hasCacheGrants) this.send({ type: 'dropped', changes: this.#invalidationCount })
   }
 
-  #welcomed(welcome: Welcome): void {
+  #handleWelcome(welcome: Welcome): void {
     if (this.#welcome) throw new SojournError('FRAME_UNEXPECTED', 'the server has sent a welcome already')
     checkAgreement(this.#settings.protocolOffer, welcome)
     this.#welcome = welcome
-    this.#isGranted = this.can(GRANTS)
+    this.#hasCacheGrants = this.can(GRANTS)
     if (this.can(VERSION_STAMPS)) this.#versionStamps = this.#settings.openMarks?.()
     this.#ping()
-    this.#handler.welcomed(this)
+    this.#handler.onWelcome(this)
   }
 
   #ping(): void {
     this.#pingTimes.push(this.#clock.monotonic())
-    this.send({ type: 'ping', number: ++this.#pings })
+    this.send({ type: 'ping', number: ++this.#pingCount })
   }
 
-  #ponged(number: number, clock: number): void {
-    const first = this.#pings - this.#pingTimes.length + 1
-    const sentAt = this.#pingTimes[number - first]
+  #handlePong(number: number, clock: number): void {
+    const firstUnanswered = this.#pingCount - this.#pingTimes.length + 1
+    const sentAt = this.#pingTimes[number - firstUnanswered]
     if (sentAt === undefined) throw new SojournError('FRAME_UNEXPECTED', 'a pong without a ping')
-    this.#pingTimes.splice(0, number - first + 1)
-    this.#freshAt = sentAt
+    this.#pingTimes.splice(0, number - firstUnanswered + 1)
+    this.#invalidationsCurrentAt = sentAt
     // The server read its clock after the ping was sent.
     this.#clockOffset = clock - sentAt
-    if (this.#isProven) return
-    this.#isProven = true
-    this.#handler.proven(this)
+    if (this.#hasFirstPong) return
+    this.#hasFirstPong = true
+    this.#handler.onFirstPong(this)
   }
 
   /** Sends pings, and closes the connection to a server that is silent for too long. */
@@ -238,14 +240,14 @@ export class Channel {
   close(why: string): void {
     if (this.#task.isClosed) return
     this.#connection.close(why)
-    this.#ended(why)
+    this.#handleClose(why)
   }
 
-  #ended(why: string): void {
+  #handleClose(why: string): void {
     if (this.#task.isClosed) return
     this.#task.close()
     this.#versionStamps?.close()
     this.#versionStamps = undefined
-    this.#handler.closed(this, why)
+    this.#handler.onClose(this, why)
   }
 }

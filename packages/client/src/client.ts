@@ -43,7 +43,7 @@ import type {
   UpdateOptions,
 } from '@sojourn/core/internal'
 import { checkData, difference } from './difference.js'
-import type { CallTransport, ReadSession, Timed } from './transport.js'
+import type { CallTiming, CallTransport, ReadSession } from './transport.js'
 import type { ClientStatus } from './uplink.js'
 
 /** For each parameter, validates an argument and returns the value to send. @throws INVALID_OPTION, INVALID_DATA */
@@ -84,7 +84,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
 
   /** @internal Use `connect`. */
   constructor(timeoutMs: number, transport: CallTransport) {
-    super((call) => this.#ask(call))
+    super((call) => this.#execute(call))
     this.answersWithinMs = timeoutMs
     this.#transport = transport
   }
@@ -105,10 +105,10 @@ export class Client extends SessionCalls implements AsyncDisposable {
   }
 
   /** Executes any call by its declaration. The methods below override this where the client does part of the work. */
-  #ask({ declaration, args, options }: Call): Promise<unknown> {
+  #execute({ declaration, args, options }: Call): Promise<unknown> {
     const checked = declaration.takes.map((name, at) => ARGUMENTS[name](args[at] as never, options))
     checkCall(declaration.name, options)
-    return this.#transport.ask(declaration, checked, options)
+    return this.#transport.sendCall(declaration, checked, options)
   }
 
   /** @internal True if the latest server was a process of the same region that deduplicates writes by their ids. */
@@ -120,7 +120,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
   kept(id: string, options?: ReadOptions): Session<object> | undefined {
     checkId(id)
     checkCall('get', options)
-    return this.#transport.kept(id, options)
+    return this.#transport.getCached(id, options)
   }
 
   /**
@@ -136,16 +136,19 @@ export class Client extends SessionCalls implements AsyncDisposable {
     update: Update<T>,
     options?: UpdateOptions,
   ): Promise<Session<T>> {
-    return typeof update === 'function' ? this.#edit(id, update, options) : super.update<T>(id, update, options)
+    return typeof update === 'function'
+      ? this.#updateWithDraft(id, update, options)
+      : super.update<T>(id, update, options)
   }
 
-  async #edit<T extends object>(id: string, edit: Draft<T>, options?: UpdateOptions): Promise<Session<T>> {
+  /** Reads the session, runs the draft function, and sends the difference. Reruns it on SESSION_CHANGED. */
+  async #updateWithDraft<T extends object>(id: string, edit: Draft<T>, options?: UpdateOptions): Promise<Session<T>> {
     checkId(id)
     checkCall('update', options)
     const deadline = this.#transport.deadline(optionalDuration(options?.timeout, 'timeout'))
     const draft = (writeIdOf(options)?.draft ?? {}) as { run?: DraftRun }
     const send = ({ read: { data, written }, result }: DraftRun, step?: 'last'): Promise<Session<T>> => {
-      const condition = this.#transport.isGranted ? Object.assign({}, options, { unlessAfter: written }) : options
+      const condition = this.#transport.hasCacheGrants ? Object.assign({}, options, { unlessAfter: written }) : options
       return this.#replace<T>(id, data, result.next, result.isAssigned, condition, { deadline, step })
     }
     const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
@@ -195,26 +198,29 @@ export class Client extends SessionCalls implements AsyncDisposable {
     next: object,
     isAssigned: IsAssigned,
     options: ReplaceOptions | undefined,
-    timed?: Timed,
+    timing?: CallTiming,
   ): Promise<Session<T>> {
-    const send = (part: object, more: object | undefined) =>
-      this.#transport.ask(CALLS.replace, [id, part], more, timed) as Promise<Session<T>>
+    const send = (part: object, sendOptions: object | undefined) =>
+      this.#transport.sendCall(CALLS.replace, [id, part], sendOptions, timing) as Promise<Session<T>>
     if (base === undefined || base === null) return send(checkData(next), options)
     const atomic = [...(options?.atomic ?? []), ...(this.#transport.lifetimes.atomic ?? [])]
-    const whole = pointerSet(atomic)
-    const continues = (is: object, was: object, path: string) => !whole?.has(path) && !isAssigned(is, was, path)
-    const isByField = isPlainObject(base) && !whole?.has('')
-    const edited = isByField ? this.#transport.edit?.(id, { base, next, continues }, options, timed) : undefined
+    const atomicPointers = pointerSet(atomic)
+    const isEditedInPlace = (current: object, previous: object, path: string) =>
+      !atomicPointers?.has(path) && !isAssigned(current, previous, path)
+    const mergesByField = isPlainObject(base) && !atomicPointers?.has('')
+    const edited = mergesByField
+      ? this.#transport.edit?.(id, { base, next, isEditedInPlace }, options, timing)
+      : undefined
     if (edited) return edited as Promise<Session<T>>
-    const written = difference(base, next, { atomic, isAssigned })
-    const read = tokensIn(base, written.base)
-    const within = read.length === 0 ? undefined : read.map(([path, object]) => ({ path, object }))
-    const tokens = arrayTokensOf(written.base)
-    const origins = written.origins.map(([path, from]) => ({ path, from: from.map((index) => index + 1) }))
-    const lists = tokens.length > 0 && this.#transport.hasLists !== false ? { tokens, origins } : undefined
+    const changes = difference(base, next, { atomic, isAssigned })
+    const objectTokens = tokensIn(base, changes.base)
+    const within = objectTokens.length === 0 ? undefined : objectTokens.map(([path, object]) => ({ path, object }))
+    const tokens = arrayTokensOf(changes.base)
+    const origins = changes.origins.map(([path, from]) => ({ path, from: from.map((index) => index + 1) }))
+    const lists = tokens.length > 0 && this.#transport.supportsArrayEdits !== false ? { tokens, origins } : undefined
     return send(
-      written.next,
-      Object.assign({}, options, { base: written.base, assigned: written.assigned, within, lists }),
+      changes.next,
+      Object.assign({}, options, { base: changes.base, assigned: changes.assigned, within, lists }),
     )
   }
 

@@ -18,18 +18,18 @@ import type { IsAssigned, Lineage } from '@sojourn/core/internal'
 /** Only guards against cycles. The server enforces its own, lower limit. */
 const MAX_DEPTH = 256
 
-type Plain = Record<string, unknown>
+type PlainObject = Record<string, unknown>
 
 /** @throws INVALID_DATA if no session can hold the data */
-export const checkData = (data: unknown): Plain => {
+export const checkData = (data: unknown): PlainObject => {
   contentOf(checkTop(data), '', { maxDepth: MAX_DEPTH })
-  return data as Plain
+  return data as PlainObject
 }
 
 /** The parts of two states that differ. */
 interface Parts {
-  readonly base: Plain
-  readonly next: Plain
+  readonly base: PlainObject
+  readonly next: PlainObject
 }
 
 export type Difference = Parts & Lineage
@@ -49,41 +49,42 @@ export const difference = (before: unknown, after: unknown, rules: Rules = {}): 
   const atomic = pointerSet(rules.atomic)
   const assigned: string[] = []
   const changed: (readonly [was: unknown, is: unknown, path: string])[] = []
-  const prune = (base: Plain, next: Plain, path: string, depth: number): Parts | undefined => {
+  const prune = (base: PlainObject, next: PlainObject, path: string, depth: number): Parts | undefined => {
     let out: Parts | undefined
     const put = (side: keyof Parts, key: string, value: unknown) => {
       out ??= { base: {}, next: {} }
       out[side][key] = value
     }
     for (const key of dataKeys(next, path)) {
-      const [was, is] = [Object.hasOwn(base, key) ? base[key] : undefined, next[key]]
-      if (was !== undefined && Object.is(was, is)) continue
-      const at = childOf(path, key)
-      const areObjects = isPlainObject(was) && isPlainObject(is)
-      const isNew = areObjects && isAssigned?.(is, was, at)
-      if (areObjects && !isNew && !atomic?.has(at) && depth < MAX_DEPTH) {
-        const inner = prune(was, is, at, depth + 1)
+      const [oldValue, newValue] = [Object.hasOwn(base, key) ? base[key] : undefined, next[key]]
+      if (oldValue !== undefined && Object.is(oldValue, newValue)) continue
+      const childPath = childOf(path, key)
+      const areObjects = isPlainObject(oldValue) && isPlainObject(newValue)
+      const wasAssigned = areObjects && isAssigned?.(newValue, oldValue, childPath)
+      if (areObjects && !wasAssigned && !atomic?.has(childPath) && depth < MAX_DEPTH) {
+        const inner = prune(oldValue, newValue, childPath, depth + 1)
         if (inner === undefined) continue
         put('base', key, inner.base)
         put('next', key, inner.next)
-      } else if (was === undefined || !sameValue(was, is)) {
-        if (isNew) assigned.push(at)
-        put('next', key, is)
+      } else if (oldValue === undefined || !sameValue(oldValue, newValue)) {
+        if (wasAssigned) assigned.push(childPath)
+        put('next', key, newValue)
         // An invalid value cannot have been read from a session, so it is left out of the base.
-        if (was === undefined || !isData(was)) continue
-        put('base', key, was)
-        if (typeof was === 'object') changed.push([was, is, at])
+        if (oldValue === undefined || !isData(oldValue)) continue
+        put('base', key, oldValue)
+        if (typeof oldValue === 'object') changed.push([oldValue, newValue, childPath])
       }
     }
     for (const key of Object.keys(base)) if (!Object.hasOwn(next, key) && isData(base[key])) put('base', key, base[key])
     return out
   }
-  const read = isPlainObject(before) ? before : {}
-  const { base = {}, next = {} } = prune(read, checkTop(after), '', 1) ?? {}
-  if (atomic?.has('')) return { base: isData(read) ? read : base, next: checkData(after), assigned, origins: [] }
+  const oldData = isPlainObject(before) ? before : {}
+  const { base = {}, next = {} } = prune(oldData, checkTop(after), '', 1) ?? {}
+  if (atomic?.has('')) return { base: isData(oldData) ? oldData : base, next: checkData(after), assigned, origins: [] }
   checkData(next)
   const inner: Lineage = { assigned: [], origins: [] }
-  if (isAssigned) for (const [was, is, path] of changed) traceLineage(was, is, path, isAssigned, inner)
+  if (isAssigned)
+    for (const [oldValue, newValue, path] of changed) traceLineage(oldValue, newValue, path, isAssigned, inner)
   assigned.push(...inner.assigned.slice(0, Math.max(0, MAX_ASSIGNED - assigned.length)))
   return { base, next, assigned, origins: inner.origins }
 }

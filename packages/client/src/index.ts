@@ -1,4 +1,4 @@
-/** The entry point of @sojourn/client. */
+/** The entry point of `@sojourn/client`, through which apps call a Sojourn server over a WebSocket or `fetch`. */
 /// <reference types="node" preserve="true" />
 import { isPlainRemote, reportUnsafe, withTraces } from '@sojourn/core/internal'
 import { spokenInRegion } from '@sojourn/wire'
@@ -9,12 +9,13 @@ import { type ClientSettings, resolveOptions } from './options.js'
 import { SocketTransport } from './socket-transport.js'
 
 /**
- * Connects to the nearest server that can be reached, and offers the session API over the connection. If the connection ends, the client
- * opens another one.
+ * Connects to the nearest server that can be reached, and offers the session API over the connection. If the connection
+ * ends, the client opens another one.
  * @example
  * const sessions = await connect({ urls: ['wss://eu.example.net:7401'], token: process.env.SOJOURN_TOKEN })
  * const session = await sessions.get(id)
- * @throws INVALID_OPTION, TOKEN_REFUSED, LINK_VERSION, UNAVAILABLE (no server accepted the client within `connectTimeout`)
+ * @throws INVALID_OPTION, TOKEN_REFUSED, LINK_VERSION, UNAVAILABLE (no server accepted the client within
+ * `connectTimeout`)
  */
 export const connect = async (options: ClientOptions | FetchOptions): Promise<Client> => {
   const client = await (isForFetch(options) ? connectOverFetch(options) : connectOverSocket(options))
@@ -36,7 +37,7 @@ const connectOverSocket = async (options: ClientOptions): Promise<Client> => {
   }
 }
 
-/** Inspects the options before they are validated. */
+/** Returns true if the first address is an HTTP URL. The options have not been validated yet. */
 const isForFetch = (options: ClientOptions | FetchOptions | undefined): options is FetchOptions =>
   /^https?:/i.test(options?.url ?? options?.urls?.[0] ?? '')
 

@@ -12,20 +12,20 @@ interface CachedSession {
   readonly key: SessionKey
   snapshot: SessionSnapshot
   /** The connection on which its changes are reported. */
-  readonly from: Channel
-  /** True if the read named no level, and the server's default is local. */
-  readonly byDefault: boolean
+  readonly channel: Channel
+  /** True if the entry may answer reads that name no consistency level, because the server's default is local. */
+  readonly servesDefaultReads: boolean
   /** The entry for another id of the same session. */
   next: CachedSession | undefined
 }
 
 /** A power of 16, because the first digits of a key select the slot. */
-const WRITE_SLOTS = 16 ** 3
+const CHANGE_SLOTS = 16 ** 3
 const slotOf = (key: SessionKey): number => Number.parseInt(key.slice(0, 3), 16)
 
 /** True if the owner has changed the session since it sent the copy, or a new owner has invalidated its stamps. */
-const hasNewVersionStamp = ({ key, snapshot, from }: CachedSession): boolean =>
-  snapshot.versionStamp !== undefined && from.versionStampOf(key) !== snapshot.versionStamp
+const hasNewVersionStamp = ({ key, snapshot, channel }: CachedSession): boolean =>
+  snapshot.versionStamp !== undefined && channel.versionStampOf(key) !== snapshot.versionStamp
 
 export interface CacheStatus {
   readonly entries: number
@@ -48,8 +48,8 @@ export class NearCache {
   /** The first entry of each session. */
   readonly #byKey = new Map<SessionKey, CachedSession>()
   /** Counts changes by a prefix of the session's key. A collision only causes a cache miss. */
-  readonly #writes = new Uint32Array(WRITE_SLOTS)
-  #writesOfMany = 0
+  readonly #changeCounts = new Uint32Array(CHANGE_SLOTS)
+  #bulkChangeCount = 0
   #bytes = 0
   #hits = 0
   #misses = 0
@@ -65,14 +65,14 @@ export class NearCache {
 
   /**
    * Returns the cached session, if it is still valid.
-   * @param byDefault true if the read names no level
+   * @param isDefaultRead true if the read names no level
    * @param latestTime returns an upper bound of a server's current time
    */
-  get(id: string, byDefault: boolean, latestTime: (from: Channel) => number): SessionSnapshot | undefined {
+  get(id: string, isDefaultRead: boolean, latestTime: (channel: Channel) => number): SessionSnapshot | undefined {
     const entry = this.#entries.get(id)
     const isInvalid =
-      entry === undefined || latestTime(entry.from) >= entry.snapshot.showsUntil || hasNewVersionStamp(entry)
-    if (isInvalid || (byDefault && !entry.byDefault)) {
+      entry === undefined || latestTime(entry.channel) >= entry.snapshot.validUntil || hasNewVersionStamp(entry)
+    if (isInvalid || (isDefaultRead && !entry.servesDefaultReads)) {
       this.#misses++
       return undefined
     }
@@ -83,10 +83,16 @@ export class NearCache {
   }
 
   /** Caches a session. @param key the key of the session that the id opens */
-  set(id: string, snapshot: SessionSnapshot, from: Channel, byDefault: boolean, key = sessionKey(id)): void {
-    const known = this.#entries.get(id)
-    if (known) this.#remove(known)
-    const entry: CachedSession = { id, key, snapshot, from, byDefault, next: this.#byKey.get(key) }
+  set(
+    id: string,
+    snapshot: SessionSnapshot,
+    channel: Channel,
+    servesDefaultReads: boolean,
+    key = sessionKey(id),
+  ): void {
+    const existing = this.#entries.get(id)
+    if (existing) this.#remove(existing)
+    const entry: CachedSession = { id, key, snapshot, channel, servesDefaultReads, next: this.#byKey.get(key) }
     this.#entries.set(id, entry)
     this.#byKey.set(key, entry)
     this.#bytes += snapshot.size
@@ -94,11 +100,11 @@ export class NearCache {
   }
 
   /** Applies a pushed change to those copies of the session that have the state just before it. */
-  revise(pushed: Pushed, from: Channel): void {
+  revise(pushed: Pushed, channel: Channel): void {
     for (let entry = this.#byKey.get(pushed.key); entry; entry = entry.next) {
       const { snapshot } = entry
-      if (entry.from !== from || snapshot.written !== pushed.from) continue
-      entry.snapshot = snapshot.revised(pushed.revision, snapshot.opensUntil)
+      if (entry.channel !== channel || snapshot.written !== pushed.from) continue
+      entry.snapshot = snapshot.withRevision(pushed.revision, snapshot.opensUntil)
       this.#bytes += entry.snapshot.size - snapshot.size
     }
     this.#evict()
@@ -115,18 +121,19 @@ export class NearCache {
   }
 
   /** A counter that increases with each change of the session. If it moves during a read, the answer may be stale. */
-  writesTo(key: SessionKey): number {
-    return this.#writes[slotOf(key)]! + this.#writesOfMany
+  changeCountOf(key: SessionKey): number {
+    return this.#changeCounts[slotOf(key)]! + this.#bulkChangeCount
   }
 
   /** Invalidates a session, because this client writes to it or the server has reported a change. */
-  changed(key: SessionKey): void {
-    this.#writes[slotOf(key)]!++
+  invalidate(key: SessionKey): void {
+    this.#changeCounts[slotOf(key)]!++
     this.delete(key)
   }
 
-  writingMany(): void {
-    this.#writesOfMany++
+  /** Invalidates all sessions, because this client ends many at once. */
+  invalidateAll(): void {
+    this.#bulkChangeCount++
     this.clear()
   }
 
@@ -142,10 +149,10 @@ export class NearCache {
     const { id, key, snapshot, next } = entry
     this.#bytes -= snapshot.size
     this.#entries.delete(id)
-    let before = this.#byKey.get(key)
-    if (before !== entry) {
-      while (before!.next !== entry) before = before!.next
-      before!.next = next
+    let previous = this.#byKey.get(key)
+    if (previous !== entry) {
+      while (previous!.next !== entry) previous = previous!.next
+      previous!.next = next
     } else if (next) this.#byKey.set(key, next)
     else this.#byKey.delete(key)
   }

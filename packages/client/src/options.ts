@@ -43,7 +43,7 @@ export interface LinkChange {
   readonly why?: string
 }
 
-const ADDRESS = textRule(
+const ADDRESS_RULE = textRule(
   "an address such as 'wss://sessions.eu.example.net:7401'",
   (url) => isAddress(url, /^wss?:$/) && new URL(url).hash === '',
 )
@@ -107,9 +107,16 @@ export const CLIENT_OPTIONS = {
   FetchOptions: FETCH_OPTIONS,
   NearCacheOptions: NEAR_CACHE,
   ClientOptions: {
-    url: optional(ADDRESS, "The address of a server's clients port, `ws://` or `wss://`. Give this or `urls`", 'none'),
+    url: optional(
+      ADDRESS_RULE,
+      "The address of a server's clients port, `ws://` or `wss://`. Give this or `urls`",
+      'none',
+    ),
     urls: optional(
-      listRule(ADDRESS, { allowed: `an array of addresses, the nearest first: each ${ADDRESS.allowed}`, min: 1 }),
+      listRule(ADDRESS_RULE, {
+        allowed: `an array of addresses, the nearest first: each ${ADDRESS_RULE.allowed}`,
+        min: 1,
+      }),
       'Addresses of several servers, the nearest first. The client fails over, and returns to a nearer one',
       'none',
     ),
@@ -163,11 +170,11 @@ export type ClientSettings = Readonly<ReturnType<typeof resolveOptions>> & {
   readonly openMarks?: (() => MarkFile | undefined) | undefined
 }
 
-const read = settingsReader(CLIENT_OPTIONS.ClientOptions, 'connect')
+const readSettings = settingsReader(CLIENT_OPTIONS.ClientOptions, 'connect')
 
 /** @throws INVALID_OPTION, which names the option */
 export const resolveOptions = (given: GivenOf<typeof CLIENT_OPTIONS.ClientOptions>) => {
-  const { url, urls, timeout, connectTimeout, direct, connection, nearCache, ports, ...others } = read(given)
+  const { url, urls, timeout, connectTimeout, direct, connection, nearCache, ports, ...others } = readSettings(given)
   if ((url === undefined) === (urls === undefined)) refuseOption('url', 'give either `url` or `urls`')
   if (connection.timeout <= connection.heartbeat)
     refuseOption(
@@ -180,10 +187,10 @@ export const resolveOptions = (given: GivenOf<typeof CLIENT_OPTIONS.ClientOption
       'must be longer than connection.heartbeat, because a shorter one leaves the near cache unused',
     )
   const { capabilities, ...versions } = protocolOfferOf(CLIENT_DIALECT, connection.maxVersion)
-  const unused = direct ? ['direct'] : ['direct', 'shards']
+  const omittedCapabilities = direct ? ['direct'] : ['direct', 'shards']
   const protocolOffer: ProtocolOffer = {
     ...versions,
-    capabilities: capabilities.filter((name) => !unused.includes(name)),
+    capabilities: capabilities.filter((name) => !omittedCapabilities.includes(name)),
   }
   return {
     urls: urls ?? [url!],

@@ -3,21 +3,22 @@
  * saves a hop, and falls back to its main server for any owner that it cannot reach.
  */
 import { callOf, type ShardOwners, shardOf } from '@sojourn/wire'
+import { ALL_SESSIONS, cachedSessionKeyOf, type RoutedCall } from './call-queues.js'
 import type { Channel } from './channel.js'
 import { mayDial, tlsFor } from './direct-address.js'
 import type { ClientSettings } from './options.js'
 import { Route, type RouteHandler } from './route.js'
-import { ALL, type RoutedCall, sessionIn } from './session-lines.js'
 
 /** The longest pause between attempts. Some addresses can never be reached, for example from outside a cluster. */
 const MAX_PAUSE_MS = 60_000
 
-/** With these owners, all calls go to the client's main server. */
+/** An empty announcement, with which all calls go to the client's main server. */
 export const NO_OWNERS: ShardOwners = { urls: [], owners: [] }
 
-export interface OwnersHandler extends Pick<RouteHandler, 'answered' | 'changed' | 'pushed' | 'settled' | 'lost'> {
+export interface OwnersHandler
+  extends Pick<RouteHandler, 'onAnswer' | 'onInvalidation' | 'onPush' | 'oldestPendingNumber' | 'onChannelLost'> {
   /** Called when calls for some sessions go to a different server from now on. */
-  readonly moved: () => void
+  readonly onRoutingChange: () => void
 }
 
 export interface DirectConnection {
@@ -49,16 +50,16 @@ export class OwnerConnections {
   }
 
   /** The route of a connection. Undefined if it is no longer used. */
-  routeOf({ url, client }: Channel): Route | undefined {
+  routeOf({ url, clientId }: Channel): Route | undefined {
     const route = this.#routes.get(url)
-    return route?.client === client ? route : undefined
+    return route?.clientId === clientId ? route : undefined
   }
 
   #routeTo(url: string): Route | undefined {
-    const known = this.#routes.get(url)
-    if (known || this.#routes.size >= this.#settings.limits.maxDirect) return known
+    const existing = this.#routes.get(url)
+    if (existing || this.#routes.size >= this.#settings.limits.maxDirect) return existing
     const { protocolOffer, tls } = this.#settings
-    const { moved, ...handler } = this.#handler
+    const { onRoutingChange, ...handler } = this.#handler
     const mainChannel = this.#mainChannel!
     const route = new Route(
       {
@@ -70,19 +71,19 @@ export class OwnerConnections {
         },
         tls: tlsFor(url, mainChannel.url, tls),
         maxReconnectDelayMs: MAX_PAUSE_MS,
-        linkChanged: moved,
+        linkChanged: onRoutingChange,
       },
       {
         ...handler,
-        opened: (channel) => {
+        onOpen: (channel) => {
           const { capabilities } = channel.welcome
           // An older server, or one with older settings, would refuse calls that the main server accepts.
           if (mainChannel.welcome.capabilities.some((name) => name !== 'shards' && !capabilities.includes(name)))
-            this.#leave(url)
-          moved()
+            this.#retireRoute(url)
+          onRoutingChange()
         },
-        away: moved,
-        ownersAnnounced() {},
+        onOutage: onRoutingChange,
+        onOwners() {},
       },
     )
     this.#routes.set(url, route)
@@ -94,17 +95,17 @@ export class OwnerConnections {
     this.#mainChannel = mainChannel
     const usable = urls.map((url) => (mayDial(url, mainChannel.url) ? url : undefined))
     this.#urls = usable.some(Boolean) ? owners.map((owner) => usable[owner - 1]) : []
-    this.#retired = this.#retired.filter((route) => route.isWaiting)
-    for (const url of this.#routes.keys()) if (!this.#urls.includes(url)) this.#leave(url)
-    this.#handler.moved()
+    this.#retired = this.#retired.filter((route) => route.hasDrainingChannels)
+    for (const url of this.#routes.keys()) if (!this.#urls.includes(url)) this.#retireRoute(url)
+    this.#handler.onRoutingChange()
   }
 
-  #leave(url: string): void {
+  #retireRoute(url: string): void {
     const route = this.#routes.get(url)!
     this.#urls = this.#urls.map((each) => (each === url ? undefined : each))
     this.#routes.delete(url)
     this.#retired.push(route)
-    route.leave()
+    route.closeWhenDrained()
   }
 
   get status(): readonly DirectConnection[] {
@@ -120,6 +121,6 @@ export class OwnerConnections {
 const shardFor = (call: RoutedCall, shards: number): number => {
   // A list is tied to one connection. All other calls keep their order if they go to the only owner.
   if (shards === 1) return callOf(call.request).gives === 'list' ? -1 : 0
-  const session = sessionIn(call)
-  return session === undefined || session === ALL ? -1 : shardOf(session, shards)
+  const session = cachedSessionKeyOf(call)
+  return session === undefined || session === ALL_SESSIONS ? -1 : shardOf(session, shards)
 }

@@ -11,16 +11,17 @@ import type { ClientSettings, LinkChange } from './options.js'
 
 export interface RouteHandler {
   /** Calls use this channel from now on. */
-  opened(channel: Channel): void
-  answered(channel: Channel, answer: Answer): void
-  changed(channel: Channel, keys: readonly SessionKey[]): void
-  pushed(channel: Channel, pushed: Pushed): void
-  ownersAnnounced(owners: ShardOwners): void
-  settled(): number
+  onOpen(channel: Channel): void
+  onAnswer(channel: Channel, answer: Answer): void
+  onInvalidation(channel: Channel, keys: readonly SessionKey[]): void
+  onPush(channel: Channel, pushed: Pushed): void
+  onOwners(owners: ShardOwners): void
+  /** Returns the number of the oldest pending call, so that the server can forget older answers. */
+  oldestPendingNumber(): number
   /** The channel has closed, so its pending calls will get no answer on it. */
-  lost(channel: Channel, why: string): void
-  /** No server accepts the client. See {@link Route.away}. */
-  away(): void
+  onChannelLost(channel: Channel, why: string): void
+  /** No server accepts the client. See {@link Route.outage}. */
+  onOutage(): void
 }
 
 /** Tells the server that the client will not return, so that it can forget its answers. */
@@ -34,40 +35,42 @@ const LEAST_SHARE = 0.5
 const NO_REASON_GIVEN = 'the connection ended'
 
 /** Refusals that a retry would not change. */
-const FINAL: readonly ErrorCode[] = ['TOKEN_REFUSED', 'LINK_VERSION']
+const FINAL_CODES: readonly ErrorCode[] = ['TOKEN_REFUSED', 'LINK_VERSION']
 
-export interface Away {
+/** Describes why no server accepts the client. */
+export interface Outage {
   /** Has the code of a final refusal, or UNAVAILABLE. */
   readonly error: SojournError
+  /** True if retrying cannot help, for example because the token was refused. */
   readonly isFinal: boolean
 }
 
 export class Route {
   /** The id under which servers remember answers to this client. */
-  readonly client: string
+  readonly clientId: string
   readonly #settings: ClientSettings
   readonly #handler: RouteHandler
   #current: Channel | undefined
   /** Previous channels that still wait for answers. */
   readonly #retired = new Set<Channel>()
   /** The channel that is being dialed. */
-  #attempt: Channel | undefined
+  #dialing: Channel | undefined
   /** Schedules the next search for a server. */
   readonly #task: Task
   readonly #backoff: Backoff
   /** The latest refusal of each address since the last channel. */
   readonly #refusals = new Map<string, string>()
   /** True if all addresses have failed since the last channel. */
-  #isAway = false
+  #haveAllFailed = false
 
   constructor(settings: ClientSettings, handler: RouteHandler) {
     this.#settings = settings
     this.#handler = handler
     this.#task = new Task(settings.clock)
     const { random, maxReconnectDelayMs: maxMs } = settings
-    this.client = Buffer.from(random.bytes(16)).toString('hex')
+    this.clientId = Buffer.from(random.bytes(16)).toString('hex')
     this.#backoff = new Backoff({ random, minMs: MIN_DELAY_MS, maxMs, leastShare: LEAST_SHARE })
-    this.#search(settings.urls)
+    this.#dialInOrder(settings.urls)
   }
 
   get current(): Channel | undefined {
@@ -75,74 +78,75 @@ export class Route {
   }
 
   /** True while a lost server is being redialed without delay, so that it may still answer its calls. */
-  get isSeeking(): boolean {
-    const isWaiting = this.#attempt === undefined && !this.#backoff.isFresh
-    return !this.#current && !this.#isAway && !this.#task.isClosed && !isWaiting
+  get isRedialing(): boolean {
+    const isBackingOff = this.#dialing === undefined && !this.#backoff.isFresh
+    return !this.#current && !this.#haveAllFailed && !this.#task.isClosed && !isBackingOff
   }
 
   /** True if previous connections still wait for answers. */
-  get isWaiting(): boolean {
+  get hasDrainingChannels(): boolean {
     return this.#retired.size > 0
   }
 
   /** The reason why there is no server. Undefined while there is one, and until all addresses have been tried. */
-  get away(): Away | undefined {
-    if (!this.#isAway) return undefined
+  get outage(): Outage | undefined {
+    if (!this.#haveAllFailed) return undefined
     const refusals = [...this.#refusals].map(([url, why]) => refusalOf(url, why))
     // A server that did not answer may return, and accept the client.
-    const isFinal = refusals.length > 0 && refusals.every(({ code }) => FINAL.includes(code))
-    return { error: isFinal ? refusals[0]! : this.unavailable(), isFinal }
+    const isFinal = refusals.length > 0 && refusals.every(({ code }) => FINAL_CODES.includes(code))
+    return { error: isFinal ? refusals[0]! : this.unavailableError(), isFinal }
   }
 
   /**
    * Builds an UNAVAILABLE error with the latest refusal of each address.
-   * @param how a phrase that says how long the client has waited
+   * @param detail a phrase that says how long the client has waited
    */
-  unavailable(how = ''): SojournError {
+  unavailableError(detail = ''): SojournError {
     const { urls } = this.#settings
     const reasons = urls.map((url) => `${redacted(url)} (${this.#refusals.get(url) ?? 'no answer yet'})`)
-    return new SojournError('UNAVAILABLE', `the client reaches no server${how}: ${reasons.join('; ')}`)
+    return new SojournError('UNAVAILABLE', `the client reaches no server${detail}: ${reasons.join('; ')}`)
   }
 
   /** Tries these addresses in order. If none can be reached, tries all again after a pause. */
-  #search(urls: readonly string[]): void {
+  #dialInOrder(urls: readonly string[]): void {
     const [url, ...rest] = urls
     if (this.#task.isClosed) return
     if (url === undefined) this.#backOff()
-    else this.#dial(url, () => this.#search(rest))
+    else this.#dial(url, () => this.#dialInOrder(rest))
   }
 
   #backOff(): void {
-    this.#isAway = true
-    this.#handler.away()
-    this.#task.after(this.#backoff.next(), () => this.#search(this.#settings.urls))
+    this.#haveAllFailed = true
+    this.#handler.onOutage()
+    this.#task.after(this.#backoff.next(), () => this.#dialInOrder(this.#settings.urls))
   }
 
-  /** Dials a server, and makes it the current one if it accepts the client. Otherwise, calls `failed`. */
-  #dial(url: string, failed: () => void): void {
+  /** Dials a server, and makes it the current one if it accepts the client. Otherwise, calls `onFailure`. */
+  #dial(url: string, onFailure: () => void): void {
     let isWelcomed = false
     const handler: ChannelHandler = {
-      welcomed: (channel) => {
+      onWelcome: (channel) => {
         isWelcomed = true
-        this.#attempt = undefined
-        this.#adopt(channel)
+        this.#dialing = undefined
+        this.#makeCurrent(channel)
       },
-      proven: (channel) => {
+      onFirstPong: (channel) => {
         // Resetting the backoff earlier would let clients flood a server that accepts them and then fails.
         if (channel === this.#current) this.#backoff.reset()
       },
-      answered: (channel, answer) => {
-        this.#handler.answered(channel, answer)
-        if (channel.waiting === 0 && this.#retired.has(channel)) channel.close('the client uses another connection')
+      onAnswer: (channel, answer) => {
+        this.#handler.onAnswer(channel, answer)
+        if (channel.pendingCalls === 0 && this.#retired.has(channel))
+          channel.close('the client uses another connection')
       },
-      changed: (channel, keys) => {
-        if (channel === this.#current) this.#handler.changed(channel, keys)
+      onInvalidation: (channel, keys) => {
+        if (channel === this.#current) this.#handler.onInvalidation(channel, keys)
       },
-      pushed: (channel, pushed) => this.#handler.pushed(channel, pushed),
-      ownersAnnounced: (channel, owners) => {
-        if (channel === this.#current) this.#handler.ownersAnnounced(owners)
+      onPush: (channel, pushed) => this.#handler.onPush(channel, pushed),
+      onOwners: (channel, owners) => {
+        if (channel === this.#current) this.#handler.onOwners(owners)
       },
-      drain: (channel) => {
+      onDrain: (channel) => {
         if (channel !== this.#current) return
         this.#retire(channel)
         this.#report({
@@ -153,34 +157,34 @@ export class Route {
         })
         this.#reconnect([...this.#settings.urls.filter((other) => other !== url), url])
       },
-      settled: () => this.#handler.settled(),
-      closed: (channel, why) => {
-        if (isWelcomed) return this.#lost(channel, why)
-        this.#attempt = undefined
+      oldestPendingNumber: () => this.#handler.oldestPendingNumber(),
+      onClose: (channel, why) => {
+        if (isWelcomed) return this.#onChannelClosed(channel, why)
+        this.#dialing = undefined
         if (this.#task.isClosed) return
         if (!this.#current) this.#refusals.set(url, why || NO_REASON_GIVEN)
         this.#report({ state: 'refused', url, why })
-        failed()
+        onFailure()
       },
     }
-    this.#attempt = new Channel(url, this.client, this.#settings, handler)
+    this.#dialing = new Channel(url, this.clientId, this.#settings, handler)
   }
 
-  #adopt(channel: Channel): void {
-    const before = this.#current
+  #makeCurrent(channel: Channel): void {
+    const previous = this.#current
     this.#current = channel
     this.#refusals.clear()
-    this.#isAway = false
-    if (before) this.#retire(before)
+    this.#haveAllFailed = false
+    if (previous) this.#retire(previous)
     // Waiting calls are sent before `linkChanged`, whose handler may make calls that must come after them.
-    this.#handler.opened(channel)
+    this.#handler.onOpen(channel)
     this.#scheduleFailback()
     this.#report({ state: 'up', url: channel.url, region: channel.welcome.region })
-    if (before)
+    if (previous)
       this.#report({
         state: 'down',
-        url: before.url,
-        region: before.welcome.region,
+        url: previous.url,
+        region: previous.welcome.region,
         why: 'a nearer server is available again',
       })
   }
@@ -198,7 +202,7 @@ export class Route {
 
   #retire(channel: Channel): void {
     if (this.#current === channel) this.#current = undefined
-    if (channel.waiting > 0) this.#retired.add(channel)
+    if (channel.pendingCalls > 0) this.#retired.add(channel)
     // Close it in a later tick, because this channel may be in the middle of a frame.
     else this.#settings.clock.soon(() => channel.close('the client uses another connection'))
   }
@@ -214,12 +218,12 @@ export class Route {
 
   #tryFailback(urls: readonly string[]): void {
     const [url, ...rest] = urls
-    if (this.#task.isClosed || this.#current === undefined || this.#attempt) return
+    if (this.#task.isClosed || this.#current === undefined || this.#dialing) return
     if (url === undefined) this.#scheduleFailback()
     else this.#dial(url, () => this.#tryFailback(rest))
   }
 
-  #lost(channel: Channel, why: string): void {
+  #onChannelClosed(channel: Channel, why: string): void {
     this.#retired.delete(channel)
     const isCurrent = this.#current === channel
     if (isCurrent) {
@@ -227,7 +231,7 @@ export class Route {
       this.#task.cancel()
       this.#refusals.set(channel.url, why || NO_REASON_GIVEN)
     }
-    this.#handler.lost(channel, why)
+    this.#handler.onChannelLost(channel, why)
     if (isCurrent) this.#report({ state: 'down', url: channel.url, region: channel.welcome.region, why })
     if (!isCurrent || this.#task.isClosed) return
     // Try the same server first, because it remembers the pending calls.
@@ -237,23 +241,23 @@ export class Route {
   /** Searches for a server at once, or after a delay if the last channels were short-lived. */
   #reconnect(urls: readonly string[]): void {
     this.#task.cancel()
-    this.#attempt?.close('the client needs another server at once')
+    this.#dialing?.close('the client needs another server at once')
     if (this.#backoff.isFresh) {
       this.#backoff.skip()
-      this.#search(urls)
-    } else this.#task.after(this.#backoff.next(), () => this.#search(urls))
+      this.#dialInOrder(urls)
+    } else this.#task.after(this.#backoff.next(), () => this.#dialInOrder(urls))
   }
 
   /** Stops reconnecting, and closes the connections once their calls are answered. */
-  leave(): void {
+  closeWhenDrained(): void {
     void this.#task.close()
-    this.#attempt?.close(CLIENT_CLOSES)
+    this.#dialing?.close(CLIENT_CLOSES)
     if (this.#current) this.#retire(this.#current)
   }
 
   close(): void {
     void this.#task.close()
-    this.#attempt?.close(CLIENT_CLOSES)
+    this.#dialing?.close(CLIENT_CLOSES)
     for (const channel of [...this.#retired]) channel.close(CLIENT_CLOSES)
     this.#current?.close(CLIENT_CLOSES)
   }

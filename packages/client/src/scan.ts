@@ -15,18 +15,21 @@ export interface ScanOptions<S> {
   /** Names the call in errors. */
   readonly name: string
   /** Requests the first page. */
-  readonly begin: ClientRequest
+  readonly firstRequest: ClientRequest
   /** Requests each further page. */
-  readonly step: 'step' | 'stepOf'
+  readonly nextPageType: 'step' | 'stepOf'
   /** @throws FRAME_UNEXPECTED */
   readonly pageIn: (answer: SuccessAnswer) => Page<S>
 }
 
 /** Yields all entries. @throws CONNECTION_LOST if the connection closes, because only that server has the cursor */
-export async function* scan<S>(uplink: Uplink, { name, begin, step, pageIn }: ScanOptions<S>): AsyncGenerator<S> {
+export async function* scan<S>(
+  uplink: Uplink,
+  { name, firstRequest, nextPageType, pageIn }: ScanOptions<S>,
+): AsyncGenerator<S> {
   let scanChannel: Channel | undefined
-  let page = await uplink.call(begin, uplink.deadline(), (answer, from) => {
-    scanChannel = from
+  let page = await uplink.call(firstRequest, uplink.deadline(), (answer, channel) => {
+    scanChannel = channel
     return pageIn(answer)
   })
   const { number: scanNumber } = page
@@ -39,7 +42,7 @@ export async function* scan<S>(uplink: Uplink, { name, begin, step, pageIn }: Sc
           'CONNECTION_LOST',
           `${name}: the connection of this scan has ended. Start the scan again`,
         )
-      const next = { type: step, number: UNNUMBERED, scan: scanNumber } as const
+      const next = { type: nextPageType, number: UNNUMBERED, scan: scanNumber } as const
       page = await uplink.call(next, uplink.deadline(), pageIn)
     }
   } finally {

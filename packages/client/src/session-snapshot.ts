@@ -12,7 +12,7 @@ interface AnsweredSession {
   readonly objects: readonly string[]
   readonly createdAt: number
   readonly expiresAt: number
-  /** Undefined if the server lacks the capability `identity`. */
+  /** The session's login and other metadata. Undefined if the server lacks the capability `identity`. */
   readonly who?: Who
 }
 
@@ -36,16 +36,16 @@ export class SessionSnapshot {
   /** A copy, so that it does not keep the whole frame in memory. Empty after a revision. */
   readonly #bytes: Uint8Array
   readonly #objects: readonly string[]
-  readonly #login: Who | undefined
+  readonly #metadata: Who | undefined
   #data: Data | undefined
 
-  constructor({ data, objects, createdAt, expiresAt, who }: AnsweredSession, size = data.length) {
+  constructor({ data, objects, createdAt, expiresAt, who: metadata }: AnsweredSession, size = data.length) {
     this.size = size
     this.#bytes = data === NO_BYTES ? data : new Uint8Array(data)
     this.#objects = objects
     this.createdAt = createdAt
     this.expiresAt = expiresAt
-    this.#login = who
+    this.#metadata = metadata
   }
 
   /** Returns the snapshot whose `data` this is. Undefined for a copy, and for data with dates or bytes. */
@@ -54,15 +54,18 @@ export class SessionSnapshot {
   }
 
   /** Returns the snapshot after a revision. @throws FRAME_INVALID if the revision does not fit this state */
-  revised(revision: Revision, opensUntil: number | undefined): SessionSnapshot {
-    const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark, values } = revision
-    const { subject, device, auth } = this.#login ?? {}
-    const who = { lastUsedAt, written, subject, device, auth, opensUntil, idleTimeoutMs, now, mark }
+  withRevision(revision: Revision, opensUntil: number | undefined): SessionSnapshot {
+    const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark: versionStamp, values } = revision
+    const { subject, device, auth } = this.#metadata ?? {}
+    const metadata = { lastUsedAt, written, subject, device, auth, opensUntil, idleTimeoutMs, now, mark: versionStamp }
     const { data, createdAt } = this
     const next = withValues(data, values)
     let { size } = this
-    for (const { path, is } of values) size += bytesAt(path, is) - bytesAt(path, valueAt(data, path))
-    const revised = new SessionSnapshot({ data: NO_BYTES, objects: this.#objects, createdAt, expiresAt, who }, size)
+    for (const { path, is: value } of values) size += bytesAt(path, value) - bytesAt(path, valueAt(data, path))
+    const revised = new SessionSnapshot(
+      { data: NO_BYTES, objects: this.#objects, createdAt, expiresAt, who: metadata },
+      size,
+    )
     revised.#setData(next)
     return revised
   }
@@ -74,36 +77,36 @@ export class SessionSnapshot {
 
   /** If set, the copy is valid as long as the session has this version stamp. */
   get versionStamp(): number | undefined {
-    return this.#login?.mark
+    return this.#metadata?.mark
   }
 
-  /** Set if the id is superseded. */
+  /** If the id has been superseded, the time until which it still works. */
   get opensUntil(): number | undefined {
-    return this.#login?.opensUntil
+    return this.#metadata?.opensUntil
   }
 
   /** When the session expires, or the id stops opening it. Milliseconds since the epoch. */
-  get showsUntil(): number {
+  get validUntil(): number {
     return Math.min(this.expiresAt, this.opensUntil ?? Number.POSITIVE_INFINITY)
   }
 
-  /** The position of the last write. */
+  /** The token that identifies the last write, as in `session.written`. */
   get written(): string | undefined {
-    return this.#login?.written
+    return this.#metadata?.written
   }
 
   /** Deep-frozen. Data with dates or bytes, which cannot be frozen, is decoded for each caller. */
   get data(): Data {
     if (this.#data) return this.#data
     const data = decodeData(this.#bytes)
-    if (freeze(data)) this.#setData(data)
+    if (deepFreeze(data)) this.#setData(data)
     identifyAll(data, this.#objects)
     return data
   }
 
   /** Creates the session object for a caller. @param now returns the time of the server's clock, if it is known */
-  session<T extends object>(id: string, now?: () => number | undefined): Session<T> {
-    return new LazySession<T>(new SnapshotSession(id, this, this.#login, now))
+  toSession<T extends object>(id: string, now?: () => number | undefined): Session<T> {
+    return new LazySession<T>(new SnapshotSession(id, this, this.#metadata, now))
   }
 }
 
@@ -112,19 +115,19 @@ class SnapshotSession implements SessionSource {
   /** Computed when it is read. */
   readonly handle = undefined
   readonly #snapshot: SessionSnapshot
-  readonly #login: Who | undefined
+  readonly #metadata: Who | undefined
   readonly #now: (() => number | undefined) | undefined
 
   constructor(
     id: string,
     snapshot: SessionSnapshot,
-    who: Who | undefined,
+    metadata: Who | undefined,
     now: (() => number | undefined) | undefined,
   ) {
     this.#now = now
     this.id = id
     this.#snapshot = snapshot
-    this.#login = who
+    this.#metadata = metadata
   }
 
   get createdAt(): number {
@@ -137,11 +140,11 @@ class SnapshotSession implements SessionSource {
 
   /** An older server does not send it, so the time of creation is used. */
   get lastUsedAt(): number {
-    return this.#login?.lastUsedAt ?? this.#snapshot.createdAt
+    return this.#metadata?.lastUsedAt ?? this.#snapshot.createdAt
   }
 
   get isNamed(): boolean {
-    const { subject, device, auth } = this.#login ?? {}
+    const { subject, device, auth } = this.#metadata ?? {}
     return subject !== undefined || device !== undefined || auth !== undefined
   }
 
@@ -150,7 +153,7 @@ class SnapshotSession implements SessionSource {
   }
 
   identity(): ShownIdentity {
-    const { subject, device, auth } = this.#login!
+    const { subject, device, auth } = this.#metadata!
     return { subject, device, auth: auth && authOf(auth) }
   }
 
@@ -161,15 +164,15 @@ class SnapshotSession implements SessionSource {
   /** No earlier than the time in the answer, because the server's clock may have been set since its last ping. */
   now(): number | undefined {
     const now = this.#now?.()
-    return now === undefined ? undefined : Math.max(now, this.#login?.now ?? now)
+    return now === undefined ? undefined : Math.max(now, this.#metadata?.now ?? now)
   }
 
   opensUntil(): number | undefined {
-    return this.#login?.opensUntil
+    return this.#metadata?.opensUntil
   }
 
   idleTimeoutMs(): number | undefined {
-    return this.#login?.idleTimeoutMs
+    return this.#metadata?.idleTimeoutMs
   }
 }
 
@@ -183,13 +186,13 @@ const bytesAt = (path: readonly string[], value: unknown): number =>
   value === undefined ? 0 : path[path.length - 1]!.length + fieldBytes(value)
 
 /** Freezes a value deeply. Returns false if it contains dates or bytes. */
-const freeze = (value: unknown): boolean => {
+const deepFreeze = (value: unknown): boolean => {
   if (typeof value !== 'object' || value === null) return true
   if (!Array.isArray(value) && !isPlainObject(value)) return false
   let isFullyFrozen = true
   for (const key in value) {
     const part: unknown = (value as Record<string, unknown>)[key]
-    if (typeof part === 'object' && !freeze(part)) isFullyFrozen = false
+    if (typeof part === 'object' && !deepFreeze(part)) isFullyFrozen = false
   }
   Object.freeze(value)
   return isFullyFrozen

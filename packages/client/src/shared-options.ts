@@ -13,10 +13,10 @@ import {
 import type { Clock, Random } from '@sojourn/core/internal'
 import { MAX_TOKEN_BYTES } from '@sojourn/wire/edge'
 
-const fits = (token: string): boolean => new TextEncoder().encode(token).length <= MAX_TOKEN_BYTES
+const isWithinTokenLimit = (token: string): boolean => new TextEncoder().encode(token).length <= MAX_TOKEN_BYTES
 
 export const TOKEN = option(
-  secretOption(textRule(`a text of at most ${MAX_TOKEN_BYTES} bytes`, fits)),
+  secretOption(textRule(`a text of at most ${MAX_TOKEN_BYTES} bytes`, isWithinTokenLimit)),
   '',
   'Authenticates the client',
 )

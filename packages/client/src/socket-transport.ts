@@ -14,17 +14,17 @@ import {
   wireOptionsIn,
   wireOptionsOf,
 } from '@sojourn/wire'
-import { pageIn, resultIn, subjectPageIn, unexpected } from './answers.js'
+import { pageIn, resultIn, subjectPageIn, unexpectedAnswerError } from './answers.js'
 import type { SuccessAnswer } from './calls.js'
 import type { ClientSettings } from './options.js'
 import { scan } from './scan.js'
 import { authOf, SessionSnapshot } from './session-snapshot.js'
-import type { CallTransport, DataChange, ReadSession, Timed } from './transport.js'
+import type { CallTiming, CallTransport, DataChange, ReadSession } from './transport.js'
 import { type ClientStatus, Uplink } from './uplink.js'
 
-const LOCAL = { read: 'local' } as const
+const LOCAL_READ = { read: 'local' } as const
 const NO_OPTIONS = {}
-const UNTIMED: Timed = {}
+const DEFAULT_TIMING: CallTiming = {}
 
 /** A write that returns the session of its id. */
 type SessionWrite = ClientRequest & { readonly id: string }
@@ -42,8 +42,8 @@ export class SocketTransport implements CallTransport {
     return this.#uplink.lifetimes
   }
 
-  get isGranted(): boolean {
-    return this.#uplink.channel?.isGranted === true
+  get hasCacheGrants(): boolean {
+    return this.#uplink.channel?.hasCacheGrants === true
   }
 
   get isRouting(): boolean {
@@ -62,51 +62,51 @@ export class SocketTransport implements CallTransport {
     return this.#uplink.deadline(timeoutMs)
   }
 
-  ask(
+  sendCall(
     call: CallDeclaration,
     args: readonly unknown[],
     options: object | undefined,
-    timed: Timed = UNTIMED,
+    timing: CallTiming = DEFAULT_TIMING,
   ): Promise<unknown> {
     if (call.name === 'get') return this.#get(args[0] as string, options)
     const request = requestOf(call, args, options)
-    if (call.gives === 'session' || call.gives === 'session?') return this.#write(request as SessionWrite, timed)
-    const until = timed.deadline ?? this.deadline(wireOptionsIn(request).timeoutMs)
-    return this.#uplink.call(request, until, (answer) => resultIn(call, answer, this.now), timed.step)
+    if (call.gives === 'session' || call.gives === 'session?') return this.#write(request as SessionWrite, timing)
+    const deadline = timing.deadline ?? this.deadline(wireOptionsIn(request).timeoutMs)
+    return this.#uplink.call(request, deadline, (answer) => resultIn(call, answer, this.now), timing.step)
   }
 
   edit(
     id: string,
-    { base, next, continues }: DataChange,
+    { base, next, isEditedInPlace }: DataChange,
     options: ReplaceOptions | undefined,
-    timed: Timed = UNTIMED,
+    timing: CallTiming = DEFAULT_TIMING,
   ): Promise<unknown> | undefined {
-    const edits = editsBetween(base, next, { continues, isSame: sameValue })
+    const edits = editsBetween(base, next, { continues: isEditedInPlace, isSame: sameValue })
     if (edits === undefined) return undefined
-    const read = SessionSnapshot.of(base)
-    return this.#write(editRequestOf(id, base, read?.written, edits, options), timed, read)
+    const baseSnapshot = SessionSnapshot.of(base)
+    return this.#write(editRequestOf(id, base, baseSnapshot?.written, edits, options), timing, baseSnapshot)
   }
 
-  #write(request: SessionWrite, { deadline, step }: Timed, base?: SessionSnapshot): Promise<unknown> {
+  #write(request: SessionWrite, { deadline, step }: CallTiming, base?: SessionSnapshot): Promise<unknown> {
     const finish = (snapshot: SessionSnapshot | undefined, answer: SuccessAnswer) => {
-      if (snapshot === undefined && callOf(request).gives === 'session') throw unexpected(answer)
-      return snapshot?.session(request.id, this.now)
+      if (snapshot === undefined && callOf(request).gives === 'session') throw unexpectedAnswerError(answer)
+      return snapshot?.toSession(request.id, this.now)
     }
     return this.#uplink.write(request, deadline ?? this.deadline(wireOptionsIn(request).timeoutMs), finish, step, base)
   }
 
   #get(id: string, options: ReadOptions | undefined): Promise<Session<object> | undefined> {
-    const choices = wireOptionsOf(options)
-    const deadline = this.deadline(choices.timeoutMs)
-    return this.#uplink.read(id, choices, deadline, (snapshot) => snapshot?.session(id, this.now))
+    const wireOptions = wireOptionsOf(options)
+    const deadline = this.deadline(wireOptions.timeoutMs)
+    return this.#uplink.read(id, wireOptions, deadline, (snapshot) => snapshot?.toSession(id, this.now))
   }
 
-  read<R>(id: string, { deadline, step }: Timed, finish: (read: ReadSession | undefined) => R): Promise<R> {
-    return this.#uplink.read(id, LOCAL, deadline ?? this.deadline(), finish, step === 'first' ? step : undefined)
+  read<R>(id: string, { deadline, step }: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R> {
+    return this.#uplink.read(id, LOCAL_READ, deadline ?? this.deadline(), finish, step === 'first' ? step : undefined)
   }
 
-  kept(id: string, options: ReadOptions | undefined): Session<object> | undefined {
-    return this.#uplink.kept(id, options ?? NO_OPTIONS)?.session(id, this.now)
+  getCached(id: string, options: ReadOptions | undefined): Session<object> | undefined {
+    return this.#uplink.getCached(id, options ?? NO_OPTIONS)?.toSession(id, this.now)
   }
 
   list({ name }: CallDeclaration, [subject]: readonly unknown[]): AsyncIterable<unknown> {
@@ -114,9 +114,14 @@ export class SocketTransport implements CallTransport {
   }
 
   async *#sessionsOf(subject: string) {
-    const begin = { type: 'sessionsOf', number: UNNUMBERED, subject } as const
-    const all = scan(this.#uplink, { name: 'sessionsOf', begin, step: 'stepOf', pageIn: subjectPageIn })
-    for await (const { handle, createdAt, lastUsedAt, expiresAt, more } of all) {
+    const firstRequest = { type: 'sessionsOf', number: UNNUMBERED, subject } as const
+    const entries = scan(this.#uplink, {
+      name: 'sessionsOf',
+      firstRequest,
+      nextPageType: 'stepOf',
+      pageIn: subjectPageIn,
+    })
+    for await (const { handle, createdAt, lastUsedAt, expiresAt, more } of entries) {
       const { device, auth, region, loggedInAt } = more
       yield {
         handle,
@@ -132,9 +137,9 @@ export class SocketTransport implements CallTransport {
   }
 
   async *#sessions() {
-    const begin = { type: 'scan', number: UNNUMBERED } as const
-    const all = scan(this.#uplink, { name: 'sessions', begin, step: 'step', pageIn })
-    for await (const { key, createdAt, expiresAt, data } of all) {
+    const firstRequest = { type: 'scan', number: UNNUMBERED } as const
+    const entries = scan(this.#uplink, { name: 'sessions', firstRequest, nextPageType: 'step', pageIn })
+    for await (const { key, createdAt, expiresAt, data } of entries) {
       const snapshot = new SessionSnapshot({ data, objects: [], createdAt, expiresAt })
       yield { key, data: snapshot.data, createdAt, expiresAt }
     }

@@ -7,7 +7,7 @@ import type { ClientStatus } from './uplink.js'
 export type ReadSession = Pick<Session, 'data' | 'written'>
 
 /** The timing of a call: its deadline, and its step if it is part of an update with a function. */
-export interface Timed {
+export interface CallTiming {
   /** On the monotonic clock. See {@link CallTransport.deadline}. */
   readonly deadline?: number | undefined
   readonly step?: UpdateStep | undefined
@@ -18,7 +18,7 @@ export interface DataChange {
   readonly base: object
   readonly next: object
   /** True if an object was changed in place, and its fields merge one by one. */
-  readonly continues: (is: object, was: object, pointer: string) => boolean
+  readonly isEditedInPlace: (current: object, previous: object, pointer: string) => boolean
 }
 
 export interface CallTransport {
@@ -26,18 +26,26 @@ export interface CallTransport {
   readonly lifetimes: Lifetimes
   /** The time of the server's clock. Undefined while it is not known. */
   readonly now: () => number | undefined
-  /** True if an update can require that the session is as it was read. */
-  readonly isGranted: boolean
+  /**
+   * True if the server keeps cached copies current. An update can then require that the session is unchanged since it
+   * was read.
+   */
+  readonly hasCacheGrants: boolean
   /** False if the server would refuse a write that names the elements of arrays. */
-  readonly hasLists?: boolean
-  /** See `Client.isRouting`. */
+  readonly supportsArrayEdits?: boolean
+  /** True if the server is a process of the same region that deduplicates writes by their ids. */
   readonly isRouting?: boolean
   /** Resolves when a server has accepted the client. @throws UNAVAILABLE, TOKEN_REFUSED, LINK_VERSION */
   ready(): Promise<void>
   /** The deadline of a call that begins now. @param timeoutMs is added to the timeout of the client */
   deadline(timeoutMs?: number): number
   /** Sends a call, and resolves to its result. @param options must have passed `checkCall` */
-  ask(call: CallDeclaration, args: readonly unknown[], options: object | undefined, timed?: Timed): Promise<unknown>
+  sendCall(
+    call: CallDeclaration,
+    args: readonly unknown[],
+    options: object | undefined,
+    timing?: CallTiming,
+  ): Promise<unknown>
   /**
    * Sends a `replace` in its compact form. Returns undefined, and sends nothing, if more than a few scalars changed.
    */
@@ -45,12 +53,12 @@ export interface CallTransport {
     id: string,
     change: DataChange,
     options: ReplaceOptions | undefined,
-    timed?: Timed,
+    timing?: CallTiming,
   ): Promise<unknown> | undefined
   /** Reads a session for an update. @param finish is called before any later answer is handled */
-  read<R>(id: string, timed: Timed, finish: (read: ReadSession | undefined) => R): Promise<R>
+  read<R>(id: string, timing: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R>
   /** Returns a session from the near cache, if there is one. */
-  kept(id: string, options: ReadOptions | undefined): Session<object> | undefined
+  getCached(id: string, options: ReadOptions | undefined): Session<object> | undefined
   /** Sends a call that returns a list. */
   list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown>
   readonly status: ClientStatus

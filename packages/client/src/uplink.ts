@@ -14,18 +14,21 @@ import {
   UNNUMBERED,
   type WireReadOptions,
 } from '@sojourn/wire'
-import { foundIn } from './answers.js'
+import { snapshotIn } from './answers.js'
 import { isRead } from './call-errors.js'
+import { ALL_SESSIONS, sessionKeyOf } from './call-queues.js'
 import { Calls, type Finish, type SuccessAnswer, type UpdateStep } from './calls.js'
 import type { Channel } from './channel.js'
 import { type CacheStatus, NearCache } from './near-cache.js'
 import type { ClientSettings } from './options.js'
 import { type DirectConnection, NO_OWNERS, OwnerConnections } from './owners.js'
 import { Route } from './route.js'
-import { ALL, sessionOf } from './session-lines.js'
 import type { SessionSnapshot } from './session-snapshot.js'
 
-/** How long a granted copy is used: less than the grant, because the server's clock may run slightly faster. */
+/**
+ * A *grant* is a server's promise to invalidate a cached copy before it changes the session. The copy is used for less
+ * time than the grant lasts, because the server's clock may run slightly faster.
+ */
 const GRANT_USE_MS = 0.9 * GRANT_MS
 
 export interface ClientStatus {
@@ -52,14 +55,14 @@ export interface ClientStatus {
 }
 
 export class Uplink {
-  /** See `Client.isRouting`. */
+  /** True if the latest server is a process of the same region that deduplicates writes by their ids. */
   isRouting = false
   readonly #settings: ClientSettings
   readonly #calls: Calls
   readonly #cache: NearCache | undefined
   readonly #route: Route
   readonly #owners: OwnerConnections
-  #connections = 0
+  #connectionCount = 0
   /** The region of the latest server. */
   #region: string | undefined
   /** The defaults that the latest server reported. */
@@ -75,44 +78,44 @@ export class Uplink {
     this.#calls = new Calls({
       clock,
       timeoutMs,
-      unavailable: (how) => this.#route.unavailable(how),
+      unavailableError: (detail) => this.#route.unavailableError(detail),
       channelFor: (call) => this.#owners.channelFor(call) ?? this.#route.current,
       routeOf: (channel) => this.#routeOf(channel),
-      refusal: (channel) => this.#refusal(channel),
+      admissionError: (channel) => this.#admissionError(channel),
     })
     this.#cache = settings.nearCache && new NearCache(settings.nearCache)
     const handler = {
-      answered: (channel: Channel, answer: Answer) => this.#calls.answered(channel, answer),
-      changed: (_channel: Channel, keys: readonly SessionKey[]) => {
-        for (const key of keys) this.#cache?.changed(key)
+      onAnswer: (channel: Channel, answer: Answer) => this.#calls.handleAnswer(channel, answer),
+      onInvalidation: (_channel: Channel, keys: readonly SessionKey[]) => {
+        for (const key of keys) this.#cache?.invalidate(key)
       },
-      pushed: (channel: Channel, pushed: Pushed) => this.#cache?.revise(pushed, channel),
-      settled: () => this.#calls.settled,
-      lost: (channel: Channel, why: string) => {
-        this.#calls.lost(channel, why)
-        if (this.#route.current) this.#calls.resume()
+      onPush: (channel: Channel, pushed: Pushed) => this.#cache?.revise(pushed, channel),
+      oldestPendingNumber: () => this.#calls.oldestPendingNumber,
+      onChannelLost: (channel: Channel, why: string) => {
+        this.#calls.onChannelLost(channel, why)
+        if (this.#route.current) this.#calls.sendWaiting()
         else this.#cache?.clear()
       },
     }
-    this.#owners = new OwnerConnections(settings, { ...handler, moved: () => this.#calls.resume() })
+    this.#owners = new OwnerConnections(settings, { ...handler, onRoutingChange: () => this.#calls.sendWaiting() })
     this.#route = new Route(settings, {
       ...handler,
-      opened: (channel) => {
-        this.#connections++
+      onOpen: (channel) => {
+        this.#connectionCount++
         this.isRouting = channel.can(ROUTING)
-        const isElsewhere = channel.welcome.region !== this.#region
+        const isOtherRegion = channel.welcome.region !== this.#region
         this.#region = channel.welcome.region
         this.#lifetimes = lifetimesIn(channel.welcome)
         // Forget the owners, unless this server is in the same region and will announce them soon.
-        if (isElsewhere || !channel.can('shards')) this.#owners.setOwners(NO_OWNERS, channel)
-        else this.#calls.resume()
+        if (isOtherRegion || !channel.can('shards')) this.#owners.setOwners(NO_OWNERS, channel)
+        else this.#calls.sendWaiting()
         this.#onOpened?.()
       },
-      ownersAnnounced: (owners) => this.#owners.setOwners(owners, this.#route.current!),
-      away: () => {
-        const { error, isFinal } = this.#route.away!
-        const fails = this.#settings.whenUnavailable === 'fail'
-        if (isFinal || fails) this.#calls.refuse(error, fails)
+      onOwners: (owners) => this.#owners.setOwners(owners, this.#route.current!),
+      onOutage: () => {
+        const { error, isFinal } = this.#route.outage!
+        const failsFast = this.#settings.whenUnavailable === 'fail'
+        if (isFinal || failsFast) this.#calls.failUnsent(error, failsFast)
         if (isFinal) this.#onRefused?.(error)
       },
     })
@@ -136,7 +139,7 @@ export class Uplink {
       this.#onRefused = reject
     })
     const timer = clock.after(connectTimeoutMs, () =>
-      this.#onRefused?.(this.#route.unavailable(` within ${connectTimeoutMs} ms`)),
+      this.#onRefused?.(this.#route.unavailableError(` within ${connectTimeoutMs} ms`)),
     )
     timer.hold()
     try {
@@ -149,12 +152,12 @@ export class Uplink {
   }
 
   /** Returns the cached session, if the read's options allow it and no earlier call for the session is pending. */
-  kept(id: string, choices: Pick<WireReadOptions, 'read' | 'after'>): SessionSnapshot | undefined {
-    const { read, after } = choices
-    const cache = isLocal(choices) ? this.#cache : undefined
+  getCached(id: string, wireOptions: Pick<WireReadOptions, 'read' | 'after'>): SessionSnapshot | undefined {
+    const { read, after } = wireOptions
+    const cache = isLocal(wireOptions) ? this.#cache : undefined
     if (cache === undefined || this.#calls.isBlocked(id)) return undefined
-    const kept = cache.get(id, read === undefined, this.#latestTime)
-    return kept && (after === undefined || hasWrite(kept.written ?? '', after)) ? kept : undefined
+    const cached = cache.get(id, read === undefined, this.#expiryClockOf)
+    return cached && (after === undefined || hasWrite(cached.written ?? '', after)) ? cached : undefined
   }
 
   /**
@@ -164,25 +167,31 @@ export class Uplink {
    */
   read<R>(
     id: string,
-    choices: WireReadOptions,
+    wireOptions: WireReadOptions,
     deadline: number,
     finish: (snapshot: SessionSnapshot | undefined) => R,
     step?: 'first',
   ): Promise<R> {
-    const { read, after } = choices
-    const kept = this.kept(id, choices)
-    if (kept) return Promise.resolve(finish(kept))
-    const cache = isLocal(choices) ? this.#cache : undefined
+    const { read, after } = wireOptions
+    const cached = this.getCached(id, wireOptions)
+    if (cached) return Promise.resolve(finish(cached))
+    const cache = isLocal(wireOptions) ? this.#cache : undefined
     const key = cache?.keyOf(id) ?? ''
-    const writes = cache?.writesTo(key)
+    const changeCount = cache?.changeCountOf(key)
     // The server does not report changes for a read with `after`, so its answer must not be cached.
     const targetCache = after === undefined ? cache : undefined
-    const request = { type: 'get', number: UNNUMBERED, id, watch: targetCache !== undefined, choices } as const
-    const onAnswer: Finish<R> = (answer, from) => {
-      const snapshot = foundIn(answer)
-      const isLatest = this.#isCurrent(from) && writes === cache?.writesTo(key)
+    const request = {
+      type: 'get',
+      number: UNNUMBERED,
+      id,
+      watch: targetCache !== undefined,
+      choices: wireOptions,
+    } as const
+    const onAnswer: Finish<R> = (answer, channel) => {
+      const snapshot = snapshotIn(answer)
+      const isLatest = this.#isCurrent(channel) && changeCount === cache?.changeCountOf(key)
       if (snapshot && targetCache && isWatched(answer) && isLatest)
-        targetCache.set(id, snapshot, from, read === undefined, key)
+        targetCache.set(id, snapshot, channel, read === undefined, key)
       return finish(snapshot)
     }
     return this.call(request, deadline, onAnswer, step)
@@ -195,7 +204,7 @@ export class Uplink {
   }
 
   #routeOf(channel: Channel): Route | undefined {
-    return channel.client === this.#route.client ? this.#route : this.#owners.routeOf(channel)
+    return channel.clientId === this.#route.clientId ? this.#route : this.#owners.routeOf(channel)
   }
 
   /** False for a previous connection, on which changes are no longer reported. */
@@ -206,10 +215,10 @@ export class Uplink {
   /**
    * An upper bound of a server's time, or infinity if its cached copies may be stale, which makes them look expired.
    */
-  readonly #latestTime = (channel: Channel): number => {
+  readonly #expiryClockOf = (channel: Channel): number => {
     const { clock, nearCache } = this.#settings
-    const maxStaleMs = channel.isGranted ? Math.min(nearCache!.maxStaleMs, GRANT_USE_MS) : nearCache!.maxStaleMs
-    const isFresh = this.#isCurrent(channel) && clock.monotonic() - channel.freshAt <= maxStaleMs
+    const maxStaleMs = channel.hasCacheGrants ? Math.min(nearCache!.maxStaleMs, GRANT_USE_MS) : nearCache!.maxStaleMs
+    const isFresh = this.#isCurrent(channel) && clock.monotonic() - channel.invalidationsCurrentAt <= maxStaleMs
     return isFresh ? channel.latestServerTime : Number.POSITIVE_INFINITY
   }
 
@@ -226,20 +235,20 @@ export class Uplink {
     const cache = this.#cache
     if (cache && request.type === 'turn')
       return this.#calls.begin(request, deadline, invalidateAfterLock(cache, request, finish))
-    const session = cache && !isRead(request) ? sessionOf(request) : undefined
+    const session = cache && !isRead(request) ? sessionKeyOf(request) : undefined
     if (!cache || session === undefined) return this.#calls.begin(request, deadline, finish, step)
     this.#invalidate(cache, session)
-    const onAnswer: Finish<R> = (answer, from) => {
+    const onAnswer: Finish<R> = (answer, channel) => {
       // Clear the cache again: the sessions' owners report the changes on other connections, which may be slower.
-      if (session === ALL) cache.writingMany()
-      return finish(answer, from)
+      if (session === ALL_SESSIONS) cache.invalidateAll()
+      return finish(answer, channel)
     }
     return this.#calls.begin(request, deadline, onAnswer, step)
   }
 
   /**
    * Sends a write that returns its session. Between the processes of a region, the result may be cached.
-   * @param base the state whose position the request names
+   * @param base the cached state that the request edits
    */
   write<R>(
     request: ClientRequest & { readonly id: string },
@@ -250,13 +259,14 @@ export class Uplink {
   ): Promise<R> {
     const [cache, current] = [this.#cache, this.#route.current]
     const key = cache?.keyOf(request.id) ?? ''
-    cache?.changed(key)
-    const writes = cache?.writesTo(key)
-    const onAnswer: Finish<R> = (answer, from) => {
-      const snapshot = foundIn(answer, base)
+    cache?.invalidate(key)
+    const changeCount = cache?.changeCountOf(key)
+    const onAnswer: Finish<R> = (answer, channel) => {
+      const snapshot = snapshotIn(answer, base)
       // A replayed answer does not grant a copy to the new connection.
-      const isLatest = from === current && from === this.#route.current && writes === cache?.writesTo(key)
-      if (snapshot && isLatest && isWatched(answer)) cache?.set(request.id, snapshot, from, true, key)
+      const isLatest =
+        channel === current && channel === this.#route.current && changeCount === cache?.changeCountOf(key)
+      if (snapshot && isLatest && isWatched(answer)) cache?.set(request.id, snapshot, channel, true, key)
       return finish(snapshot, answer)
     }
     return this.#calls.begin(request, deadline, onAnswer, step)
@@ -265,17 +275,17 @@ export class Uplink {
   /**
    * Evicts the cached copy, and keeps the answers of earlier reads out of the cache, so that later reads see the write.
    */
-  #invalidate(cache: NearCache, session: SessionKey | typeof ALL): void {
-    if (session === ALL) cache.writingMany()
-    else cache.changed(session)
+  #invalidate(cache: NearCache, session: SessionKey | typeof ALL_SESSIONS): void {
+    if (session === ALL_SESSIONS) cache.invalidateAll()
+    else cache.invalidate(session)
   }
 
   /** Returns an error if a new call cannot be accepted now. */
-  #refusal(channel: Channel | undefined): SojournError | undefined {
+  #admissionError(channel: Channel | undefined): SojournError | undefined {
     if (this.#isClosed) return new SojournError('CLIENT_CLOSED', 'the client was closed')
     if (channel === undefined) {
-      const { away } = this.#route
-      if (away && (away.isFinal || this.#settings.whenUnavailable === 'fail')) return away.error
+      const { outage } = this.#route
+      if (outage && (outage.isFinal || this.#settings.whenUnavailable === 'fail')) return outage.error
     }
     const { maxInFlight, maxBufferedBytes } = this.#settings.limits
     const limit = Math.min(maxInFlight, channel?.welcome.maxInFlight ?? maxInFlight)
@@ -301,7 +311,7 @@ export class Uplink {
       bufferedBytes: current?.bufferedBytes ?? 0,
       nearCache: this.#cache?.status,
       direct: this.#owners.status,
-      totals: { connections: this.#connections, repeated: this.#calls.repeated },
+      totals: { connections: this.#connectionCount, repeated: this.#calls.retryCount },
     }
   }
 
@@ -322,9 +332,9 @@ export class Uplink {
  */
 const invalidateAfterLock =
   <R>(cache: NearCache, { handle }: { readonly handle: SessionKey }, finish: Finish<R>): Finish<R> =>
-  (answer, from) => {
-    if (!from.isGranted) cache.changed(handle)
-    return finish(answer, from)
+  (answer, channel) => {
+    if (!channel.hasCacheGrants) cache.invalidate(handle)
+    return finish(answer, channel)
   }
 
 const isLocal = ({ read }: Pick<WireReadOptions, 'read'>): boolean =>

@@ -29,31 +29,31 @@ type Store = Pick<RecordStore, 'actor' | 'inherited' | 'progress' | 'index' | 'w
  */
 export class Actors {
   readonly #store: Store
-  readonly #succession: Pick<Succession, 'isAlone' | 'isClear'>
+  readonly #succession: Pick<Succession, 'isAlone' | 'isConfirmed'>
   /** True if the previous incarnation had peers. */
   #hadPeers = false
   /** This incarnation and the earlier ones whose actors may be reused, latest first. */
   readonly #incarnations: string[]
-  #minted = 0
+  #mintedCount = 0
   /** For each record that returned from a peer, our actor in it, which must not write again. */
   readonly #retired = new Map<SessionKey, ActorId>()
 
-  constructor(store: Store, succession: Pick<Succession, 'isAlone' | 'isClear'>) {
+  constructor(store: Store, succession: Pick<Succession, 'isAlone' | 'isConfirmed'>) {
     this.#store = store
     this.#succession = succession
     this.#incarnations = [store.actor.slice(0, INCARNATION_DIGITS)]
     if (store.inherited) this.#inherit(new ByteReader(store.inherited, 'STORE_CORRUPT'))
   }
 
-  #inherit(from: ByteReader): void {
-    for (let count = from.uint(); count > 0; count--) this.#incarnations.push(from.hex(INCARNATION_DIGITS / 2))
-    for (let count = from.uint(); count > 0; count--)
-      this.#retired.set(from.hex(KEY_BYTES), from.hex(INCARNATION_DIGITS))
-    this.#hadPeers = from.left > 0
+  #inherit(reader: ByteReader): void {
+    for (let count = reader.uint(); count > 0; count--) this.#incarnations.push(reader.hex(INCARNATION_DIGITS / 2))
+    for (let count = reader.uint(); count > 0; count--)
+      this.#retired.set(reader.hex(KEY_BYTES), reader.hex(INCARNATION_DIGITS))
+    this.#hadPeers = reader.left > 0
   }
 
   /** Encodes the state that the next incarnation needs to reuse our actors. Returns undefined if it is too large. */
-  handover(): Uint8Array | undefined {
+  encodeHandover(): Uint8Array | undefined {
     if (this.#retired.size > MAX_RETIRED) return undefined
     const incarnations = this.#incarnations.slice(0, this.#mayInherit ? MAX_INHERITED : 1)
     const out = new ByteWriter().uint(incarnations.length)
@@ -61,52 +61,57 @@ export class Actors {
     out.uint(this.#retired.size)
     for (const [key, actor] of this.#retired) out.hex(key).hex(actor)
     // This flag is written only for a region with peers.
-    if (!this.#isSole) out.uint(1)
+    if (!this.#hasAlwaysBeenAlone) out.uint(1)
     return out.finish()
   }
 
   /** True if no other region has ever received anything from this one. */
-  get #isSole(): boolean {
+  get #hasAlwaysBeenAlone(): boolean {
     return this.#succession.isAlone && !this.#hadPeers && this.#store.progress.vector.length === 0
   }
 
   /** True if this store is known to have all changes that the actors of earlier incarnations made. */
   get #mayInherit(): boolean {
-    return this.#isSole || this.#succession.isClear
+    return this.#hasAlwaysBeenAlone || this.#succession.isConfirmed
   }
 
   /** Creates an actor that has never written. */
   mint(): ActorId {
-    return this.#incarnations[0] + (++this.#minted).toString(16).padStart(32 - INCARNATION_DIGITS, '0')
+    return this.#incarnations[0] + (++this.#mintedCount).toString(16).padStart(32 - INCARNATION_DIGITS, '0')
   }
 
   /** Returns the actor for the next change of a record whose document lists `actors`. */
-  for(key: SessionKey, actors: Iterable<ActorId>): ActorId {
-    const latest = this.#latestIn(actors)
+  actorFor(key: SessionKey, actors: Iterable<ActorId>): ActorId {
+    const latest = this.#latestOwnActorIn(actors)
     if (latest === undefined || latest === this.#retired.get(key)) return this.mint()
     return latest.startsWith(this.#incarnations[0]!) || this.#mayInherit ? latest : this.mint()
   }
 
   /** Retires our actor in a record that arrived from a peer and did not exist here. */
-  arrived(key: SessionKey, actors: Iterable<ActorId>): void {
-    const latest = this.#latestIn(actors)
+  retireActorIn(key: SessionKey, actors: Iterable<ActorId>): void {
+    const latest = this.#latestOwnActorIn(actors)
     if (latest !== undefined) this.#retired.set(key, latest)
   }
 
   /** Forgets the retired actor of a removed record, unless the record returned while its removal was being written. */
-  removed(key: SessionKey): void {
+  onRecordRemoved(key: SessionKey): void {
     if (!this.#store.index.has(key) && !this.#store.whenJournaled(key)) this.#retired.delete(key)
   }
 
   /** Returns our most recent actor among `actors`: the last one of the latest incarnation. */
-  #latestIn(actors: Iterable<ActorId>): ActorId | undefined {
+  #latestOwnActorIn(actors: Iterable<ActorId>): ActorId | undefined {
     let latest: ActorId | undefined
-    let age = this.#incarnations.length
+    let latestIndex = this.#incarnations.length
     for (const actor of actors) {
-      const at = this.#incarnations.findIndex((incarnation) => actor.startsWith(incarnation))
-      if (at < 0 || at > age || (at === age && actor < latest!)) continue
+      const incarnationIndex = this.#incarnations.findIndex((incarnation) => actor.startsWith(incarnation))
+      if (
+        incarnationIndex < 0 ||
+        incarnationIndex > latestIndex ||
+        (incarnationIndex === latestIndex && actor < latest!)
+      )
+        continue
       latest = actor
-      age = at
+      latestIndex = incarnationIndex
     }
     return latest
   }

@@ -19,7 +19,7 @@ const FIELD_NAME = /^(?=.{1,24}$)[$_]?[A-Za-z][A-Za-z_-]*\d{0,2}$/
 const MAX_SHOWN_KEYS = 4
 
 /** Redacts a pointer for logs. The result is still valid in declarations, where `*` stands for any key. */
-const shownPointer = (pointer: string): string =>
+const redactPointer = (pointer: string): string =>
   pointer
     .split('/', 1 + MAX_SHOWN_KEYS)
     .map((key, depth) => (depth === 0 || FIELD_NAME.test(key) ? key : '*'))
@@ -31,12 +31,12 @@ const CAUSES = {
 } as const satisfies Record<Conflict['kind'], string>
 
 /** The pointers that this process has warned about, shared by all its shards. */
-const warned = new Set<string>()
+const warnedPointers = new Set<string>()
 const MAX_WARNINGS = 20
 
 const warn = ({ pointer, kind }: Conflict, format: number, isMerged: () => boolean): void => {
-  if (warned.has(pointer) || warned.size >= MAX_WARNINGS) return
-  warned.add(pointer)
+  if (warnedPointers.has(pointer) || warnedPointers.size >= MAX_WARNINGS) return
+  warnedPointers.add(pointer)
   const text = [
     `An edit of ${pointer === '' ? 'a session' : `the session field ${pointer}`} was lost: ${CAUSES[kind]}.`,
     isMerged()
@@ -44,7 +44,7 @@ const warn = ({ pointer, kind }: Conflict, format: number, isMerged: () => boole
       : 'To keep both edits, declare an array in `merge`, or a number in `counters`.',
     'If fields depend on each other, declare their object in `atomic`, or run requests one at a time with `lock`.',
     format < FORMATS.newest && `No array merges while the store has format ${format}; its status says why.`,
-    warned.size === MAX_WARNINGS && 'Further fields are reported only by the event `conflict` and the status.',
+    warnedPointers.size === MAX_WARNINGS && 'Further fields are reported only by the event `conflict` and the status.',
   ]
   warnOnce(`SOJOURN_CONFLICT: ${pointer}`, text.filter(Boolean).join(' '), 'SojournConflictWarning')
 }
@@ -64,7 +64,7 @@ export class Conflicts {
   readonly #counts = new Map<string, number>()
   #total = 0
   /** The latest `merge` option of a call. It is remembered because changes from peers do not carry one. */
-  #merge: readonly string[] = []
+  #lastCallMerge: readonly string[] = []
 
   constructor(options: ConflictsOptions) {
     this.#options = options
@@ -83,8 +83,13 @@ export class Conflicts {
    * @param origin `'local'`, or the region that sent it
    * @param merge the option of a local call
    */
-  note(key: SessionKey, { decision: { conflicts }, done }: Committed, origin: string, merge?: readonly string[]): void {
-    if (merge?.length) this.#merge = merge
+  reportLostEdits(
+    key: SessionKey,
+    { decision: { conflicts }, done }: Committed,
+    origin: string,
+    merge?: readonly string[],
+  ): void {
+    if (merge?.length) this.#lastCallMerge = merge
     if (!conflicts?.length) return
     const report = () => {
       for (const conflict of conflicts) this.#report(key, conflict, origin)
@@ -95,13 +100,13 @@ export class Conflicts {
   }
 
   #isMerged(pointer: string): boolean {
-    const merged = pointerSet([...this.#options.merge, ...this.#merge])
+    const merged = pointerSet([...this.#options.merge, ...this.#lastCallMerge])
     return merged !== undefined && isAtOrBelow(merged, pointer)
   }
 
   #report(key: SessionKey, { pointer, kind }: Conflict, origin: string): void {
     const { store, events, maxPointers } = this.#options
-    const conflict = { pointer: shownPointer(pointer), kind }
+    const conflict = { pointer: redactPointer(pointer), kind }
     const counts = this.#counts
     const count = counts.get(conflict.pointer) ?? 0
     if (count === 0 && counts.size >= maxPointers)

@@ -5,7 +5,7 @@ import { SojournError, warnDeprecated } from '@sojourn/core/internal'
 /** Imported on demand, because this optional package loads WebAssembly and apps install it only if they need it. */
 const EXPORTER: string = '@sojourn/automerge'
 
-export abstract class FormerNames {
+export abstract class DeprecatedMembers {
   abstract readonly levels: { readonly read: Level }
   abstract get<T extends object = AnyData>(id: string, options?: ReadOptions): Promise<Session<T> | undefined>
 

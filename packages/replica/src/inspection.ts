@@ -11,14 +11,14 @@ import {
 import type { Inspection } from '@sojourn/wire'
 import type { Runtime } from './runtime.js'
 
-const endedBy = ({ reason, stamp }: End) => ({ state: 'ended', cause: reason, endedAt: stamp.time }) as const
+const describeEnd = ({ reason, stamp }: End) => ({ state: 'ended', cause: reason, endedAt: stamp.time }) as const
 
 /** Returns the values that a pointer matches, each with its own pointer. `*` matches any key. */
-const fieldsAt = (value: unknown, [key, ...rest]: readonly string[], at = ''): [string, unknown][] => {
-  if (key === undefined) return [[at, value]]
+const fieldsAt = (value: unknown, [key, ...rest]: readonly string[], pointerSoFar = ''): [string, unknown][] => {
+  if (key === undefined) return [[pointerSoFar, value]]
   const fields = typeof value === 'object' && value !== null ? Object.entries(value) : []
   return fields.flatMap(([name, field]) =>
-    key === name || key === '*' ? fieldsAt(field, rest, childOf(at, name)) : [],
+    key === name || key === '*' ? fieldsAt(field, rest, childOf(pointerSoFar, name)) : [],
   )
 }
 
@@ -34,16 +34,16 @@ export const inspectSession = async (
   const reading = await store.readCommitted(key, 'scan')
   if (reading.state !== 'held') return { state: reading.state === 'corrupt' ? 'corrupt' : 'unknown' }
   const { record } = reading
-  if (record.kind === 'ended') return endedBy(record.end)
+  if (record.kind === 'ended') return describeEnd(record.end)
   const { lease, limit, identity } = record
   const login = identity?.authentication
   const details = {
     createdAt: limit.createdAt,
     lastUsedAt: lease.stamp.time,
-    ...(login && { ...logins.shown(login), region: decodeDetails(login.details).region }),
+    ...(login && { ...logins.decodeLogin(login), region: decodeDetails(login.details).region }),
   }
-  const cut = subjects.cutoffEnding(key, record)
-  if (cut) return { ...endedBy(cut), ...details }
+  const cutoff = subjects.cutoffFor(key, record)
+  if (cutoff) return { ...describeEnd(cutoff), ...details }
   const deadline = expiresAt(record)
   if (deadline <= settings.ports.clock.now())
     return { state: 'expired', cause: deadline === limit.deadline ? 'absolute' : 'idle', endedAt: deadline, ...details }

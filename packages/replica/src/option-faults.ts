@@ -20,15 +20,16 @@ interface Settings {
 
 /**
  * Returns the inconsistencies between options.
- * @param unsecured the option that needs links, if no secret is set
+ * @param optionNeedingSecret the option that needs links, if no secret is set
  */
-export const optionFaults = (settings: Settings, unsecured: string | undefined): OptionFault[] => {
+export const optionFaults = (settings: Settings, optionNeedingSecret: string | undefined): OptionFault[] => {
   const { region, peers, session, consistency, links, limits } = settings
   const { idleTimeout, maxLifetime } = session
   const faults: OptionFault[] = []
   const refuse = (option: string, what: string) => faults.push({ option, what })
   if (Object.hasOwn(peers, region)) refuse(`peers.${region}`, 'is this region; name the others only')
-  if (unsecured !== undefined) refuse('secret', `is not set, but ${unsecured} is; give the secret of all regions`)
+  if (optionNeedingSecret !== undefined)
+    refuse('secret', `is not set, but ${optionNeedingSecret} is; give the secret of all regions`)
   if (idleTimeout > maxLifetime)
     refuse(
       'session.idleTimeout',
@@ -39,8 +40,8 @@ export const optionFaults = (settings: Settings, unsecured: string | undefined):
   const { timeout } = consistency
   if (timeout > limits.maxTimeoutMs)
     refuse('consistency.timeout', `is ${timeout} ms; give at most limits.maxTimeoutMs, ${limits.maxTimeoutMs} ms`)
-  const sizes = limitsFault(limits)
-  return sizes === undefined ? faults : [...faults, sizes]
+  const limitFault = limitsFault(limits)
+  return limitFault === undefined ? faults : [...faults, limitFault]
 }
 
 /** Lowers the default idle timeout to a shorter `maxLifetime`. An explicit one is left for `optionFaults` to reject. */

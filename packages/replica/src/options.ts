@@ -30,7 +30,7 @@ import { optionFaults, withinLifetime } from './option-faults.js'
 import { ENCRYPTION_RULE, MIN_SECRET_CHARS, PEERS_RULE, REPLICA_OPTIONS } from './option-table.js'
 import { eventSettings } from './outbox/settings.js'
 import type { FormatHost } from './peering/format-gate.js'
-import { hashShared } from './peering/shared-options.js'
+import { hashSharedOptions } from './peering/shared-options.js'
 import { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 import type { ShardHost } from './shard-host.js'
 import { engineOf } from './storage-check.js'
@@ -43,7 +43,7 @@ type Given = GivenOf<typeof REPLICA_OPTIONS>
 /** The validated options with all defaults, and with durations in milliseconds. */
 export type ReplicaSettings = Readonly<ReturnType<typeof resolveOptions>>
 
-const read = settingsReader(REPLICA_OPTIONS, 'openReplica')
+const readSettings = settingsReader(REPLICA_OPTIONS, 'openReplica')
 
 const NO_HOST_NAME = 'tls.bindRegion gives no valid host name for it. Use lower-case letters, digits and hyphens'
 
@@ -120,7 +120,7 @@ export const callTimeout = (
     : refuseOption('timeout', `is ${ms} ms; give at most limits.maxTimeoutMs, ${maxTimeoutMs} ms`)
 }
 
-type Tls = NonNullable<ReturnType<typeof read>['tls']>
+type Tls = NonNullable<ReturnType<typeof readSettings>['tls']>
 
 /** The TLS certificates of links, and how often their files are checked for changes. */
 export interface Certificates {
@@ -143,10 +143,12 @@ export const certificatesOf = (tls: Tls, region: string, peers: Iterable<string>
 }
 
 /** Returns the name of an option that requires links, if one is set. */
-const linkedBy = (listen: object | undefined, { size }: ReadonlyMap<string, unknown>): string | undefined =>
-  listen ? 'listen' : size > 0 ? 'peers' : undefined
+const optionRequiringLinks = (
+  listen: object | undefined,
+  { size }: ReadonlyMap<string, unknown>,
+): string | undefined => (listen ? 'listen' : size > 0 ? 'peers' : undefined)
 
-const linkSettings = (links: ReturnType<typeof read>['links']) => ({
+const linkSettings = (links: ReturnType<typeof readSettings>['links']) => ({
   heartbeatMs: links.heartbeat,
   linkTimeoutMs: links.timeout,
   maxReconnectDelayMs: links.maxReconnectDelay,
@@ -183,17 +185,19 @@ const MAX_OFFSETS = 1_000
 /** Validates the options, and fills in the defaults. @throws INVALID_OPTION, which names the option */
 export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
   const { shard, shards, newId, isOwner, isCutOff, copiesEnded, formatHost, host, move } = role
-  const settings = read(given)
+  const settings = readSettings(given)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...others } = settings
   warnOfShort(shortTimeout(given.session ?? {}) ?? shortPeriod(given))
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
   const peers = new Map(Object.entries(settings.peers))
-  refuseFaults(optionFaults({ ...settings, session }, secret === undefined ? linkedBy(listen, peers) : undefined))
+  refuseFaults(
+    optionFaults({ ...settings, session }, secret === undefined ? optionRequiringLinks(listen, peers) : undefined),
+  )
   for (const use of ['read', 'write'] as const) regionsNeeded(consistency[use], peers.size + 1, `consistency.${use}`)
   if (tls && ports.transport) refuseOption('tls', 'the transport in ports.transport does not use it. Give one of them')
   const { clock = systemClock, random = systemRandom, storage } = ports
-  const voters = { isPeer: (name: string) => peers.has(name), peerCount: () => peers.size }
-  const encrypting = { encryption: others.encryption, random, keepsKey: !!host?.visit }
+  const peerQueries = { isPeer: (name: string) => peers.has(name), peerCount: () => peers.size }
+  const encryptionOptions = { encryption: others.encryption, random, keepsKey: !!host?.visit }
   const certificates = tls && certificatesOf(tls, region, peers.keys())
   return {
     region,
@@ -210,7 +214,7 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
     },
     secret: secret ?? '',
     acceptedSecret: others.acceptedSecret,
-    sharedOptions: hashShared(REPLICA_OPTIONS, settings),
+    sharedOptions: hashSharedOptions(REPLICA_OPTIONS, settings),
     certificates,
     idleTimeoutMs: session.idleTimeout,
     maxLifetimeMs: session.maxLifetime,
@@ -237,9 +241,9 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
     ...{ isOwner, isCutOff, copiesEnded, formatHost, host, move },
     limits,
     ports: {
-      clock: new TrustedClock({ clock, maxSkewMs: maxClockSkew, ...voters }),
+      clock: new TrustedClock({ clock, maxSkewMs: maxClockSkew, ...peerQueries }),
       random,
-      storage: new EncryptedEngine(engineOf(storage), encrypting),
+      storage: new EncryptedEngine(engineOf(storage), encryptionOptions),
       transport: ports.transport ?? webSocketTransport(clock, certificates?.transport),
     },
   }

@@ -27,10 +27,11 @@ export interface ReaperOptions {
   readonly store: RecordStore
   readonly clock: TrustedClock
   readonly purgeGraceMs: number
+  /** Set if a CLI command runs the shard instead of an app. */
   readonly visit?: Visit | undefined
   readonly events: Events
-  readonly outbox: Pick<Outbox, 'expired' | 'purges'>
-  readonly failed: (error: unknown) => void
+  readonly outbox: Pick<Outbox, 'recordExpiry' | 'purgeGate'>
+  readonly onError: (error: unknown) => void
 }
 
 /** Handles due records in the order of time. */
@@ -61,15 +62,15 @@ export class Reaper {
   /** Wakes up earlier if a record is due sooner than planned. */
   reschedule(): void {
     if (!this.#task.isBusy && this.#options.store.index.nextDue < this.#wakesAt)
-      this.#sleep(this.#options.store.index.nextDue)
+      this.#sleepUntil(this.#options.store.index.nextDue)
   }
 
   /** Checks for due records at once. Call it when the state of the clock has changed. */
   wake(): void {
-    if (!this.#task.isBusy) this.#sleep(0)
+    if (!this.#task.isBusy) this.#sleepUntil(0)
   }
 
-  #sleep(until: number): void {
+  #sleepUntil(until: number): void {
     const { clock } = this.#options
     const now = clock.now()
     const delayMs = Math.min(Math.max(1, until - now), MAX_SLEEP_MS)
@@ -78,27 +79,27 @@ export class Reaper {
   }
 
   #run(): void {
-    const { store, clock, failed } = this.#options
+    const { store, clock, onError } = this.#options
     this.#wakesAt = Number.POSITIVE_INFINITY
     this.#task.enter()
-    this.#collect()
+    this.#processDueRecords()
       .then(
-        () => (clock.isKnown ? store.index.nextDue : clock.now() + RETRY_MS),
+        () => (clock.isInitialCheckDone ? store.index.nextDue : clock.now() + RETRY_MS),
         (error: unknown) => {
-          failed(error)
+          onError(error)
           return clock.now() + RETRY_MS
         },
       )
       .then((next) => {
         this.#task.leave()
-        this.#sleep(next)
+        this.#sleepUntil(next)
       })
   }
 
-  async #collect(): Promise<void> {
+  async #processDueRecords(): Promise<void> {
     const { store, clock } = this.#options
     let now = clock.now()
-    if (!clock.isKnown) return
+    if (!clock.isInitialCheckDone) return
     for (let count = 1; !this.#task.isClosed; count++) {
       const key = store.index.firstDue(now)
       if (key === undefined) break
@@ -106,10 +107,10 @@ export class Reaper {
       this.#process(key, reading instanceof Promise ? await reading : reading, now)
       if (count % RECORDS_PER_TICK > 0) continue
       await yieldToLoop(clock)
-      if (this.#recordings.size > 0) await this.#recorded()
+      if (this.#recordings.size > 0) await this.#awaitRecordings()
       now = clock.now()
     }
-    if (this.#recordings.size > 0) await this.#recorded()
+    if (this.#recordings.size > 0) await this.#awaitRecordings()
     // Record the progress only if nothing is due any more. A close or a concurrent commit may have left a due record.
     if (store.index.nextDue > now && !this.#options.visit) store.setExpiredThrough(now)
   }
@@ -122,18 +123,18 @@ export class Reaper {
       const { record } = reading
       const purgeAt = dueAt(record) + purgeGraceMs
       const isNewlyExpired = store.updateExpiryState(key, record, now, nextCheckAt(record, purgeAt, now))
-      if (isNewlyExpired && record.kind === 'live') this.#report(key, reading, record)
+      if (isNewlyExpired && record.kind === 'live') this.#reportExpiry(key, reading, record)
       if (purgeAt > now) return
-      const heldUntil = clock.mayPurge ? outbox.purges?.holdsUntil(reading, purgeAt, now) : undefined
-      if (heldUntil === undefined) this.#purge(key, now)
-      else store.postponeCheck(key, heldUntil)
+      const delayedUntil = clock.mayPurge ? outbox.purgeGate?.delayedUntil(reading, purgeAt, now) : undefined
+      if (delayedUntil === undefined) this.#purge(key, now)
+      else store.postponeCheck(key, delayedUntil)
     }
   }
 
-  #report(key: SessionKey, entry: Entry, record: LiveRecord): void {
-    const { store, outbox, events, visit } = this.#options
-    if (visit) return void this.#unreported.push(key)
-    const recording = outbox.expired(key, entry)
+  #reportExpiry(key: SessionKey, entry: Entry, record: LiveRecord): void {
+    const { store, outbox, events, visit: cliCommand } = this.#options
+    if (cliCommand) return void this.#unreported.push(key)
+    const recording = outbox.recordExpiry(key, entry)
     if (recording) this.#recordings.add(recording)
     // If the journal refuses the event, mark the expiry as unreported again.
     recording?.catch(() => store.index.has(key) && store.updateExpiryState(key, record, 0, 0))
@@ -142,7 +143,7 @@ export class Reaper {
   }
 
   /** Resolves when the journal has all expiries reported so far. @throws STORE_FAILED, STORE_FENCED */
-  async #recorded(): Promise<void> {
+  async #awaitRecordings(): Promise<void> {
     const recordings = [...this.#recordings]
     this.#recordings.clear()
     await Promise.all(recordings)
@@ -150,9 +151,9 @@ export class Reaper {
 
   /** Purges a record. It is postponed first, so that it comes up again if the disk refuses the removal. */
   #purge(key: SessionKey, now: number): void {
-    const { store, clock, visit, failed } = this.#options
-    store.postponeCheck(key, now + (visit ? DEFERRED_PURGE_MS : RETRY_MS))
-    if (clock.mayPurge && !visit) store.purge(key).catch(failed)
+    const { store, clock, visit: cliCommand, onError } = this.#options
+    store.postponeCheck(key, now + (cliCommand ? DEFERRED_PURGE_MS : RETRY_MS))
+    if (clock.mayPurge && !cliCommand) store.purge(key).catch(onError)
   }
 
   async close(): Promise<void> {

@@ -9,7 +9,7 @@ import type { Subjects } from './subjects/subjects.js'
 /** How many records are read before yielding to the event loop. */
 const RECORDS_PER_TICK = 64
 
-export interface Scanned {
+export interface ScanContext {
   readonly store: Pick<RecordStore, 'index' | 'readAhead' | 'readCommitted'>
   readonly clock: Pick<Clock, 'soon'>
   /** Returns true to stop, for example because the store is closed. */
@@ -21,7 +21,7 @@ export interface Scanned {
  * @param slice restricts the scan to keys with this first byte
  */
 export const scanRecords = async function* (
-  { store, clock, isOver = () => false }: Scanned,
+  { store, clock, isOver = () => false }: ScanContext,
   slice?: number,
 ): AsyncGenerator<readonly [SessionKey, Reading]> {
   let count = 0
@@ -35,14 +35,14 @@ export const scanRecords = async function* (
     }
 }
 
-interface Listed {
+interface ListContext {
   readonly store: RecordStore
   readonly settings: Pick<ReplicaSettings, 'ports'>
   readonly subjects: Pick<Subjects, 'isLive'>
 }
 
 /** Yields every live session with its data. */
-export const listSessions = async function* ({ store, settings, subjects }: Listed): AsyncIterable<StoredSession> {
+export const listSessions = async function* ({ store, settings, subjects }: ListContext): AsyncIterable<StoredSession> {
   const { clock } = settings.ports
   for await (const [key, reading] of scanRecords({ store, clock })) {
     if (reading.state !== 'held' || !subjects.isLive(key, reading.record, clock.now())) continue
@@ -52,12 +52,12 @@ export const listSessions = async function* ({ store, settings, subjects }: List
 }
 
 /** Lists the keys of the live sessions in a slice. */
-export const liveKeysIn = async ({ store, settings, subjects }: Listed, slice: number): Promise<SessionKey[]> => {
+export const liveKeysIn = async ({ store, settings, subjects }: ListContext, slice: number): Promise<SessionKey[]> => {
   const { clock } = settings.ports
-  const alive: SessionKey[] = []
+  const liveKeys: SessionKey[] = []
   for await (const [key, reading] of scanRecords({ store, clock }, slice))
-    if (reading.state === 'held' && subjects.isLive(key, reading.record, clock.now())) alive.push(key)
-  return alive
+    if (reading.state === 'held' && subjects.isLive(key, reading.record, clock.now())) liveKeys.push(key)
+  return liveKeys
 }
 
 /** How many of the latest commits are searched for recent logins, and how old such a login may be. */
@@ -66,7 +66,7 @@ const RECENT_MS = 10 * 60_000
 
 /** Returns the subjects of recent logins, whose session limit the previous owner of a shard may not have enforced. */
 const recentSubjects = async (
-  runtime: Listed & { readonly logins: Logins },
+  runtime: ListContext & { readonly logins: Logins },
   isOver: () => boolean,
 ): Promise<ReadonlySet<string>> => {
   const { store, settings, logins } = runtime
@@ -82,7 +82,7 @@ const recentSubjects = async (
     store.readAhead(keys, at)
     const reading = await store.readCommitted(key, 'scan')
     const login = reading.state === 'held' && reading.record.kind === 'live' && reading.record.identity?.authentication
-    const subject = login && login.stamp.time > clock.now() - RECENT_MS && logins.shown(login).subject
+    const subject = login && login.stamp.time > clock.now() - RECENT_MS && logins.decodeLogin(login).subject
     if (subject) subjects.add(subject)
   }
   return subjects
@@ -90,9 +90,12 @@ const recentSubjects = async (
 
 /**
  * Gives access to the most recently written sessions.
- * @param open returns the runtime, and throws once the replica is closed
+ * @param openRuntime returns the runtime, and throws once the replica is closed
  */
-export const feedEnd = (open: () => Listed & { readonly logins: Logins }, isOver: () => boolean) => ({
-  subjects: async () => recentSubjects(open(), isOver),
-  sessions: (before: number, count: number) => open().store.index.latestLive(before, count),
+export const recentActivity = (
+  openRuntime: () => ListContext & { readonly logins: Logins },
+  isOver: () => boolean,
+) => ({
+  subjects: async () => recentSubjects(openRuntime(), isOver),
+  sessions: (before: number, count: number) => openRuntime().store.index.latestLive(before, count),
 })

@@ -54,11 +54,11 @@ import { Ends } from './calls/ends.js'
 import { HeldStates } from './calls/held-states.js'
 import { Reads } from './calls/reads.js'
 import { SessionLocks } from './calls/session-locks.js'
-import { FormerNames } from './deprecated.js'
+import { DeprecatedMembers } from './deprecated.js'
 import type { ReplicaEvents } from './events.js'
 import { inspectSession } from './inspection.js'
 import { checkPeer, checkRekey, checkRemoval } from './options.js'
-import { feedEnd, listSessions, liveKeysIn } from './record-scan.js'
+import { listSessions, liveKeysIn, recentActivity } from './record-scan.js'
 import type { Runtime } from './runtime.js'
 import { statusOf } from './status.js'
 import { LoginCalls } from './subjects/login-calls.js'
@@ -70,7 +70,7 @@ import { SubjectCalls } from './subjects/subject-calls.js'
  * const replica = await openReplica({ region: 'eu', location: './data/eu' })
  * replica.on('ended', ({ key, reason }) => console.log(key, reason))
  */
-export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDisposable {
+export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, AsyncDisposable {
   /** @internal */
   readonly turns: SessionLocks
   /** @internal */
@@ -131,7 +131,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
    * The longest that a call waits for other regions: to repair a corrupt record, then for a quorum. Disk time is extra.
    */
   get answersWithinMs(): number {
-    return 2 * this.#runtime.settings.timeoutMs + this.#commits.catchUp.longestMs
+    return 2 * this.#runtime.settings.timeoutMs + this.#commits.catchUp.maxDelayMs
   }
 
   /** @internal Completes the waiting calls of a client that has disconnected (see CALLER in core). */
@@ -142,7 +142,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   create<T extends object = Data>(data: T, options: CreateOptions = {}): Promise<Session<T>> {
     return promised(() => {
-      this.#checked('create', options)
+      this.#checkedRuntime('create', options)
       return this.#logins.create(data, options)
     })
   }
@@ -153,13 +153,13 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** @internal Like `get`; see {@link AtOnce}. */
   getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined> {
-    this.#checked('get', options)
+    this.#checkedRuntime('get', options)
     return this.#reads.get<T>(id, options)
   }
 
   update<T extends object = AnyData>(id: string, update: Update<T>, options: UpdateOptions = {}): Promise<Session<T>> {
     return promised(() => {
-      this.#checked('update', options)
+      this.#checkedRuntime('update', options)
       return this.#changes.update(id, update, options)
     })
   }
@@ -175,7 +175,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     options: ReplaceOptions = {},
     isAssigned?: IsAssigned,
   ): MaybePromise<Session<T>> {
-    this.#checked('replace', options)
+    this.#checkedRuntime('replace', options)
     return this.#changes.replace(id, next, options, isAssigned)
   }
 
@@ -185,7 +185,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
     by = 1,
     options: UpdateOptions = {},
   ): Promise<Session<T>> {
-    this.#checked('increment', options)
+    this.#checkedRuntime('increment', options)
     return this.#changes.increment(id, path, by, options)
   }
 
@@ -195,27 +195,27 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** @internal Like `touch`; see {@link AtOnce}. */
   touchNow<T extends object = AnyData>(id: string, options: TouchOptions = {}): MaybePromise<Session<T> | undefined> {
-    this.#checked('touch', options)
+    this.#checkedRuntime('touch', options)
     return this.#changes.touch<T>(id, options)
   }
 
   async end(id: string, options: EndOptions = {}): Promise<boolean> {
-    this.#checked('end', options)
-    return this.#ends.byId(resolveId(id), options.reason ?? DEFAULT_END_REASON, options)
+    this.#checkedRuntime('end', options)
+    return this.#ends.endById(resolveId(id), options.reason ?? DEFAULT_END_REASON, options)
   }
 
   async elevate<T extends object = AnyData>(id: string, options: ElevateOptions): Promise<Session<T>> {
-    this.#checked('elevate', options)
+    this.#checkedRuntime('elevate', options)
     return this.#logins.elevate<T>(id, options)
   }
 
   async rotate<T extends object = AnyData>(id: string, options: RotateOptions = {}): Promise<Session<T>> {
-    this.#checked('rotate', options)
+    this.#checkedRuntime('rotate', options)
     return this.#logins.rotate<T>(id, options)
   }
 
   async *sessionsOf(subject: string | number): AsyncIterable<SubjectSession> {
-    await this.#caughtUp()
+    await this.#caughtUpRuntime()
     yield* this.#subjects.sessionsOf(subject)
   }
 
@@ -225,61 +225,61 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** @internal Like `isLive`; see {@link AtOnce}. */
   isLiveNow(handle: SessionKey): MaybePromise<boolean> {
-    this.#checked()
+    this.#checkedRuntime()
     return isHandle(handle) && this.#reads.isLive(handle)
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions = {}): Promise<EndReceipt> {
-    this.#checked('endHandle', options)
+    this.#checkedRuntime('endHandle', options)
     return this.#subjects.endHandle(handle, options)
   }
 
   async endOthers(id: string, options: EndHandleOptions = {}): Promise<EndReceipt> {
-    this.#checked('endOthers', options)
+    this.#checkedRuntime('endOthers', options)
     return this.#subjects.endOthers(id, options)
   }
 
   async endSubject(subject: string | number | undefined, options: EndSubjectOptions = {}): Promise<EndReceipt> {
-    this.#checked('endSubject', options)
+    this.#checkedRuntime('endSubject', options)
     return this.#subjects.endSubject(subject, options)
   }
 
   async *sessions(): AsyncIterable<StoredSession> {
-    yield* listSessions(await this.#caughtUp())
+    yield* listSessions(await this.#caughtUpRuntime())
   }
 
   async count(): Promise<number> {
-    return andThen(this.#caughtUp(), ({ store }) => store.counts.sessions)
+    return andThen(this.#caughtUpRuntime(), ({ store }) => store.counts.sessions)
   }
 
   async endAll(options: EndOptions = {}): Promise<number> {
-    this.#checked('endAll', options)
+    this.#checkedRuntime('endAll', options)
     // If the replica closes meanwhile, the next slice fails the call.
-    const keysIn = async (slice: number) => liveKeysIn(await this.#caughtUp(), slice)
-    return this.#ends.all(options.reason ?? DEFAULT_END_REASON, options, keysIn, this.answersWithinMs)
+    const keysIn = async (slice: number) => liveKeysIn(await this.#caughtUpRuntime(), slice)
+    return this.#ends.endAll(options.reason ?? DEFAULT_END_REASON, options, keysIn, this.answersWithinMs)
   }
 
   /** @internal See `TurnCalls`. */
   async turn(handle: SessionKey, options: TurnOptions): Promise<number> {
-    this.#checked('turn', options)
+    this.#checkedRuntime('turn', options)
     return this.turns.ask(checkHandle(handle), options)
   }
 
   /** @internal See `RecentEndsCall`. */
   async recentEnds(options?: RecentEndsOptions): Promise<RecentEnds> {
-    const runtime = this.#checked('recentEnds', options)
+    const runtime = this.#checkedRuntime('recentEnds', options)
     this.#endLog ??= new EndLog(runtime)
     return this.#endLog.since(options?.since?.[0])
   }
 
   /** Returns the replica's state, counters and links. After `close`, it returns the last state. */
   status(): ReplicaStatus {
-    return { ...statusOf(this.#runtime), turns: this.turns.status, isCaughtUp: this.#commits.catchUp.isOver }
+    return { ...statusOf(this.#runtime), turns: this.turns.status, isCaughtUp: this.#commits.catchUp.isComplete }
   }
 
   /** For health checks: false after opening, until the replica has the sessions of every peer that it can reach. */
   async isCaughtUp(): Promise<boolean> {
-    return this.#commits.catchUp.isOver
+    return this.#commits.catchUp.isComplete
   }
 
   on<K extends keyof ReplicaEvents>(name: K, listener: (...event: ReplicaEvents[K]) => void): this {
@@ -294,31 +294,31 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
 
   /** Closes all links and refuses new ones, as in a network partition, until {@link rejoin}. */
   isolate(): void {
-    this.#checked().links.isolate()
+    this.#checkedRuntime().links.isolate()
   }
 
   rejoin(): void {
-    this.#checked().links.rejoin()
+    this.#checkedRuntime().links.rejoin()
   }
 
   /** Compares all records with every caught-up peer. Resolves when the comparison is sent; repairs may continue. */
   async compareDigests(): Promise<void> {
-    await this.#checked().compareDigests()
+    await this.#checkedRuntime().compareDigests()
   }
 
   /** @internal Describes a session in any state, with its data at `pointers`. */
   async inspect(handle: SessionKey, pointers: readonly string[] = []): Promise<Inspection> {
-    return inspectSession(this.#checked(), handle, pointers)
+    return inspectSession(this.#checkedRuntime(), handle, pointers)
   }
 
   /** @internal The subjects of the latest logins, and the keys of the sessions that were written last. */
-  get recent(): ReturnType<typeof feedEnd> {
-    return feedEnd(this.#checked.bind(this), () => this.#closing !== undefined)
+  get recent(): ReturnType<typeof recentActivity> {
+    return recentActivity(this.#checkedRuntime.bind(this), () => this.#closing !== undefined)
   }
 
   /** @internal For moves, and for reading durable events. */
   get runtime(): Runtime {
-    return this.#checked()
+    return this.#checkedRuntime()
   }
 
   /**
@@ -328,12 +328,12 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
    * purged
    */
   async digest(slice: number, asOf: number): Promise<{ readonly records: number; readonly digest: string }> {
-    return this.#checked().digests.digestOf(slice, asOf)
+    return this.#checkedRuntime().digests.digestOf(slice, asOf)
   }
 
   /** Returns the keys and version hashes of the records behind {@link digest}, without ids or data. */
   async versions(slice: number, asOf: number): Promise<readonly Readonly<{ key: SessionKey; version: string }>[]> {
-    return this.#checked().digests.versions(slice, asOf)
+    return this.#checkedRuntime().digests.versions(slice, asOf)
   }
 
   /**
@@ -343,7 +343,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
    * @throws INVALID_OPTION for a store without encryption; ENCRYPTION_KEY, STORE_FAILED, STORE_CORRUPT, REPLICA_CLOSED
    */
   async rekey(encryption?: Encryption): Promise<void> {
-    const { rekey } = this.#checked()
+    const { rekey } = this.#checkedRuntime()
     checkRekey(rekey !== undefined, encryption)
     await rekey!.run(encryption)
   }
@@ -353,7 +353,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
    * @throws STORE_CORRUPT at the end if records are missing
    */
   rows(): AsyncIterable<readonly Row[]> {
-    return this.#checked().store.rows()
+    return this.#checkedRuntime().store.rows()
   }
 
   /**
@@ -365,7 +365,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
    * @throws INVALID_OPTION
    */
   addPeer(region: string, url: string | null): void {
-    const runtime = this.#checked()
+    const runtime = this.#checkedRuntime()
     checkPeer(runtime.settings, region, url)
     runtime.addPeer(region, url)
   }
@@ -376,7 +376,7 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
    * @throws INVALID_OPTION if `consistency` needs more regions than would remain
    */
   removePeer(region: string): boolean {
-    const runtime = this.#checked()
+    const runtime = this.#checkedRuntime()
     if (!runtime.settings.peers.has(region)) return false
     checkRemoval(runtime.settings)
     runtime.removePeer(region)
@@ -394,15 +394,15 @@ export class Replica extends FormerNames implements SessionApi, AtOnce, AsyncDis
   }
 
   /** Returns the runtime after the initial catch-up, for calls that cover many sessions. */
-  #caughtUp(): MaybePromise<Runtime> {
-    return andThen(this.#closing ? undefined : this.#commits.catchUp.whenCaughtUp(), () => this.#checked())
+  #caughtUpRuntime(): MaybePromise<Runtime> {
+    return andThen(this.#closing ? undefined : this.#commits.catchUp.whenCaughtUp(), () => this.#checkedRuntime())
   }
 
   /**
    * Returns the runtime, or throws if the replica is closed or fenced.
    * @param call if given, its options are validated first
    */
-  #checked(call?: CallName, options?: object): Runtime {
+  #checkedRuntime(call?: CallName, options?: object): Runtime {
     if (call) checkCall(call, options)
     if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the replica of ${quoted(this.region)} was closed`)
     if (this.#runtime.fenced) throw this.#runtime.fenced

@@ -7,7 +7,7 @@ import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { type Commit, RecordStore, Rekey } from '@sojourn/store'
 import { Actors } from './actors.js'
 import { Digests } from './agreement/digests.js'
-import { Healing, lossesOf } from './agreement/healing.js'
+import { describeLosses, Healing } from './agreement/healing.js'
 import { QuorumReads } from './agreement/quorum-reads.js'
 import { RecordRepair } from './agreement/record-repair.js'
 import { WriteQuorum } from './agreement/write-quorum.js'
@@ -21,7 +21,7 @@ import { Intake } from './peering/intake.js'
 import type { LinkChange } from './peering/link-history.js'
 import { Links } from './peering/links.js'
 import { ReplicationProgress } from './peering/replication-progress.js'
-import { LastFrame } from './peering/segments.js'
+import { FrameCache } from './peering/segments.js'
 import { Succession } from './peering/succession.js'
 import { Reaper } from './reaper.js'
 import { AutomaticEnds } from './subjects/automatic-ends.js'
@@ -57,14 +57,14 @@ export class Runtime {
   /** Messages about data that was lost before the store was opened, and that no other region has. */
   losses: readonly string[] = []
   /** The peers whose link was refused because of clock skew. */
-  readonly #skewed = new Set<string>()
+  readonly #skewedPeers = new Set<string>()
   #closing = false
   /** Set when another process has taken over the store. This replica must then answer neither calls nor peers. */
   fenced: SojournError | undefined
 
   private constructor(settings: ReplicaSettings, store: RecordStore) {
     const { clock } = settings.ports
-    const failed = (error: unknown) => this.failed(error)
+    const onError = (error: unknown) => this.reportFault(error)
     this.settings = settings
     this.store = store
     const { encryption: encryptionState } = settings.ports.storage
@@ -80,49 +80,49 @@ export class Runtime {
       maxPointers: limits.maxConflictPointers,
       merge,
     })
-    this.writes = this.#makeWrites()
-    this.progress = this.#makeProgress()
+    this.writes = this.#createWriteQuorum()
+    this.progress = this.#createProgress()
     const { actors, conflicts, totals } = this
-    this.intake = new Intake({ store, limits, now: () => clock.now(), actors, conflicts, totals, failed })
+    this.intake = new Intake({ store, limits, now: () => clock.now(), actors, conflicts, totals, onError })
     this.repair = new RecordRepair({
       store,
       limits,
       intake: this.intake,
-      repaired: (cause, count) => {
+      onRepaired: (cause, count) => {
         this.totals.repaired[cause] += count
       },
     })
-    this.reads = this.#makeReads()
+    this.reads = this.#createQuorumReads()
     this.digests = new Digests({
       store,
       clock,
       intervalMs: settings.digestIntervalMs,
       targetFrameBytes: settings.limits.targetFrameBytes,
       region: settings.region,
-      heldBy: (peer) =>
-        this.links.get(peer.region)?.peer === peer ? this.progress.heldBy(peer.feed, store.actor) : undefined,
-      repair: (keys) => this.repair.repair(keys),
-      failed,
+      ackedBy: (peer) =>
+        this.links.get(peer.region)?.peer === peer ? this.progress.ackedBy(peer.feed, store.actor) : undefined,
+      repair: (keys) => this.repair.exchangeRecords(keys),
+      onError,
     })
     this.outbox = new Outbox(this)
-    const shared = { store, events: this.events, outbox: this.outbox, failed }
+    const shared = { store, events: this.events, outbox: this.outbox, onError }
     this.reaper = new Reaper({ ...shared, clock, purgeGraceMs: settings.purgeGraceMs, visit: settings.host?.visit })
-    this.healing = this.#makeHealing()
+    this.healing = this.#createHealing()
     this.automaticEnds = new AutomaticEnds({ ...shared, settings })
     this.subjects = new Subjects({
       ...settings,
       store,
       clock,
       displace: (key) => this.automaticEnds.end(key, 'displaced'),
-      failed,
+      onError,
     })
     this.logins = new Logins(settings, store.actor, this.subjects)
-    this.links = this.#makeLinks()
-    this.#certificates = new CertificateWatch({ certificates: settings.certificates, clock, failed })
-    clock.watch(() => this.#clockChanged())
+    this.links = this.#createLinks()
+    this.#certificates = new CertificateWatch({ certificates: settings.certificates, clock, onError })
+    clock.watch(() => this.#onClockChange())
   }
 
-  #makeWrites(): WriteQuorum {
+  #createWriteQuorum(): WriteQuorum {
     const { settings } = this
     const { limits, region } = settings
     const { clock } = settings.ports
@@ -132,13 +132,13 @@ export class Runtime {
       members: () => settings.members,
       maxPending: limits.maxPendingQuorums,
       maxPendingBytes: limits.maxPendingQuorumBytes,
-      began: () => {
+      onWaitStarted: () => {
         for (const link of this.links) link.pump()
       },
     })
   }
 
-  #makeProgress(): ReplicationProgress {
+  #createProgress(): ReplicationProgress {
     const { settings, store } = this
     const { limits, region, peers } = settings
     return new ReplicationProgress({
@@ -151,13 +151,13 @@ export class Runtime {
         store.scheduleProgressEntry()
         for (const link of this.links) link.onFeedAdvanced(feed)
       },
-      acked: (by, through) => {
-        if (peers.has(by)) this.writes.acked(by, through)
+      onAcked: (peer, through) => {
+        if (peers.has(peer)) this.writes.recordAck(peer, through)
       },
     })
   }
 
-  #makeReads(): QuorumReads {
+  #createQuorumReads(): QuorumReads {
     const { settings, repair } = this
     const { limits, region, peers } = settings
     const { clock } = settings.ports
@@ -166,8 +166,8 @@ export class Runtime {
       region,
       peers,
       maxPending: limits.maxPendingQuorums,
-      linkTo: (name) => this.links.get(name)?.peer,
-      ask: (peer, ask) => {
+      linkedPeerOf: (name) => this.links.get(name)?.peer,
+      sendQuestion: (peer, ask) => {
         const link = this.links.get(peer.region)
         if (link?.peer === peer) link.send(ask)
       },
@@ -176,12 +176,12 @@ export class Runtime {
     })
   }
 
-  #makeHealing(): Healing {
+  #createHealing(): Healing {
     const { peers, ports, timeoutMs } = this.settings
     return new Healing({
       clock: ports.clock,
       links: () => this.links,
-      found: (key) => {
+      onCorruptRecord: (key) => {
         this.totals.corrupt++
         this.events.emit('fault', { code: 'STORE_CORRUPT', message: `the stored record ${key} cannot be read` })
       },
@@ -191,7 +191,7 @@ export class Runtime {
     })
   }
 
-  #makeLinks(): Links {
+  #createLinks(): Links {
     const { settings, store, progress, intake, repair, reads, digests } = this
     const { limits, region } = settings
     const { clock, random, transport } = settings.ports
@@ -200,39 +200,39 @@ export class Runtime {
       random,
       transport,
       succession: this.#succession,
-      hello: () => ({
+      createHello: () => ({
         type: 'hello',
         feed: store.actor,
         lineage: store.lineage,
-        ...clock.shown(),
-        vector: progress.held(),
-        scanned: progress.scans(),
+        ...clock.reportForPeers(),
+        vector: progress.vectorEntries(),
+        scanned: progress.scanEntries(),
       }),
       host: {
         region,
         store,
         progress,
-        frames: new LastFrame(),
+        frameCache: new FrameCache(),
         clock,
         limits,
         heartbeatMs: settings.heartbeatMs,
         linkTimeoutMs: settings.linkTimeoutMs,
         maxClockSkewMs: settings.maxClockSkewMs,
         isOwner: settings.isOwner,
-        isAwaited: () => this.writes.pending > 0,
-        awaits: (after, through) => this.writes.awaits(after, through),
+        hasWaitingWrites: () => this.writes.pending > 0,
+        isAwaitingRange: (after, through) => this.writes.isAwaitingRange(after, through),
         intake,
         repair,
         reads,
         digests,
         outbox: this.outbox,
-        failed: (error) => this.failed(error),
+        onError: (error) => this.reportFault(error),
       },
-      replaced: (old, link) => {
-        reads.replaced(old.peer, link.peer)
-        this.healing.askAll(link)
+      onReplaced: (old, link) => {
+        reads.onLinkReplaced(old.peer, link.peer)
+        this.healing.requestMissing(link)
       },
-      changed: (change) => this.#linkChanged(change),
+      onChange: (change) => this.#onLinkChange(change),
     })
   }
 
@@ -253,13 +253,13 @@ export class Runtime {
       erasureIntervalMs,
       limits: events.isOn ? { ...limits, maxHeldJournalBytes: events.retainBytes } : limits,
       maxLifetimeMs: settings.maxLifetimeMs,
-      committed: (commits) => runtime?.committed(commits),
+      committed: (commits) => runtime?.onCommitted(commits),
       refused: (keys) => runtime?.events.emit('refused', keys),
-      failed: (error) => runtime?.failed(error),
+      failed: (error) => runtime?.reportFault(error),
       fenced: (error) => runtime?.fence(error),
-      corrupt: (key) => runtime?.healing.corrupt(key),
-      vector: () => runtime?.progress.held() ?? [],
-      handover: () => runtime?.actors.handover(),
+      corrupt: (key) => runtime?.healing.reportCorrupt(key),
+      vector: () => runtime?.progress.vectorEntries() ?? [],
+      handover: () => runtime?.actors.encodeHandover(),
     })
     runtime = new Runtime(settings, store)
     try {
@@ -297,18 +297,18 @@ export class Runtime {
   }
 
   /** Notifies all parts of new commits. The store calls it only once they are in the journal. */
-  committed(commits: readonly Commit[]): void {
+  onCommitted(commits: readonly Commit[]): void {
     this.outbox.wake()
     if (commits.length === 0) return
-    this.subjects.committed(commits)
+    this.subjects.onCommitted(commits)
     for (const { key, entry } of commits) {
       if (entry) this.totals.commits++
-      else this.actors.removed(key)
-      if (this.healing.healed(key, !entry) && entry) this.totals.repaired.corrupt++
+      else this.actors.onRecordRemoved(key)
+      if (this.healing.clearCorrupt(key, !entry) && entry) this.totals.repaired.corrupt++
     }
     this.reaper.reschedule()
     for (const link of this.links) link.pump()
-    if (this.events.has('committed')) this.events.emit('committed', this.subjects.changedBy(commits))
+    if (this.events.has('committed')) this.events.emit('committed', this.subjects.keysAffectedBy(commits))
     for (const { key, event, source: origin } of commits)
       if (event?.name === 'ended') this.events.emit('ended', { key, origin, reason: event.reason })
       else if (event) this.events.emit(event.name, { key, origin })
@@ -317,7 +317,7 @@ export class Runtime {
   /** Stops answering at once, because another process owns the store. The replica must then be closed. */
   fence(error: SojournError): void {
     if (this.fenced) return
-    this.failed(error)
+    this.reportFault(error)
     this.retire(error)
     this.events.emit('fenced', { code: error.code, message: error.message })
   }
@@ -331,34 +331,34 @@ export class Runtime {
     this.writes.close()
   }
 
-  failed(error: unknown): void {
+  reportFault(error: unknown): void {
     // Errors of operations that a close or a fence has interrupted are expected.
     if (this.fenced || (this.#closing && isSojournError(error, 'REPLICA_CLOSED'))) return
     const code = isSojournError(error) ? error.code : 'STORE_FAILED'
     this.events.emit('fault', { code, message: error instanceof Error ? error.message : String(error) })
   }
 
-  #clockChanged(): void {
+  #onClockChange(): void {
     const { clock } = this.settings.ports
     if (this.#closing) return
     this.reaper.wake()
     if (clock.isTrusted) return
-    const off = `the wall clock is off by ${(clock.offByMs / 1_000).toFixed(1)} s: it jumped, or most regions disagree with it`
-    this.failed(new SojournError('CLOCK_UNTRUSTED', `${off}. The replica purges nothing until they agree`))
+    const problem = `the wall clock is off by ${(clock.offByMs / 1_000).toFixed(1)} s: it jumped, or most regions disagree with it`
+    this.reportFault(new SojournError('CLOCK_UNTRUSTED', `${problem}. The replica purges nothing until they agree`))
   }
 
   /** Compares all records once a link recovers from clock skew, because either region may have refused some. */
   #compareAfterSkew({ region, state, code }: LinkChange): void {
-    if (code === 'LINK_SKEW') this.#skewed.add(region)
-    if (state === 'live' && this.#skewed.delete(region))
-      this.compareDigests().catch((error: unknown) => this.failed(error))
+    if (code === 'LINK_SKEW') this.#skewedPeers.add(region)
+    if (state === 'live' && this.#skewedPeers.delete(region))
+      this.compareDigests().catch((error: unknown) => this.reportFault(error))
   }
 
   /** Reads all records, and compares them with every caught-up peer. */
   async compareDigests(): Promise<void> {
-    await this.digests.readAll()
+    await this.digests.scrubAll()
     for (const link of this.links)
-      if (link.isLive && link.hasCapacity && link.can('digest')) link.send(this.digests.all(true))
+      if (link.isLive && link.hasCapacity && link.can('digest')) link.send(this.digests.topLevelDigest(true))
   }
 
   /**
@@ -366,15 +366,16 @@ export class Runtime {
    */
   #reportRecovery(): void {
     const isAlone = this.settings.peers.size === 0
-    const losses = lossesOf(this.store, isAlone)
+    const losses = describeLosses(this.store, isAlone)
     if (isAlone) this.losses = losses
     this.settings.ports.clock.soon(() => {
-      for (const loss of losses) this.failed(new SojournError('STORE_CORRUPT', loss))
-      for (const key of this.store.recovered.corrupt) if (this.store.index.isCorrupt(key)) this.healing.corrupt(key)
+      for (const loss of losses) this.reportFault(new SojournError('STORE_CORRUPT', loss))
+      for (const key of this.store.recovered.corrupt)
+        if (this.store.index.isCorrupt(key)) this.healing.reportCorrupt(key)
     })
   }
 
-  #linkChanged(change: LinkChange): void {
+  #onLinkChange(change: LinkChange): void {
     const { refused } = this.totals
     this.#compareAfterSkew(change)
     if (change.code && change.code !== 'LINK_CLOSED' && change.state !== 'unreachable')
@@ -382,8 +383,8 @@ export class Runtime {
     if (change.state === 'lagging') this.totals.catchUps++
     if (change.whole) this.totals.fullCatchUps++
     const link = change.state === 'up' ? this.links.get(change.region) : undefined
-    if (link) this.healing.askAll(link)
-    if (change.state === 'down') this.reads.lost(change.region)
+    if (link) this.healing.requestMissing(link)
+    if (change.state === 'down') this.reads.onLinkLost(change.region)
     // Emit nothing during `close`, whose caller expects the links to go down.
     if (!this.#closing) this.events.emit('link', change)
   }

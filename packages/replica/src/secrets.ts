@@ -1,4 +1,4 @@
-/** The keys for cookies that follow from a region's secret, and the findings about a weak secret and plain links. */
+/** Derives the keys for cookies from a region's secret, and warns about a weak secret or unencrypted links. */
 import { hkdfSync } from 'node:crypto'
 import { isPlainRemote, isThisMachine, reportUnsafe } from '@sojourn/core/internal'
 import type { ReplicaOptions } from './options.js'
@@ -18,7 +18,7 @@ export const cookieKeysOf = ({ secret, acceptedSecret }: LinkOptions): Uint8Arra
 }
 
 /**
- * @internal Adds the findings about valid options to the warning in production.
+ * @internal Adds a weak secret or unencrypted links to the security warning that is printed in production.
  * @example reportUnsafeLinks({ secret, peers: { us: 'ws://us.example.net:7101' } })
  */
 export const reportUnsafeLinks = ({ secret, listen, peers = {}, tls, ports }: LinkOptions): void => {

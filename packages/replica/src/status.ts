@@ -2,7 +2,7 @@
 import type { LinkStatus, ReplicaStatus } from '@sojourn/wire'
 import type { Runtime } from './runtime.js'
 
-const DOWN = {
+const DOWN_LINK = {
   state: 'down',
   rtt: undefined,
   skew: 0,
@@ -18,21 +18,21 @@ export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCau
   const { settings, store, progress, links, writes, reads, subjects, totals } = runtime
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)
-    const more = { bytes: links.trafficWith(region), ...links.failuresOf(region) }
+    const history = { bytes: links.trafficWith(region), ...links.failuresOf(region) }
     if (link === undefined) {
-      const waiting = unackedBy(runtime, region)
-      return { ...DOWN, ...waiting, behind: waiting.unacked, ...more }
+      const backlog = unackedBy(runtime, region)
+      return { ...DOWN_LINK, ...backlog, behind: backlog.unacked, ...history }
     }
     const { lagMs: lag, rttMs: rtt, skewMs: skew, ...rest } = link.status
-    return { ...rest, behind: rest.unacked, lag, rtt, skew, ...more }
+    return { ...rest, behind: rest.unacked, lag, rtt, skew, ...history }
   }
   return {
     region: settings.region,
     replica: store.actor,
     isolated: links.isIsolated,
-    takenAt: links.takenAt,
+    takenAt: links.peersRefusingOurName,
     ...store.counts,
-    cutoffs: subjects.cutoffs,
+    cutoffs: subjects.cutoffCount,
     head: store.committed,
     vector: Object.fromEntries(progress.vector),
     links: Object.fromEntries([...settings.peers.keys()].map((region) => [region, linkStatus(region)])),
@@ -54,7 +54,7 @@ export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCau
       repaired: { ...totals.repaired },
       conflicts: runtime.conflicts.total,
       rotten: totals.corrupt,
-      reused: runtime.automaticEnds.reused,
+      reused: runtime.automaticEnds.reuseCount,
       expiredYoung: runtime.reaper.expiredYoung,
     },
   }

@@ -5,26 +5,26 @@ import { levelEngine } from '@sojourn/store'
 const JOURNAL_METHODS = ['append', 'sync', 'read', 'drop']
 const ROWS_METHODS = ['get', 'write', 'scan']
 
-const missing = (part: unknown, names: readonly string[]): readonly string[] =>
+const missingMethods = (part: unknown, names: readonly string[]): readonly string[] =>
   names.filter((name) => typeof (part as Record<string, unknown> | null | undefined)?.[name] !== 'function')
 
 /** Returns the default engine, or wraps a custom one so that opening it checks for the required functions. */
 export const engineOf = (given: StorageEngine | undefined): StorageEngine =>
-  given === undefined ? levelEngine : checked(given)
+  given === undefined ? levelEngine : withMethodCheck(given)
 
-const checked = (engine: StorageEngine): StorageEngine => ({
+const withMethodCheck = (engine: StorageEngine): StorageEngine => ({
   async open(location, region) {
     const storage = (await engine.open(location, region)) as Partial<Storage> | undefined
-    const lacks = [
-      ...missing(storage?.journal, JOURNAL_METHODS).map((name) => `journal.${name}`),
-      ...missing(storage?.rows, ROWS_METHODS).map((name) => `rows.${name}`),
-      ...missing(storage, ['close']),
+    const missingNames = [
+      ...missingMethods(storage?.journal, JOURNAL_METHODS).map((name) => `journal.${name}`),
+      ...missingMethods(storage?.rows, ROWS_METHODS).map((name) => `rows.${name}`),
+      ...missingMethods(storage, ['close']),
     ]
-    if (lacks.length === 0) return storage as Storage
-    if (!lacks.includes('close')) await storage!.close!()
+    if (missingNames.length === 0) return storage as Storage
+    if (!missingNames.includes('close')) await storage!.close!()
     return refuseOption(
       'ports.storage',
-      `the storage that its open() returns lacks the functions ${lacks.join(', ')}. See \`Storage\` of @sojourn/core`,
+      `the storage that its open() returns lacks the functions ${missingNames.join(', ')}. See \`Storage\` of @sojourn/core`,
     )
   },
 })

@@ -89,7 +89,7 @@ export class StoreWorld extends StoreMachine {
           fenced: () => {},
           failed: (error) => this.failures.push(error),
           corrupt: (key) => this.reported.push(key),
-          handover: () => this.#actors?.handover(),
+          handover: () => this.#actors?.encodeHandover(),
           vector: () => (this.#claimed === 0 ? [] : [{ feed: PEER_FEED, through: this.#claimed }]),
         }),
       fuse,
@@ -105,13 +105,13 @@ export class StoreWorld extends StoreMachine {
     const progress = { vector: [], expiredThrough: 0 }
     return new Actors(
       { actor, inherited, progress, index, whenJournaled: (key) => store.whenJournaled(key) },
-      { isAlone: true, isClear: false },
+      { isAlone: true, isConfirmed: false },
     )
   }
 
   #committed(commits: readonly Commit[]): void {
     for (const { key, sequence, entry } of commits) {
-      if (entry === undefined) this.#actors?.removed(key)
+      if (entry === undefined) this.#actors?.onRecordRemoved(key)
       if (entry?.record.kind === 'live')
         for (const { actor, seq, hash } of frontierOf(entry.record).heads) {
           const name = `${key} ${actor} ${seq}`
@@ -149,7 +149,7 @@ export class StoreWorld extends StoreMachine {
   // The operations of callers.
 
   #writer(key: SessionKey) {
-    return { stamps: this.store.actor, actorFor: (seen: Iterable<ActorId>) => this.#actors!.for(key, seen) }
+    return { stamps: this.store.actor, actorFor: (seen: Iterable<ActorId>) => this.#actors!.actorFor(key, seen) }
   }
 
   async create(key: SessionKey, size: number): Promise<void> {
@@ -236,7 +236,7 @@ export class StoreWorld extends StoreMachine {
     }
     const next = made?.decision.next
     if (made && next) {
-      if (options.origin && next.kind === 'live' && !before) this.#actors!.arrived(key, next.document.seen.keys())
+      if (options.origin && next.kind === 'live' && !before) this.#actors!.retireActorIn(key, next.document.seen.keys())
       const state = this.#newState(recordVersion(next), made.sequence, options.origin?.sequence)
       this.#historyOf(key).push(state)
       this.#await(state, made.done!)

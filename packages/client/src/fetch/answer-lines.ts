@@ -9,18 +9,18 @@ import { SojournError } from '@sojourn/core'
 export async function* jsonLines(response: Response, maxBytes: number): AsyncGenerator<unknown, undefined> {
   const reader = response.body?.getReader()
   const decoder = new TextDecoder()
-  let rest = ''
+  let partialLine = ''
   try {
     for (;;) {
       const { done, value } = (await reader?.read()) ?? { done: true }
       if (done) return undefined
-      const lines = (rest + decoder.decode(value, { stream: true })).split('\n')
-      rest = lines.pop()!
-      if (rest.length > maxBytes)
+      const lines = (partialLine + decoder.decode(value, { stream: true })).split('\n')
+      partialLine = lines.pop()!
+      if (partialLine.length > maxBytes)
         throw new SojournError('FRAME_TOO_LARGE', `the answer to a call has more than ${maxBytes} bytes`, {
           limit: maxBytes,
         })
-      for (const line of lines) yield parsed(line)
+      for (const line of lines) yield parseLine(line)
     }
   } finally {
     // Otherwise, the server would keep sending a list that nobody reads.
@@ -29,7 +29,7 @@ export async function* jsonLines(response: Response, maxBytes: number): AsyncGen
 }
 
 /** @throws FRAME_INVALID, without the text, which may contain ids */
-const parsed = (line: string): unknown => {
+const parseLine = (line: string): unknown => {
   try {
     return JSON.parse(line)
   } catch {

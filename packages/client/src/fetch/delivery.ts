@@ -14,15 +14,15 @@ import { errorOf } from './results.js'
 import type { ServerAddress } from './server-address.js'
 
 /** A call that waits for its answer. */
-export interface OpenCall {
+export interface PendingCall {
   readonly call: CallDeclaration
   readonly json: string
   /** The size of its JSON. */
   readonly bytes: number
   /** On the monotonic clock. */
   readonly deadline: number
-  readonly answered: (result: unknown) => void
-  readonly failed: (error: SojournError) => void
+  readonly resolve: (result: unknown) => void
+  readonly reject: (error: SojournError) => void
 }
 
 const NAME_BYTES = 16
@@ -31,7 +31,7 @@ const MAX_ATTEMPTS = 3
 const BACKOFF = { minMs: 50, maxMs: 1_000, leastShare: 0.5 }
 
 /** Refusals that a retry would not change. */
-const FINAL = ['TOKEN_REFUSED', 'LINK_VERSION', 'SCOPE_REFUSED']
+const FINAL_CODES = ['TOKEN_REFUSED', 'LINK_VERSION', 'SCOPE_REFUSED']
 
 export interface BatchSenderOptions {
   readonly settings: FetchSettings
@@ -40,7 +40,7 @@ export interface BatchSenderOptions {
   /** Called with the first line of each response. @param sentAt when the request was sent, on the monotonic clock */
   readonly onServer: (server: JsonServer, sentAt: number) => void
   /** Called with the number of calls that are sent again. */
-  readonly repeated: (calls: number) => void
+  readonly onRetry: (calls: number) => void
 }
 
 /** A request that a server may have received. */
@@ -56,20 +56,21 @@ export class BatchSender {
   readonly #options: BatchSenderOptions
   readonly #calls: readonly string[]
   /** The unanswered calls, by their index in the request. */
-  readonly #pending: Map<number, OpenCall>
+  readonly #pending: Map<number, PendingCall>
   /** Identifies the request when it is retried. */
-  readonly #name: string
+  readonly #requestName: string
   readonly #aborter = new AbortController()
+  /** The first attempt that ended without a complete answer, and so may have been applied. */
   #firstUncertain: Attempt | undefined
   /** The error of each address in the last complete round of attempts. */
   #refusals: readonly SojournError[] = []
   #isRequestInFlight = false
 
-  constructor(options: BatchSenderOptions, calls: readonly OpenCall[]) {
+  constructor(options: BatchSenderOptions, calls: readonly PendingCall[]) {
     this.#options = options
     this.#calls = calls.map(({ json }) => json)
     this.#pending = new Map(calls.entries())
-    this.#name = Array.from(options.settings.random.bytes(NAME_BYTES), hexOf).join('')
+    this.#requestName = Array.from(options.settings.random.bytes(NAME_BYTES), hexOf).join('')
   }
 
   /** Calls that wait for their answer. */
@@ -78,7 +79,7 @@ export class BatchSender {
   }
 
   /** True if all calls are past their deadlines. */
-  isLate(now: number): boolean {
+  isPastDeadline(now: number): boolean {
     return [...this.#pending.values()].every(({ deadline }) => deadline < now)
   }
 
@@ -90,11 +91,11 @@ export class BatchSender {
     for (;;) {
       const refusals: SojournError[] = []
       for (const address of addresses) {
-        const refusal = await this.#ask(address)
+        const refusal = await this.#tryAddress(address)
         if (refusal) refusals.push(refusal)
       }
       this.#refusals = refusals
-      this.#refuse()
+      this.#failAfterRound()
       if (this.#pending.size === 0) break
       await new Promise<void>((resolve) => settings.clock.after(backoff.next(), resolve))
     }
@@ -112,7 +113,7 @@ export class BatchSender {
   }
 
   /** Tries one address, and retries if the runtime reused a dead connection. Returns the error if calls remain. */
-  async #ask(address: ServerAddress): Promise<SojournError | undefined> {
+  async #tryAddress(address: ServerAddress): Promise<SojournError | undefined> {
     let refusal: SojournError | undefined
     for (let attempt = 0; attempt < MAX_ATTEMPTS && this.#pending.size > 0; attempt++) {
       refusal = await this.#attempt(address)
@@ -122,70 +123,77 @@ export class BatchSender {
   }
 
   async #attempt(address: ServerAddress): Promise<SojournError | undefined> {
-    const { settings, onServer, repeated } = this.#options
-    const first = this.#firstUncertain
-    if (first) repeated(this.#pending.size)
+    const { settings, onServer, onRetry } = this.#options
+    const firstUncertain = this.#firstUncertain
+    if (firstUncertain) onRetry(this.#pending.size)
     const sentAt = settings.clock.monotonic()
-    const server = first ? (first.address === address ? first.server : undefined) : address.server
-    const ageMs = first && Math.ceil(sentAt - first.sentAt)
-    const request = { calls: this.#calls, name: this.#name, server, ageMs }
+    const server = firstUncertain
+      ? firstUncertain.address === address
+        ? firstUncertain.server
+        : undefined
+      : address.server
+    const ageMs = firstUncertain && Math.ceil(sentAt - firstUncertain.sentAt)
+    const request = { calls: this.#calls, name: this.#requestName, server, ageMs }
     this.#isRequestInFlight = true
     try {
       for await (const answer of address.post(request, this.#aborter.signal, (head) => onServer(head, sentAt)))
-        this.#answered(answer, first !== undefined && first.address !== address)
-      return this.#pending.size === 0 ? undefined : this.#lost({ address, server, sentAt }, 'the answer is incomplete')
+        this.#handleAnswer(answer, firstUncertain !== undefined && firstUncertain.address !== address)
+      return this.#pending.size === 0
+        ? undefined
+        : this.#recordUncertain({ address, server, sentAt }, 'the answer is incomplete')
     } catch (error) {
       if (!isSojournError(error)) throw error
-      if (error.mayHaveApplied) return this.#lost({ address, server, sentAt }, messageOf(error))
+      if (error.mayHaveApplied) return this.#recordUncertain({ address, server, sentAt }, messageOf(error))
       // A different server answers at that address now.
-      if (first && error.code === 'CONNECTION_LOST') this.#firstUncertain = { ...first, server: undefined }
+      if (firstUncertain && error.code === 'CONNECTION_LOST')
+        this.#firstUncertain = { ...firstUncertain, server: undefined }
       return error
     } finally {
       this.#isRequestInFlight = false
     }
   }
 
-  #lost(attempt: Attempt, why: string): SojournError {
+  #recordUncertain(attempt: Attempt, why: string): SojournError {
     this.#firstUncertain ??= attempt
     return new SojournError('CONNECTION_LOST', why)
   }
 
-  /** @param wasElsewhere true if another server may have applied the calls */
-  #answered({ call: index, result, error }: JsonAnswer, wasElsewhere: boolean): void {
-    const open = this.#pending.get(index)
-    if (open === undefined) return
+  /** @param wasSentElsewhere true if another server may have applied the calls */
+  #handleAnswer({ call: index, result, error }: JsonAnswer, wasSentElsewhere: boolean): void {
+    const pending = this.#pending.get(index)
+    if (pending === undefined) return
     this.#pending.delete(index)
-    const mayHaveApplied = wasElsewhere && open.call.changes
-    if (error) open.failed(errorOf(mayHaveApplied ? { ...error, mayHaveApplied } : error))
-    else open.answered(result)
+    const mayHaveApplied = wasSentElsewhere && pending.call.changes
+    if (error) pending.reject(errorOf(mayHaveApplied ? { ...error, mayHaveApplied } : error))
+    else pending.resolve(result)
   }
 
   /** Fails the calls that should not wait after a failed round. Writes that may have been applied keep retrying. */
-  #refuse(): void {
+  #failAfterRound(): void {
     const { whenUnavailable } = this.#options.settings
-    const isFinal = this.#refusals.every(({ code }) => FINAL.includes(code))
+    const isFinal = this.#refusals.every(({ code }) => FINAL_CODES.includes(code))
     if (isFinal || whenUnavailable === 'fail')
       for (const [index, { call }] of this.#pending)
         if (!this.#firstUncertain || !call.changes)
-          this.#fail(index, isFinal ? this.#refusals[0]! : this.#unavailable())
+          this.#fail(index, isFinal ? this.#refusals[0]! : this.#unavailableError())
   }
 
-  #unavailable(how = ''): SojournError {
+  #unavailableError(detail = ''): SojournError {
     const reasons = this.#options.addresses.map(
       ({ url }, at) => `${url} (${this.#refusals[at]?.message ?? 'no answer yet'})`,
     )
-    return new SojournError('UNAVAILABLE', `the client reaches no server${how}: ${reasons.join('; ')}`)
+    return new SojournError('UNAVAILABLE', `the client reaches no server${detail}: ${reasons.join('; ')}`)
   }
 
   #expire(index: number): void {
-    const open = this.#pending.get(index)
-    if (open === undefined) return
-    const { name, changes } = open.call
+    const pending = this.#pending.get(index)
+    if (pending === undefined) return
+    const { name, changes } = pending.call
     const mayHaveApplied = changes && (this.#isRequestInFlight || this.#firstUncertain !== undefined)
     const details = mayHaveApplied ? { mayHaveApplied } : {}
     if (this.#isRequestInFlight && this.#refusals.length === 0)
       this.#fail(index, new SojournError('TIMEOUT', `${name}: the server did not answer in time`, details))
-    else if (!mayHaveApplied) this.#fail(index, this.#unavailable(` in time for ${name}`))
+    else if (!mayHaveApplied) this.#fail(index, this.#unavailableError(` in time for ${name}`))
     else {
       const why = `${name}: the connection ended before the answer came, and the client reached no server in time`
       this.#fail(index, new SojournError('CONNECTION_LOST', why, details))
@@ -194,9 +202,9 @@ export class BatchSender {
 
   /** Fails a call without an answer. */
   #fail(index: number, error: SojournError): void {
-    const open = this.#pending.get(index)
+    const pending = this.#pending.get(index)
     this.#pending.delete(index)
-    open?.failed(error)
+    pending?.reject(error)
     // Abort the request, because nobody is waiting for it any more.
     if (this.#pending.size === 0) this.#aborter.abort()
   }

@@ -7,15 +7,15 @@ import { SojournError } from '@sojourn/core'
 import { CALLS, optionalDuration, utf8Length } from '@sojourn/core/edge'
 import type { CallDeclaration, Lifetimes, Session } from '@sojourn/core/internal'
 import { callToJson, type JsonServer } from '@sojourn/wire/edge'
-import type { CallTransport, ReadSession, Timed } from '../transport.js'
+import type { CallTiming, CallTransport, ReadSession } from '../transport.js'
 import type { ClientStatus } from '../uplink.js'
-import { BatchSender, type BatchSenderOptions, type OpenCall } from './delivery.js'
+import { BatchSender, type BatchSenderOptions, type PendingCall } from './delivery.js'
 import { listFrom } from './list.js'
 import type { FetchSettings } from './options.js'
 import { resultOf } from './results.js'
 import { ServerAddress } from './server-address.js'
 
-const LOCAL = { read: 'local' } as const
+const LOCAL_READ = { read: 'local' } as const
 /** The space reserved in a request for everything besides the calls' JSON, including the commas between them. */
 const HEAD_BYTES = 8 * 1_024
 /** The request size limit until a server has reported its own. */
@@ -25,17 +25,17 @@ const UNUSED_HANDLE = '0'.repeat(32)
 
 export class FetchTransport implements CallTransport {
   /** Over `fetch`, an update with a function cannot require that the session is unchanged. */
-  readonly isGranted = false
+  readonly hasCacheGrants = false
   readonly #settings: FetchSettings
   readonly #options: BatchSenderOptions
   /** The calls of the current tick. */
-  #queued: OpenCall[] = []
+  #queued: PendingCall[] = []
   readonly #senders = new Set<BatchSender>()
-  /** The description that the latest server sent of itself. */
+  /** The id, limits and defaults of the server that answered last. */
   #server: JsonServer | undefined
   /** The server's wall clock minus this process's monotonic clock. */
   #clockOffset = 0
-  #repeated = 0
+  #retryCount = 0
   #isClosed = false
 
   constructor(settings: FetchSettings) {
@@ -44,11 +44,11 @@ export class FetchTransport implements CallTransport {
       this.#server = server
       this.#clockOffset = server.now - sentAt
     }
-    const repeated = (calls: number) => {
-      this.#repeated += calls
+    const onRetry = (calls: number) => {
+      this.#retryCount += calls
     }
     const addresses = settings.urls.map((url) => new ServerAddress(url, settings))
-    this.#options = { settings, addresses, onServer, repeated }
+    this.#options = { settings, addresses, onServer, onRetry }
   }
 
   get lifetimes(): Lifetimes {
@@ -56,7 +56,7 @@ export class FetchTransport implements CallTransport {
     return { idleTimeoutMs, maxLifetimeMs, ...(atomic && { atomic }) }
   }
 
-  get hasLists(): boolean {
+  get supportsArrayEdits(): boolean {
     return this.#server?.hasLists === true
   }
 
@@ -73,7 +73,7 @@ export class FetchTransport implements CallTransport {
       bufferedBytes: 0,
       nearCache: undefined,
       direct: [],
-      totals: { connections: 0, repeated: this.#repeated },
+      totals: { connections: 0, repeated: this.#retryCount },
     }
   }
 
@@ -85,29 +85,29 @@ export class FetchTransport implements CallTransport {
 
   /** Makes a harmless call, whose response brings the server's lifetimes and clock. */
   async ready(): Promise<void> {
-    await this.ask(CALLS.isLive, [UNUSED_HANDLE], undefined)
+    await this.sendCall(CALLS.isLive, [UNUSED_HANDLE], undefined)
   }
 
   deadline(timeoutMs = 0): number {
     return this.#settings.clock.monotonic() + this.#settings.timeoutMs + timeoutMs
   }
 
-  ask(
+  sendCall(
     call: CallDeclaration,
     args: readonly unknown[],
     options: object | undefined,
-    timed: Timed = {},
+    timing: CallTiming = {},
   ): Promise<unknown> {
-    return new Promise((answered, failed) => {
-      this.#admit()
+    return new Promise((resolve, reject) => {
+      this.#checkCanAccept()
       const json = JSON.stringify(callToJson(call, args, options))
       const bytes = utf8Length(json)
-      if (bytes > this.#maxBytes) throw tooLarge(call, bytes, this.#maxBytes)
+      if (bytes > this.#maxBytes) throw tooLargeError(call, bytes, this.#maxBytes)
       const { timeout } = (options ?? {}) as { readonly timeout?: unknown }
-      const { deadline = this.deadline(optionalDuration(timeout, 'timeout')) } = timed
+      const { deadline = this.deadline(optionalDuration(timeout, 'timeout')) } = timing
       if (this.#queued.length === 0) this.#settings.clock.endOfTurn(() => void this.#send())
-      const resolveResult = (result: unknown) => answered(resultOf(call, result, args[0], this.now))
-      this.#queued.push({ call, json, bytes, deadline, answered: resolveResult, failed })
+      const resolveResult = (result: unknown) => resolve(resultOf(call, result, args[0], this.now))
+      this.#queued.push({ call, json, bytes, deadline, resolve: resolveResult, reject })
     })
   }
 
@@ -117,13 +117,13 @@ export class FetchTransport implements CallTransport {
   }
 
   /** @throws CLIENT_CLOSED, OVERLOADED */
-  #admit(): void {
+  #checkCanAccept(): void {
     if (this.#isClosed) throw new SojournError('CLIENT_CLOSED', 'the client was closed')
     const { limits, clock } = this.#settings
     const limit = limits.maxInFlight
     if (this.#inFlight < limit) return
     // Some runtimes silently end an app's request, with its timers and pending responses. Drop such stale batches.
-    for (const sender of this.#senders) if (sender.isLate(clock.monotonic())) this.#senders.delete(sender)
+    for (const sender of this.#senders) if (sender.isPastDeadline(clock.monotonic())) this.#senders.delete(sender)
     if (this.#inFlight >= limit)
       throw new SojournError('OVERLOADED', `${limit} calls wait for an answer (limits.maxInFlight)`, { limit })
   }
@@ -143,29 +143,29 @@ export class FetchTransport implements CallTransport {
     }
   }
 
-  read<R>(id: string, timed: Timed, finish: (read: ReadSession | undefined) => R): Promise<R> {
-    return this.ask(CALLS.get, [id], LOCAL, timed).then((read) => finish(read as ReadSession | undefined))
+  read<R>(id: string, timing: CallTiming, finish: (read: ReadSession | undefined) => R): Promise<R> {
+    return this.sendCall(CALLS.get, [id], LOCAL_READ, timing).then((read) => finish(read as ReadSession | undefined))
   }
 
   /** This transport has no cache. */
-  kept(): Session<object> | undefined {
+  getCached(): Session<object> | undefined {
     return undefined
   }
 
   async *list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown> {
-    this.#admit()
+    this.#checkCanAccept()
     yield* listFrom(this.#options, call, JSON.stringify(callToJson(call, args)))
   }
 
   close(): void {
     this.#isClosed = true
     const closed = new SojournError('CLIENT_CLOSED', 'the client was closed')
-    for (const { failed } of this.#queued.splice(0)) failed(closed)
+    for (const { reject } of this.#queued.splice(0)) reject(closed)
     for (const sender of this.#senders) sender.close(closed)
   }
 }
 
-const tooLarge = ({ name }: CallDeclaration, bytes: number, limit: number): SojournError =>
+const tooLargeError = ({ name }: CallDeclaration, bytes: number, limit: number): SojournError =>
   new SojournError('SESSION_TOO_LARGE', `${name}: the call has ${bytes} bytes, and the server takes at most ${limit}`, {
     limit,
   })

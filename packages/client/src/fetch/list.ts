@@ -22,18 +22,18 @@ export async function* listFrom(
     const sentAt = clock.monotonic()
     const answers = address.post({ calls: [json] }, aborter.signal, (server) => onServer(server, sentAt))
     let hasBegun = false
-    let isOver = false
+    let isComplete = false
     try {
       for (;;) {
         const timer = clock.after(timeoutMs, () => aborter.abort())
         timer.hold()
         const { value: answer } = await answers.next().finally(() => timer.cancel())
-        if (answer === undefined && isOver) return undefined
+        if (answer === undefined && isComplete) return undefined
         if (answer === undefined) throw new SojournError('CONNECTION_LOST', 'the answer is incomplete')
         if (answer.error) throw errorOf(answer.error)
         hasBegun = true
-        isOver = answer.item === undefined
-        if (!isOver) yield itemOf(answer.item as object)
+        isComplete = answer.item === undefined
+        if (!isComplete) yield itemOf(answer.item as object)
       }
     } catch (error) {
       if (!isSojournError(error, 'CONNECTION_LOST') && !isSojournError(error, 'UNAVAILABLE')) throw error
@@ -45,7 +45,7 @@ export async function* listFrom(
       refusals.push(`${address.url} (${error.message})`)
     } finally {
       // Abort only an unfinished response. After a complete one, the runtime can reuse the connection.
-      if (!isOver) aborter.abort()
+      if (!isComplete) aborter.abort()
     }
   }
   throw new SojournError('UNAVAILABLE', `${name}: the client reaches no server: ${refusals.join('; ')}`)

@@ -17,19 +17,22 @@ import type { GivenOf } from '@sojourn/core/internal'
 import { type Fetch, systemFetch } from '@sojourn/net/edge'
 import { CLOCK, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from '../shared-options.js'
 
-const ADDRESS = textRule(
+const ADDRESS_RULE = textRule(
   "an address such as 'https://sessions.eu.example.net:7401'",
   (url) => isAddress(url, /^https?:$/) && !/[?#@]/.test(url),
 )
 
 export const FETCH_OPTIONS = {
   url: optional(
-    ADDRESS,
+    ADDRESS_RULE,
     "The address of a server's clients port, `https://` or `http://`. Give this or `urls`",
     'none',
   ),
   urls: optional(
-    listRule(ADDRESS, { allowed: `an array of addresses, the nearest first: each ${ADDRESS.allowed}`, min: 1 }),
+    listRule(ADDRESS_RULE, {
+      allowed: `an array of addresses, the nearest first: each ${ADDRESS_RULE.allowed}`,
+      min: 1,
+    }),
     'Addresses of several servers, the nearest first. Each request tries them in this order',
     'none',
   ),
@@ -50,11 +53,11 @@ export const FETCH_OPTIONS = {
 /** The validated options with their defaults, and with durations in milliseconds. */
 export type FetchSettings = Readonly<ReturnType<typeof resolveFetchOptions>>
 
-const read = settingsReader(FETCH_OPTIONS, 'connect')
+const readSettings = settingsReader(FETCH_OPTIONS, 'connect')
 
 /** @throws INVALID_OPTION, which names the option */
 export const resolveFetchOptions = (given: GivenOf<typeof FETCH_OPTIONS>) => {
-  const { url, urls, timeout, ports, ...others } = read(given)
+  const { url, urls, timeout, ports, ...others } = readSettings(given)
   if ((url === undefined) === (urls === undefined)) refuseOption('url', 'give either `url` or `urls`')
   return {
     ...others,

@@ -27,18 +27,18 @@ const UPGRADE_REQUIRED = 426
 /** The status from a server other than the one that the request names. It has applied nothing. */
 const MISDIRECTED = 421
 /** The statuses with which Cloudflare reports that it did not reach the server. */
-const UNREACHED = [521, 522, 523, 525, 526, 530]
+const UNREACHED_STATUSES = [521, 522, 523, 525, 526, 530]
 
 /** The messages with which Node.js, Bun and Deno report that no connection was made. */
-const UNCONNECTED =
+const CONNECT_FAILURE =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|CONNECT_TIMEOUT|ConnectionRefused|FailedToOpenSocket|Connection refused|dns error|bad port/
 
 export class ServerAddress {
   readonly url: string
   readonly #settings: FetchSettings
   /** The servers that have answered here. */
-  readonly #servers = new Set<string>()
-  #isShared = false
+  readonly #seenServers = new Set<string>()
+  #isLoadBalanced = false
   #server: string | undefined
 
   constructor(url: string, settings: FetchSettings) {
@@ -48,15 +48,15 @@ export class ServerAddress {
 
   /** The id of the server that will answer. Undefined if there are several, or none has answered yet. */
   get server(): string | undefined {
-    return this.#isShared ? undefined : this.#server
+    return this.#isLoadBalanced ? undefined : this.#server
   }
 
   /** If an earlier id reappears, several servers share the address, because a restarted server has a new id. */
   #recordServer({ server }: JsonServer): void {
     if (server === this.#server) return
-    this.#isShared ||= this.#servers.has(server) || this.#servers.size > MAX_RESTARTS
+    this.#isLoadBalanced ||= this.#seenServers.has(server) || this.#seenServers.size > MAX_RESTARTS
     this.#server = server
-    if (!this.#isShared) this.#servers.add(server)
+    if (!this.#isLoadBalanced) this.#seenServers.add(server)
   }
 
   /**
@@ -79,7 +79,7 @@ export class ServerAddress {
       onServer(server)
       yield* lines as AsyncGenerator<JsonAnswer, undefined>
     } catch (cause) {
-      throw lost(textOf(cause), cause)
+      throw uncertainError(textOf(cause), cause)
     }
   }
 
@@ -93,7 +93,7 @@ export class ServerAddress {
       response = await send(this.url + CALLS_PATH, { method: 'POST', headers, body, signal, redirect: 'manual' })
     } catch (cause) {
       const text = textOf(cause)
-      throw UNCONNECTED.test(text) ? new SojournError('UNAVAILABLE', text, { cause }) : lost(text, cause)
+      throw CONNECT_FAILURE.test(text) ? new SojournError('UNAVAILABLE', text, { cause }) : uncertainError(text, cause)
     }
     if (response.status === 200) return response
     const refusal = await refusalIn(response)
@@ -113,10 +113,12 @@ const refusalIn = async (response: Response): Promise<SojournError> => {
   if (status === UPGRADE_REQUIRED)
     return new SojournError('LINK_VERSION', 'the server takes only WebSockets. Upgrade it')
   const text = `the answer has the status ${status}, and is not from a Sojourn server`
-  return status < 500 || UNREACHED.includes(status) ? new SojournError('UNAVAILABLE', text) : lost(text)
+  return status < 500 || UNREACHED_STATUSES.includes(status)
+    ? new SojournError('UNAVAILABLE', text)
+    : uncertainError(text)
 }
 
-const lost = (text: string, cause?: unknown): SojournError =>
+const uncertainError = (text: string, cause?: unknown): SojournError =>
   new SojournError('CONNECTION_LOST', text, { cause, mayHaveApplied: true })
 
 /** Joins the messages of an error and its causes, because runtimes hide the real reason in `cause`. */

@@ -33,7 +33,7 @@ describe('the table of pending calls', () => {
             expect(doomed.next).toBeUndefined()
           }
           expect(table.size).toBe(model.size)
-          expect(table.oldest).toBe([...model.keys()][0] ?? last + 1)
+          expect(table.lowestNumber).toBe([...model.keys()][0] ?? last + 1)
         }
         expect(table.all()).toEqual([...model.values()])
         for (let number = 0; number <= last + 1; number++) expect(table.get(number)).toBe(model.get(number))

@@ -12,7 +12,7 @@ import { pathOfUrl } from '../sinks/url.js'
 import { DirectoryStore } from './directory.js'
 import { mongodbStore } from './mongodb.js'
 import { postgresStore } from './postgres.js'
-import { type ArchiveEntry, type ArchiveStore, storable } from './store.js'
+import { type ArchiveEntry, type ArchiveStore, sanitize } from './store.js'
 
 /** A connection to an archive. */
 export interface Archive {
@@ -26,13 +26,15 @@ export interface Archive {
   close(): Promise<void>
 }
 
-export const connectStore = async (given: ArchiveOptions['to'], destination: Destination): Promise<ArchiveStore> => {
-  const to = typeof given === 'string' ? given : String(await given())
+/** Connects to the backend that the `to` option names: a directory, MongoDB or PostgreSQL. */
+export const connectStore = async (input: ArchiveOptions['to'], destination: Destination): Promise<ArchiveStore> => {
+  const to = typeof input === 'string' ? input : String(await input())
   checkOption(to, 'the result of to()', ARCHIVE_OPTIONS.to)
   if (to.startsWith('file:')) return new DirectoryStore(resolve(pathOfUrl(to)))
   return to.startsWith('mongodb') ? mongodbStore(to, destination) : postgresStore(to, destination)
 }
 
+/** Hashes a subject (a user), so that its erasure can be recorded without keeping its name. */
 export const erasureHash = (subject: string): string => hash('sha256', `sojourn erasure of ${subject}`, 'hex')
 
 /**
@@ -59,12 +61,12 @@ export const openArchive = async (to: ArchiveOptions['to'], clock: Clock = syste
       const query = settingsReader(FIND_OPTIONS, 'find')(options)
       // A subject that is undefined by mistake must not match the sessions of all users.
       if ('subject' in options) checkOption(options.subject, 'subject', FIND_OPTIONS.subject)
-      return destination.run(() => store.find({ ...query, subject: query.subject && storable(query.subject) }))
+      return destination.run(() => store.find({ ...query, subject: query.subject && sanitize(query.subject) }))
     },
-    async forget(given) {
-      checkOption(given, 'subject', FIND_OPTIONS.subject)
-      const subject = storable(given)
-      await destination.run(() => store.noteErasure({ hash: erasureHash(subject), time: new Date(clock.now()) }))
+    async forget(input) {
+      checkOption(input, 'subject', FIND_OPTIONS.subject)
+      const subject = sanitize(input)
+      await destination.run(() => store.recordErasure({ hash: erasureHash(subject), time: new Date(clock.now()) }))
       return destination.run(() => store.erase(subject))
     },
     close: () => destination.close(),

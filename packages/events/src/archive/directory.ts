@@ -5,11 +5,11 @@
 import { access, type FileHandle, readdir, readFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { jsonIn } from '@sojourn/net'
-import { appendLines, makeDirectory, NEWLINE, unlessMissing, withFile } from '../sinks/json-lines.js'
+import { appendLines, ignoreMissing, makeDirectory, NEWLINE, withFile } from '../sinks/json-lines.js'
 import type { ArchiveEntry, ArchiveQuery, ArchiveStore, ErasureRecord } from './store.js'
 
 const DAY_FILE = /^\d{4}-\d\d-\d\d\.ndjson$/
-const fileOf = (time: Date | string): string => `${new Date(time).toISOString().slice(0, 10)}.ndjson`
+const dayFileOf = (time: Date | string): string => `${new Date(time).toISOString().slice(0, 10)}.ndjson`
 
 /** Yields the lines that contain `text`, with their offsets. Searching the bytes avoids parsing most lines. */
 const linesWith = async function* (file: FileHandle, text: string): AsyncGenerator<[line: Buffer, offset: number]> {
@@ -29,7 +29,7 @@ const linesWith = async function* (file: FileHandle, text: string): AsyncGenerat
 }
 
 /** Parses a line. Returns undefined if it was erased or is incomplete. */
-const entryIn = (line: Buffer) => jsonIn(line.toString()) as ArchiveEntry | undefined
+const parseEntry = (line: Buffer) => jsonIn(line.toString()) as ArchiveEntry | undefined
 
 const subjectField = (subject: string): string => `"subject":${JSON.stringify(subject)}`
 
@@ -40,7 +40,7 @@ const matches = (entry: ArchiveEntry, { subject, handle, since, until }: Archive
   (until === undefined || new Date(entry.time) < until)
 
 /** Returns the latest `limit` entries, without the duplicates that a retried batch leaves. */
-const latest = (entries: readonly ArchiveEntry[], limit: number): ArchiveEntry[] =>
+const latestEntries = (entries: readonly ArchiveEntry[], limit: number): ArchiveEntry[] =>
   [...new Map(entries.map((entry) => [entry.id, entry])).values()]
     .sort((a, b) => Date.parse(b.time) - Date.parse(a.time))
     .slice(0, limit)
@@ -48,23 +48,23 @@ const latest = (entries: readonly ArchiveEntry[], limit: number): ArchiveEntry[]
 export class DirectoryStore implements ArchiveStore {
   readonly #directory: string
   /** A directory with one file for each erased subject, named after the subject's hash. */
-  readonly #erasures: string
+  readonly #erasuresDirectory: string
 
   constructor(directory: string) {
     this.#directory = resolve(directory)
-    this.#erasures = join(this.#directory, 'erasures')
+    this.#erasuresDirectory = join(this.#directory, 'erasures')
   }
 
   async create(): Promise<void> {
-    await makeDirectory(this.#erasures)
+    await makeDirectory(this.#erasuresDirectory)
   }
 
   check(): Promise<void> {
-    return access(this.#erasures)
+    return access(this.#erasuresDirectory)
   }
 
   async insert(entries: readonly ArchiveEntry[]): Promise<void> {
-    const files = entries.map(({ time }) => fileOf(time))
+    const files = entries.map(({ time }) => dayFileOf(time))
     for (const name of new Set(files))
       await appendLines(
         join(this.#directory, name),
@@ -75,16 +75,16 @@ export class DirectoryStore implements ArchiveStore {
   async find(query: ArchiveQuery): Promise<ArchiveEntry[]> {
     const { subject, handle = '{', since, until, limit } = query
     let found: ArchiveEntry[] = []
-    for (const name of await this.#days()) {
-      if (found.length === limit || (since && name < fileOf(since))) break
-      if (until && name > fileOf(until)) continue
+    for (const name of await this.#dayFiles()) {
+      if (found.length === limit || (since && name < dayFileOf(since))) break
+      if (until && name > dayFileOf(until)) continue
       await withFile(join(this.#directory, name), 'r', async (file) => {
         for await (const [line] of linesWith(file, subject === undefined ? handle : subjectField(subject))) {
-          const entry = entryIn(line)
-          if (entry && matches(entry, query) && found.push(entry) > 2 * limit) found = latest(found, limit)
+          const entry = parseEntry(line)
+          if (entry && matches(entry, query) && found.push(entry) > 2 * limit) found = latestEntries(found, limit)
         }
-      }).catch(unlessMissing)
-      found = latest(found, limit)
+      }).catch(ignoreMissing)
+      found = latestEntries(found, limit)
     }
     return found
   }
@@ -92,28 +92,28 @@ export class DirectoryStore implements ArchiveStore {
   /** Overwrites lines with spaces, because a rewritten file would lose the lines that others append meanwhile. */
   async erase(subject: string): Promise<number> {
     const ids = new Set<string>()
-    for (const name of await this.#days())
+    for (const name of await this.#dayFiles())
       await withFile(join(this.#directory, name), 'r+', async (file) => {
         for await (const [line, offset] of linesWith(file, subjectField(subject))) {
-          const entry = entryIn(line)
+          const entry = parseEntry(line)
           if (entry && entry.subject !== subject) continue
           await file.write(' '.repeat(line.length), offset)
           if (entry) ids.add(entry.id)
         }
         await file.datasync()
-      }).catch(unlessMissing)
+      }).catch(ignoreMissing)
     return ids.size
   }
 
-  noteErasure({ hash, time }: ErasureRecord): Promise<void> {
+  recordErasure({ hash, time }: ErasureRecord): Promise<void> {
     // The file is world-readable because the CLI may run as a different user than the server. The mode of the directory
     // keeps other users out.
-    return appendLines(join(this.#erasures, hash), [time], 0o644)
+    return appendLines(join(this.#erasuresDirectory, hash), [time], 0o644)
   }
 
-  async erasures(hashes: readonly string[]): Promise<ErasureRecord[]> {
+  async findErasures(hashes: readonly string[]): Promise<ErasureRecord[]> {
     const read = async (hash: string): Promise<ErasureRecord[]> => {
-      const text = await readFile(join(this.#erasures, hash), 'utf8').catch(unlessMissing)
+      const text = await readFile(join(this.#erasuresDirectory, hash), 'utf8').catch(ignoreMissing)
       const time = text?.split('\n').map(jsonIn).findLast(Boolean)
       return time ? [{ hash, time: new Date(time as string) }] : []
     }
@@ -121,13 +121,13 @@ export class DirectoryStore implements ArchiveStore {
   }
 
   async prune(before: Date): Promise<boolean> {
-    for (const name of await this.#days())
-      if (name < fileOf(before)) await rm(join(this.#directory, name), { force: true })
+    for (const name of await this.#dayFiles())
+      if (name < dayFileOf(before)) await rm(join(this.#directory, name), { force: true })
     return false
   }
 
   /** Lists the day files, latest first. */
-  async #days(): Promise<string[]> {
+  async #dayFiles(): Promise<string[]> {
     return (await readdir(this.#directory))
       .filter((name) => DAY_FILE.test(name))
       .sort()

@@ -8,7 +8,7 @@ const COLLECTION = 'sojourn_archive'
 const DUPLICATE_KEY = 11_000
 const CONNECT_MS = 15_000
 
-interface Dated {
+interface TimedDocument {
   readonly _id: string
   readonly time: Date
 }
@@ -47,15 +47,15 @@ const connect = async (url: string, destination: Destination): Promise<Mongo.Db>
   } catch (error) {
     throw new SojournError('INVALID_OPTION', (error as Error).message.replace(/mongodb\S*:\/\/.*/s, 'the URL'))
   }
-  await destination.own(client, () => client.close()).connect()
+  await destination.addResource(client, () => client.close()).connect()
   // Without a database in the URL, the driver would use "test".
   return /\/\/[^/]*\/[^?]/.test(url) ? client.db() : client.db('sojourn')
 }
 
 export const mongodbStore = async (url: string, destination: Destination): Promise<ArchiveStore> => {
   const database = await connect(url, destination)
-  const entries = database.collection<Dated>(COLLECTION)
-  const erasures = database.collection<Dated>(`${COLLECTION}_erasures`)
+  const entries = database.collection<TimedDocument>(COLLECTION)
+  const erasures = database.collection<TimedDocument>(`${COLLECTION}_erasures`)
   return {
     async create() {
       await entries.createIndexes([{ key: { subject: 1, time: 1 } }, { key: { handle: 1 } }, { key: { time: 1 } }])
@@ -64,8 +64,8 @@ export const mongodbStore = async (url: string, destination: Destination): Promi
       if (!(await database.listCollections({ name: COLLECTION }).hasNext()))
         throw new SojournError('SINK_FAILED', `the collection ${entries.namespace} does not exist`)
     },
-    async insert(given) {
-      await entries.insertMany(given.map(documentOf), { ordered: false }).catch((error) => {
+    async insert(newEntries) {
+      await entries.insertMany(newEntries.map(documentOf), { ordered: false }).catch((error) => {
         if (!hasOnlyDuplicates(error)) throw error
       })
     },
@@ -75,17 +75,17 @@ export const mongodbStore = async (url: string, destination: Destination): Promi
       return (await found.toArray()).map(({ _id, ...rest }) => entryOfRow({ id: _id, ...rest }))
     },
     erase: async (subject) => (await entries.deleteMany({ subject })).deletedCount,
-    async noteErasure({ hash, time }) {
+    async recordErasure({ hash, time }) {
       await erasures.replaceOne({ _id: hash }, { time }, { upsert: true })
     },
-    erasures: async (hashes) =>
+    findErasures: async (hashes) =>
       (await erasures.find({ _id: { $in: hashes } }).toArray()).map(({ _id, time }) => ({ hash: _id, time })),
     async prune(before) {
-      const old = await entries
+      const expired = await entries
         .find({ time: { $lt: before } }, { projection: { _id: 1 }, limit: PRUNE_ENTRIES })
         .toArray()
-      await entries.deleteMany({ _id: { $in: old.map(({ _id }) => _id) } })
-      return old.length === PRUNE_ENTRIES
+      await entries.deleteMany({ _id: { $in: expired.map(({ _id }) => _id) } })
+      return expired.length === PRUNE_ENTRIES
     },
   }
 }

@@ -24,20 +24,20 @@ const CONDITIONS = [
 
 export const postgresStore = async (url: string, destination: Destination): Promise<ArchiveStore> => {
   const { openPostgres } = await import('@sojourn/engines/postgres')
-  const connection = destination.own(await openPostgres(url, destination.clock), (opened) => opened.close())
+  const connection = destination.addResource(await openPostgres(url, destination.clock), (opened) => opened.close())
   const { prefix, query, execute } = connection
   const [table, erasures] = [connection.table('archive'), connection.table('archive_erasures')]
-  const deleteSome = async (condition: string, value: unknown): Promise<number> => {
-    const some = `select id from ${table} where ${condition} order by time limit ${PRUNE_ENTRIES}`
-    return (await query(`delete from ${table} where id = any(array(${some})) returning 1`, [value])).length
+  const deleteBatch = async (condition: string, value: unknown): Promise<number> => {
+    const selectIds = `select id from ${table} where ${condition} order by time limit ${PRUNE_ENTRIES}`
+    return (await query(`delete from ${table} where id = any(array(${selectIds})) returning 1`, [value])).length
   }
   /**
    * Waits until a synchronous standby has an existing row, which can be visible before the standby has it. Locking the
    * row makes this transaction wait for the standby, but requires the update privilege.
    */
   const awaitStandby = async (id: string): Promise<void> => {
-    const rights = await query("select where has_table_privilege($1, 'update')", [table])
-    if (rights.length > 0) await query(`select from ${table} where id = $1 for key share`, [id])
+    const privileges = await query("select where has_table_privilege($1, 'update')", [table])
+    if (privileges.length > 0) await query(`select from ${table} where id = $1 for key share`, [id])
   }
   return {
     async create() {
@@ -49,30 +49,32 @@ export const postgresStore = async (url: string, destination: Destination): Prom
     async insert(entries) {
       const rows = JSON.stringify(entries.map((entry) => ({ ...entry, created_at: entry.createdAt })))
       // Insert in id order, because two regions that insert the same entries could otherwise deadlock.
-      const given = `select ${COLUMNS} from jsonb_populate_recordset(null::${table}, $1) order by id`
-      const added = await query(`insert into ${table} (${COLUMNS}) ${given} on conflict do nothing returning 1`, [rows])
+      const source = `select ${COLUMNS} from jsonb_populate_recordset(null::${table}, $1) order by id`
+      const added = await query(`insert into ${table} (${COLUMNS}) ${source} on conflict do nothing returning 1`, [
+        rows,
+      ])
       if (added.length === 0) await awaitStandby(entries[0]!.id)
     },
-    async find(wanted) {
-      const used = CONDITIONS.filter(([name]) => wanted[name] !== undefined)
-      const where = ['true', ...used.map(([, condition], at) => `${condition} $${at + 2}`)].join(' and ')
+    async find(filter) {
+      const conditions = CONDITIONS.filter(([name]) => filter[name] !== undefined)
+      const where = ['true', ...conditions.map(([, condition], at) => `${condition} $${at + 2}`)].join(' and ')
       const columns = COLUMNS.replace('created_at', 'created_at as "createdAt"')
-      const values = [wanted.limit, ...used.map(([name]) => wanted[name])]
+      const values = [filter.limit, ...conditions.map(([name]) => filter[name])]
       return (await query(`select ${columns} from ${table} where ${where} order by time desc limit $1`, values)).map(
         entryOfRow,
       )
     },
     async erase(subject) {
       for (let total = 0; ; ) {
-        const count = await deleteSome('subject = $1', subject)
+        const count = await deleteBatch('subject = $1', subject)
         if (count === 0) return total
         total += count
       }
     },
-    async noteErasure({ hash, time }) {
+    async recordErasure({ hash, time }) {
       await query(`insert into ${erasures} values ($1, $2) on conflict (hash) do update set time = $2`, [hash, time])
     },
-    erasures: (hashes) => query<ErasureRecord>(`select hash, time from ${erasures} where hash = any($1)`, [hashes]),
-    prune: async (before) => (await deleteSome('time < $1', before)) === PRUNE_ENTRIES,
+    findErasures: (hashes) => query<ErasureRecord>(`select hash, time from ${erasures} where hash = any($1)`, [hashes]),
+    prune: async (before) => (await deleteBatch('time < $1', before)) === PRUNE_ENTRIES,
   }
 }

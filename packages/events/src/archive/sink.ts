@@ -9,16 +9,17 @@ const PRUNE_INTERVAL_MS = 60_000
 
 /** Returns the entries whose subject was erased after the session logged in. */
 const erasedAmong = async (entries: readonly ArchiveEntry[], store: ArchiveStore): Promise<ArchiveEntry[]> => {
-  const personal = entries.filter(({ subject }) => subject !== undefined)
-  if (personal.length === 0) return []
-  const hashes = personal.map(({ subject }) => erasureHash(subject!))
-  const erasures = new Map((await store.erasures([...new Set(hashes)])).map(({ hash, time }) => [hash, time]))
-  return personal.filter(({ auth, createdAt, time }, at) => {
+  const withSubject = entries.filter(({ subject }) => subject !== undefined)
+  if (withSubject.length === 0) return []
+  const hashes = withSubject.map(({ subject }) => erasureHash(subject!))
+  const erasures = new Map((await store.findErasures([...new Set(hashes)])).map(({ hash, time }) => [hash, time]))
+  return withSubject.filter(({ auth, createdAt, time }, at) => {
     const erasedAt = erasures.get(hashes[at]!)
     return erasedAt !== undefined && new Date(auth?.time ?? createdAt ?? time) <= erasedAt
   })
 }
 
+/** Inserts entries, except those of subjects (users) that have been erased. */
 export const writeEntries = async (entries: readonly ArchiveEntry[], store: ArchiveStore): Promise<void> => {
   const erased = new Set(await erasedAmong(entries, store))
   const kept = entries.filter((entry) => !erased.has(entry))
@@ -34,7 +35,7 @@ export const writeEntries = async (entries: readonly ArchiveEntry[], store: Arch
 const startPruning = async (store: ArchiveStore, keepMs: number, destination: Destination): Promise<void> => {
   const { clock } = destination
   let timer: Timer | undefined
-  destination.own(undefined, () => timer?.cancel())
+  destination.addResource(undefined, () => timer?.cancel())
   const prune = async (): Promise<void> => {
     const hasMore = await store.prune(new Date(clock.now() - keepMs))
     destination.checkOpen()

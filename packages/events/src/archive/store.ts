@@ -53,8 +53,10 @@ export interface ArchiveStore {
   find(query: ArchiveQuery): Promise<ArchiveEntry[]>
   /** Deletes the entries of a subject, and returns their number. */
   erase(subject: string): Promise<number>
-  noteErasure(erasure: ErasureRecord): Promise<void>
-  erasures(hashes: readonly string[]): Promise<readonly ErasureRecord[]>
+  /** Records that a subject was erased, so that its late entries can be dropped. */
+  recordErasure(erasure: ErasureRecord): Promise<void>
+  /** Returns the recorded erasures of these hashed subjects. */
+  findErasures(hashes: readonly string[]): Promise<readonly ErasureRecord[]>
   /** Deletes some of the entries that are older than `before`. @returns true if there may be more */
   prune(before: Date): Promise<boolean>
 }
@@ -69,8 +71,8 @@ const ESCAPES = /\\(?:(u0000|ud[89a-f]..)|.)/g
  * Copies a JSON value, replacing the characters that databases reject with U+FFFD. Otherwise, one such entry would
  * block all later ones.
  */
-export const storable = <T>(value: T): T =>
-  JSON.parse(JSON.stringify(value).replace(ESCAPES, (text, refused) => (refused ? '\ufffd' : text)))
+export const sanitize = <T>(value: T): T =>
+  JSON.parse(JSON.stringify(value).replace(ESCAPES, (text, forbidden) => (forbidden ? '\ufffd' : text)))
 
 /** Converts an event to zero or one entries. After a gap, `state` events stand in for the missed transitions. */
 export const entriesOf = (event: CloudEvent): ArchiveEntry[] => {
@@ -81,7 +83,7 @@ export const entriesOf = (event: CloudEvent): ArchiveEntry[] => {
   // An entry without details gets a different id, so that it cannot displace a complete one from another region.
   const id = createdAt === undefined && !event.id.endsWith(PARTIAL_SUFFIX) ? event.id + PARTIAL_SUFFIX : event.id
   const time = new Date(event.time).toISOString()
-  return [storable({ id, subject, handle, type, reason, time, createdAt, region, device, auth, data } as ArchiveEntry)]
+  return [sanitize({ id, subject, handle, type, reason, time, createdAt, region, device, auth, data } as ArchiveEntry)]
 }
 
 /** Converts a database row to an entry: dates become strings, and null fields are omitted. */

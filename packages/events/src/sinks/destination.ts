@@ -38,7 +38,7 @@ export class Destination {
   readonly clock: Clock
   readonly #name: string
   readonly #releases: (() => unknown)[] = []
-  readonly #pending = new Set<(error: Error) => void>()
+  readonly #pendingRejections = new Set<(error: Error) => void>()
   #isClosed = false
 
   /** @param name identifies the destination in errors, and must not contain credentials */
@@ -51,7 +51,7 @@ export class Destination {
    * Registers a resource to be released on close.
    * @throws SINK_FAILED if the destination was closed while the resource was being opened
    */
-  own<T>(resource: T, release: (resource: T) => unknown): T {
+  addResource<T>(resource: T, release: (resource: T) => unknown): T {
     this.#releases.push(() => release(resource))
     if (this.#isClosed) void this.close()
     this.checkOpen()
@@ -70,7 +70,7 @@ export class Destination {
   async run<T>(work: () => Promise<T>): Promise<T> {
     try {
       this.checkOpen()
-      return await this.#within(CALL_MS, work())
+      return await this.#withTimeout(CALL_MS, work())
     } catch (cause) {
       const code = isSojournError(cause, 'INVALID_OPTION') ? cause.code : 'SINK_FAILED'
       // The driver's error is not attached as the cause, because it may contain credentials and events.
@@ -80,12 +80,12 @@ export class Destination {
 
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const fail of this.#pending) fail(new Error('the connection is closed'))
+    for (const fail of this.#pendingRejections) fail(new Error('the connection is closed'))
     const released = Promise.allSettled(this.#releases.splice(0).map(async (release) => release()))
-    await this.#within(CLOSE_MS, released).catch(() => {})
+    await this.#withTimeout(CLOSE_MS, released).catch(() => {})
   }
 
-  async #within<T>(limitMs: number, work: Promise<T>): Promise<T> {
+  async #withTimeout<T>(limitMs: number, work: Promise<T>): Promise<T> {
     let fail!: (error: Error) => void
     const outcome = new Promise<T>((resolve, reject) => {
       fail = reject
@@ -93,12 +93,12 @@ export class Destination {
     })
     const timer = this.clock.after(limitMs, () => fail(new Error(`no answer within ${limitMs} ms`)))
     timer.hold()
-    this.#pending.add(fail)
+    this.#pendingRejections.add(fail)
     try {
       return await outcome
     } finally {
       timer.cancel()
-      this.#pending.delete(fail)
+      this.#pendingRejections.delete(fail)
     }
   }
 }
@@ -107,12 +107,12 @@ type SinkTraits = Omit<EventSink, 'name' | 'open' | 'send' | 'close'> & { readon
 
 /**
  * Builds a sink that can be closed at any time and opened again.
- * @param where the destination's name for errors
+ * @param destinationName the destination's name for errors
  * @param connect returns the `send` of a new connection
  */
 export const sinkOf = (
   kind: string,
-  where: string,
+  destinationName: string,
   { name = kind, types, data, records, maxBatchEvents, deadLetters }: SinkTraits,
   connect: (destination: Destination) => Promise<EventSink['send']>,
 ): EventSink => {
@@ -121,13 +121,13 @@ export const sinkOf = (
     ...{ name, types, data, records, maxBatchEvents, deadLetters },
     async open({ clock }: SinkContext) {
       void current?.destination.close()
-      const destination = new Destination(where, clock)
+      const destination = new Destination(destinationName, clock)
       current = { destination }
       Object.assign(current, { send: await destination.run(() => connect(destination)) })
     },
     async send(events) {
       const { destination, send } = current ?? {}
-      if (!destination || !send) throw new SojournError('SINK_FAILED', `${where}: the sink is not open`)
+      if (!destination || !send) throw new SojournError('SINK_FAILED', `${destinationName}: the sink is not open`)
       return destination.run(async () => (events.length === 0 ? [] : send(events)))
     },
     close: async () => current?.destination.close(),

@@ -3,7 +3,7 @@ import { readdir, rename, rm, stat } from 'node:fs/promises'
 import { join, parse, resolve } from 'node:path'
 import { type EventSink, settingsReader } from '@sojourn/core/internal'
 import { sinkOf } from './destination.js'
-import { appendLines, makeDirectory, unlessMissing } from './json-lines.js'
+import { appendLines, ignoreMissing, makeDirectory } from './json-lines.js'
 import type { FileOptions } from './options.generated.js'
 import { FILE_OPTIONS } from './options.js'
 
@@ -23,7 +23,7 @@ export const fileSink = (options: FileOptions): EventSink => {
   const rotate = async (now: number): Promise<void> => {
     rotatedAt = Math.max(now, rotatedAt + 1)
     const time = new Date(rotatedAt).toISOString().replace(/[-:.]/g, '')
-    await rename(path, join(dir, `${name}.${time}-${process.pid}${ext}`)).catch(unlessMissing)
+    await rename(path, join(dir, `${name}.${time}-${process.pid}${ext}`)).catch(ignoreMissing)
     if (settings.maxFiles === undefined) return
     const rotated = (await readdir(dir)).filter((file) => file !== base && file.replace(ROTATED, '') === base)
     for (const file of rotated.sort().slice(0, -settings.maxFiles)) await rm(join(dir, file), { force: true })
@@ -32,7 +32,7 @@ export const fileSink = (options: FileOptions): EventSink => {
     await makeDirectory(dir)
     await appendLines(path, [])
     return async (events) => {
-      const file = await stat(path).catch(unlessMissing)
+      const file = await stat(path).catch(ignoreMissing)
       if (file && file.size >= settings.maxFileBytes) await rotate(clock.now())
       await appendLines(path, events)
     }

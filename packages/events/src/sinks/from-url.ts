@@ -7,7 +7,7 @@ import type { FileOptions, KafkaOptions, NatsOptions, RabbitmqOptions, WebhookOp
 import { FILE_OPTIONS } from './options.js'
 import { rabbitmqSink } from './rabbitmq.js'
 import { stdoutSink } from './stdout.js'
-import { optionsIn, pathOfUrl, splitAt } from './url.js'
+import { parseQueryOptions, pathOfUrl, splitAt } from './url.js'
 import { webhookSink } from './webhook.js'
 
 /** The options of all kinds of sinks. Each kind rejects the options of the others. */
@@ -28,8 +28,10 @@ export const sinkFromUrl = (given: string, options: AnySinkOptions = {}): EventS
   if (/^nats:/i.test(url)) return natsSink({ ...options, url })
   if (/^amqps?:/i.test(url)) return rabbitmqSink({ ...options, url })
   if (/^https?:/i.test(url)) return webhookSink({ ...options, url })
-  if (/^file:/i.test(url)) return fileSink({ ...optionsIn(query, FILE_OPTIONS), ...options, path: pathOfUrl(base) })
-  if (/^(stdout(:(\/\/)?)?|-)$/i.test(base)) return stdoutSink({ ...optionsIn(query, SINK_OPTIONS), ...options })
+  if (/^file:/i.test(url))
+    return fileSink({ ...parseQueryOptions(query, FILE_OPTIONS), ...options, path: pathOfUrl(base) })
+  if (/^(stdout(:(\/\/)?)?|-)$/i.test(base))
+    return stdoutSink({ ...parseQueryOptions(query, SINK_OPTIONS), ...options })
   return refuseOption(
     'url',
     'must begin with kafka://, nats://, amqp://, amqps://, https://, http:// or file:, or be stdout',

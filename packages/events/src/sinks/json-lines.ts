@@ -10,13 +10,13 @@ export const NEWLINE = 0x0a
 
 /** Characters that `JSON.stringify` does not escape, but that can control a terminal or reorder a line. */
 const CONTROLS = /[\u007f-\u009f\u2028-\u202e\u2066-\u2069]/g
-const escaped = (control: string): string => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`
+const escapeControl = (control: string): string => `\\u${control.charCodeAt(0).toString(16).padStart(4, '0')}`
 
 export const jsonLines = (values: readonly object[]): string =>
-  values.map((value) => `${JSON.stringify(value).replace(CONTROLS, escaped)}\n`).join('')
+  values.map((value) => `${JSON.stringify(value).replace(CONTROLS, escapeControl)}\n`).join('')
 
 /** A `catch` handler that ignores ENOENT, because another process may have rotated or deleted the file. */
-export const unlessMissing = (error: NodeJS.ErrnoException): undefined => {
+export const ignoreMissing = (error: NodeJS.ErrnoException): undefined => {
   if (error.code !== 'ENOENT') throw error
 }
 

@@ -3,18 +3,18 @@ import type * as Kafka from '@platformatic/kafka'
 import { type CloudEvent, SojournError, systemClock } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
 import { Destination } from './destination.js'
-import { readFramedSnappy } from './kafka-snappy.js'
+import { addSnappyFraming } from './kafka-snappy.js'
 import { kafkaTopic, loadKafka } from './kafka-topic.js'
 
 const FETCH_BYTES = 4 * 1024 * 1024
 const NO_EPOCH = -1
 /** The attribute bit of a control batch, which contains transaction markers instead of messages. */
-const CONTROL = 0x20
+const CONTROL_BATCH_BIT = 0x20
 
-const eventsIn = ({ attributes, firstOffset, records }: Kafka.RecordsBatch, from: bigint, partition: number) =>
+const eventsIn = ({ attributes, firstOffset, records }: Kafka.RecordsBatch, fromOffset: bigint, partition: number) =>
   records.flatMap(({ value, offsetDelta }): CloudEvent[] => {
     const offset = firstOffset + BigInt(offsetDelta)
-    if (attributes & CONTROL || offset < from || !value?.length) return []
+    if (attributes & CONTROL_BATCH_BIT || offset < fromOffset || !value?.length) return []
     const event = jsonIn(value.toString()) as CloudEvent | null | undefined
     if (event?.specversion === '1.0' && event.data) return [event]
     throw new SojournError('SINK_FAILED', `the message at offset ${offset} of partition ${partition} is not an event`)
@@ -26,16 +26,18 @@ const eventsIn = ({ attributes, firstOffset, records }: Kafka.RecordsBatch, from
  * @throws INVALID_OPTION, SINK_FAILED
  */
 export const readKafka = async function* (url: string): AsyncGenerator<readonly CloudEvent[]> {
-  const { topic, where, client } = kafkaTopic({ url })
+  const { topic, where: destinationName, client: clientOptions } = kafkaTopic({ url })
   const { Consumer, ListOffsetTimestamps, compressionsAlgorithms } = await loadKafka()
-  readFramedSnappy(compressionsAlgorithms.snappy)
-  const source = new Destination(where, systemClock)
-  const consumer = source.own(new Consumer({ ...client(), groupId: 'sojourn' }), (opened) => opened.close())
+  addSnappyFraming(compressionsAlgorithms.snappy)
+  const source = new Destination(destinationName, systemClock)
+  const consumer = source.addResource(new Consumer({ ...clientOptions(), groupId: 'sojourn' }), (opened) =>
+    opened.close(),
+  )
   const offsetsAt = (timestamp: bigint) =>
     source.run(async () => (await consumer.listOffsets({ topics: [topic], timestamp })).get(topic)!)
   const batchesAt = async (partition: number, fetchOffset: bigint): Promise<Kafka.RecordsBatch[]> => {
     const { id, partitions } = (await consumer.metadata({ topics: [topic] })).topics.get(topic)!
-    const wanted = {
+    const partitionRequest = {
       partition,
       fetchOffset,
       partitionMaxBytes: FETCH_BYTES,
@@ -44,7 +46,7 @@ export const readKafka = async function* (url: string): AsyncGenerator<readonly 
     }
     const { responses } = await consumer.fetch({
       node: partitions[partition]!.leader,
-      topics: [{ topicId: id, partitions: [wanted] }],
+      topics: [{ topicId: id, partitions: [partitionRequest] }],
     })
     const batches = responses[0]?.partitions[0]?.records
     // Treating this as the end of the partition could miss a logout.

@@ -11,12 +11,12 @@ const LENGTH_BYTES = 4
 
 type Codec = (typeof Kafka.compressionsAlgorithms)['snappy']
 
-const extended = new WeakSet<Codec>()
+const patchedCodecs = new WeakSet<Codec>()
 
 /** Patches the driver's codec, which has no option for this. Unframed input is decompressed as before. */
-export const readFramedSnappy = (codec: Codec): void => {
-  if (extended.has(codec)) return
-  extended.add(codec)
+export const addSnappyFraming = (codec: Codec): void => {
+  if (patchedCodecs.has(codec)) return
+  patchedCodecs.add(codec)
   const { decompressSync } = codec
   const decompress: Codec['decompressSync'] = (data) => {
     const bytes = Buffer.isBuffer(data) ? data : data.buffer

@@ -19,7 +19,7 @@ export const kafkaTopic = (options: KafkaOptions) => {
   const url = parseBrokerUrl(settings.url, STANDARD_PORT)
   if (!/^[\w.-]{1,249}$/.test(url.path))
     refuseOption('url', 'must end with a topic of letters, digits, ".", "_" and "-": kafka://broker:9092/sessions')
-  const client = (): Kafka.BaseOptions => ({
+  const clientOptions = (): Kafka.BaseOptions => ({
     clientId: 'sojourn',
     bootstrapBrokers: url.hosts,
     ...RETRY_OPTIONS,
@@ -29,5 +29,5 @@ export const kafkaTopic = (options: KafkaOptions) => {
     // Hosted brokers route by the TLS server name (SNI), which must not be an IP address.
     ...(usesTls(settings) && { tls: certificatesOf(settings), tlsServerName: !/^[\d.]+$|:/.test(url.hosts[0]!.host) }),
   })
-  return { topic: url.path, where: `Kafka at ${url.servers}`, settings, client }
+  return { topic: url.path, where: `Kafka at ${url.servers}`, settings, client: clientOptions }
 }

@@ -12,7 +12,7 @@ const HEADERS = new Map([[Buffer.from('content-type'), Buffer.from(CONTENT_TYPE)
 /** An upper bound for the keys, headers and framing of one event. */
 const OVERHEAD_BYTES = 320
 const BROKER_DEFAULT = -1
-const TOO_LARGE = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE']
+const TOO_LARGE_CODES = ['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE']
 
 /**
  * Converts an event to messages. Compaction keeps the last message of each key, which may come from a snapshot or from
@@ -48,7 +48,7 @@ const ensureTopic = async (admin: Kafka.Admin, { topic, settings }: ReturnType<t
  * the driver's sequence numbers get out of order.
  * @param produce returns false if the request is too large for the topic
  */
-const senderOf = (produce: (messages: Message[]) => Promise<boolean>, topic: string, maxBytes: number) => {
+const createBatchSender = (produce: (messages: Message[]) => Promise<boolean>, topic: string, maxBytes: number) => {
   /** The size limit of a request, halved whenever the broker rejects one. A larger event is sent alone. */
   let requestBytes = maxBytes
   return async (events: readonly CloudEvent[]): Promise<RejectedEvent[]> => {
@@ -79,15 +79,15 @@ const senderOf = (produce: (messages: Message[]) => Promise<boolean>, topic: str
  */
 export const kafkaSink = (options: KafkaOptions): EventSink => {
   const target = kafkaTopic(options)
-  const { topic, where, settings, client } = target
-  return sinkOf('kafka', where, settings, async (destination) => {
+  const { topic, where: destinationName, settings, client: clientOptions } = target
+  return sinkOf('kafka', destinationName, settings, async (destination) => {
     const { Admin, Producer, ProduceAcks, compatibilityPartitioner } = await loadKafka()
-    const admin = destination.own(new Admin(client()), (it) => it.close())
+    const admin = destination.addResource(new Admin(clientOptions()), (opened) => opened.close())
     await ensureTopic(admin, target)
     await admin.close()
     const newProducer = () =>
       new Producer({
-        ...client(),
+        ...clientOptions(),
         idempotent: true,
         acks: ProduceAcks.ALL,
         compression: settings.compression,
@@ -95,13 +95,13 @@ export const kafkaSink = (options: KafkaOptions): EventSink => {
         partitioner: (message) => compatibilityPartitioner(message, (message.key as Buffer).subarray(0, 2 * KEY_BYTES)),
       })
     let producer = newProducer()
-    destination.own(undefined, () => producer.close())
+    destination.addResource(undefined, () => producer.close())
     const produce = async (messages: Message[]): Promise<boolean> => {
       try {
         await producer.send({ messages })
         return true
       } catch (error) {
-        if (!TOO_LARGE.some((code) => (error as Kafka.GenericError).findBy?.('apiId', code))) throw error
+        if (!TOO_LARGE_CODES.some((code) => (error as Kafka.GenericError).findBy?.('apiId', code))) throw error
         // Other partitions may have accepted their messages, so this producer's sequence numbers are unreliable.
         await producer.close()
         destination.checkOpen()
@@ -109,6 +109,6 @@ export const kafkaSink = (options: KafkaOptions): EventSink => {
         return false
       }
     }
-    return senderOf(produce, topic, settings.maxBatchBytes)
+    return createBatchSender(produce, topic, settings.maxBatchBytes)
   })
 }

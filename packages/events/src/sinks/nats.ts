@@ -14,13 +14,13 @@ type NatsSettings = SettingsOf<typeof NATS_OPTIONS>
 
 const STANDARD_PORT = 4222
 const PACKAGES = '@nats-io/transport-node @nats-io/jetstream'
-const ANSWER_MS = 20_000
+const REQUEST_TIMEOUT_MS = 20_000
 /** Reserved for headers, which the server counts toward `max_payload`. */
 const HEADER_BYTES = 256
 /** JetStream's code for a message above the stream's `max_msg_size`. */
-const TOO_LARGE = 10_054
+const TOO_LARGE_CODE = 10_054
 
-const loginOf = (nats: typeof Nats, url: BrokerUrl, settings: NatsSettings): Nats.ConnectionOptions => {
+const authOptionsOf = (nats: typeof Nats, url: BrokerUrl, settings: NatsSettings): Nats.ConnectionOptions => {
   const { credentialsFile } = settings
   if (credentialsFile !== undefined)
     return { authenticator: nats.credsAuthenticator(Buffer.from(readText(credentialsFile, 'credentialsFile'))) }
@@ -62,7 +62,7 @@ export const natsSink = (options: NatsOptions): EventSink => {
   const prefix = url.path || EVENT_TYPE_PREFIX.slice(0, -1)
   if (!/^[\w-]+(\.[\w-]+)*$/.test(prefix))
     refuseOption('url', 'the prefix of subjects must be words separated by dots, without wildcards')
-  const lanes = new SessionQueues()
+  const queues = new SessionQueues()
   return sinkOf('nats', `NATS at ${url.servers}`, settings, async (destination) => {
     const nats = await loadPackage<typeof Nats>('@nats-io/transport-node', PACKAGES)
     const { jetstream } = await loadPackage<typeof JetStream>('@nats-io/jetstream', PACKAGES)
@@ -71,11 +71,11 @@ export const natsSink = (options: NatsOptions): EventSink => {
       name: 'sojourn',
       reconnect: false,
       noAsyncTraces: true,
-      ...loginOf(nats, url, settings),
+      ...authOptionsOf(nats, url, settings),
       ...(usesTls(settings) && { tls: tlsOf(url, settings) }),
     })
-    destination.own(connection, () => connection.close())
-    const stream = jetstream(connection, { timeout: ANSWER_MS })
+    destination.addResource(connection, () => connection.close())
+    const stream = jetstream(connection, { timeout: REQUEST_TIMEOUT_MS })
     if (settings.create) await ensureStream(await stream.jetstreamManager(), prefix, settings)
     const maxBytes = connection.info!.max_payload - HEADER_BYTES
     const deliver: Deliver = async (event) => {
@@ -89,10 +89,10 @@ export const natsSink = (options: NatsOptions): EventSink => {
         return undefined
       } catch (error) {
         const { code, name, message } = error as JetStream.JetStreamApiError
-        if (code === TOO_LARGE) return message
+        if (code === TOO_LARGE_CODE) return message
         throw name === 'JetStreamNotEnabled' ? new Error(`no stream takes the subject ${subject}`) : error
       }
     }
-    return (events) => lanes.send(events, destination, deliver)
+    return (events) => queues.send(events, destination, deliver)
   })
 }

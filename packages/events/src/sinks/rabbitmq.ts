@@ -10,23 +10,23 @@ import { parseBrokerUrl, settingsWithUrl } from './url.js'
 
 const STANDARD_PORTS = { amqp: 5672, amqps: 5671 }
 const CONNECT_MS = 20_000
-const GOODBYE_MS = 1_000
+const CLOSE_TIMEOUT_MS = 1_000
 
-const publisher = (channel: Amqp.ConfirmChannel, exchange: string, unroutable: 'retry' | 'reject'): Deliver => {
+const createPublisher = (channel: Amqp.ConfirmChannel, exchange: string, unroutable: 'retry' | 'reject'): Deliver => {
   // The server confirms even an unroutable message, but returns it to the publisher first.
   const returned = new Set<unknown>()
   channel.on('return', ({ properties }) => returned.add(properties.messageId))
   // Pending confirms only fail with "channel closed", so remember the real cause.
-  let fault: Error | undefined
+  let channelError: Error | undefined
   channel.on('error', (error) => {
-    fault = error
+    channelError = error
   })
   return async (event) => {
     const { id, type } = event
     const properties = { messageId: id, type, contentType: CONTENT_TYPE, persistent: true, mandatory: true }
     const body = Buffer.from(JSON.stringify(event))
     const error = await new Promise((confirmed) => channel.publish(exchange, type, body, properties, confirmed))
-    if (error) throw fault ?? error
+    if (error) throw channelError ?? error
     if (!returned.delete(id)) return undefined
     const reason = `no queue is bound to the exchange ${exchange} for ${type}`
     if (unroutable === 'reject') return reason
@@ -44,16 +44,16 @@ export const rabbitmqSink = (options: RabbitmqOptions): EventSink => {
   const { exchange, queue } = settings
   const protocol = /^amqps/i.test(settings.url) || usesTls(settings) ? 'amqps' : 'amqp'
   const url = parseBrokerUrl(settings.url, STANDARD_PORTS[protocol])
-  const lanes = new SessionQueues()
-  let connections = 0
+  const queues = new SessionQueues()
+  let connectionCount = 0
   return sinkOf('rabbitmq', `RabbitMQ at ${url.servers}`, settings, async (destination) => {
     const { connect } = await loadPackage<typeof Amqp>('amqplib')
-    const { host: hostname, port } = url.hosts[connections++ % url.hosts.length]!
+    const { host: hostname, port } = url.hosts[connectionCount++ % url.hosts.length]!
     const login = url.user && { username: url.user, password: passwordOf(url, settings) ?? '' }
     let connection: Amqp.ChannelModel | undefined
     // The driver's close waits for a response, so abort the socket if the server stays silent.
-    const { signal } = destination.own(new AbortController(), (socket) => {
-      destination.clock.after(GOODBYE_MS, () => socket.abort())
+    const { signal } = destination.addResource(new AbortController(), (socket) => {
+      destination.clock.after(CLOSE_TIMEOUT_MS, () => socket.abort())
       return connection?.close()
     })
     connection = await connect({ protocol, hostname, port, vhost: encodeURIComponent(url.path || '/'), ...login }, {
@@ -65,12 +65,12 @@ export const rabbitmqSink = (options: RabbitmqOptions): EventSink => {
     // Without a listener, a lost connection would crash the process. The next call reports the error.
     connection.on('error', () => {})
     const channel = await connection.createConfirmChannel()
-    const deliver = publisher(channel, exchange, settings.unroutable)
+    const deliver = createPublisher(channel, exchange, settings.unroutable)
     await (settings.create ? channel.assertExchange(exchange, 'topic') : channel.checkExchange(exchange))
     if (queue !== undefined) {
       await channel.assertQueue(queue, { arguments: { 'x-queue-type': 'quorum' } })
       await channel.bindQueue(queue, exchange, '#')
     }
-    return (events) => lanes.send(events, destination, deliver)
+    return (events) => queues.send(events, destination, deliver)
   })
 }

@@ -1,6 +1,6 @@
 /**
- * Delivers a batch to a destination that confirms each event separately (NATS, RabbitMQ, webhooks). A *lane* is the
- * events of one session within a batch.
+ * Delivers a batch to a destination that confirms each event separately (NATS, RabbitMQ, webhooks). The events of each
+ * session form one queue.
  */
 import type { CloudEvent, RejectedEvent } from '@sojourn/core/internal'
 import type { Destination } from './destination.js'
@@ -12,12 +12,12 @@ export const CONTENT_TYPE = 'application/cloudevents+json'
 export type Deliver = (event: CloudEvent) => Promise<string | undefined>
 
 /**
- * Sends each lane sequentially, so that no event overtakes a failed one, and different lanes concurrently. A retry of a
- * failed batch skips the events that are already settled, so every attempt makes progress.
+ * Sends each queue sequentially, so that no event overtakes a failed one, and different queues concurrently. A retry of
+ * a failed batch skips the events that are already settled, so every attempt makes progress.
  */
 export class SessionQueues {
   /** The outcomes of events in unfinished batches. Shards share a sink, so several batches can be unfinished. */
-  readonly #settled = new WeakMap<CloudEvent, string | undefined>()
+  readonly #outcomes = new WeakMap<CloudEvent, string | undefined>()
 
   async send(
     events: readonly CloudEvent[],
@@ -25,25 +25,25 @@ export class SessionQueues {
     deliver: Deliver,
     concurrency = events.length,
   ): Promise<RejectedEvent[]> {
-    const lanes = new Map<string | undefined, CloudEvent[]>()
+    const queues = new Map<string | undefined, CloudEvent[]>()
     for (const event of events) {
-      if (this.#settled.has(event)) continue
-      if (lanes.has(event.subject)) lanes.get(event.subject)!.push(event)
-      else lanes.set(event.subject, [event])
+      if (this.#outcomes.has(event)) continue
+      if (queues.has(event.subject)) queues.get(event.subject)!.push(event)
+      else queues.set(event.subject, [event])
     }
-    const waiting = lanes.values()
-    const work = async (): Promise<void> => {
-      for (const lane of waiting)
-        for (const event of lane) {
+    const waiting = queues.values()
+    const runWorker = async (): Promise<void> => {
+      for (const queue of waiting)
+        for (const event of queue) {
           destination.checkOpen()
-          this.#settled.set(event, await deliver(event))
+          this.#outcomes.set(event, await deliver(event))
         }
     }
-    const outcomes = await Promise.allSettled(Array.from({ length: Math.min(concurrency, lanes.size) }, work))
+    const outcomes = await Promise.allSettled(Array.from({ length: Math.min(concurrency, queues.size) }, runWorker))
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
     return events.flatMap((event) => {
-      const reason = this.#settled.get(event)
-      this.#settled.delete(event)
+      const reason = this.#outcomes.get(event)
+      this.#outcomes.delete(event)
       return reason === undefined ? [] : { id: event.id, reason }
     })
   }

@@ -14,7 +14,7 @@ export const stdoutSink = (options: SinkOptions = {}): EventSink =>
     const { stdout } = process
     // Without a listener, a closed pipe would crash the process. The write reports the error.
     const ignore = (): void => {}
-    destination.own(stdout.on('error', ignore), () => stdout.off('error', ignore))
+    destination.addResource(stdout.on('error', ignore), () => stdout.off('error', ignore))
     return async (events) => {
       // A write cannot be cancelled, so repeated batches would pile up in memory.
       if (stdout.writableNeedDrain) throw new SojournError('SINK_FAILED', 'the reader has not taken earlier lines yet')

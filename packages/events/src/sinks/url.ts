@@ -32,7 +32,7 @@ const fromText = (text: string, option: Option | undefined): unknown => {
 }
 
 /** Parses a query such as `types=ended,expired&tls`. `+` is not a space, because Base64 secrets contain it. */
-export const optionsIn = (query: string | undefined, table: Options): object =>
+export const parseQueryOptions = (query: string | undefined, table: Options): object =>
   Object.fromEntries(
     (query ? query.split('&') : []).map((pair) => {
       const [name, text = ''] = splitAt(pair, '=')
@@ -40,7 +40,8 @@ export const optionsIn = (query: string | undefined, table: Options): object =>
     }),
   )
 
-const IN_URL = Object.fromEntries(
+/** Hints for settings that other clients take as options, but that belong in the URL here. */
+const MISPLACED_OPTION_HINTS = Object.fromEntries(
   ['brokers', 'servers', 'topic', 'subject', 'user', 'username'].map((name) => [name, 'It is a part of url']),
 )
 
@@ -51,15 +52,15 @@ export const settingsWithUrl = <T extends Options>(
   given: GivenOf<T> & { readonly url: string },
   separator: '?' | '#',
 ): SettingsOf<T> => {
-  const read = settingsReader(table, owner, IN_URL)
+  const read = settingsReader(table, owner, MISPLACED_OPTION_HINTS)
   read(given)
   const [url, query] = splitAt(given.url.trim(), separator)
   // If a password contains the separator, its remainder would appear in an error as an unknown option.
-  if (query?.includes('@')) refuseOption('url', `has "@" after "${separator}". ${ENCODE}`)
-  return read({ ...optionsIn(query, table), ...given, url })
+  if (query?.includes('@')) refuseOption('url', `has "@" after "${separator}". ${ENCODING_HINT}`)
+  return read({ ...parseQueryOptions(query, table), ...given, url })
 }
 
-const ENCODE = 'Encode "/", "?", "#" and "@" in passwords and options as %2F, %3F, %23 and %40'
+const ENCODING_HINT = 'Encode "/", "?", "#" and "@" in passwords and options as %2F, %3F, %23 and %40'
 
 export interface BrokerUrl {
   readonly hosts: { readonly host: string; readonly port: number }[]
@@ -74,15 +75,15 @@ export interface BrokerUrl {
 /** Parses `scheme://user:password@host:port,host/path`. `URL` rejects several hosts. @throws INVALID_OPTION */
 export const parseBrokerUrl = (url: string, standardPort: number): BrokerUrl => {
   const [, login, authority = '', path = ''] = /^\w+:\/\/(?:([^/]*)@)?([^/]*)(?:\/([^@]*))?$/.exec(url) ?? []
-  const named = authority.split(',').map((each) => {
+  const parsedHosts = authority.split(',').map((each) => {
     const [, host, port = standardPort] = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d+))?$/i.exec(each.trim()) ?? []
     if (host !== undefined && Number(port) >= 1 && Number(port) <= 65_535) return { host, port: Number(port) }
-    return refuseOption('url', `needs hosts as host or host:port, separated by commas. ${ENCODE}`)
+    return refuseOption('url', `needs hosts as host or host:port, separated by commas. ${ENCODING_HINT}`)
   })
   const [user, password] = login ? splitAt(login, ':') : []
   return {
-    hosts: named.map(({ host, port }) => ({ host: host.replace(/^\[|\]$/g, ''), port })),
-    servers: named.map(({ host, port }) => `${host}:${port}`),
+    hosts: parsedHosts.map(({ host, port }) => ({ host: host.replace(/^\[|\]$/g, ''), port })),
+    servers: parsedHosts.map(({ host, port }) => `${host}:${port}`),
     user: user && decoded(user),
     password: password && decoded(password),
     path: decoded(path.replace(/\/$/, '')),

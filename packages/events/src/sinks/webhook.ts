@@ -17,14 +17,14 @@ import { CONTENT_TYPE, type Deliver, SessionQueues } from './session-queues.js'
 import { settingsWithUrl } from './url.js'
 
 /** Statuses that reject an event for good. 400 is excluded, because many endpoints use it for a wrong signature. */
-const REJECTING = [413, 422]
+const REJECTING_STATUSES = [413, 422]
 /** Statuses that mean the endpoint is overloaded or down, and so do not count as an attempt. */
-const UNAVAILABLE = [429, 502, 503, 504]
+const UNAVAILABLE_STATUSES = [429, 502, 503, 504]
 const MAX_RETRY_AFTER_MS = 5 * 60_000
 /** Keeps batches small, so that a slow endpoint finishes one before the outbox times out. */
 const EVENTS_PER_CONNECTION = 16
 
-const keysOf = ({ secret, secretFile }: Pick<WebhookOptions, 'secret' | 'secretFile'>): Buffer[] => {
+const readSigningKeys = ({ secret, secretFile }: Pick<WebhookOptions, 'secret' | 'secretFile'>): Buffer[] => {
   if ((secret === undefined) === (secretFile === undefined))
     refuseOption('secret', `give either secret or secretFile, with ${WEBHOOK_OPTIONS.secret.allowed}`)
   const text = secret ?? readText(secretFile!, 'secretFile')
@@ -47,7 +47,7 @@ const headersOf = ({ id }: CloudEvent, body: string, keys: readonly Buffer[], no
   }
 }
 
-/** Parses a Retry-After header, which is either a number of seconds or a date. @param header seconds or a date */
+/** Parses a Retry-After header, which is either a number of seconds or a date. */
 const retryAfterMs = (header: string, now: number): number =>
   Math.min(MAX_RETRY_AFTER_MS, (/^\d+$/.test(header) ? Number(header) * 1_000 : Date.parse(header) - now) || 0)
 
@@ -60,16 +60,16 @@ export const webhookSink = (options: WebhookOptions): EventSink => {
   const settings = settingsWithUrl(WEBHOOK_OPTIONS, 'webhookSink', options, '#')
   const { allowPrivate, timeout: timeoutMs, concurrency, maxAttempts = Number.POSITIVE_INFINITY } = settings
   const url = new URL(settings.url)
-  keysOf(settings)
-  const lanes = new SessionQueues()
+  readSigningKeys(settings)
+  const queues = new SessionQueues()
   const attempts = new WeakMap<CloudEvent, number>()
   let pausedUntil = Number.NEGATIVE_INFINITY
   const traits = { ...settings, maxBatchEvents: concurrency * EVENTS_PER_CONNECTION }
   return sinkOf('webhook', `the webhook at ${url.host}`, traits, async (destination) => {
     const { clock } = destination
-    const keys = keysOf(settings)
+    const keys = readSigningKeys(settings)
     const endpoint = await openEndpoint(url, { clock, timeoutMs, allowPrivate, tls: certificatesOf(settings) })
-    destination.own(endpoint, () => endpoint.close())
+    destination.addResource(endpoint, () => endpoint.close())
     const deliver: Deliver = async (event) => {
       if (clock.monotonic() < pausedUntil) throw new SojournError('SINK_FAILED', 'asked for a pause with Retry-After')
       const body = JSON.stringify(event)
@@ -77,11 +77,11 @@ export const webhookSink = (options: WebhookOptions): EventSink => {
       if (statusCode >= 200 && statusCode < 300) return undefined
       const reason = `answered ${statusCode}${headers.location ? ', and redirects are not followed' : ''}`
       if (headers['retry-after']) pausedUntil = clock.monotonic() + retryAfterMs(headers['retry-after'], clock.now())
-      if (UNAVAILABLE.includes(statusCode)) throw new SojournError('SINK_FAILED', reason)
+      if (UNAVAILABLE_STATUSES.includes(statusCode)) throw new SojournError('SINK_FAILED', reason)
       attempts.set(event, (attempts.get(event) ?? 0) + 1)
-      if (REJECTING.includes(statusCode) || attempts.get(event)! >= maxAttempts) return reason
+      if (REJECTING_STATUSES.includes(statusCode) || attempts.get(event)! >= maxAttempts) return reason
       throw new SojournError('SINK_FAILED', reason)
     }
-    return (events) => lanes.send(events, destination, deliver, concurrency)
+    return (events) => queues.send(events, destination, deliver, concurrency)
   })
 }

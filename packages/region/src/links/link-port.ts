@@ -40,7 +40,7 @@ export class LinkPort {
     this.#accept = accept
     this.#failed = failed
     this.#task = new Task(clock)
-    this.#certificates = new CertificateWatch({ certificates: links.certificates, clock, failed })
+    this.#certificates = new CertificateWatch({ certificates: links.certificates, clock, onError: failed })
   }
 
   /** Undefined if this process accepts no links. */

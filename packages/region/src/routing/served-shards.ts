@@ -66,7 +66,7 @@ export class ServedShards extends SessionCalls implements Served {
   runs(key: SessionKey): boolean {
     const shards = this.#shards()
     const own = shards?.own(shardOf(key, shards.count))
-    return own?.isOpen === true && own.replica.states.catchUp.isOver
+    return own?.isOpen === true && own.replica.states.catchUp.isComplete
   }
 
   get states(): Shards | undefined {

@@ -11,17 +11,17 @@ export interface ClockView {
   /** The current offset of the wall clock. */
   readonly offset: number
   /** The offset when the clock was last trusted. If it differs now, the clock has jumped. */
-  readonly trusted: number
-  /** True if peers confirmed the `trusted` offset. */
+  readonly trustedOffset: number
+  /** True if peers confirmed `trustedOffset`. */
   readonly wasVerified: boolean
   /** The offsets of the peers that reported their clocks recently. */
-  readonly peers: readonly number[]
+  readonly peerOffsets: readonly number[]
   /** The tolerated difference between clocks. */
   readonly maxSkewMs: number
 }
 
 /** The range to which the offset of an untrusted clock is clamped. */
-export interface ClockSkew {
+export interface OffsetRange {
   readonly min: number
   readonly max: number
 }
@@ -34,19 +34,25 @@ export interface ClockSkew {
  *   peer.
  * - With no peer, a clock that jumped is untrusted.
  */
-export const clockSkewOf = ({ offset, trusted, wasVerified, peers, maxSkewMs }: ClockView): ClockSkew | undefined => {
+export const plausibleRangeOf = ({
+  offset,
+  trustedOffset,
+  wasVerified,
+  peerOffsets,
+  maxSkewMs,
+}: ClockView): OffsetRange | undefined => {
   const isNear = (other: number, to = offset) => Math.abs(other - to) <= maxSkewMs
-  const around = (center: number): ClockSkew => ({ min: center - maxSkewMs, max: center + maxSkewMs })
-  const hasJumped = !isNear(trusted)
-  const [only, another] = peers
-  if (only === undefined) return hasJumped ? around(trusted) : undefined
-  if (another !== undefined) {
-    const differing = peers.filter((peer) => !isNear(peer)).length
-    return differing * 2 > peers.length ? around(median(peers)) : undefined
+  const rangeAround = (center: number): OffsetRange => ({ min: center - maxSkewMs, max: center + maxSkewMs })
+  const hasJumped = !isNear(trustedOffset)
+  const [firstPeer, secondPeer] = peerOffsets
+  if (firstPeer === undefined) return hasJumped ? rangeAround(trustedOffset) : undefined
+  if (secondPeer !== undefined) {
+    const differing = peerOffsets.filter((peer) => !isNear(peer)).length
+    return differing * 2 > peerOffsets.length ? rangeAround(median(peerOffsets)) : undefined
   }
-  if (isNear(only)) return undefined
-  if (hasJumped) return around(isNear(only, trusted) ? only : trusted)
-  return wasVerified ? undefined : { min: Number.NEGATIVE_INFINITY, max: only + maxSkewMs }
+  if (isNear(firstPeer)) return undefined
+  if (hasJumped) return rangeAround(isNear(firstPeer, trustedOffset) ? firstPeer : trustedOffset)
+  return wasVerified ? undefined : { min: Number.NEGATIVE_INFINITY, max: firstPeer + maxSkewMs }
 }
 
 const median = (values: readonly number[]): number => [...values].sort((a, b) => a - b)[(values.length - 1) >> 1]!

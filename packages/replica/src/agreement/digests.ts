@@ -25,7 +25,10 @@ const FEW_RECORDS = 8
 const MAX_PARTS = 2_048
 /** The approximate size of a range with its sums. A key with its version is smaller. */
 const PART_BYTES = 40
-/** The scrub reads one slice of the records per this many intervals, to find corruption before a record is needed. */
+/**
+ * The scrub reads one slice of the records (the keys with one first byte) per this many intervals, to find corruption
+ * before a record is needed.
+ */
 const INTERVALS_PER_SLICE = 5
 /** Differing records are checked again after this delay, because most are merely in flight. */
 const RECHECK_MS = 500
@@ -44,10 +47,10 @@ export interface DigestsOptions {
   readonly targetFrameBytes: number
   readonly region: string
   /** Returns the sequence through which a peer has acknowledged our feed, or undefined if it is not linked. */
-  readonly heldBy: (peer: Peer) => number | undefined
+  readonly ackedBy: (peer: Peer) => number | undefined
   /** Sends our records of these keys, and requests those of the peer. */
   readonly repair: (keys: readonly SessionKey[]) => AsyncIterable<Want | Records>
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 type KeyVersion = { readonly key: SessionKey; readonly version: string }
@@ -72,7 +75,7 @@ interface Comparison {
 export class Digests {
   readonly #options: DigestsOptions
   readonly #comparisons = new WeakMap<Peer, Comparison>()
-  #slice = 0
+  #nextSlice = 0
   /**
    * Counts truncated messages. Each starts at a different offset, so that unrepairable records cannot starve others.
    */
@@ -87,10 +90,10 @@ export class Digests {
   start(): void {
     if (this.#closed) return
     this.#timer = this.#options.clock.after(INTERVALS_PER_SLICE * this.#options.intervalMs, () => {
-      const slice = this.#slice
-      this.#slice = (slice + 1) % DIGEST_SLICES
+      const slice = this.#nextSlice
+      this.#nextSlice = (slice + 1) % DIGEST_SLICES
       this.#scrub(slice)
-        .catch((error: unknown) => this.#options.failed(error))
+        .catch((error: unknown) => this.#options.onError(error))
         .then(() => this.start())
     })
   }
@@ -105,10 +108,10 @@ export class Digests {
   /** The sum over all records, sent in heartbeats. */
   get sum(): string {
     const { high, low } = this.#options.store.index.sum
-    return hashOf(high, low)
+    return hexOf(high, low)
   }
 
-  #comparison(peer: Peer): Comparison {
+  #comparisonWith(peer: Peer): Comparison {
     let comparison = this.#comparisons.get(peer)
     if (comparison === undefined) {
       comparison = { suspects: new Set(), sentAt: Number.NEGATIVE_INFINITY, repairs: new Map() }
@@ -124,14 +127,14 @@ export class Digests {
   receivedSum(peer: Peer, sum: string): Digest | undefined {
     const { region, clock, intervalMs } = this.#options
     if (sum === this.sum || peer.region < region) return undefined
-    const comparison = this.#comparison(peer)
+    const comparison = this.#comparisonWith(peer)
     const now = clock.monotonic()
     if (now - comparison.sentAt < intervalMs) return undefined
     comparison.sentAt = now
-    return this.all(false)
+    return this.topLevelDigest(false)
   }
 
-  async readAll(): Promise<void> {
+  async scrubAll(): Promise<void> {
     for (let slice = 0; slice < DIGEST_SLICES && !this.#closed; slice++) await this.#scrub(slice)
   }
 
@@ -139,29 +142,32 @@ export class Digests {
    * Returns the sums of all top-level ranges.
    * @param isSure makes the peer examine differences at once, without waiting to see them twice
    */
-  all(isSure: boolean): Digest {
-    const sums = bytesOf(this.#options.store.index.rangeSums)
+  topLevelDigest(isSure: boolean): Digest {
+    const sums = encodeSums(this.#options.store.index.rangeSums)
     return { type: 'digest', bits: RANGE_BITS, above: 0, ranges: [], sums, isSure }
   }
 
-  /** Compares a peer's sums with ours, and descends into ranges that differ. @throws FRAME_INVALID */
-  received(peer: Peer, digest: Digest): Digest | Versions | undefined {
+  /**
+   * Compares a peer's sums with ours, and descends into ranges that differ. In the message, `bits` is the prefix length
+   * of the summed ranges, and `above` that of their parents (0 at the top level). @throws FRAME_INVALID
+   */
+  compareDigest(peer: Peer, digest: Digest): Digest | Versions | undefined {
     const { store } = this.#options
     const { bits, above, ranges } = digest
     checkDigest(digest)
     const ours = above === 0 ? store.index.rangeSums : store.index.sumsBelow(ranges, above, bits)
-    const theirs = sumsOf(digest.sums)
+    const theirs = decodeSums(digest.sums)
     const children = 2 ** (bits - above)
     const differing: number[] = []
     for (let at = 0; at < ours.length; at++)
       if (ours[at] !== theirs[at])
         differing.push(above === 0 ? at : ranges[Math.floor(at / children)]! * children + (at % children))
-    const isTop = above === 0 && !digest.isSure
-    return this.#descend(isTop ? this.#confirmed(peer, differing) : differing, bits)
+    const isTopLevel = above === 0 && !digest.isSure
+    return this.#descend(isTopLevel ? this.#differingTwice(peer, differing) : differing, bits)
   }
 
-  #confirmed(peer: Peer, differing: readonly number[]): number[] {
-    const comparison = this.#comparison(peer)
+  #differingTwice(peer: Peer, differing: readonly number[]): number[] {
+    const comparison = this.#comparisonWith(peer)
     const confirmed = differing.filter((range) => comparison.suspects.has(range))
     comparison.suspects = new Set(differing)
     return confirmed
@@ -170,11 +176,11 @@ export class Digests {
   #descend(ranges: readonly number[], bits: number): Digest | Versions | undefined {
     const { store } = this.#options
     if (ranges.length === 0) return undefined
-    const some = this.#truncate(ranges)
-    if (bits >= MAX_BITS || store.index.size / 2 ** bits <= FEW_RECORDS) return this.#list(some, bits)
-    const below = bits + STEP_BITS
-    const sums = bytesOf(store.index.sumsBelow(some, bits, below))
-    return { type: 'digest', bits: below, above: bits, ranges: some, sums, isSure: true }
+    const examinedRanges = this.#truncate(ranges)
+    if (bits >= MAX_BITS || store.index.size / 2 ** bits <= FEW_RECORDS) return this.#listVersions(examinedRanges, bits)
+    const childBits = bits + STEP_BITS
+    const sums = encodeSums(store.index.sumsBelow(examinedRanges, bits, childBits))
+    return { type: 'digest', bits: childBits, above: bits, ranges: examinedRanges, sums, isSure: true }
   }
 
   /** The maximum number of ranges or records in a message. */
@@ -183,21 +189,21 @@ export class Digests {
   }
 
   #truncate(ranges: readonly number[]): readonly number[] {
-    const most = this.#maxParts
-    if (ranges.length <= most) return ranges
-    const start = (this.#truncations++ * most) % ranges.length
-    return [...ranges.slice(start), ...ranges.slice(0, start)].slice(0, most)
+    const maxParts = this.#maxParts
+    if (ranges.length <= maxParts) return ranges
+    const start = (this.#truncations++ * maxParts) % ranges.length
+    return [...ranges.slice(start), ...ranges.slice(0, start)].slice(0, maxParts)
   }
 
   /** Lists the versions of our records for as many whole ranges as fit into a message. */
-  #list(ranges: readonly number[], bits: number): Versions {
+  #listVersions(ranges: readonly number[], bits: number): Versions {
     const byRange = new Map<number, KeyVersion[]>(ranges.map((range) => [range, []]))
     for (const { key, high, low } of this.#options.store.index.versionsIn(new Set(ranges), bits))
-      byRange.get(rangeOf(key, bits))!.push({ key, version: hashOf(high, low) })
-    const most = this.#maxParts
+      byRange.get(rangeOf(key, bits))!.push({ key, version: hexOf(high, low) })
+    const maxParts = this.#maxParts
     const listed: { ranges: number[]; versions: KeyVersion[] } = { ranges: [], versions: [] }
     for (const [range, versions] of byRange) {
-      if (listed.versions.length >= most) break
+      if (listed.versions.length >= maxParts) break
       listed.ranges.push(range)
       listed.versions.push(...versions)
     }
@@ -208,8 +214,11 @@ export class Digests {
    * Compares a peer's list of versions with ours, and exchanges the records that still differ after a delay.
    * @throws FRAME_INVALID
    */
-  async compared(peer: Peer, { bits, ranges, versions }: Versions): Promise<AsyncIterable<Want | Records> | undefined> {
-    const { store, clock, heldBy, repair } = this.#options
+  async compareVersions(
+    peer: Peer,
+    { bits, ranges, versions }: Versions,
+  ): Promise<AsyncIterable<Want | Records> | undefined> {
+    const { store, clock, ackedBy, repair } = this.#options
     checkRanges(bits, ranges)
     const theirs = new Map(versions.map(({ key, version }) => [key, version]))
     const ours = this.#versionsOf(ranges, bits)
@@ -218,36 +227,36 @@ export class Digests {
       (key) => ours.get(key) !== theirs.get(key) && !store.index.isDue(key),
     )
     if (differing.length === 0) return undefined
-    const held = heldBy(peer) ?? 0
+    const ackedBefore = ackedBy(peer) ?? 0
     await sleep(clock, RECHECK_MS)
-    const heldLater = heldBy(peer)
-    if (this.#closed || heldLater === undefined) return undefined
-    const later = this.#versionsOf(ranges, bits)
-    const wrong: SessionKey[] = []
+    const ackedAfter = ackedBy(peer)
+    if (this.#closed || ackedAfter === undefined) return undefined
+    const oursAfterDelay = this.#versionsOf(ranges, bits)
+    const keysToRepair: SessionKey[] = []
     for (const key of differing) {
-      if (later.get(key) !== ours.get(key) || (await this.#isTransient(key, held, heldLater))) continue
-      if (this.#mayRepair(peer, key)) wrong.push(key)
+      if (oursAfterDelay.get(key) !== ours.get(key) || (await this.#isTransient(key, ackedBefore, ackedAfter))) continue
+      if (this.#mayRepair(peer, key)) keysToRepair.push(key)
     }
-    return wrong.length > 0 ? repair(wrong) : undefined
+    return keysToRepair.length > 0 ? repair(keysToRepair) : undefined
   }
 
   #versionsOf(ranges: readonly number[], bits: number): Map<SessionKey, string> {
     const versions = this.#options.store.index.versionsIn(new Set(ranges), bits)
-    return new Map(versions.map(({ key, high, low }) => [key, hashOf(high, low)]))
+    return new Map(versions.map(({ key, high, low }) => [key, hexOf(high, low)]))
   }
 
   /** Returns true if a record differed only because it was in flight, or because it is about to be purged. */
-  async #isTransient(key: SessionKey, held: number, heldLater: number): Promise<boolean> {
+  async #isTransient(key: SessionKey, ackedBefore: number, ackedAfter: number): Promise<boolean> {
     const { store, clock } = this.#options
     if (store.index.isDue(key)) return true
     const reading = await store.journaled(key)
     if (reading.state !== 'held') return false
-    const hasArrived = reading.sequence > held && reading.sequence <= heldLater
-    return hasArrived || dueAt(reading.record) <= clock.now() + DUE_SOON_MS
+    const wasInFlight = reading.sequence > ackedBefore && reading.sequence <= ackedAfter
+    return wasInFlight || dueAt(reading.record) <= clock.now() + DUE_SOON_MS
   }
 
   #mayRepair(peer: Peer, key: SessionKey): boolean {
-    const { repairs } = this.#comparison(peer)
+    const { repairs } = this.#comparisonWith(peer)
     const now = this.#options.clock.monotonic()
     const last = repairs.get(key)
     if (last && now < last.at + last.pauseMs) return false
@@ -287,35 +296,36 @@ export class Digests {
   }
 }
 
-const hashOf = (high: number, low: number): string =>
+const hexOf = (high: number, low: number): string =>
   high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0')
 
 const rangeOf = (key: SessionKey, bits: number): number => Number.parseInt(key.slice(0, 8), 16) >>> (32 - bits)
 
-const bytesOf = (sums: Uint32Array): Uint8Array => {
+const encodeSums = (sums: Uint32Array): Uint8Array => {
   const out = Buffer.allocUnsafe(4 * sums.length)
   for (const [at, sum] of sums.entries()) out.writeUInt32LE(sum, 4 * at)
   return out
 }
 
-const sumsOf = (bytes: Uint8Array): Uint32Array => {
+const decodeSums = (bytes: Uint8Array): Uint32Array => {
   const from = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   return Uint32Array.from({ length: bytes.length / 4 }, (_, at) => from.readUInt32LE(4 * at))
 }
 
-const invalid = (what: string): SojournError => new SojournError('FRAME_INVALID', `a digest is invalid: ${what}`)
+const invalidDigest = (reason: string): SojournError =>
+  new SojournError('FRAME_INVALID', `a digest is invalid: ${reason}`)
 
 const checkRanges = (bits: number, ranges: readonly number[]): void => {
-  if (bits < RANGE_BITS || bits > MAX_BITS) throw invalid('its ranges have another size')
-  if (ranges.some((range) => range >= 2 ** bits)) throw invalid('it names an unknown range')
+  if (bits < RANGE_BITS || bits > MAX_BITS) throw invalidDigest('its ranges have another size')
+  if (ranges.some((range) => range >= 2 ** bits)) throw invalidDigest('it names an unknown range')
 }
 
 const checkDigest = ({ bits, above, ranges, sums }: Digest): void => {
-  const isTop = bits === RANGE_BITS && above === 0 && ranges.length === 0
-  if (!isTop) {
+  const isTopLevel = bits === RANGE_BITS && above === 0 && ranges.length === 0
+  if (!isTopLevel) {
     checkRanges(above, ranges)
-    if (bits !== above + STEP_BITS || bits > MAX_BITS) throw invalid('its ranges have another size')
+    if (bits !== above + STEP_BITS || bits > MAX_BITS) throw invalidDigest('its ranges have another size')
   }
-  const expected = isTop ? 2 ** RANGE_BITS : ranges.length * 2 ** STEP_BITS
-  if (sums.length !== 4 * expected) throw invalid('its sums and ranges differ in number')
+  const expected = isTopLevel ? 2 ** RANGE_BITS : ranges.length * 2 ** STEP_BITS
+  if (sums.length !== 4 * expected) throw invalidDigest('its sums and ranges differ in number')
 }

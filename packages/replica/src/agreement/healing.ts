@@ -23,43 +23,44 @@ export interface HealingOptions {
   readonly clock: Clock
   readonly links: () => Iterable<HealingLink>
   /** Called once for each corrupt record, until it is healed. */
-  readonly found: (key: SessionKey) => void
+  readonly onCorruptRecord: (key: SessionKey) => void
   readonly unverified: RecordStore['unverified']
   readonly peers: ReadonlyMap<string, unknown>
   /** Asks all peers for a record, which verifies it if they all respond. */
   readonly confirm: (key: SessionKey) => Promise<unknown>
 }
 
+/** Requests corrupt records from the peers, and verifies the copies that they supply. */
 export class Healing {
   readonly #options: HealingOptions
   /** Corrupt keys that no peer has supplied yet. Each is requested once per link, not at every read. */
   readonly #corrupt = new Set<SessionKey>()
   /** The keys found in this tick, which are requested together. */
-  #found: SessionKey[] = []
-  readonly #confirming: Task
+  #keysToRequest: SessionKey[] = []
+  readonly #confirmTask: Task
 
   constructor(options: HealingOptions) {
     this.#options = options
-    this.#confirming = new Task(options.clock)
+    this.#confirmTask = new Task(options.clock)
   }
 
   /** Reports a corrupt record once, and requests it from every peer. */
-  corrupt(key: SessionKey): void {
+  reportCorrupt(key: SessionKey): void {
     this.confirmLater()
-    if (this.#corrupt.has(key) || this.#confirming.isClosed) return
-    const { clock, links, found } = this.#options
+    if (this.#corrupt.has(key) || this.#confirmTask.isClosed) return
+    const { clock, links, onCorruptRecord } = this.#options
     this.#corrupt.add(key)
-    found(key)
-    if (this.#found.push(key) > 1) return
+    onCorruptRecord(key)
+    if (this.#keysToRequest.push(key) > 1) return
     clock.soon(() => {
-      ask(links(), this.#found)
-      this.#found = []
+      requestRecords(links(), this.#keysToRequest)
+      this.#keysToRequest = []
     })
   }
 
   /** Schedules rounds of confirmation until no record is unverified. */
   confirmLater(): void {
-    const task = this.#confirming
+    const task = this.#confirmTask
     if (task.timer || task.isBusy || this.#options.unverified.size === 0) return
     task.after(CONFIRM_MS, () => task.track(this.#confirm()).then(() => this.confirmLater()))
   }
@@ -70,41 +71,41 @@ export class Healing {
     const isFullyLinked = () => [...links()].length >= peers.size
     const keys = isFullyLinked() ? [...unverified.keys()] : []
     // A request that fails, for example with OVERLOADED, is retried in the next round.
-    while (keys.length > 0 && !this.#confirming.isClosed && isFullyLinked())
+    while (keys.length > 0 && !this.#confirmTask.isClosed && isFullyLinked())
       await Promise.allSettled(keys.splice(-MAX_CONCURRENT_CONFIRMS).map(confirm))
   }
 
   /** Requests all missing records over a new link. */
-  askAll(link: HealingLink): void {
-    ask([link], this.#corrupt)
+  requestMissing(link: HealingLink): void {
+    requestRecords([link], this.#corrupt)
   }
 
   /** Called after a commit or removal of a record. Returns true if it had been corrupt. */
-  healed(key: SessionKey, isRemoved: boolean): boolean {
+  clearCorrupt(key: SessionKey, isRemoved: boolean): boolean {
     if (isRemoved) this.#options.unverified.remove(key)
     return this.#corrupt.delete(key)
   }
 
   close(): void {
-    void this.#confirming.close()
+    void this.#confirmTask.close()
   }
 }
 
-const ask = (links: Iterable<HealingLink>, keys: Iterable<SessionKey>): void => {
-  const some = [...keys].slice(0, MAX_KEYS_PER_REQUEST)
-  if (some.length > 0) for (const link of links) if (link.hasCapacity) link.send({ type: 'want', keys: some })
+const requestRecords = (links: Iterable<HealingLink>, keys: Iterable<SessionKey>): void => {
+  const requested = [...keys].slice(0, MAX_KEYS_PER_REQUEST)
+  if (requested.length > 0) for (const link of links) if (link.hasCapacity) link.send({ type: 'want', keys: requested })
 }
 
 /**
  * Returns a message for each part of the store that recovery found lost, with the remedy.
  * @param isAlone true if the region has no peers
  */
-export const lossesOf = (
+export const describeLosses = (
   { recovered, counts }: Pick<RecordStore, 'recovered' | 'counts'>,
   isAlone: boolean,
 ): string[] => {
   const { corrupt, lostEntries, isStateLost } = recovered
-  const found = [
+  const losses = [
     isStateLost && [
       'the state of the store is lost or corrupt',
       'This region and its peers exchange all records again',
@@ -116,5 +117,5 @@ export const lossesOf = (
     isAlone && corrupt.length > 0 && [`${corrupt.length} records cannot be read`],
   ].flatMap((loss) => (loss ? [loss] : []))
   const advice = `Sessions may be lost with it, and no other region has them. This one holds ${counts.sessions}. If there were more, stop it and restore a backup (sojourn restore)`
-  return found.map(([loss, remedy]) => `${loss}. ${isAlone ? advice : remedy}`)
+  return losses.map(([loss, remedy]) => `${loss}. ${isAlone ? advice : remedy}`)
 }

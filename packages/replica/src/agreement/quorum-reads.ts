@@ -10,21 +10,22 @@ import type { Peer } from '../peering/handshake.js'
 import { type RecordRepair, versionOf } from './record-repair.js'
 
 /** How a response changes the tally, by the state of the peer's record. An unverified record is counted later. */
-const COUNTS = { sure: answer, unsure: (tally: Tally) => tally, unreadable: fail }
+const TALLY_UPDATES = { sure: answer, unsure: (tally: Tally) => tally, unreadable: fail }
 
+/** One request for a record, sent to several peers. On the wire, it is an `ask`, and each response is a `tell`. */
 interface Question {
   readonly key: SessionKey
   /** The local version of the record when the question was sent. */
   readonly version: string | undefined
-  /** Set if the local record is unverified. It identifies the corruption that this question can clear. */
-  readonly finding: number | undefined
+  /** Set if the local record is unverified. The question clears only this corruption, not one that is found later. */
+  readonly corruptionId: number | undefined
   tally: Tally
   /** The peers whose response was applied, with the state of their record. */
-  readonly responses: Map<string, keyof typeof COUNTS>
+  readonly responses: Map<string, keyof typeof TALLY_UPDATES>
   /** Peers that have not answered. */
   readonly unanswered: Set<Peer>
   /** The number of responses whose records are not in the journal yet. */
-  merging: number
+  mergesInFlight: number
   readonly timer: Timer
   /** The caller for whom the question is asked, if known. */
   readonly caller: object | undefined
@@ -37,17 +38,17 @@ export interface QuorumReadsOptions {
   readonly peers: ReadonlyMap<string, string | null>
   readonly maxPending: number
   /** Returns the linked peer of a region, if any. */
-  readonly linkTo: (region: string) => Peer | undefined
-  readonly ask: (peer: Peer, ask: Ask) => void
+  readonly linkedPeerOf: (region: string) => Peer | undefined
+  readonly sendQuestion: (peer: Peer, ask: Ask) => void
   /** Applies answers; resolves when their records are in the journal. */
-  readonly repair: Pick<RecordRepair, 'held' | 'isTooLarge' | 'take'>
+  readonly repair: Pick<RecordRepair, 'readJournaled' | 'isTooLarge' | 'mergeAnswer'>
   readonly unverified: RecordStore['unverified']
 }
 
 export class QuorumReads {
   readonly #options: QuorumReadsOptions
   readonly #questions = new Map<number, Question>()
-  #lastRequest = 0
+  #lastRequestId = 0
 
   constructor(options: QuorumReadsOptions) {
     this.#options = options
@@ -70,18 +71,24 @@ export class QuorumReads {
     timeoutMs: number,
     caller?: object,
   ): Promise<Tally> {
-    const held = this.#options.repair.held(key)
-    return this.#consult(key, held instanceof Promise ? await held : held, level, timeoutMs, caller)
+    const localRecord = this.#options.repair.readJournaled(key)
+    return this.#startQuestion(
+      key,
+      localRecord instanceof Promise ? await localRecord : localRecord,
+      level,
+      timeoutMs,
+      caller,
+    )
   }
 
-  #consult(
+  #startQuestion(
     key: SessionKey,
-    held: Journaled,
+    localRecord: Journaled,
     level: number | 'linked' | Peer,
     timeoutMs: number,
     caller: object | undefined,
   ): Promise<Tally> {
-    const { clock, region, peers, linkTo, maxPending, unverified } = this.#options
+    const { clock, region, peers, linkedPeerOf, maxPending, unverified } = this.#options
     if (this.#questions.size >= maxPending)
       throw new SojournError('OVERLOADED', `${maxPending} reads wait for other regions (limits.maxPendingQuorums)`, {
         limit: maxPending,
@@ -89,21 +96,21 @@ export class QuorumReads {
     const unanswered = new Set<Peer>()
     const unlinked: string[] = []
     for (const peer of peers.keys()) {
-      const linked = linkTo(peer)
+      const linked = linkedPeerOf(peer)
       if (linked && (typeof level !== 'object' || level.region === peer)) unanswered.add(linked)
       else unlinked.push(peer)
     }
-    const isCorrupt = held.state === 'corrupt'
+    const isCorrupt = localRecord.state === 'corrupt'
     const need = typeof level === 'number' ? level : unanswered.size + (isCorrupt ? 0 : 1)
-    const finding = unverified.findingOf(key)
-    const own = startTally(need, peers.size + 1, region, isCorrupt)
-    const isUnsure = finding !== undefined && typeof level === 'number'
+    const corruptionId = unverified.findingOf(key)
+    const localTally = startTally(need, peers.size + 1, region, isCorrupt)
+    const isUnverified = corruptionId !== undefined && typeof level === 'number'
     const tally = unlinked.reduce(
       fail,
-      isUnsure ? { ...own, answered: [], failed: unlinked.length > 0 ? [region] : [] } : own,
+      isUnverified ? { ...localTally, answered: [], failed: unlinked.length > 0 ? [region] : [] } : localTally,
     )
     if (verdict(tally) !== 'open') return Promise.resolve(tally)
-    const request = ++this.#lastRequest
+    const request = ++this.#lastRequestId
     return new Promise((resolve) => {
       const timer = clock.after(timeoutMs, () => {
         this.#questions.delete(request)
@@ -115,24 +122,24 @@ export class QuorumReads {
         resolve(result)
       }
       const question: Question = {
-        ...{ key, version: versionOf(held), finding, tally, unanswered, merging: 0 },
+        ...{ key, version: versionOf(localRecord), corruptionId, tally, unanswered, mergesInFlight: 0 },
         ...{ responses: new Map(), timer, caller, settle },
       }
       this.#questions.set(request, question)
-      for (const asked of unanswered) this.#ask(asked, request, question)
+      for (const asked of unanswered) this.#sendQuestion(asked, request, question)
     })
   }
 
-  #ask(peer: Peer, request: number, { key, version }: Question): void {
-    this.#options.ask(peer, { type: 'ask', request, key, version })
+  #sendQuestion(peer: Peer, request: number, { key, version }: Question): void {
+    this.#options.sendQuestion(peer, { type: 'ask', request, key, version })
   }
 
   /** Resends the unanswered questions when a peer's connection is replaced. */
-  replaced(old: Peer, peer: Peer): void {
+  onLinkReplaced(old: Peer, peer: Peer): void {
     for (const [request, question] of this.#questions)
       if (question.unanswered.delete(old)) {
         question.unanswered.add(peer)
-        this.#ask(peer, request, question)
+        this.#sendQuestion(peer, request, question)
       }
   }
 
@@ -140,44 +147,45 @@ export class QuorumReads {
    * Handles a response. Late responses are applied too, because they may reveal that a region lags. Once the peer's
    * record is in the journal, resolves with our record if the peer needs it.
    */
-  async answered(peer: Peer, reply: Tell): Promise<Records | undefined> {
+  async handleResponse(peer: Peer, reply: Tell): Promise<Records | undefined> {
     const question = this.#questions.get(reply.request)
     if (!question?.unanswered.delete(peer)) return undefined
     const { region } = peer
     if (this.#options.repair.isTooLarge(reply)) {
-      this.#count(reply.request, question, fail(question.tally, region))
+      this.#updateTally(reply.request, question, fail(question.tally, region))
       return undefined
     }
-    let count = fail
-    question.merging++
+    let updateTally = fail
+    question.mergesInFlight++
     try {
       const state = reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
-      const lacking = state === 'unreadable' ? undefined : await this.#options.repair.take(region, question.key, reply)
+      const recordsForPeer =
+        state === 'unreadable' ? undefined : await this.#options.repair.mergeAnswer(region, question.key, reply)
       question.responses.set(region, state)
-      count = COUNTS[state]
-      return lacking
+      updateTally = TALLY_UPDATES[state]
+      return recordsForPeer
     } finally {
-      question.merging--
-      this.#count(reply.request, question, this.#countUnverified(question, count(question.tally, region)))
+      question.mergesInFlight--
+      this.#updateTally(reply.request, question, this.#countUnverified(question, updateTally(question.tally, region)))
     }
   }
 
   /** Once every peer has responded, verifies the local record and adds the unverified regions to the tally. */
-  #countUnverified({ key, finding, responses }: Question, tally: Tally): Tally {
+  #countUnverified({ key, corruptionId, responses }: Question, tally: Tally): Tally {
     const { region, peers, unverified } = this.#options
     if (![...peers.keys()].every((peer) => responses.has(peer))) return tally
-    if (finding !== undefined) unverified.remove(key, finding)
+    if (corruptionId !== undefined) unverified.remove(key, corruptionId)
     const unsure = [...responses].flatMap(([peer, state]) => (state === 'unsure' ? peer : []))
-    return [...(finding === undefined ? [] : [region]), ...unsure].reduce(answer, tally)
+    return [...(corruptionId === undefined ? [] : [region]), ...unsure].reduce(answer, tally)
   }
 
   /** Stops waiting for a region whose link is down. */
-  lost(region: string): void {
+  onLinkLost(region: string): void {
     for (const [request, question] of this.#questions)
       for (const peer of question.unanswered)
         if (peer.region === region) {
           question.unanswered.delete(peer)
-          this.#count(request, question, fail(question.tally, region))
+          this.#updateTally(request, question, fail(question.tally, region))
         }
   }
 
@@ -191,10 +199,10 @@ export class QuorumReads {
     }
   }
 
-  #count(request: number, question: Question, tally: Tally): void {
+  #updateTally(request: number, question: Question, tally: Tally): void {
     question.tally = tally
     if (verdict(tally) !== 'open') question.settle(tally)
-    if (question.unanswered.size + question.merging > 0) return
+    if (question.unanswered.size + question.mergesInFlight > 0) return
     question.timer.cancel()
     this.#questions.delete(request)
     question.settle(tally)

@@ -1,6 +1,7 @@
 /**
  * Repairs single records between regions. It answers a peer's questions about a record, merges the peer's answers, and
- * sends our copy to a peer that lacks it.
+ * sends our copy to a peer that lacks it. On the wire, a question is an `ask`, its answer a `tell`, and a request for
+ * several records a `want`.
  */
 import type { Limits, MaybePromise, SessionKey } from '@sojourn/core/internal'
 import { decodeRecord, recordVersion } from '@sojourn/core/internal'
@@ -13,7 +14,7 @@ export interface RecordRepairOptions {
   readonly limits: Limits
   readonly intake: Intake
   /** Called after a record repaired a peer or this region. */
-  readonly repaired: (cause: RepairCause, count: number) => void
+  readonly onRepaired: (cause: RepairCause, count: number) => void
 }
 
 export type RepairCause = 'read' | 'digest' | 'corrupt'
@@ -22,8 +23,8 @@ export type RepairCause = 'read' | 'digest' | 'corrupt'
 const WANTED_KEY_BYTES = 20
 
 /** The version of a record; undefined if there is none or it cannot be read. */
-export const versionOf = (held: Journaled): string | undefined =>
-  held.state === 'held' ? recordVersion(held.record) : undefined
+export const versionOf = (stored: Journaled): string | undefined =>
+  stored.state === 'held' ? recordVersion(stored.record) : undefined
 
 export class RecordRepair {
   readonly #options: RecordRepairOptions
@@ -33,7 +34,7 @@ export class RecordRepair {
   }
 
   /** Reads a record as the journal has it. @throws STORE_FAILED */
-  held(key: SessionKey): MaybePromise<Journaled> {
+  readJournaled(key: SessionKey): MaybePromise<Journaled> {
     return this.#options.store.journaled(key)
   }
 
@@ -44,44 +45,44 @@ export class RecordRepair {
 
   /** Answers a peer's question, with our record if it differs from the peer's version. */
   async answer({ request, key, version }: Ask): Promise<Tell> {
-    const held = await this.held(key)
+    const stored = await this.readJournaled(key)
     const reply = (what: Tell['what'], record?: Uint8Array): Tell => ({ type: 'tell', request, what, record })
     // An unverified record must not count toward a quorum, but it may have writes that the peer lacks.
     if (this.#options.store.unverified.findingOf(key) !== undefined)
-      return reply('corrupt', held.state === 'held' ? held.encoded : undefined)
-    if (held.state !== 'held') return reply(held.state === 'corrupt' ? 'corrupt' : 'none')
-    return versionOf(held) === version ? reply('same') : reply('record', held.encoded)
+      return reply('corrupt', stored.state === 'held' ? stored.encoded : undefined)
+    if (stored.state !== 'held') return reply(stored.state === 'corrupt' ? 'corrupt' : 'none')
+    return versionOf(stored) === version ? reply('same') : reply('record', stored.encoded)
   }
 
   /** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer needs it. */
-  async take(region: string, key: SessionKey, reply: Tell): Promise<Records | undefined> {
-    const { limits, intake, repaired } = this.#options
+  async mergeAnswer(region: string, key: SessionKey, reply: Tell): Promise<Records | undefined> {
+    const { limits, intake, onRepaired } = this.#options
     if (reply.what === 'same') return undefined
-    let theirs: string | undefined
+    let theirVersion: string | undefined
     if (reply.record) {
-      theirs = recordVersion(decodeRecord(reply.record, limits))
-      const before = versionOf(await this.held(key))
-      await intake.join([{ key, record: reply.record }], region)
-      if (versionOf(await this.held(key)) !== before) repaired('read', 1)
+      theirVersion = recordVersion(decodeRecord(reply.record, limits))
+      const versionBefore = versionOf(await this.readJournaled(key))
+      await intake.mergeRecords([{ key, record: reply.record }], region)
+      if (versionOf(await this.readJournaled(key)) !== versionBefore) onRepaired('read', 1)
     }
-    const held = await this.held(key)
-    if (held.state !== 'held' || versionOf(held) === theirs) return undefined
-    repaired('read', 1)
-    return { type: 'records', records: [{ key, record: held.encoded }], absent: [] }
+    const stored = await this.readJournaled(key)
+    if (stored.state !== 'held' || versionOf(stored) === theirVersion) return undefined
+    onRepaired('read', 1)
+    return { type: 'records', records: [{ key, record: stored.encoded }], absent: [] }
   }
 
   /** Yields the records of `keys` in frame-sized messages. Each is read only after the previous one was sent. */
-  async *wanted(keys: readonly SessionKey[]): AsyncIterable<Records> {
+  async *supplyRecords(keys: readonly SessionKey[]): AsyncIterable<Records> {
     const { limits, store } = this.#options
     let records: { key: SessionKey; record: Uint8Array }[] = []
     let absent: SessionKey[] = []
     let bytes = 0
     for (const [at, key] of keys.entries()) {
       store.readAhead(keys, at)
-      const held = await this.held(key)
-      if (held.state === 'held') {
-        records.push({ key, record: held.encoded })
-        bytes += held.encoded.length
+      const stored = await this.readJournaled(key)
+      if (stored.state === 'held') {
+        records.push({ key, record: stored.encoded })
+        bytes += stored.encoded.length
       } else absent.push(key)
       if (bytes < limits.targetFrameBytes) continue
       yield { type: 'records', records, absent }
@@ -93,12 +94,13 @@ export class RecordRepair {
   }
 
   /** Exchanges the records of keys that differ from those of a peer. */
-  async *repair(keys: readonly SessionKey[]): AsyncIterable<Want | Records> {
-    this.#options.repaired('digest', keys.length)
+  async *exchangeRecords(keys: readonly SessionKey[]): AsyncIterable<Want | Records> {
+    this.#options.onRepaired('digest', keys.length)
     const keysPerFrame = Math.max(1, Math.floor(this.#options.limits.targetFrameBytes / WANTED_KEY_BYTES))
     for (let start = 0; start < keys.length; start += keysPerFrame)
       yield { type: 'want', keys: keys.slice(start, start + keysPerFrame) }
     // The peer did not ask, so missing records are not reported.
-    for await (const message of this.wanted(keys)) if (message.records.length > 0) yield { ...message, absent: [] }
+    for await (const message of this.supplyRecords(keys))
+      if (message.records.length > 0) yield { ...message, absent: [] }
   }
 }

@@ -3,15 +3,15 @@
  * this replica's feed, so one acknowledgement can complete many writes.
  */
 import type { Clock, Tally, Timer } from '@sojourn/core/internal'
-import { answer as answered, quorumUnmet, SojournError, startTally, verdict } from '@sojourn/core/internal'
+import { answer as addAnswer, quorumUnmet, SojournError, startTally, verdict } from '@sojourn/core/internal'
 import type { Committed } from '@sojourn/store'
 
 interface PendingWrite {
   readonly sequence: number
   tally: Tally
   readonly timer: Timer
-  /** The result of the write. */
-  readonly made: unknown
+  /** The result of the write, which a QUORUM_UNMET error carries. */
+  readonly result: unknown
   /** The caller of the write, if known. */
   readonly caller: object | undefined
   readonly resolve: () => void
@@ -21,40 +21,40 @@ interface PendingWrite {
 export class WriteQuorum {
   readonly #clock: Clock
   readonly #region: string
-  readonly #members: () => number
+  readonly #memberCount: () => number
   readonly #maxPending: number
   readonly #maxPendingBytes: number
-  readonly #began: () => void
+  readonly #onWaitStarted: () => void
   /** For each region, the sequence through which it has acknowledged this replica's feed. */
-  readonly #acked = new Map<string, number>()
+  readonly #ackedThrough = new Map<string, number>()
   /** The waiting writes. They are not ordered by sequence, because a no-op write waits for an earlier commit. */
   readonly #waiting = new Set<PendingWrite>()
-  #pending = 0
+  #pendingCount = 0
   /** Encoded size of the results, which are kept for QUORUM_UNMET errors. */
   #pendingBytes = 0
   /** Callers that have disconnected, whose writes need not wait. */
   readonly #abandoned = new WeakSet<object>()
 
-  /** @param options.began called when a write starts to wait for acks */
+  /** @param options.onWaitStarted called when a write starts to wait for acks */
   constructor(options: {
     clock: Clock
     region: string
     members: () => number
     maxPending: number
     maxPendingBytes: number
-    began: () => void
+    onWaitStarted: () => void
   }) {
     this.#clock = options.clock
     this.#region = options.region
-    this.#members = options.members
+    this.#memberCount = options.members
     this.#maxPending = options.maxPending
     this.#maxPendingBytes = options.maxPendingBytes
-    this.#began = options.began
+    this.#onWaitStarted = options.onWaitStarted
   }
 
   /** The number of writes that have not been answered yet. */
   get pending(): number {
-    return this.#pending
+    return this.#pendingCount
   }
 
   /**
@@ -63,12 +63,12 @@ export class WriteQuorum {
    */
   async run<T>(
     commit: () => Committed | Promise<Committed>,
-    answer: (made: Committed) => T,
+    toResult: (committed: Committed) => T,
     need: number,
     timeoutMs: number,
     caller?: object,
   ): Promise<T> {
-    if (this.#pending >= this.#maxPending)
+    if (this.#pendingCount >= this.#maxPending)
       throw new SojournError(
         'OVERLOADED',
         `${this.#maxPending} writes wait for other regions (limits.maxPendingQuorums)`,
@@ -83,61 +83,61 @@ export class WriteQuorum {
         { limit: this.#maxPendingBytes },
       )
     // From now on, links request prompt acks.
-    this.#pending++
-    let held = 0
+    this.#pendingCount++
+    let heldBytes = 0
     try {
       // Avoid an await if possible, so that the next write in this tick already sees these bytes counted.
       const committing = commit()
-      const made = committing instanceof Promise ? await committing : committing
-      held = made.bytes
-      this.#pendingBytes += held
-      const value = answer(made)
-      await made.done
-      await this.#wait(made.sequence, need, timeoutMs, value, caller)
+      const committed = committing instanceof Promise ? await committing : committing
+      heldBytes = committed.bytes
+      this.#pendingBytes += heldBytes
+      const value = toResult(committed)
+      await committed.done
+      await this.#wait(committed.sequence, need, timeoutMs, value, caller)
       return value
     } finally {
-      this.#pending--
-      this.#pendingBytes -= held
+      this.#pendingCount--
+      this.#pendingBytes -= heldBytes
     }
   }
 
-  #wait(sequence: number, need: number, timeoutMs: number, made: unknown, caller: object | undefined): Promise<void> {
-    let tally = startTally(need, this.#members(), this.#region)
-    for (const [region, through] of this.#acked) if (through >= sequence) tally = answered(tally, region)
+  #wait(sequence: number, need: number, timeoutMs: number, result: unknown, caller: object | undefined): Promise<void> {
+    let tally = startTally(need, this.#memberCount(), this.#region)
+    for (const [region, through] of this.#ackedThrough) if (through >= sequence) tally = addAnswer(tally, region)
     if (verdict(tally) === 'met') return Promise.resolve()
-    if (caller !== undefined && this.#abandoned.has(caller)) return Promise.reject(quorumUnmet(tally, true, made))
+    if (caller !== undefined && this.#abandoned.has(caller)) return Promise.reject(quorumUnmet(tally, true, result))
     return new Promise((resolve, reject) => {
-      const timer = this.#clock.after(timeoutMs, () => this.#settle(waiting, quorumUnmet(waiting.tally, true, made)))
+      const timer = this.#clock.after(timeoutMs, () => this.#settle(waiting, quorumUnmet(waiting.tally, true, result)))
       timer.hold()
-      const waiting: PendingWrite = { sequence, tally, timer, made, caller, resolve, reject }
+      const waiting: PendingWrite = { sequence, tally, timer, result, caller, resolve, reject }
       this.#waiting.add(waiting)
-      this.#began()
+      this.#onWaitStarted()
     })
   }
 
   /** True if a write waits for a commit after `after` and up to `through`. */
-  awaits(after: number, through: number): boolean {
+  isAwaitingRange(after: number, through: number): boolean {
     for (const { sequence } of this.#waiting) if (sequence > after && sequence <= through) return true
     return false
   }
 
   /** Returns the sequence through which a region has acknowledged this replica's feed, even while it is offline. */
   ackedBy(region: string): number {
-    return this.#acked.get(region) ?? 0
+    return this.#ackedThrough.get(region) ?? 0
   }
 
   /** Forgets the acknowledgements of a region that was removed. */
   forget(region: string): void {
-    this.#acked.delete(region)
+    this.#ackedThrough.delete(region)
   }
 
   /** Handles the acknowledgement of a region. */
-  acked(region: string, through: number): void {
-    if (through <= (this.#acked.get(region) ?? 0)) return
-    this.#acked.set(region, through)
+  recordAck(region: string, through: number): void {
+    if (through <= (this.#ackedThrough.get(region) ?? 0)) return
+    this.#ackedThrough.set(region, through)
     for (const waiting of this.#waiting) {
       if (waiting.sequence > through) continue
-      waiting.tally = answered(waiting.tally, region)
+      waiting.tally = addAnswer(waiting.tally, region)
       if (verdict(waiting.tally) === 'met') this.#settle(waiting)
     }
   }
@@ -153,11 +153,11 @@ export class WriteQuorum {
   abandon(caller: object): void {
     this.#abandoned.add(caller)
     for (const waiting of [...this.#waiting])
-      if (waiting.caller === caller) this.#settle(waiting, quorumUnmet(waiting.tally, true, waiting.made))
+      if (waiting.caller === caller) this.#settle(waiting, quorumUnmet(waiting.tally, true, waiting.result))
   }
 
   /** Fails all waiting writes, because no more acknowledgements will arrive. */
   close(): void {
-    for (const waiting of [...this.#waiting]) this.#settle(waiting, quorumUnmet(waiting.tally, true, waiting.made))
+    for (const waiting of [...this.#waiting]) this.#settle(waiting, quorumUnmet(waiting.tally, true, waiting.result))
   }
 }

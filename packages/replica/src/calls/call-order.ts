@@ -8,14 +8,15 @@ import { deferred } from '@sojourn/core/internal'
 import type { Committed, Reading, RecordStore } from '@sojourn/store'
 
 /** The key under which a call's options carry its commit hook. */
-const COMMITTED: unique symbol = Symbol('sojourn.committed')
+const COMMIT_HOOK: unique symbol = Symbol('sojourn.committed')
 
-type Hook = (made: Committed) => void
+type CommitHook = (committed: Committed) => void
 
 /** Returns the hook to call when a call has committed, or undefined if no later call waits for it. */
-export const hookOf = (options: object): Hook | undefined => (options as { readonly [COMMITTED]?: Hook })[COMMITTED]
+export const commitHookOf = (options: object): CommitHook | undefined =>
+  (options as { readonly [COMMIT_HOOK]?: CommitHook })[COMMIT_HOOK]
 
-const settled = async (promise: Promise<unknown> | undefined): Promise<void> => {
+const ignoreRejection = async (promise: Promise<unknown> | undefined): Promise<void> => {
   try {
     await promise
   } catch {
@@ -40,40 +41,43 @@ export const readIfSync = (store: Pick<RecordStore, 'read'>, key: SessionKey): R
 }
 
 /** An `endAll` that is in progress. */
-export interface EndOfAll {
+export interface PendingEndAll {
   /** Ends one session ahead of the scan, because a later call is about to use it. */
   readonly endEarly: (key: string) => void
   /** The sessions that were created after the call, and must survive it. */
   readonly spared: Set<string>
 }
 
-interface Login {
+interface PendingLogin {
   readonly key: SessionKey
-  /** The hash of the subject, followed by that of the identity provider's session if there is one. */
-  readonly names: readonly SubjectHash[]
+  /**
+   * The hashes by which a logout can address this login: its subject, then its session at an identity provider, if any.
+   */
+  readonly cutoffScopes: readonly SubjectHash[]
 }
 
 /**
- * Most calls take effect immediately. Logouts and logins first read records or ask other regions, so later calls on
- * their sessions wait until they have committed. Each entry belongs to a pending call, which bounds their number.
+ * A call's *effect* is a promise that resolves once later calls would see its change. Most calls take effect
+ * immediately. Logouts and logins first read records or ask other regions, so later calls on their sessions wait until
+ * they have committed. Each entry belongs to a pending call, which bounds their number.
  */
 export class CallOrder {
   /** For each session, resolves when all earlier calls have taken effect. */
   readonly #effects = new Map<string, Promise<void>>()
-  readonly #endings = new Set<EndOfAll>()
+  readonly #pendingEndAlls = new Set<PendingEndAll>()
   /** The logins in progress. The store may not list their sessions under their subjects yet. */
-  readonly logins = new Set<Login>()
+  readonly pendingLogins = new Set<PendingLogin>()
   #isEndingEarly = false
   /** Resolves when all earlier `endAll` calls are complete. */
-  #ended: Promise<unknown> = Promise.resolve()
+  #endAllsDone: Promise<unknown> = Promise.resolve()
 
   /** Runs a call that takes effect as soon as it starts, after the earlier calls on its session. */
-  next<T>(key: string, call: () => MaybePromise<T>): MaybePromise<T> {
-    const earlier = this.#earlier(key)
+  runInOrder<T>(key: string, call: () => MaybePromise<T>): MaybePromise<T> {
+    const earlier = this.#earlierEffect(key)
     if (earlier === undefined) return call()
     // The result is wrapped, so that the next call waits for this one to start, not to finish.
     const started = earlier.then(() => ({ answer: call() }))
-    this.enter(key, started)
+    this.blockUntil(key, started)
     return started.then(({ answer }) => answer)
   }
 
@@ -82,20 +86,20 @@ export class CallOrder {
    * @param blocked the sessions whose later calls wait for this one
    * @param after the sessions whose earlier calls come first. Default: the same
    */
-  async late<O extends object, T>(
+  async runUntilCommitted<O extends object, T>(
     blocked: readonly string[],
     options: O,
     call: (options: O) => Promise<T>,
     after = blocked,
   ): Promise<T> {
-    const earlier = new Set(after.map((key) => this.#earlier(key)))
+    const earlier = new Set(after.map((key) => this.#earlierEffect(key)))
     earlier.delete(undefined)
     const { promise: effect, resolve: release } = deferred()
-    this.#enter(blocked, effect)
-    const hook: Hook = ({ done }) => void settled(done).then(() => release())
+    this.#appendEffect(blocked, effect)
+    const hook: CommitHook = ({ done }) => void ignoreRejection(done).then(() => release())
     try {
       if (earlier.size > 0) await Promise.all(earlier)
-      return await call({ ...options, [COMMITTED]: hook })
+      return await call({ ...options, [COMMIT_HOOK]: hook })
     } finally {
       release()
     }
@@ -107,26 +111,26 @@ export class CallOrder {
   }
 
   /** Makes later calls on a session wait for `effect`. */
-  enter(key: string, effect: Promise<unknown>): void {
-    this.#enter([key], settled(effect))
+  blockUntil(key: string, effect: Promise<unknown>): void {
+    this.#appendEffect([key], ignoreRejection(effect))
   }
 
-  #enter(keys: readonly string[], effect: Promise<void>): void {
-    const free: string[] = []
+  #appendEffect(keys: readonly string[], effect: Promise<void>): void {
+    const idleKeys: string[] = []
     for (const key of keys) {
       const earlier = this.#effects.get(key)
       if (earlier)
-        this.#set(
+        this.#setEffect(
           [key],
           earlier.then(() => effect),
         )
-      else free.push(key)
+      else idleKeys.push(key)
     }
-    this.#set(free, effect)
+    this.#setEffect(idleKeys, effect)
   }
 
   /** All keys share one promise, because a subject can have very many sessions. */
-  #set(keys: readonly string[], effect: Promise<void>): void {
+  #setEffect(keys: readonly string[], effect: Promise<void>): void {
     for (const key of keys) this.#effects.set(key, effect)
     effect.then(() => {
       for (const key of keys) if (this.#effects.get(key) === effect) this.#effects.delete(key)
@@ -134,34 +138,34 @@ export class CallOrder {
   }
 
   /** Makes later calls on `key` wait for the pending calls on `other`. */
-  follow(key: string, other: string): void {
+  orderAfter(key: string, other: string): void {
     const effect = this.#effects.get(other)
-    if (effect) this.enter(key, effect)
+    if (effect) this.blockUntil(key, effect)
   }
 
   /** Runs an `endAll` after all earlier calls. */
-  whileEnding<T>(ending: EndOfAll, end: () => Promise<T>): Promise<T> {
-    const earlier = Promise.all([this.#ended, ...this.#effects.values()])
-    this.#endings.add(ending)
-    const ended = earlier.then(end).finally(() => this.#endings.delete(ending))
-    this.#ended = settled(ended)
+  runEndAll<T>(endAll: PendingEndAll, end: () => Promise<T>): Promise<T> {
+    const earlier = Promise.all([this.#endAllsDone, ...this.#effects.values()])
+    this.#pendingEndAlls.add(endAll)
+    const ended = earlier.then(end).finally(() => this.#pendingEndAlls.delete(endAll))
+    this.#endAllsDone = ignoreRejection(ended)
     return ended
   }
 
   /** Protects a new session from earlier `endAll` calls. Call the returned function with its key once it exists. */
-  creating(): (key: SessionKey) => void {
-    const endings = [...this.#endings]
+  protectNewSession(): (key: SessionKey) => void {
+    const endAlls = [...this.#pendingEndAlls]
     return (key) => {
-      for (const { spared } of endings) spared.add(key)
+      for (const { spared } of endAlls) spared.add(key)
     }
   }
 
-  #earlier(key: string): Promise<void> | undefined {
-    if (this.#endings.size === 0 && this.#effects.size === 0) return undefined
+  #earlierEffect(key: string): Promise<void> | undefined {
+    if (this.#pendingEndAlls.size === 0 && this.#effects.size === 0) return undefined
     // `endEarly` reenters this method. Concurrent `endAll` calls handle the session in their call order.
     if (!this.#isEndingEarly) {
       this.#isEndingEarly = true
-      for (const { endEarly } of this.#endings) endEarly(key)
+      for (const { endEarly } of this.#pendingEndAlls) endEarly(key)
       this.#isEndingEarly = false
     }
     return this.#effects.get(key)

@@ -7,7 +7,7 @@ import { OpenWork, pause, SojournError, sleep, yieldToLoop } from '@sojourn/core
 import { callTimeout } from '../options.js'
 import type { Link } from '../peering/link.js'
 import type { Runtime } from '../runtime.js'
-import { withCutoffs } from './cutoff-records.js'
+import { fetchWithCutoffs } from './cutoff-records.js'
 
 /** How long after opening calls wait for a link, and also the longest wait for a peer's response. */
 const WAIT_MS = 2_000
@@ -24,42 +24,45 @@ export class CatchUp {
   readonly #runtime: Runtime
   readonly #clock: Runtime['settings']['ports']['clock']
   readonly #openedAt: number
-  /** The feeds in the stored vector. A peer with a different feed has also restarted, and may itself be behind. */
+  /**
+   * The feeds (streams of writes) that the store knew at its last close. A peer with a different feed has also
+   * restarted, and may itself be behind.
+   */
   readonly #knownFeeds: ReadonlySet<FeedId>
-  /** The latest link of each peer, or the one that has caught up. */
+  /** The latest link of each peer. A link that has caught up stays here even after it closes. */
   readonly #links = new Map<string, Link>()
   /** When a link failed to respond (monotonic). It is not asked again until it answers a heartbeat. */
   readonly #unresponsiveSince = new WeakMap<Link, number>()
   readonly #lookups = new OpenWork()
-  /** The number of lookups in progress or queued. `#waiting` has the queued ones. */
-  #size = 0
-  readonly #waiting: (() => void)[] = []
+  /** The number of lookups in progress or queued. */
+  #lookupCount = 0
+  readonly #queuedLookups: (() => void)[] = []
   /** A pause that ends at the next change of any link. */
-  #change: Pause | undefined
-  #isOver = false
+  #untilLinkChange: Pause | undefined
+  #isComplete = false
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime
     this.#clock = runtime.settings.ports.clock
     this.#openedAt = this.#clock.monotonic()
     this.#knownFeeds = new Set(runtime.store.recovered.progress.vector.map(({ feed }) => feed))
-    if (!this.isOver) runtime.events.on('link', this.#linkChanged)
+    if (!this.isComplete) runtime.events.on('link', this.#onLinkChange)
   }
 
-  readonly #linkChanged = (): void => {
-    this.#change?.end()
-    if (this.isOver) this.#runtime.events.off('link', this.#linkChanged)
+  readonly #onLinkChange = (): void => {
+    this.#untilLinkChange?.end()
+    if (this.isComplete) this.#runtime.events.off('link', this.#onLinkChange)
   }
 
-  get isOver(): boolean {
-    if (this.#isOver) return true
+  get isComplete(): boolean {
+    if (this.#isComplete) return true
     const { links, settings } = this.#runtime
-    const missing = [...settings.peers.keys()].filter((region) => !this.#links.get(region)?.hasCaughtUp)
-    for (const link of links) if (missing.includes(link.peer.region)) this.#links.set(link.peer.region, link)
-    const isLate = this.#ageMs >= settings.linkTimeoutMs
-    this.#isOver = missing.every((region) => links.get(region)?.hasCaughtUp ?? isLate)
-    if (this.#isOver) this.#links.clear()
-    return this.#isOver
+    const pendingRegions = [...settings.peers.keys()].filter((region) => !this.#links.get(region)?.hasCaughtUp)
+    for (const link of links) if (pendingRegions.includes(link.peer.region)) this.#links.set(link.peer.region, link)
+    const isPastLinkTimeout = this.#ageMs >= settings.linkTimeoutMs
+    this.#isComplete = pendingRegions.every((region) => links.get(region)?.hasCaughtUp ?? isPastLinkTimeout)
+    if (this.#isComplete) this.#links.clear()
+    return this.#isComplete
   }
 
   /** True if the replica has no link, and has stopped waiting for one. */
@@ -68,11 +71,11 @@ export class CatchUp {
   }
 
   /** The longest that a call can be delayed: it waits for a link, then the session, then its cutoffs. */
-  get longestMs(): number {
-    return this.isOver ? 0 : WAIT_MS + 2 * this.#askMs
+  get maxDelayMs(): number {
+    return this.isComplete ? 0 : WAIT_MS + 2 * this.#askTimeoutMs
   }
 
-  get #askMs(): number {
+  get #askTimeoutMs(): number {
     return Math.min(WAIT_MS, this.#runtime.settings.timeoutMs)
   }
 
@@ -81,15 +84,16 @@ export class CatchUp {
   }
 
   /** The responsive links whose peers may have writes that this replica lacks. */
-  get #sources(): Link[] {
+  get #linksToAsk(): Link[] {
     const isUnresponsive = (link: Link) =>
       this.#unresponsiveSince.has(link) && !link.heartbeat.answeredSince(this.#unresponsiveSince.get(link)!)
     return [...this.#runtime.links].filter((link) => !link.hasCaughtUp && !link.isClosed && !isUnresponsive(link))
   }
 
+  /** True if calls should wait for a link, because no peer that is likely to be up to date has connected yet. */
   get #awaitsLink(): boolean {
     const { links, settings } = this.#runtime
-    if (this.isOver || this.#ageMs >= WAIT_MS || links.isIsolated || settings.isCutOff) return false
+    if (this.isComplete || this.#ageMs >= WAIT_MS || links.isIsolated || settings.isCutOff) return false
     const linked = [...this.#links.values()].filter((link) => link.hasCaughtUp || !link.isClosed)
     return (
       linked.length < settings.peers.size &&
@@ -97,65 +101,73 @@ export class CatchUp {
     )
   }
 
-  get #hasNoSource(): boolean {
-    return this.isOver || (!this.#awaitsLink && this.#sources.length === 0)
+  get #hasNobodyToAsk(): boolean {
+    return this.isComplete || (!this.#awaitsLink && this.#linksToAsk.length === 0)
   }
 
   /**
-   * Fetches a session and its cutoffs from the peers. Returns undefined if there is no peer to ask or wait for.
+   * Fetches a session and its cutoffs (logouts of all sessions of its user) from the peers. Returns undefined if there
+   * is no peer to ask or wait for.
    * @param timeout the timeout of the call, if it has one
    * @throws OVERLOADED
    */
   lookUp(key: SessionKey, timeout: Duration | undefined): Promise<unknown> | undefined {
-    if (this.#hasNoSource) return undefined
+    if (this.#hasNobodyToAsk) return undefined
     const { settings, store } = this.#runtime
     const limit = settings.limits.maxPendingQuorums
-    if (this.#size >= limit)
-      throw new SojournError('OVERLOADED', `${this.#size} calls wait for other regions (limits.maxPendingQuorums)`, {
-        limit,
-      })
+    if (this.#lookupCount >= limit)
+      throw new SojournError(
+        'OVERLOADED',
+        `${this.#lookupCount} calls wait for other regions (limits.maxPendingQuorums)`,
+        {
+          limit,
+        },
+      )
     const deadline = timeout === undefined ? undefined : pause(this.#clock, callTimeout(settings, timeout))
-    const look = () => withCutoffs(store, key, (each) => this.#fetch(each))
+    const fetchAll = () => fetchWithCutoffs(store, key, (each) => this.#fetch(each))
     // The questions to the peers count toward the same limit, so queue the lookups that would exceed it.
-    const mustWait = ++this.#size > Math.max(1, limit / (RECORDS_PER_LOOKUP * settings.peers.size))
-    const looking = mustWait ? new Promise<void>((resolve) => this.#waiting.push(resolve)).then(look) : look()
-    const found = this.#lookups.track(looking).finally(() => {
-      this.#size--
-      this.#waiting.shift()?.()
+    const mustWait = ++this.#lookupCount > Math.max(1, limit / (RECORDS_PER_LOOKUP * settings.peers.size))
+    const fetching = mustWait
+      ? new Promise<void>((resolve) => this.#queuedLookups.push(resolve)).then(fetchAll)
+      : fetchAll()
+    const lookup = this.#lookups.track(fetching).finally(() => {
+      this.#lookupCount--
+      this.#queuedLookups.shift()?.()
       deadline?.end()
     })
-    return deadline ? Promise.race([found, deadline.over]) : found
+    return deadline ? Promise.race([lookup, deadline.over]) : lookup
   }
 
   async #fetch(key: SessionKey): Promise<void> {
     const asked = new Set<Link>()
     // Loop, because a first link may be replaced at once when both sides dial.
     do {
-      while (this.#awaitsLink) await this.#nextChange()
-      const links = this.#sources.filter((link) => !asked.has(link))
+      while (this.#awaitsLink) await this.#waitForLinkChange()
+      const links = this.#linksToAsk.filter((link) => !asked.has(link))
       if (links.length === 0) return
       for (const link of links) asked.add(link)
       await Promise.all(links.map((link) => this.#ask(link, key)))
     } while (this.#ageMs < WAIT_MS)
   }
 
-  #nextChange(): Promise<void> {
-    if (this.#change === undefined) {
-      this.#change = pause(this.#clock, WAIT_MS - this.#ageMs)
-      this.#change.timer.hold()
-      void this.#change.over.then(() => {
-        this.#change = undefined
+  #waitForLinkChange(): Promise<void> {
+    if (this.#untilLinkChange === undefined) {
+      this.#untilLinkChange = pause(this.#clock, WAIT_MS - this.#ageMs)
+      this.#untilLinkChange.timer.hold()
+      void this.#untilLinkChange.over.then(() => {
+        this.#untilLinkChange = undefined
       })
     }
-    return this.#change.over
+    return this.#untilLinkChange.over
   }
 
   async #ask(link: Link, key: SessionKey): Promise<void> {
     const askedAt = this.#clock.monotonic()
-    const { answered } = await this.#runtime.reads.askRegions(key, link.peer, this.#askMs)
+    const { answered } = await this.#runtime.reads.askRegions(key, link.peer, this.#askTimeoutMs)
     const now = this.#clock.monotonic()
     // Timers may fire a little early.
-    if (!answered.includes(link.peer.region) && now - askedAt > this.#askMs / 2) this.#unresponsiveSince.set(link, now)
+    if (!answered.includes(link.peer.region) && now - askedAt > this.#askTimeoutMs / 2)
+      this.#unresponsiveSince.set(link, now)
   }
 
   /**
@@ -163,7 +175,7 @@ export class CatchUp {
    * first seconds, and returns undefined if there is no need to.
    */
   whenCaughtUp(): Promise<void> | undefined {
-    if (this.#hasNoSource || this.#ageMs >= 2 * WAIT_MS) return undefined
+    if (this.#hasNobodyToAsk || this.#ageMs >= 2 * WAIT_MS) return undefined
     return sleep(this.#clock, POLL_MS, true).then(() => this.whenCaughtUp())
   }
 

@@ -46,8 +46,8 @@ import type { Commits } from './commits.js'
 /** Computes the edits to a session's data. */
 export type Edits = (data: Data) => readonly Edit[]
 
-const declared = (always: readonly string[], given: readonly string[] | undefined) =>
-  pointerSet(given?.length ? [...always, ...given] : always)
+const combinePointers = (ofStore: readonly string[], ofCall: readonly string[] | undefined) =>
+  pointerSet(ofCall?.length ? [...ofStore, ...ofCall] : ofStore)
 
 export class Changes {
   readonly #runtime: Runtime
@@ -71,8 +71,8 @@ export class Changes {
       maxDepth,
       maxKeyBytes,
       maxBytes,
-      atomic: declared(settings.atomic, atomic),
-      merge: declared(settings.merge, merge),
+      atomic: combinePointers(settings.atomic, atomic),
+      merge: combinePointers(settings.merge, merge),
       counters: pointerSet(counters),
       isAssigned,
     }
@@ -96,14 +96,14 @@ export class Changes {
     const { maxKeyBytes, maxRecordBytes } = this.#runtime.settings.limits
     const readAt = readAtOf(options)
     const { format } = this
-    const writer = { format, stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.for(key, seen) }
-    this.#commits.lookUp(key, options)
-    return this.#commits.order.next(key, () =>
+    const writer = { format, stamps: store.actor, actorFor: (seen: Iterable<ActorId>) => actors.actorFor(key, seen) }
+    this.#commits.fetchIfCatchingUp(key, options)
+    return this.#commits.order.runInOrder(key, () =>
       this.#commits.write(
         resolved,
         options,
         (record, now, entry) =>
-          (readAt && entry && this.#changedSince(readAt, id, key, entry)) ||
+          (readAt && entry && this.#refuseIfChanged(readAt, id, key, entry)) ||
           changeSession(record, now, {
             key,
             edit,
@@ -114,9 +114,9 @@ export class Changes {
             maxKeyBytes,
             maxRecordBytes,
           }),
-        (made) => {
-          conflicts.note(key, made, 'local', options.merge)
-          return this.#commits.session<T>(id, key, made.entry!)
+        (committed) => {
+          conflicts.reportLostEdits(key, committed, 'local', options.merge)
+          return this.#commits.toSession<T>(id, key, committed.entry!)
         },
         notFound,
       ),
@@ -149,9 +149,12 @@ export class Changes {
     return this.change<T>(id, options, (data) => incrementEdits(data, path, by, this.dataOptions({})))
   }
 
-  /** Refuses an update that was computed from an outdated state. The error carries the current session. */
-  #changedSince(readAt: string, id: string, key: SessionKey, entry: Entry): Refusal | undefined {
-    const session = this.#commits.session(id, key, entry)
+  /**
+   * Refuses an update that was computed from an outdated state, whose `written` token is `readAt`. The error carries
+   * the current session.
+   */
+  #refuseIfChanged(readAt: string, id: string, key: SessionKey, entry: Entry): Refusal | undefined {
+    const session = this.#commits.toSession(id, key, entry)
     if (session.written === readAt || entry.record.kind !== 'live') return undefined
     return { refusal: new SojournError('SESSION_CHANGED', 'the session changed while the update ran', { session }) }
   }
@@ -163,8 +166,8 @@ export class Changes {
     const { key } = resolved
     const renewal = this.renewal(optionalDuration(options.idleTimeout, 'idleTimeout'))
     const request = { key, renewal, stamps: store.actor }
-    this.#commits.lookUp(key, options)
-    return this.#commits.order.next(key, () =>
+    this.#commits.fetchIfCatchingUp(key, options)
+    return this.#commits.order.runInOrder(key, () =>
       this.#commits.write(
         resolved,
         options,
@@ -172,7 +175,8 @@ export class Changes {
           const decided = touchSession(record, now, request)
           return 'refusal' in decided ? GONE : decided
         },
-        (made) => (made.decision === GONE ? undefined : this.#commits.session<T>(id, key, made.entry!)),
+        (committed) =>
+          committed.decision === GONE ? undefined : this.#commits.toSession<T>(id, key, committed.entry!),
         () => GONE,
       ),
     )

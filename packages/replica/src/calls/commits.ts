@@ -1,6 +1,6 @@
 /**
- * The common path of all session calls: it checks that an id opens its session, commits the call's decision to the
- * store, and waits for as many regions as the consistency level requires.
+ * The common path of all session calls: it checks that an id *opens* its session (its secret is valid), commits the
+ * call's decision to the store, and waits for as many regions as the consistency level requires.
  */
 import type {
   Clock,
@@ -39,9 +39,9 @@ import type { Committed, Entry, Reading, RecordStore, TransactOptions } from '@s
 import { callTimeout } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Logins } from '../subjects/logins.js'
-import { CallOrder, hookOf } from './call-order.js'
+import { CallOrder, commitHookOf } from './call-order.js'
 import { CatchUp } from './catch-up.js'
-import { type OpenedId, OpenedIds } from './opened-ids.js'
+import { type HashedId, IdCache } from './id-cache.js'
 import { checkSize } from './size-limit.js'
 
 /** Decides what a call does to a record. `entry` is the store's cached form of that record. */
@@ -53,7 +53,7 @@ export const UNREADABLE: Refusal = {
 
 export class Commits {
   readonly order = new CallOrder()
-  readonly ids: OpenedIds
+  readonly ids: IdCache
   readonly catchUp: CatchUp
   readonly #runtime: Runtime
   readonly #checkSize: NonNullable<TransactOptions['checkSize']>
@@ -61,7 +61,7 @@ export class Commits {
   constructor(runtime: Runtime) {
     this.#runtime = runtime
     const { limits } = runtime.settings
-    this.ids = new OpenedIds(limits.maxCacheEntries)
+    this.ids = new IdCache(limits.maxCacheEntries)
     this.catchUp = new CatchUp(runtime)
     this.#checkSize = (bytes, next, before, view) => checkSize(limits, bytes, next, before, view)
   }
@@ -70,9 +70,9 @@ export class Commits {
    * While the replica is catching up, makes the next calls on a session wait until it has been fetched from the peers.
    * @throws OVERLOADED
    */
-  lookUp(key: SessionKey, options?: Pick<WriteOptions, 'timeout'>): void {
-    const found = this.catchUp.lookUp(key, options?.timeout)
-    if (found) this.order.enter(key, found)
+  fetchIfCatchingUp(key: SessionKey, options?: Pick<WriteOptions, 'timeout'>): void {
+    const access = this.catchUp.lookUp(key, options?.timeout)
+    if (access) this.order.blockUntil(key, access)
   }
 
   /**
@@ -81,56 +81,56 @@ export class Commits {
    * @param onDenied decides the outcome if the id does not open the session; undefined for a new session
    */
   write<T>(
-    id: OpenedId,
+    id: HashedId,
     options: WriteOptions,
     decide: Decide,
-    answer: (made: Committed) => T,
+    toResult: (committed: Committed) => T,
     onDenied?: () => Decided,
   ): MaybePromise<T> {
     const { store, settings } = this.#runtime
     const { clock } = settings.ports
     const writeId = writeIdOf(options)
     const commit = () => {
-      const made = store.transact(
+      const committed = store.transact(
         id.key,
         (reading) => {
           if (reading.state === 'corrupt') return UNREADABLE
           const entry = reading.state === 'held' ? reading : undefined
           const now = clock.now()
-          if (writeId && store.writeIds.has(writeId)) return this.repeated(id, writeId, reading)
-          if (onDenied && entry && !this.opens(id, entry, now)) return onDenied()
+          if (writeId && store.writeIds.has(writeId)) return this.decideRetry(id, writeId, reading)
+          if (onDenied && entry && !this.idOpensSession(id, entry, now)) return onDenied()
           return decide(entry?.record, now, entry)
         },
         { checkSize: this.#checkSize, writeId, bookmark: id },
       )
-      if (made instanceof Promise) this.order.enter(id.key, made)
-      return made
+      if (committed instanceof Promise) this.order.blockUntil(id.key, committed)
+      return committed
     }
-    return this.run(options, () => this.#withHealing(id.key, commit), answer)
+    return this.commitAndWait(options, () => this.#withHealing(id.key, commit), toResult)
   }
 
   /** Returns true if the call retries a write that was already applied. @throws CONNECTION_LOST if that is unknown */
-  wasMade(options: WriteOptions): boolean {
+  wasApplied(options: WriteOptions): boolean {
     const writeId = writeIdOf(options)
     return writeId !== undefined && this.#runtime.store.writeIds.has(writeId)
   }
 
   /** Decides the outcome of a retried write: the caller gets the current session, if its id still opens it. */
-  repeated({ key, secret }: ResolvedId, { newId }: WriteId, reading: Reading): Decided {
+  decideRetry({ key, secret }: ResolvedId, { newId }: WriteId, reading: Reading): Decided {
     const { subjects, settings } = this.#runtime
     const now = settings.ports.clock.now()
     if (reading.state !== 'held' || !subjects.isLive(key, reading.record, now)) return notFound()
-    const latest = newId === undefined ? secret : resolveId(newId).secret
-    return opening(reading.record.identity?.credentials, latest, now) === 'open' ? UNCHANGED : notFound()
+    const latestSecret = newId === undefined ? secret : resolveId(newId).secret
+    return opening(reading.record.identity?.credentials, latestSecret, now) === 'open' ? UNCHANGED : notFound()
   }
 
   /** Returns true if a session is live in this region. It is synchronous if the record can be read at once. */
   isLive(key: SessionKey): MaybePromise<boolean> {
     const { store, subjects, settings } = this.#runtime
-    const isShown = (reading: Reading) =>
+    const isLiveReading = (reading: Reading) =>
       reading.state === 'held' && subjects.isLive(key, reading.record, settings.ports.clock.now())
-    const stored = () => andThen(store.readCommitted(key), isShown)
-    return store.whenJournaled(key) ? this.#afterJournal(key, isShown, stored) : stored()
+    const readStored = () => andThen(store.readCommitted(key), isLiveReading)
+    return store.whenJournaled(key) ? this.#afterJournal(key, isLiveReading, readStored) : readStored()
   }
 
   /**
@@ -140,62 +140,62 @@ export class Commits {
    */
   #afterJournal<T>(key: SessionKey, toResult: (reading: Reading) => T, onRefused: () => MaybePromise<T>): Promise<T> {
     const { store } = this.#runtime
-    const written = store.whenJournaled(key)!
+    const journalWrite = store.whenJournaled(key)!
     const answer = toResult(store.read(key, 'call') as Reading)
-    return written.then(() => answer, onRefused)
+    return journalWrite.then(() => answer, onRefused)
   }
 
   /** Returns true if the id opens the session and no cutoff has ended it. Reports any use of a superseded secret. */
-  opens(id: ResolvedId, entry: Entry, now: number): boolean {
+  idOpensSession(id: ResolvedId, entry: Entry, now: number): boolean {
     const { key, secret } = id
     const { record } = entry
     if (record.kind === 'ended') return true
-    if (this.#runtime.subjects.cutoffEnding(key, record)) return false
+    if (this.#runtime.subjects.cutoffFor(key, record)) return false
     if (entry.verifiedId === id) return true
     const credentials = record.identity?.credentials
-    const found = opening(credentials, secret, now)
+    const access = opening(credentials, secret, now)
     // Cache the result: a secret that has not been superseded does not expire.
-    if (found === 'open' && opensUntil(credentials, () => secret) === undefined) entry.verifiedId = id
-    if (found === 'reused' && isVisible(record, now)) this.#runtime.automaticEnds.reuse(key)
-    return found === 'open'
+    if (access === 'open' && opensUntil(credentials, () => secret) === undefined) entry.verifiedId = id
+    if (access === 'reused' && isVisible(record, now)) this.#runtime.automaticEnds.reportReuse(key)
+    return access === 'open'
   }
 
   /**
    * Commits, and waits for the write quorum.
-   * @param make performs the commit, and is called once
+   * @param commit performs the commit, and is called once
    * @throws the errors of `make`
    */
-  run<T>(
+  commitAndWait<T>(
     options: WriteOptions,
-    make: () => Committed | Promise<Committed>,
-    toResult: (made: Committed) => T,
+    commit: () => Committed | Promise<Committed>,
+    toResult: (committed: Committed) => T,
   ): MaybePromise<T> {
     const { settings, writes } = this.#runtime
-    const hook = hookOf(options)
+    const hook = commitHookOf(options)
     const answer = hook ? withHook(hook, toResult) : toResult
     const need = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
     const timeoutMs = callTimeout(settings, options.timeout)
-    if (need > 1) return writes.run(make, answer, need, timeoutMs, callerOf(options))
-    const committing = make()
+    if (need > 1) return writes.run(commit, answer, need, timeoutMs, callerOf(options))
+    const committing = commit()
     return committing instanceof Promise
-      ? committing.then((made) => journaled(made, answer))
-      : journaled(committing, answer)
+      ? committing.then((committed) => resultOnceJournaled(committed, answer))
+      : resultOnceJournaled(committing, answer)
   }
 
   /** Runs a commit. If the record is corrupt, requests it from the peers and retries once. */
   #withHealing<T>(key: SessionKey, run: () => T | Promise<T>): T | Promise<T> {
-    let made: T | Promise<T>
+    let committed: T | Promise<T>
     try {
-      made = run()
+      committed = run()
     } catch (error) {
-      made = Promise.reject(error)
+      committed = Promise.reject(error)
     }
-    return made instanceof Promise ? this.#retryAfterHealing(made, key, run) : made
+    return committed instanceof Promise ? this.#retryAfterHealing(committed, key, run) : committed
   }
 
-  async #retryAfterHealing<T>(made: Promise<T>, key: SessionKey, run: () => T | Promise<T>): Promise<T> {
+  async #retryAfterHealing<T>(committed: Promise<T>, key: SessionKey, run: () => T | Promise<T>): Promise<T> {
     try {
-      return await made
+      return await committed
     } catch (error) {
       if (!isSojournError(error, 'STORE_CORRUPT')) throw error
       await this.heal(key)
@@ -210,8 +210,8 @@ export class Commits {
   }
 
   /** Reads a record, and heals it if it is corrupt. @throws STORE_CORRUPT if no peer has it */
-  async readHealed(key: SessionKey, first = this.#runtime.store.read(key)): Promise<Entry | undefined> {
-    let reading = await first
+  async readHealed(key: SessionKey, firstRead = this.#runtime.store.read(key)): Promise<Entry | undefined> {
+    let reading = await firstRead
     if (reading.state === 'corrupt') {
       await this.heal(key)
       reading = await this.#runtime.store.read(key)
@@ -221,37 +221,45 @@ export class Commits {
   }
 
   /** Returns a live session; synchronous if the record can be read at once. @throws STORE_CORRUPT if no peer has it */
-  shown<T extends object>(id: string, resolved: OpenedId): MaybePromise<Session<T> | undefined> {
+  readSession<T extends object>(id: string, resolved: HashedId): MaybePromise<Session<T> | undefined> {
     return this.#runtime.store.whenJournaled(resolved.key)
-      ? this.#pending<T>(id, resolved)
-      : this.#stored<T>(id, resolved)
+      ? this.#readPending<T>(id, resolved)
+      : this.#readStored<T>(id, resolved)
   }
 
-  #pending<T extends object>(id: string, resolved: OpenedId): Promise<Session<T> | undefined> {
-    const visible = (reading: Reading) => this.#visible<T>(id, resolved, reading)
-    return this.#afterJournal(resolved.key, visible, () => this.#stored<T>(id, resolved))
+  #readPending<T extends object>(id: string, resolved: HashedId): Promise<Session<T> | undefined> {
+    const toSession = (reading: Reading) => this.#sessionIfLive<T>(id, resolved, reading)
+    return this.#afterJournal(resolved.key, toSession, () => this.#readStored<T>(id, resolved))
   }
 
-  #stored<T extends object>(id: string, resolved: OpenedId): MaybePromise<Session<T> | undefined> {
+  #readStored<T extends object>(id: string, resolved: HashedId): MaybePromise<Session<T> | undefined> {
     const reading = this.#runtime.store.readCommitted(resolved.key, 'call', resolved)
     return 'state' in reading && reading.state !== 'corrupt'
-      ? this.#visible<T>(id, resolved, reading)
-      : this.readHealed(resolved.key, reading).then((entry) => this.#visible<T>(id, resolved, entry))
+      ? this.#sessionIfLive<T>(id, resolved, reading)
+      : this.readHealed(resolved.key, reading).then((entry) => this.#sessionIfLive<T>(id, resolved, entry))
   }
 
-  #visible<T extends object>(id: string, resolved: ResolvedId, entry: Reading | undefined): Session<T> | undefined {
+  #sessionIfLive<T extends object>(
+    id: string,
+    resolved: ResolvedId,
+    entry: Reading | undefined,
+  ): Session<T> | undefined {
     const now = this.#runtime.settings.ports.clock.now()
-    const isShown = entry?.state === 'held' && now < entry.expiresAt
-    if (!isShown && entry?.state !== 'held') this.#runtime.settings.host?.missed(id)
-    return isShown && this.opens(resolved, entry, now) ? this.session<T>(id, resolved.key, entry) : undefined
+    const isUnexpired = entry?.state === 'held' && now < entry.expiresAt
+    if (!isUnexpired && entry?.state !== 'held') this.#runtime.settings.host?.missed(id)
+    return isUnexpired && this.idOpensSession(resolved, entry, now)
+      ? this.toSession<T>(id, resolved.key, entry)
+      : undefined
   }
 
-  ending(key: SessionKey, record: SessionRecord | undefined, now: number, reason: EndReason) {
+  /** Decides how a record changes when its session is ended. */
+  decideEnd(key: SessionKey, record: SessionRecord | undefined, now: number, reason: EndReason) {
     const { settings, store } = this.#runtime
     return endSession(record, now, { key, reason, stamps: store.actor, maxLifetimeMs: settings.maxLifetimeMs })
   }
 
-  session<T extends object>(id: string, handle: SessionKey, entry: Entry): Session<T> {
+  /** Wraps a stored entry in the session object that callers receive. */
+  toSession<T extends object>(id: string, handle: SessionKey, entry: Entry): Session<T> {
     return new LazySession<T>(new StoredSession(id, handle, entry, this.#runtime))
   }
 }
@@ -259,15 +267,15 @@ export class Commits {
 // Kept outside `run`, so that the common write without a hook or a wait allocates no closure.
 
 const withHook =
-  <T>(hook: (made: Committed) => void, toResult: (made: Committed) => T) =>
-  (made: Committed): T => {
-    hook(made)
-    return toResult(made)
+  <T>(hook: (committed: Committed) => void, toResult: (committed: Committed) => T) =>
+  (committed: Committed): T => {
+    hook(committed)
+    return toResult(committed)
   }
 
-const journaled = <T>(made: Committed, answer: (made: Committed) => T): MaybePromise<T> => {
-  const value = answer(made)
-  return made.done ? made.done.then(() => value) : value
+const resultOnceJournaled = <T>(committed: Committed, answer: (committed: Committed) => T): MaybePromise<T> => {
+  const value = answer(committed)
+  return committed.done ? committed.done.then(() => value) : value
 }
 
 /** The part of the runtime that a session needs. */
@@ -284,11 +292,11 @@ class StoredSession implements SessionSource {
   readonly #context: SessionContext
 
   /** @param entry holds a live record */
-  constructor(id: string, handle: SessionKey, entry: Entry, from: SessionContext) {
+  constructor(id: string, handle: SessionKey, entry: Entry, context: SessionContext) {
     this.id = id
     this.handle = handle
     this.#entry = entry
-    this.#context = from
+    this.#context = context
   }
 
   get #record(): LiveRecord {
@@ -316,7 +324,7 @@ class StoredSession implements SessionSource {
   }
 
   identity(): ShownIdentity {
-    return this.#context.logins.shown(this.#record.identity!.authentication!)
+    return this.#context.logins.decodeLogin(this.#record.identity!.authentication!)
   }
 
   written(): string {
@@ -327,6 +335,7 @@ class StoredSession implements SessionSource {
     return this.#context.settings.ports.clock.now()
   }
 
+  /** A record stores its idle deadline under the key `lease`. */
   idleTimeoutMs(): number {
     return this.#record.lease.idleTimeoutMs
   }

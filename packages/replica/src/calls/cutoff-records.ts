@@ -7,25 +7,25 @@ import { cutoffKey, providerSessionOf } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 
 /** Returns the keys of the cutoffs for the session's subject, and for its session at an identity provider. */
-const cutoffsOf = async (store: RecordStore, key: SessionKey): Promise<readonly SessionKey[]> => {
+const cutoffKeysOf = async (store: RecordStore, key: SessionKey): Promise<readonly SessionKey[]> => {
   const reading = await store.read(key)
   if (reading.state !== 'held' || reading.record.kind !== 'live') return []
   const { record } = reading
-  const names = [record.identity?.authentication?.subject, providerSessionOf(record)]
-  return names.filter((name) => name !== undefined).map(cutoffKey)
+  const scopes = [record.identity?.authentication?.subject, providerSessionOf(record)]
+  return scopes.filter((name) => name !== undefined).map(cutoffKey)
 }
 
 /**
  * Fetches a session and its cutoffs, including those that only the fetched session reveals.
  * @param fetchRecord fetches one record from other regions into the store
  */
-export const withCutoffs = async (
+export const fetchWithCutoffs = async (
   store: RecordStore,
   key: SessionKey,
   fetchRecord: (key: SessionKey) => Promise<void>,
 ): Promise<void> => {
-  const known = await cutoffsOf(store, key)
-  await Promise.all([key, ...known].map(fetchRecord))
-  const cutoffs = await cutoffsOf(store, key)
-  await Promise.all(cutoffs.filter((cutoff) => !known.includes(cutoff)).map(fetchRecord))
+  const knownCutoffs = await cutoffKeysOf(store, key)
+  await Promise.all([key, ...knownCutoffs].map(fetchRecord))
+  const cutoffs = await cutoffKeysOf(store, key)
+  await Promise.all(cutoffs.filter((cutoff) => !knownCutoffs.includes(cutoff)).map(fetchRecord))
 }

@@ -18,7 +18,10 @@ const MAX_IN_FLIGHT = 512
 
 export interface EndAllOptions {
   readonly clock: Clock
-  /** The keys to end, by slice. Each slice is read completely before its first session is ended. */
+  /**
+   * Functions that each list one slice (a part) of the keys to end. Each slice is read completely before its first
+   * session is ended.
+   */
   readonly slices: Iterable<() => Promise<readonly SessionKey[]>>
   /** Ends a session, and resolves with true if it was live. */
   readonly end: (key: SessionKey) => Promise<boolean>
@@ -34,28 +37,28 @@ export interface EndAllOptions {
 export const endAll = async ({ clock, slices, end, stallMs }: EndAllOptions): Promise<number> => {
   const watchdog = new Task(clock)
   const failure = deferred<never>()
-  let count = 0
+  let endedCount = 0
   let inFlight = 0
   /** Set while the loop waits for running ends. */
-  let freed: Deferred | undefined
+  let slotFreed: Deferred | undefined
 
-  const progressed = () => {
-    watchdog.after(stallMs, () => failure.reject(stalled(stallMs, count)))
+  const recordProgress = () => {
+    watchdog.after(stallMs, () => failure.reject(stallError(stallMs, endedCount)))
     watchdog.timer?.hold()
-    freed?.resolve()
+    slotFreed?.resolve()
   }
-  const waitUntilAtMost = async (most: number) => {
-    while (inFlight > most) {
-      freed = deferred()
-      await freed.promise
+  const waitUntilAtMost = async (maxInFlight: number) => {
+    while (inFlight > maxInFlight) {
+      slotFreed = deferred()
+      await slotFreed.promise
     }
   }
-  const begin = (key: SessionKey) => {
+  const startEnd = (key: SessionKey) => {
     inFlight++
-    end(key).then((wasAlive) => {
+    end(key).then((wasLive) => {
       inFlight--
-      if (wasAlive) count++
-      progressed()
+      if (wasLive) endedCount++
+      recordProgress()
     }, failure.reject)
   }
   const run = async () => {
@@ -64,26 +67,26 @@ export const endAll = async ({ clock, slices, end, stallMs }: EndAllOptions): Pr
       for (const key of keys) {
         if (inFlight >= MAX_IN_FLIGHT) await waitUntilAtMost(MAX_IN_FLIGHT / 2)
         if (watchdog.isClosed) return
-        begin(key)
+        startEnd(key)
       }
-      progressed()
+      recordProgress()
       if (keys.length > 0) await yieldToLoop(clock)
     }
     await waitUntilAtMost(0)
   }
   try {
-    progressed()
+    recordProgress()
     await Promise.race([run(), failure.promise])
-    return count
+    return endedCount
   } catch (error) {
-    const isPartial = count > 0 || inFlight > 1
+    const isPartial = endedCount > 0 || inFlight > 1
     throw isPartial && isSojournError(error) && error.code !== 'INVALID_OPTION' ? asUncertain(error) : error
   } finally {
     watchdog.close()
   }
 }
 
-const stalled = (ms: number, count: number): SojournError =>
-  new SojournError('TIMEOUT', `no session could be ended for ${ms} ms; the ${count} that were ended stay ended`, {
+const stallError = (ms: number, endedCount: number): SojournError =>
+  new SojournError('TIMEOUT', `no session could be ended for ${ms} ms; the ${endedCount} that were ended stay ended`, {
     mayHaveApplied: true,
   })

@@ -12,22 +12,28 @@ export class EndLog {
   readonly #prefix: string
   /** A ring buffer. */
   readonly #handles: SessionKey[] = []
-  #count = 0
+  #totalEnds = 0
 
   constructor({ events, settings }: Runtime) {
     this.#prefix = `${Buffer.from(settings.ports.random.bytes(PREFIX_BYTES)).toString('hex')}.`
     const add = ({ key }: { readonly key: SessionKey }) => {
-      this.#handles[this.#count++ % MAX_RECENT_ENDS] = key
+      this.#handles[this.#totalEnds++ % MAX_RECENT_ENDS] = key
     }
     events.on('ended', add)
     events.on('expired', add)
   }
 
+  /**
+   * Returns the current position, and the ends after `position`. Without `handles`, the caller may have missed some.
+   */
   since(position = ''): RecentEnds {
-    const positions = [this.#prefix + this.#count]
-    const from = position.startsWith(this.#prefix) ? Number(position.slice(this.#prefix.length)) : Number.NaN
-    const length = this.#count - from
+    const positions = [this.#prefix + this.#totalEnds]
+    const startIndex = position.startsWith(this.#prefix) ? Number(position.slice(this.#prefix.length)) : Number.NaN
+    const length = this.#totalEnds - startIndex
     if (!Number.isInteger(length) || length < 0 || length > this.#handles.length) return { positions }
-    return { positions, handles: Array.from({ length }, (_, at) => this.#handles[(from + at) % MAX_RECENT_ENDS]!) }
+    return {
+      positions,
+      handles: Array.from({ length }, (_, at) => this.#handles[(startIndex + at) % MAX_RECENT_ENDS]!),
+    }
   }
 }

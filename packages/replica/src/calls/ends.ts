@@ -24,25 +24,25 @@ export class Ends {
   }
 
   /** Ends a session by its id. If the session is stored here, the id must open it. */
-  byId(id: ResolvedId, reason: EndReason, options: WriteOptions): Promise<boolean> {
-    this.#commits.lookUp(id.key, options)
-    return this.#commits.order.late([id.key], options, async (late) => {
+  endById(id: ResolvedId, reason: EndReason, options: WriteOptions): Promise<boolean> {
+    this.#commits.fetchIfCatchingUp(id.key, options)
+    return this.#commits.order.runUntilCommitted([id.key], options, async (orderedOptions) => {
       const reading = await this.#runtime.store.readCommitted(id.key)
       const now = this.#runtime.settings.ports.clock.now()
-      if (reading.state === 'held' && !this.#commits.opens(id, reading, now)) return false
-      return this.one(id.key, reason, late)
+      if (reading.state === 'held' && !this.#commits.idOpensSession(id, reading, now)) return false
+      return this.endByKey(id.key, reason, orderedOptions)
     })
   }
 
   /**
    * Ends a session by its key, and returns true if it was live.
-   * @param made called with the commit, before waiting for other regions
+   * @param onCommit called with the commit, before waiting for other regions
    */
-  async one(
+  async endByKey(
     key: SessionKey,
     reason: EndReason,
     options: WriteOptions,
-    made?: (commit: Committed) => void,
+    onCommit?: (commit: Committed) => void,
   ): Promise<boolean> {
     const { store, settings, reads, subjects } = this.#runtime
     let mayExistElsewhere = false
@@ -55,15 +55,15 @@ export class Ends {
       if (reading.state === 'absent' && !mayExistElsewhere) return GONE
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
-      const ending = this.#commits.ending(key, record, settings.ports.clock.now(), reason)
-      const isCut = record?.kind === 'live' && subjects.cutoffEnding(key, record) !== undefined
-      return isCut && !('refusal' in ending) ? { ...ending, wasVisible: false } : ending
+      const ending = this.#commits.decideEnd(key, record, settings.ports.clock.now(), reason)
+      const isCutOff = record?.kind === 'live' && subjects.cutoffFor(key, record) !== undefined
+      return isCutOff && !('refusal' in ending) ? { ...ending, wasVisible: false } : ending
     }
-    return this.#commits.run(
+    return this.#commits.commitAndWait(
       options,
       () => store.transact(key, decide),
       (commit) => {
-        made?.(commit)
+        onCommit?.(commit)
         return commit.decision.wasVisible === true
       },
     )
@@ -74,7 +74,7 @@ export class Ends {
    * @param keysIn lists the live sessions of a slice
    * @param answersWithinMs the time limit of a single call
    */
-  all(
+  endAll(
     reason: EndReason,
     options: WriteOptions,
     keysIn: (slice: number) => Promise<readonly SessionKey[]>,
@@ -84,34 +84,34 @@ export class Ends {
     const { clock } = settings.ports
     const { order } = this.#commits
     /** Sessions that were ended ahead of the scan, because a later call was about to use them. */
-    const early = new Map<SessionKey, Promise<boolean>>()
+    const endedEarly = new Map<SessionKey, Promise<boolean>>()
     /** Sessions that were created after the call. */
     const spared = new Set<SessionKey>()
-    const isDue = (key: SessionKey, reading: Reading) =>
+    const mustEnd = (key: SessionKey, reading: Reading) =>
       reading.state === 'held' && !spared.has(key) && subjects.isLive(key, reading.record, clock.now())
     const endEarly = (key: SessionKey) => {
-      if (early.has(key)) return
+      if (endedEarly.has(key)) return
       const reading = order.isPending(key) ? undefined : readIfSync(store, key)
-      if (reading && !isDue(key, reading)) return
-      early.set(key, NOT_COUNTED)
-      const ended = order.late([key], options, async (write) =>
-        isDue(key, await store.read(key)) ? this.one(key, reason, write) : false,
+      if (reading && !mustEnd(key, reading)) return
+      endedEarly.set(key, NOT_COUNTED)
+      const ended = order.runUntilCommitted([key], options, async (orderedOptions) =>
+        mustEnd(key, await store.read(key)) ? this.endByKey(key, reason, orderedOptions) : false,
       )
       // The error is reported later, when the last slice counts this session.
       ended.catch(() => {})
-      early.set(key, ended)
+      endedEarly.set(key, ended)
     }
     const slices = Array.from({ length: DIGEST_SLICES }, (_, slice) => () => keysIn(slice))
     const end = (key: SessionKey) => {
       if (spared.has(key)) return NOT_COUNTED
-      const begun = early.get(key)
-      if (begun) early.set(key, NOT_COUNTED)
-      return begun ?? this.one(key, reason, options)
+      const earlyEnd = endedEarly.get(key)
+      if (earlyEnd) endedEarly.set(key, NOT_COUNTED)
+      return earlyEnd ?? this.endByKey(key, reason, options)
     }
-    return order.whileEnding({ endEarly, spared }, () =>
+    return order.runEndAll({ endEarly, spared }, () =>
       endAll({
         clock,
-        slices: [...slices, async () => [...early.keys()]],
+        slices: [...slices, async () => [...endedEarly.keys()]],
         end,
         stallMs: STALL_MS + answersWithinMs,
       }),

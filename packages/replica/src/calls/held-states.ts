@@ -13,7 +13,7 @@ export class HeldStates {
   /**
    * No copies are given out during the catch-up, because they would hide changes that a call would fetch from peers.
    */
-  readonly catchUp: Pick<CatchUp, 'isOver' | 'isCutOff'>
+  readonly catchUp: Pick<CatchUp, 'isComplete' | 'isCutOff'>
 
   constructor(runtime: Runtime, catchUp: CatchUp) {
     this.#runtime = runtime
@@ -28,7 +28,7 @@ export class HeldStates {
   /** Returns the latest state of a session if it is live, journaled and in memory, and otherwise undefined. */
   latest(key: SessionKey): HeldState | undefined {
     const { store, subjects, settings, fenced } = this.#runtime
-    if (fenced || !this.catchUp.isOver || store.whenJournaled(key)) return undefined
+    if (fenced || !this.catchUp.isComplete || store.whenJournaled(key)) return undefined
     const reading = store.read(key, 'memory') as Reading
     const now = settings.ports.clock.now()
     const isLive = reading.state === 'held' && subjects.isLive(key, reading.record, now)
@@ -38,6 +38,7 @@ export class HeldStates {
 
 /** A snapshot of a session at one commit. */
 export class HeldState {
+  /** The token that identifies the commit, as in `session.written`. */
   readonly written: string
   /** The time of the snapshot, by the replica's clock. */
   readonly now: number
@@ -64,6 +65,7 @@ export class HeldState {
     return expiresAt(this.#record)
   }
 
+  /** A record stores its idle deadline, and the time of its last renewal, under the key `lease`. */
   get lastUsedAt(): number {
     return this.#record.lease.stamp.time
   }
@@ -74,7 +76,7 @@ export class HeldState {
 
   /** Returns true if this state differs from `other` only in its data and deadlines. */
   continues(other: HeldState): boolean {
-    const [was, is] = [other.#record, this.#record]
-    return was.limit.createdAt === is.limit.createdAt && sameIdentity(was.identity, is.identity)
+    const [previous, current] = [other.#record, this.#record]
+    return previous.limit.createdAt === current.limit.createdAt && sameIdentity(previous.identity, current.identity)
   }
 }

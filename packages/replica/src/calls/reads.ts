@@ -7,8 +7,8 @@ import { callerOf, parseWritten, quorumUnmet, regionsNeeded, verdict } from '@so
 import { callTimeout } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
-import { withCutoffs } from './cutoff-records.js'
-import { type OpenedId, openId } from './opened-ids.js'
+import { fetchWithCutoffs } from './cutoff-records.js'
+import { type HashedId, hashId } from './id-cache.js'
 
 export class Reads {
   readonly #runtime: Runtime
@@ -21,36 +21,37 @@ export class Reads {
 
   get<T extends object>(id: string, options: ReadOptions | undefined): MaybePromise<Session<T> | undefined> {
     const { ids, order } = this.#commits
-    const known = ids.get(id)
-    const resolved = known ?? openId(id)
+    const cached = ids.get(id)
+    const resolved = cached ?? hashId(id)
     // A quorum read asks the peers anyway, so only a local read needs the catch-up lookup.
-    if ((options?.read ?? this.#runtime.settings.read) === 'local') this.#commits.lookUp(resolved.key, options)
-    const session = order.next(resolved.key, () => this.#read<T>(id, resolved, options))
+    if ((options?.read ?? this.#runtime.settings.read) === 'local')
+      this.#commits.fetchIfCatchingUp(resolved.key, options)
+    const session = order.runInOrder(resolved.key, () => this.#read<T>(id, resolved, options))
     // An asynchronous read leaves the record in memory, so the next read will cache the id.
-    if (known === undefined && session !== undefined && !(session instanceof Promise)) ids.add(id, resolved)
+    if (cached === undefined && session !== undefined && !(session instanceof Promise)) ids.add(id, resolved)
     return session
   }
 
   isLive(key: SessionKey): MaybePromise<boolean> {
-    this.#commits.lookUp(key)
-    return this.#commits.order.next(key, () => this.#commits.isLive(key))
+    this.#commits.fetchIfCatchingUp(key)
+    return this.#commits.order.runInOrder(key, () => this.#commits.isLive(key))
   }
 
   #read<T extends object>(
     id: string,
-    resolved: OpenedId,
+    resolved: HashedId,
     options: ReadOptions | undefined,
   ): MaybePromise<Session<T> | undefined> {
     const { settings } = this.#runtime
     const level = options?.read ?? settings.read
     const need = level === 'local' ? 1 : regionsNeeded(level, settings.members, 'read')
-    if (need === 1 && options?.after === undefined) return this.#commits.shown<T>(id, resolved)
-    return this.#consult(resolved.key, need, options).then(() => this.#commits.shown<T>(id, resolved))
+    if (need === 1 && options?.after === undefined) return this.#commits.readSession<T>(id, resolved)
+    return this.#fetchFromRegions(resolved.key, need, options).then(() => this.#commits.readSession<T>(id, resolved))
   }
 
-  /** Waits until this region has the data of a quorum, and the write that `after` names. */
-  async #consult(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
-    if (need > 1) await withCutoffs(this.#runtime.store, key, (each) => this.#readQuorum(each, need, options))
+  /** Waits until this region has the data of `need` regions, and the write that `after` names. */
+  async #fetchFromRegions(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
+    if (need > 1) await fetchWithCutoffs(this.#runtime.store, key, (each) => this.#readQuorum(each, need, options))
     if (options?.after !== undefined) await this.#awaitWrite(key, options.after, options)
   }
 
@@ -58,15 +59,16 @@ export class Reads {
   async #readQuorum(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
     const { settings, reads, links } = this.#runtime
     const { clock } = settings.ports
-    const until = clock.monotonic() + callTimeout(settings, options?.timeout)
+    const deadline = clock.monotonic() + callTimeout(settings, options?.timeout)
     for (;;) {
-      if (links.first.areExpected(need - 1)) await links.first.wait(need - 1, until)
-      const timeoutMs = Math.max(0, until - clock.monotonic())
+      if (links.firstLinks.expectsMoreLinks(need - 1)) await links.firstLinks.waitForLinks(need - 1, deadline)
+      const timeoutMs = Math.max(0, deadline - clock.monotonic())
       const tally = await reads.askRegions(key, need, timeoutMs, callerOf(options))
       if (verdict(tally) === 'met') return
       // Retry, because a first link may be replaced at once when both sides dial.
-      const mayRepeat = links.first.areExpected(need - 1) && clock.monotonic() < until && !this.#runtime.fenced
-      if (!mayRepeat) throw this.#runtime.fenced ?? quorumUnmet(tally, false)
+      const mayRetry =
+        links.firstLinks.expectsMoreLinks(need - 1) && clock.monotonic() < deadline && !this.#runtime.fenced
+      if (!mayRetry) throw this.#runtime.fenced ?? quorumUnmet(tally, false)
     }
   }
 
@@ -77,18 +79,19 @@ export class Reads {
   async #awaitWrite(key: SessionKey, after: string, options: ReadOptions): Promise<void> {
     const { settings, reads, progress, store, links } = this.#runtime
     const { feed, sequence } = parseWritten(after)
-    const inherited = store.lineage.find((each) => each.feed === feed)?.through ?? 0
-    const isHere = () => (feed === store.actor ? store.head : Math.max(inherited, progress.through(feed))) >= sequence
-    if (isHere()) return
+    const inheritedThrough = store.lineage.find((each) => each.feed === feed)?.through ?? 0
+    const hasWrite = () =>
+      (feed === store.actor ? store.head : Math.max(inheritedThrough, progress.through(feed))) >= sequence
+    if (hasWrite()) return
     const { clock } = settings.ports
-    const until = clock.monotonic() + callTimeout(settings, options.timeout)
-    await links.first.wait(settings.members - 1, until)
-    if (isHere()) return
-    const timeoutMs = Math.max(0, until - clock.monotonic())
+    const deadline = clock.monotonic() + callTimeout(settings, options.timeout)
+    await links.firstLinks.waitForLinks(settings.members - 1, deadline)
+    if (hasWrite()) return
+    const timeoutMs = Math.max(0, deadline - clock.monotonic())
     const tally = await reads.askRegions(key, 'linked', timeoutMs, callerOf(options))
     const { answered } = tally
     const region = progress.regionOf(feed)
-    if (answered.length === settings.members || (region && answered.includes(region)) || isHere()) return
+    if (answered.length === settings.members || (region && answered.includes(region)) || hasWrite()) return
     throw quorumUnmet({ ...tally, need: settings.members }, false)
   }
 }

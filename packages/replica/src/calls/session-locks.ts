@@ -55,11 +55,11 @@ export class SessionLocks {
   readonly #queues = new Map<SessionKey, Queue>()
   /** Until this monotonic time, only holders from the previous owner can get a lock. */
   readonly #graceUntil: number
-  #size = 0
+  #ticketCount = 0
   #lastPosition = 0
   #sweptAt: number
-  #refused = 0
-  #expired = 0
+  #refusedCount = 0
+  #expiredCount = 0
 
   constructor(options: SessionLocksOptions) {
     this.#options = options
@@ -79,30 +79,34 @@ export class SessionLocks {
     this.#sweep()
     let held = 0
     for (const { holder } of this.#queues.values()) if (holder) held++
-    return { held, waiting: this.#size - held, refused: this.#refused, expired: this.#expired }
+    return { held, waiting: this.#ticketCount - held, refused: this.#refusedCount, expired: this.#expiredCount }
   }
 
-  /** Handles one step of the lock protocol: waiting for the lock, keeping it, or releasing it. See `TurnCalls`. */
-  async ask(key: SessionKey, { step, ticket: name, place, pollMs }: TurnOptions): Promise<number> {
+  /**
+   * Handles one step of the lock protocol: waiting for the lock, keeping it, or releasing it. The client protocol calls
+   * a lock a *turn*, and a queue position a `place`; see `TurnCalls`.
+   */
+  async ask(key: SessionKey, { step, ticket: name, place: position, pollMs }: TurnOptions): Promise<number> {
     const { clock } = this.#options
     const queue: Queue = this.#queues.get(key) ?? { holder: undefined, waiting: [] }
-    const known = queue.holder?.name === name ? queue.holder : queue.waiting.find((each) => each.name === name)
+    const ownTicket = queue.holder?.name === name ? queue.holder : queue.waiting.find((each) => each.name === name)
     const now = clock.monotonic()
-    if (known) known.renewedAt = now
+    if (ownTicket) ownTicket.renewedAt = now
     this.#sweep()
     if (step === 'leave') {
-      if (place === DESTROYED) queue.destroyedAt = now
-      this.#drop(queue, (each) => each === known)
+      if (position === DESTROYED) queue.destroyedAt = now
+      this.#removeTickets(queue, (each) => each === ownTicket)
       this.#advance(key, queue)
       return GRANTED
     }
     if (step === 'keep') {
-      if (!queue.holder && !known && now < this.#graceUntil) queue.holder = this.#admit(key, queue, name, place)
+      if (!queue.holder && !ownTicket && now < this.#graceUntil)
+        queue.holder = this.#createTicket(key, queue, name, position)
       if (queue.holder?.name !== name) return LOST
-      if (queue.destroyedAt !== undefined && place === REASSERTED) return DESTROYED
+      if (queue.destroyedAt !== undefined && position === REASSERTED) return DESTROYED
       return queue.holder.position === REASSERTED ? REASSERTED : GRANTED
     }
-    const ticket = known ?? this.#enqueue(queue, this.#admit(key, queue, name, place))
+    const ticket = ownTicket ?? this.#enqueue(queue, this.#createTicket(key, queue, name, position))
     this.#advance(key, queue)
     if (queue.holder !== ticket && pollMs) {
       const { over, end, timer } = pause(clock, Math.min(pollMs, this.#nextHandoverAt(queue) - now))
@@ -125,21 +129,21 @@ export class SessionLocks {
   }
 
   /** Creates a ticket. @throws OVERLOADED */
-  #admit(key: SessionKey, queue: Queue, name: string, place: number | undefined): Ticket {
+  #createTicket(key: SessionKey, queue: Queue, name: string, position: number | undefined): Ticket {
     const { clock, limits } = this.#options
-    if (this.#size >= limits.maxTurns) this.#overloaded('maxTurns', 'requests hold or await a lock')
+    if (this.#ticketCount >= limits.maxTurns) this.#throwOverloaded('maxTurns', 'requests hold or await a lock')
     if (queue.waiting.length >= limits.maxTurnsPerSession)
-      this.#overloaded('maxTurnsPerSession', 'requests of this session wait for its lock')
-    this.#size++
+      this.#throwOverloaded('maxTurnsPerSession', 'requests of this session wait for its lock')
+    this.#ticketCount++
     this.#queues.set(key, queue)
     this.#lastPosition = Math.max(this.#lastPosition + 1, Math.floor(clock.now() * POSITIONS_PER_MS))
-    return { name, position: place ?? this.#lastPosition, renewedAt: clock.monotonic() }
+    return { name, position: position ?? this.#lastPosition, renewedAt: clock.monotonic() }
   }
 
-  #overloaded(option: keyof SessionLocksOptions['limits'], what: string): never {
+  #throwOverloaded(option: keyof SessionLocksOptions['limits'], description: string): never {
     const limit = this.#options.limits[option]
-    this.#refused++
-    throw new SojournError('OVERLOADED', `${limit} ${what} (limits.${option})`, { limit })
+    this.#refusedCount++
+    throw new SojournError('OVERLOADED', `${limit} ${description} (limits.${option})`, { limit })
   }
 
   #enqueue({ waiting }: Queue, ticket: Ticket): Ticket {
@@ -148,16 +152,16 @@ export class SessionLocks {
   }
 
   /** Removes the matching tickets, and returns their number. */
-  #drop(queue: Queue, isGone: (ticket: Ticket) => boolean): number {
-    const gone = queue.waiting.filter(isGone)
-    if (gone.length > 0) queue.waiting = queue.waiting.filter((each) => !isGone(each))
-    if (queue.holder && isGone(queue.holder)) {
-      gone.push(queue.holder)
+  #removeTickets(queue: Queue, shouldRemove: (ticket: Ticket) => boolean): number {
+    const removed = queue.waiting.filter(shouldRemove)
+    if (removed.length > 0) queue.waiting = queue.waiting.filter((each) => !shouldRemove(each))
+    if (queue.holder && shouldRemove(queue.holder)) {
+      removed.push(queue.holder)
       queue.holder = undefined
     }
-    for (const { wake } of gone) wake?.()
-    this.#size -= gone.length
-    return gone.length
+    for (const { wake } of removed) wake?.()
+    this.#ticketCount -= removed.length
+    return removed.length
   }
 
   /** Removes expired tickets, and grants a free lock to the first waiter. */
@@ -166,8 +170,8 @@ export class SessionLocks {
     const now = clock.monotonic()
     const isStale = ({ renewedAt }: Ticket, ms = LOCK_TICKET_TTL_MS) => now >= renewedAt + ms
     // A stalled holder keeps its lock for longer, unless others are waiting or tickets are running short.
-    const isContended = queue.waiting.some((each) => !isStale(each)) || this.#size > limits.maxTurns / 2
-    this.#expired += this.#drop(queue, (each) =>
+    const isContended = queue.waiting.some((each) => !isStale(each)) || this.#ticketCount > limits.maxTurns / 2
+    this.#expiredCount += this.#removeTickets(queue, (each) =>
       isStale(each, each === queue.holder && !isContended ? LOCK_MAX_MS : LOCK_TICKET_TTL_MS),
     )
     if (queue.holder === undefined && now >= this.#graceUntil) {

@@ -36,24 +36,32 @@ export const checkSize = (
   view: View | undefined,
 ): void => {
   if (bytes <= maxSessionBytes || next.kind === 'ended') return
-  const record = before.state === 'held' && before.record.kind === 'live' ? before.record : undefined
-  if (record && sharesDocument(record, next)) return
-  const shown = view ?? materialize(next.document)
-  const plain = plainBytes(next, shown)
+  const liveRecord = before.state === 'held' && before.record.kind === 'live' ? before.record : undefined
+  if (liveRecord && sharesDocument(liveRecord, next)) return
+  const nextView = view ?? materialize(next.document)
+  const plainSize = plainBytes(next, nextView)
   // The metadata of edited arrays is tolerated, as long as merges have headroom below the peers' record limit.
-  if (plain <= maxSessionBytes && bytes <= maxRecordBytes / 2 && hasList(shown.data)) return
+  if (plainSize <= maxSessionBytes && bytes <= maxRecordBytes / 2 && hasEditedArray(nextView.data)) return
   // Peers refuse records above `maxRecordBytes`, so a record that merges pushed beyond it may only shrink.
-  const fits = before.state === 'held' && bytes <= Math.max(maxRecordBytes, before.size)
-  if (record && fits && (plain <= plainBytes(record, before.view) || dataBytes(next) <= dataBytes(record))) return
-  throw tooLarge(next, bytes, maxSessionBytes)
+  const isWithinRecordLimit = before.state === 'held' && bytes <= Math.max(maxRecordBytes, before.size)
+  if (
+    liveRecord &&
+    isWithinRecordLimit &&
+    (plainSize <= plainBytes(liveRecord, before.view) || dataBytes(next) <= dataBytes(liveRecord))
+  )
+    return
+  throw tooLargeError(next, bytes, maxSessionBytes)
 }
 
-const hasList = (value: unknown): boolean =>
-  Array.isArray(value) ? elementIdsOf(value) !== undefined : isPlainObject(value) && Object.values(value).some(hasList)
+/** Returns true if the data contains an array that was edited in place, and so stores an id for each element. */
+const hasEditedArray = (value: unknown): boolean =>
+  Array.isArray(value)
+    ? elementIdsOf(value) !== undefined
+    : isPlainObject(value) && Object.values(value).some(hasEditedArray)
 
 /** Returns the size of a document with each array as one value, so that editing an array does not count against it. */
-const plainBytes = (record: LiveRecord, view = materialize(record.document)): number =>
-  createDocument(withBlankArrays(view.data), record.lease.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
+const plainBytes = (liveRecord: LiveRecord, view = materialize(liveRecord.document)): number =>
+  createDocument(withBlankArrays(view.data), liveRecord.lease.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
 
 /** The encoded sizes of arrays, without their tag. Views share an array until it changes, so it is measured once. */
 const arrayBytes = new WeakMap<object, number>()
@@ -68,28 +76,29 @@ const withBlankArrays = (value: unknown): unknown => {
 }
 
 /** Returns the size of all names and values, including values that lost against concurrent ones. */
-const dataBytes = ({ document }: LiveRecord): number => bytesIn(document.registers)
+const dataBytes = ({ document }: LiveRecord): number => registerBytes(document.registers)
 
-const bytesIn = (registers: Registers): number => {
+const registerBytes = (registers: Registers): number => {
   let bytes = 0
   for (const [key, register] of registers) {
     bytes += Buffer.byteLength(key) + SCALAR_BYTES
-    for (const live of register) bytes += isMap(live) ? bytesIn(live.value.registers) : sizeOf(live.value as Scalar)
+    for (const live of register)
+      bytes += isMap(live) ? registerBytes(live.value.registers) : scalarBytes(live.value as Scalar)
   }
   return bytes
 }
 
-const sizeOf = (value: Scalar): number => {
+const scalarBytes = (value: Scalar): number => {
   if (typeof value === 'string') return Buffer.byteLength(value)
   return value instanceof Uint8Array ? value.length : SCALAR_BYTES
 }
 
-const tooLarge = (record: LiveRecord, bytes: number, limit: number): SojournError => {
-  const fields = largestFields(materialize(record.document).data, NAMED_FIELDS)
-  const named = fields.map((field) => `${shownValue(field.path)} (${field.bytes} bytes)`).join(', ')
+const tooLargeError = (liveRecord: LiveRecord, bytes: number, limit: number): SojournError => {
+  const fields = largestFields(materialize(liveRecord.document).data, NAMED_FIELDS)
+  const fieldList = fields.map((field) => `${shownValue(field.path)} (${field.bytes} bytes)`).join(', ')
   return new SojournError(
     'SESSION_TOO_LARGE',
-    `the session would have ${bytes} bytes, and limits.maxSessionBytes is ${limit}. Its largest fields: ${named}. Keep large values elsewhere, or raise the limit in all regions`,
+    `the session would have ${bytes} bytes, and limits.maxSessionBytes is ${limit}. Its largest fields: ${fieldList}. Keep large values elsewhere, or raise the limit in all regions`,
     { limit, ...(fields[0] && { path: fields[0].path }) },
   )
 }
@@ -107,25 +116,25 @@ interface FieldSize {
 const largestFields = (data: object, count: number): FieldSize[] =>
   fieldsOf(data, '')
     .slice(0, count)
-    .map((field) => narrowed(field))
+    .map((field) => dominantField(field))
 
 const fieldsOf = (object: object, path: Pointer): (FieldSize & { readonly value: unknown })[] =>
   Object.entries(object)
-    .map(([key, value]) => ({ path: childOf(path, key), value, bytes: Buffer.byteLength(key) + bytesOf(value) }))
+    .map(([key, value]) => ({ path: childOf(path, key), value, bytes: Buffer.byteLength(key) + valueBytes(value) }))
     .sort((a, b) => b.bytes - a.bytes)
 
-const narrowed = ({ path, bytes, value }: FieldSize & { readonly value: unknown }): FieldSize => {
+const dominantField = ({ path, bytes, value }: FieldSize & { readonly value: unknown }): FieldSize => {
   const largest = isPlainObject(value) ? fieldsOf(value, path)[0] : undefined
-  return largest !== undefined && largest.bytes > bytes / 2 ? narrowed(largest) : { path, bytes }
+  return largest !== undefined && largest.bytes > bytes / 2 ? dominantField(largest) : { path, bytes }
 }
 
-const bytesOf = (value: unknown): number => {
+const valueBytes = (value: unknown): number => {
   if (typeof value === 'string') return Buffer.byteLength(value)
   if (value instanceof Uint8Array) return value.length
   if (typeof value !== 'object' || value === null || value instanceof Date) return SCALAR_BYTES
   const isList = Array.isArray(value)
   return Object.entries(value).reduce(
-    (sum, [key, item]) => sum + (isList ? 1 : Buffer.byteLength(key)) + bytesOf(item),
+    (sum, [key, item]) => sum + (isList ? 1 : Buffer.byteLength(key)) + valueBytes(item),
     0,
   )
 }

@@ -1,11 +1,12 @@
 /**
- * Copies the retained events of a shard to the journals of its *successors*, the shards that replace it after a move or
- * split. Entries are renumbered on the way, so the positions of the sinks are translated too (ADR 53).
+ * Copies the retained events (stored as *facts* in the notes of journal entries) of a shard to the journals of its
+ * *successors*, the shards that replace it after a move or split. Entries are renumbered on the way, so the positions
+ * of the sinks are translated too (ADR 53).
  */
 import { ByteWriter, type SessionKey } from '@sojourn/core/internal'
 import type { NotedEntry, ReaderPositions, RecordStore, Successor } from '@sojourn/store'
-import { factsIn, writeFact } from '../outbox/fact-codec.js'
-import { withEntries } from '../outbox/journal-position.js'
+import { decodeFacts, writeFact } from '../outbox/fact-codec.js'
+import { renumberEntries } from '../outbox/journal-position.js'
 
 /** Entries are combined into batches up to these limits, because each append takes a round trip. */
 const BATCH_MS = 1_000
@@ -17,11 +18,12 @@ const DROPPED_SHARE = 1 / 16
 /** The journal of a successor. */
 interface Target {
   readonly successor: Successor
-  /** The number of the successor's entry that precedes the first one in {@link ends}. */
+  /** The number of the successor's entry that precedes the first one in {@link sourceEntries}. */
   base: number
   /** For each entry after `base`, the last entry of the source journal that it covers. */
-  readonly ends: number[]
-  dropped: number
+  readonly sourceEntries: number[]
+  /** The successor's journal has dropped its entries through this number. */
+  droppedThrough: number
   /** The encoded facts for the next entry. */
   readonly facts: ByteWriter
 }
@@ -39,8 +41,11 @@ const countThrough = (ends: readonly number[], entry: number): number => ends.fi
 export class EventCopy {
   readonly #options: EventCopyOptions
   readonly #targets: ReadonlyMap<Successor, Target>
-  /** The last source entry that was read. Undefined until a step finds a named reader. */
-  #through: number | undefined
+  /**
+   * The last source entry that was read. Undefined until a step finds a reader (a sink, or the replay history) that
+   * needs events.
+   */
+  #readThrough: number | undefined
   /** The entries that were read since the last append. */
   #batch: { readonly since: number; time: number; sequence: number; bytes: number } | undefined
   /** True while every journal ends with a gap entry, which then also covers further gaps. */
@@ -51,98 +56,105 @@ export class EventCopy {
     const targetOf = (successor: Successor): Target => ({
       successor,
       base: 0,
-      ends: [],
-      dropped: 0,
+      sourceEntries: [],
+      droppedThrough: 0,
       facts: new ByteWriter(),
     })
     this.#targets = new Map(options.successors.map((successor) => [successor, targetOf(successor)]))
   }
 
-  /** Copies the next entries. Returns true if it has reached the end of the journal. @throws STORE_FAILED, STORE_FENCED */
+  /**
+   * Copies the next entries. Returns true if it has reached the end of the journal. @throws STORE_FAILED, STORE_FENCED
+   */
   async step(): Promise<boolean> {
     const { notes, parts } = this.#options.store
     const { positions } = parts.readers
     if (positions.size === 0) return true
-    const oldest = Math.min(...[...positions.values()].map(({ through }) => through))
-    await (this.#through === undefined ? this.#begin(oldest) : this.#drop(oldest))
+    const slowestPosition = Math.min(...[...positions.values()].map(({ through }) => through))
+    await (this.#readThrough === undefined
+      ? this.#initializeJournals(slowestPosition)
+      : this.#dropOldEntries(slowestPosition))
     const { head } = notes
     let batches = 0
-    for await (const entries of notes.read(this.#through!, head))
+    for await (const entries of notes.read(this.#readThrough!, head))
       for (const entry of entries) {
-        if (this.#isFull(entry)) {
-          await this.#append()
+        if (this.#mustAppendBefore(entry)) {
+          await this.#appendBatch()
           if (++batches === BATCHES_PER_STEP) return false
         }
         await this.#copyEntry(entry)
       }
-    await this.#append()
+    await this.#appendBatch()
     return true
   }
 
   /** Starts each journal with an entry without events, followed by a gap if older events are no longer retained. */
-  async #begin(oldest: number): Promise<void> {
+  async #initializeJournals(slowestPosition: number): Promise<void> {
     await this.#forEachTarget(async (target) => {
       await target.successor.appendNotes({ time: 0, sequence: 0, bytes: new Uint8Array(0) })
-      if (oldest > 1) await target.successor.appendNotes(undefined)
+      if (slowestPosition > 1) await target.successor.appendNotes(undefined)
       target.base = target.successor.journal.head
     })
-    this.#through = oldest
+    this.#readThrough = slowestPosition
   }
 
-  #isFull({ notes }: NotedEntry): boolean {
+  #mustAppendBefore({ notes }: NotedEntry): boolean {
     const batch = this.#batch
     return batch !== undefined && (!notes || batch.bytes >= BATCH_BYTES || notes.time - batch.since >= BATCH_MS)
   }
 
   async #copyEntry({ number, notes }: NotedEntry): Promise<void> {
     if (notes === undefined) return this.#copyGap(number)
-    this.#through = number
+    this.#readThrough = number
     if (notes.bytes.length === 0) return
     const { time, sequence, bytes } = notes
     this.#batch ??= { since: time, time, sequence, bytes: 0 }
     this.#batch.time = Math.max(this.#batch.time, time)
     this.#batch.sequence = Math.max(this.#batch.sequence, sequence)
     this.#batch.bytes += bytes.length
-    for (const fact of factsIn(bytes)) {
+    for (const fact of decodeFacts(bytes)) {
       fact.time ??= time
       writeFact(this.#targets.get(this.#options.successorOf(fact.key))!.facts, fact)
     }
   }
 
   async #copyGap(number: number): Promise<void> {
-    await this.#forEachTarget(async ({ successor, ends }) => {
-      if (this.#isInGap && ends.length > 0) ends.pop()
+    await this.#forEachTarget(async ({ successor, sourceEntries }) => {
+      if (this.#isInGap && sourceEntries.length > 0) sourceEntries.pop()
       else await successor.appendNotes(undefined)
-      ends.push(number)
+      sourceEntries.push(number)
     })
     this.#isInGap = true
-    this.#through = number
+    this.#readThrough = number
   }
 
-  async #append(): Promise<void> {
+  async #appendBatch(): Promise<void> {
     if (this.#batch === undefined) return
     const { time, sequence } = this.#batch
     this.#batch = undefined
     this.#isInGap = false
-    await this.#forEachTarget(async ({ successor, ends, facts }) => {
+    await this.#forEachTarget(async ({ successor, sourceEntries, facts }) => {
       if (facts.length === 0) return
       await successor.appendNotes({ time, sequence, bytes: facts.finish() })
-      ends.push(this.#through!)
+      sourceEntries.push(this.#readThrough!)
     })
   }
 
   /** Drops the entries that no reader needs any more, and old ones that exceed the size limit. */
-  async #drop(oldest: number): Promise<void> {
+  async #dropOldEntries(slowestPosition: number): Promise<void> {
     const { successors, maxBytes } = this.#options
     const isTooLarge = successors.reduce((sum, { journal }) => sum + journal.bytes, 0) > maxBytes
     await this.#forEachTarget(async (target) => {
-      const { successor, ends } = target
-      const count = (ends[0] ?? Number.POSITIVE_INFINITY) <= oldest ? countThrough(ends, oldest) : 0
-      target.base += ends.splice(0, count).length
-      const lost = isTooLarge ? Math.ceil(ends.length * DROPPED_SHARE) : 0
-      const through = Math.min(successor.journal.head, Math.max(target.dropped, target.base) + lost)
-      if (count + lost === 0) return
-      target.dropped = through
+      const { successor, sourceEntries } = target
+      const count =
+        (sourceEntries[0] ?? Number.POSITIVE_INFINITY) <= slowestPosition
+          ? countThrough(sourceEntries, slowestPosition)
+          : 0
+      target.base += sourceEntries.splice(0, count).length
+      const excessCount = isTooLarge ? Math.ceil(sourceEntries.length * DROPPED_SHARE) : 0
+      const through = Math.min(successor.journal.head, Math.max(target.droppedThrough, target.base) + excessCount)
+      if (count + excessCount === 0) return
+      target.droppedThrough = through
       await successor.journal.drop(through)
     })
   }
@@ -153,12 +165,12 @@ export class EventCopy {
 
   /** Translates the readers' positions for a successor. A position inside a combined entry moves to its start. */
   positionsIn(successor: Successor): ReaderPositions {
-    const { base, ends } = this.#targets.get(successor)!
-    const moved = (entry: number) => base + countThrough(ends, entry)
+    const { base, sourceEntries } = this.#targets.get(successor)!
+    const translate = (entry: number) => base + countThrough(sourceEntries, entry)
     return new Map(
       [...this.#options.store.parts.readers.positions].map(([name, { through, bookmark }]) => [
         name,
-        { through: moved(through), bookmark: withEntries(bookmark, moved) },
+        { through: translate(through), bookmark: renumberEntries(bookmark, translate) },
       ]),
     )
   }

@@ -19,10 +19,11 @@ export interface ShardCopyOptions {
 }
 
 /** One attempt to freeze the shard. */
-interface Freezing {
+interface FreezeAttempt {
   /** True if this attempt closed the links, and so must reopen them if it is cancelled. */
   hasIsolated: boolean
-  marking: Promise<void> | undefined
+  /** The write of the move marker, once it has started. */
+  markerWrite: Promise<void> | undefined
 }
 
 /**
@@ -36,12 +37,16 @@ export class ShardCopy {
   readonly #events: EventCopy
   /** When the successors were last compacted to erase replaced data (monotonic). */
   #erasedAt: number
-  #freezing: Freezing | undefined
+  #freezing: FreezeAttempt | undefined
 
-  private constructor(runtime: Runtime, successors: readonly Successor[], { placeOf }: ShardCopyOptions) {
+  private constructor(
+    runtime: Runtime,
+    successors: readonly Successor[],
+    { placeOf: successorIndexOf }: ShardCopyOptions,
+  ) {
     const { store, settings } = runtime
     const { clock } = settings.ports
-    const shared = { store, successors, successorOf: (key: SessionKey) => successors[placeOf(key)]! }
+    const shared = { store, successors, successorOf: (key: SessionKey) => successors[successorIndexOf(key)]! }
     this.successors = successors
     this.#runtime = runtime
     this.#records = new StoreCopy({ ...shared, clock })
@@ -77,8 +82,8 @@ export class ShardCopy {
       this.#erasedAt = ports.clock.monotonic()
       for (const successor of this.successors) await successor.compact()
     }
-    const hasRecords = await this.#records.step()
-    return (await this.#events.step()) && hasRecords
+    const areRecordsCopied = await this.#records.step()
+    return (await this.#events.step()) && areRecordsCopied
   }
 
   /** Completes the calls that are waiting for other regions, as if they had timed out. */
@@ -99,19 +104,19 @@ export class ShardCopy {
    */
   async freeze(attempt: string): Promise<void> {
     const { links } = this.#runtime
-    const freezing: Freezing = { hasIsolated: !links.isIsolated, marking: undefined }
-    const check = () => {
+    const freezing: FreezeAttempt = { hasIsolated: !links.isIsolated, markerWrite: undefined }
+    const throwIfCancelled = () => {
       if (this.#freezing !== freezing) throw new SojournError('SHARD_MOVED', 'the attempt to move is over')
     }
     this.#freezing = freezing
     links.isolate('the region moves')
     await this.#records.blockWrites()
-    do check()
+    do throwIfCancelled()
     while (!(await this.#events.step()))
     await this.#records.finish(attempt, (successor) => this.#events.positionsIn(successor))
-    check()
-    freezing.marking = this.#records.writeMoveMarker(attempt)
-    await freezing.marking
+    throwIfCancelled()
+    freezing.markerWrite = this.#records.writeMoveMarker(attempt)
+    await freezing.markerWrite
   }
 
   /** @deprecated Use {@link freeze}. */
@@ -124,8 +129,8 @@ export class ShardCopy {
     const freezing = this.#freezing
     if (freezing === undefined) return
     this.#freezing = undefined
-    await freezing.marking?.catch(() => {})
-    await this.#records.unblockWrites(freezing.marking !== undefined)
+    await freezing.markerWrite?.catch(() => {})
+    await this.#records.unblockWrites(freezing.markerWrite !== undefined)
     if (freezing.hasIsolated && !this.#runtime.fenced) this.#runtime.links.rejoin()
   }
 

@@ -17,7 +17,7 @@ export interface MoveHost extends StoreMove {
   readonly heard: () => void
 }
 
-type Split = Extract<Message, { type: 'split' }>
+type SplitMessage = Extract<Message, { type: 'split' }>
 
 interface Link {
   can(capability: 'split'): boolean
@@ -33,13 +33,14 @@ export interface SplitGateOptions {
   readonly move: MoveHost | undefined
 }
 
+/** Exchanges the readiness for a split with the peers of one shard. */
 export class SplitGate {
   readonly #options: SplitGateOptions
   readonly #gracePeriod: GracePeriod
-  readonly #peerStates = new WeakMap<Link, Split>()
+  readonly #peerStates = new WeakMap<Link, SplitMessage>()
   /** The regions whose refusal was not reported, because a split in progress explained it. */
   readonly #suppressed = new Set<string>()
-  #ownState: Split | undefined
+  #ownState: SplitMessage | undefined
 
   constructor(options: SplitGateOptions) {
     this.#options = options
@@ -53,14 +54,14 @@ export class SplitGate {
   announce(shards: number, isReady: boolean): void {
     if (this.#ownState?.shards === shards && this.#ownState.isReady === isReady) return
     this.#ownState = { type: 'split', shards, isReady }
-    for (const link of this.#options.links.values()) this.greet(link)
+    for (const link of this.#options.links.values()) this.sendState(link)
   }
 
-  greet(link: Link): void {
+  sendState(link: Link): void {
     if (this.#ownState && link.can('split')) link.send(this.#ownState)
   }
 
-  received(link: Link, message: Split): void {
+  received(link: Link, message: SplitMessage): void {
     this.#peerStates.set(link, message)
     this.#options.move?.heard()
   }
@@ -68,20 +69,20 @@ export class SplitGate {
   /** Returns the reasons why the region cannot switch to `shards` now. Only states from current links count. */
   obstacles(shards: number): string[] {
     const { peers, links } = this.#options
-    const { wait } = this.#gracePeriod
-    if (wait) return [wait]
+    const { reasonToWait } = this.#gracePeriod
+    if (reasonToWait) return [reasonToWait]
     return [...peers.keys()].flatMap((region) => {
       const link = links.get(region)
-      const theirs = link && this.#peerStates.get(link)
+      const peerState = link && this.#peerStates.get(link)
       if (link === undefined) return `${quoted(region)} is not linked`
       if (!link.can('split')) return `${quoted(region)} runs an earlier version, or has an earlier links.maxVersion`
-      if (theirs?.shards !== shards) return `${quoted(region)} has not been restarted with shards: ${shards}`
-      return theirs.isReady ? [] : `${quoted(region)} is not ready yet`
+      if (peerState?.shards !== shards) return `${quoted(region)} has not been restarted with shards: ${shards}`
+      return peerState.isReady ? [] : `${quoted(region)} is not ready yet`
     })
   }
 
   /** Returns true if a link that was refused for a different number of shards should be reported. */
-  reports(region: string, isRepeated: boolean): boolean {
+  shouldReportRefusal(region: string, isRepeated: boolean): boolean {
     if (!this.#options.move?.isSplitting()) return this.#suppressed.delete(region) || !isRepeated
     if (this.#options.peers.has(region)) this.#suppressed.add(region)
     return false

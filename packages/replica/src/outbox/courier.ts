@@ -10,14 +10,15 @@ const MAX_ERROR_CHARS = 500
 
 export interface CourierOptions extends SinkConnectionOptions {
   readonly maxBatchEvents: number
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
-const textOf = (error: unknown): string =>
+const errorTextOf = (error: unknown): string =>
   String(error instanceof Error ? error.message : error)
     .replace(/^SINK_FAILED: /, '')
     .slice(0, MAX_ERROR_CHARS)
 
+/** The sender for one shard and one sink. */
 export class Courier {
   readonly sink: EventSink
   readonly maxBatchEvents: number
@@ -43,7 +44,7 @@ export class Courier {
   }
 
   /** @throws REPLICA_CLOSED after {@link close} */
-  readonly check = (): void => {
+  readonly throwIfClosed = (): void => {
     if (this.#closed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
   }
 
@@ -62,20 +63,20 @@ export class Courier {
   async deliver(events: readonly CloudEvent[], attempts = Number.POSITIVE_INFINITY): Promise<void> {
     for (let start = 0; start < events.length; start += this.maxBatchEvents) {
       const batch = events.slice(start, start + this.maxBatchEvents)
-      const letters = this.#deadLettersOf(batch, await this.#send(batch, attempts))
-      this.totals.delivered += batch.length - letters.length
-      if (letters.length === 0) continue
-      this.totals.deadLetters += letters.length
-      this.warn(`rejected ${letters.length} events: ${letters[0]!.data.rejected!.reason}`)
-      await this.#deadLetters?.deliver(letters, attempts)
+      const deadLetters = this.#deadLettersOf(batch, await this.#send(batch, attempts))
+      this.totals.delivered += batch.length - deadLetters.length
+      if (deadLetters.length === 0) continue
+      this.totals.deadLetters += deadLetters.length
+      this.warn(`rejected ${deadLetters.length} events: ${deadLetters[0]!.data.rejected!.reason}`)
+      await this.#deadLetters?.deliver(deadLetters, attempts)
     }
-    this.check()
+    this.throwIfClosed()
   }
 
   #deadLettersOf(batch: readonly CloudEvent[], rejected: readonly RejectedEvent[]): CloudEvent[] {
     if (rejected.length === 0) return []
     const { name: sink } = this.sink
-    const reasons = new Map(rejected.map((each) => [each?.id, textOf(each?.reason)]))
+    const reasons = new Map(rejected.map((each) => [each?.id, errorTextOf(each?.reason)]))
     return batch
       .filter(({ id }) => reasons.has(id))
       .map((event) => ({ ...event, data: { ...event.data, rejected: { sink, reason: reasons.get(event.id)! } } }))
@@ -83,29 +84,29 @@ export class Courier {
 
   async #send(batch: readonly CloudEvent[], attempts: number): Promise<readonly RejectedEvent[]> {
     for (let attempt = 1; ; attempt++) {
-      this.check()
+      this.throwIfClosed()
       try {
-        const rejected = await this.#connection.send(batch, this.check)
+        const rejected = await this.#connection.send(batch, this.throwIfClosed)
         this.#lastError = undefined
         return rejected
       } catch (error) {
-        this.check()
+        this.throwIfClosed()
         this.totals.failures++
-        const text = textOf(error)
-        if (attempt >= attempts) throw this.#error(`failed: ${text}`)
+        const text = errorTextOf(error)
+        if (attempt >= attempts) throw this.#sinkError(`failed: ${text}`)
         if (text !== this.#lastError) this.warn(`failed, and its events wait in the journal: ${text}`)
         this.#lastError = text
       }
     }
   }
 
-  #error(what: string): SojournError {
-    return new SojournError('SINK_FAILED', `the sink ${quoted(this.sink.name)} ${what}`)
+  #sinkError(problem: string): SojournError {
+    return new SojournError('SINK_FAILED', `the sink ${quoted(this.sink.name)} ${problem}`)
   }
 
   /** Reports a fault of the sink. */
-  warn(what: string): void {
-    this.#options.failed(this.#error(what))
+  warn(problem: string): void {
+    this.#options.onError(this.#sinkError(problem))
   }
 
   async close(): Promise<void> {

@@ -24,7 +24,7 @@ export interface DeliveryOptions {
   readonly courier: Courier
   readonly envelopes: Envelopes
   readonly reports: PeerReports
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 export abstract class Delivery {
@@ -76,7 +76,7 @@ export abstract class Delivery {
         await this.catchUp()
       }
     } catch (error) {
-      if (!isSojournError(error, 'REPLICA_CLOSED')) this.options.failed(error)
+      if (!isSojournError(error, 'REPLICA_CLOSED')) this.options.onError(error)
     }
     this.#running = undefined
   }
@@ -85,23 +85,24 @@ export abstract class Delivery {
    * Yields to the event loop, so that calls can run even if the sink and the storage respond synchronously.
    * @throws REPLICA_CLOSED
    */
-  protected async pause(): Promise<void> {
+  protected async yieldOrStop(): Promise<void> {
     await yieldToLoop(this.options.clock)
-    this.courier.check()
+    this.courier.throwIfClosed()
   }
 
+  /** Creates a `state` event, which describes a session as it is now. */
   protected stateEvent(key: SessionKey, entry: Entry): CloudEvent {
     const { store, clock, envelopes } = this.options
     const now = clock.now()
     const fact = stateOf(key, entry.record, now)
     fact.data = dataOf(store, entry, this.selection)
-    return envelopes.event(fact, this.selection, now)
+    return envelopes.toEvent(fact, this.selection, now)
   }
 
   /** Reads a record, and waits until the journal has that state. Returns undefined if there is no readable record. */
   protected async committedEntry(key: SessionKey): Promise<Entry | undefined> {
     const { store } = this.options
-    this.courier.check()
+    this.courier.throwIfClosed()
     const { reading, written } = await store.load(
       [key],
       ([reading]) => ({ reading, written: store.whenJournaled(key) }),

@@ -11,7 +11,7 @@ const TYPES = Object.fromEntries(EVENT_KINDS.map((kind) => [kind, `${EVENT_TYPE_
 /** The latest time that RFC 3339 can express. */
 const MAX_TIME = Date.UTC(9999, 11, 31)
 
-const timeText = (time: number): string => new Date(Math.min(time, MAX_TIME)).toISOString()
+const formatTime = (time: number): string => new Date(Math.min(time, MAX_TIME)).toISOString()
 
 export interface EnvelopesOptions {
   readonly region: string
@@ -21,11 +21,12 @@ export interface EnvelopesOptions {
   readonly maxSubjects: number
 }
 
+/** Builds the CloudEvents envelope of each fact, and decrypts its subject (the user). */
 export class Envelopes {
   readonly #options: EnvelopesOptions
   /** Caches decrypted subjects, because decrypting one takes half as long as an update. */
   readonly #subjects = new Map<SubjectHash, string>()
-  #last = { time: Number.NaN, text: '' }
+  #lastFormattedTime = { time: Number.NaN, text: '' }
 
   constructor(options: EnvelopesOptions) {
     this.#options = options
@@ -35,35 +36,35 @@ export class Envelopes {
    * Converts a fact to an event.
    * @param recordedAt the time to use if the fact has none
    */
-  event(fact: Fact, selection: Selection | undefined, recordedAt: number, position?: string): CloudEvent {
+  toEvent(fact: Fact, selection: Selection | undefined, recordedAt: number, position?: string): CloudEvent {
     const { kind, key: subject, time = recordedAt } = fact
     // An end without details gets a different id, so that deduplicating consumers do not drop the complete event.
     const id = kind === 'ended' && fact.lifetime === undefined ? fact.id + PARTIAL_SUFFIX : fact.id
-    if (time !== this.#last.time) this.#last = { time, text: timeText(time) }
+    if (time !== this.#lastFormattedTime.time) this.#lastFormattedTime = { time, text: formatTime(time) }
     const { region } = this.#options
-    const data = this.#data(fact, selection)
-    const [type, text] = [TYPES[kind], this.#last.text]
+    const data = this.#eventData(fact, selection)
+    const [type, text] = [TYPES[kind], this.#lastFormattedTime.text]
     return position === undefined
       ? { specversion: '1.0', id, source: SOURCE, type, subject, time: text, region, data }
       : { specversion: '1.0', id, source: SOURCE, type, subject, time: text, region, position, data }
   }
 
   /** Creates the `gap` event, which reports that events after `entry` and `since` are missing. */
-  gap(entry: number, since: number, now: number): CloudEvent {
+  gapEvent(entry: number, since: number, now: number): CloudEvent {
     const { region, shard } = this.#options
     const id = eventId('gap', `${region} ${shard}`, `${entry} ${since}`)
-    const data = { since: timeText(since) }
-    return { specversion: '1.0', id, source: SOURCE, type: TYPES.gap, time: timeText(now), region, data }
+    const data = { since: formatTime(since) }
+    return { specversion: '1.0', id, source: SOURCE, type: TYPES.gap, time: formatTime(now), region, data }
   }
 
-  #data({ kind, subject, login, lifetime, reason, data }: Fact, selection: Selection | undefined): EventData {
+  #eventData({ kind, subject, login, lifetime, reason, data }: Fact, selection: Selection | undefined): EventData {
     const out: { -readonly [field in keyof EventData]: EventData[field] } = {}
-    const name = subject && this.#subject(subject)
+    const name = subject && this.#decryptedSubject(subject)
     if (name !== undefined) out.subject = name
     if (login) Object.assign(out, loginOf(login))
     if (lifetime) {
-      out.createdAt = timeText(lifetime.createdAt)
-      out.expiresAt = timeText(lifetime.expiresAt)
+      out.createdAt = formatTime(lifetime.createdAt)
+      out.expiresAt = formatTime(lifetime.expiresAt)
     }
     if (reason) out.reason = reason
     if (kind === 'state') out.state = reason === undefined ? 'live' : lifetime ? 'expired' : 'ended'
@@ -71,9 +72,9 @@ export class Envelopes {
     return out
   }
 
-  #subject({ hash, encrypted }: NonNullable<Fact['subject']>): string | undefined {
-    const known = this.#subjects.get(hash)
-    if (known !== undefined) return known
+  #decryptedSubject({ hash, encrypted }: NonNullable<Fact['subject']>): string | undefined {
+    const cached = this.#subjects.get(hash)
+    if (cached !== undefined) return cached
     const subject = this.#options.decryptSubject(encrypted)
     if (this.#subjects.size >= this.#options.maxSubjects) this.#subjects.clear()
     if (subject !== undefined) this.#subjects.set(hash, subject)
@@ -83,6 +84,6 @@ export class Envelopes {
 
 const loginOf = (details: Uint8Array): Pick<EventData, 'device' | 'auth'> => {
   const { device, time, acr, amr } = decodeDetails(details)
-  const auth = { time: timeText(time), ...(acr !== undefined && { acr }), ...(amr.length > 0 && { amr }) }
+  const auth = { time: formatTime(time), ...(acr !== undefined && { acr }), ...(amr.length > 0 && { amr }) }
   return device === undefined ? { auth } : { device, auth }
 }

@@ -23,23 +23,23 @@ export const writeFact = (out: ByteWriter, fact: Fact): void => {
 }
 
 /** Decodes the facts in the notes of an entry. Their byte strings share memory with `notes`. @throws STORE_CORRUPT */
-export const factsIn = (notes: Uint8Array): Fact[] => {
+export const decodeFacts = (notes: Uint8Array): Fact[] => {
   const facts: Fact[] = []
   if (notes.length === 0) return facts
-  for (const from = new ByteReader(notes, 'STORE_CORRUPT'); from.left > 0; ) facts.push(readFact(from))
+  for (const reader = new ByteReader(notes, 'STORE_CORRUPT'); reader.left > 0; ) facts.push(readFact(reader))
   return facts
 }
 
-const readFact = (from: ByteReader): Fact => {
-  const fact = newFact(EVENT_KINDS[from.u8()] as Fact['kind'], from.hex(KEY_BYTES), from.hex(ID_BYTES))
-  for (let tag = from.u8(); tag !== 0; tag = from.u8())
-    if (tag === TAG.time) fact.time = from.f64()
-    else if (tag === TAG.reason) fact.reason = REASONS[from.u8()]
-    else if (tag === TAG.lifetime) fact.lifetime = { createdAt: from.f64(), expiresAt: from.f64() }
-    else if (tag === TAG.subject) fact.subject = { hash: from.hex(KEY_BYTES), encrypted: from.bytes(from.left) }
-    else if (tag === TAG.login) fact.login = from.bytes(from.left)
-    else if (tag === TAG.data) fact.data = from.text(from.left)
-    else if (tag === TAG.sender) fact.sender = { feed: from.hex(FEED_BYTES), at: from.f64() }
-    else from.fail('an event has an unknown field')
+const readFact = (reader: ByteReader): Fact => {
+  const fact = newFact(EVENT_KINDS[reader.u8()] as Fact['kind'], reader.hex(KEY_BYTES), reader.hex(ID_BYTES))
+  for (let tag = reader.u8(); tag !== 0; tag = reader.u8())
+    if (tag === TAG.time) fact.time = reader.f64()
+    else if (tag === TAG.reason) fact.reason = REASONS[reader.u8()]
+    else if (tag === TAG.lifetime) fact.lifetime = { createdAt: reader.f64(), expiresAt: reader.f64() }
+    else if (tag === TAG.subject) fact.subject = { hash: reader.hex(KEY_BYTES), encrypted: reader.bytes(reader.left) }
+    else if (tag === TAG.login) fact.login = reader.bytes(reader.left)
+    else if (tag === TAG.data) fact.data = reader.text(reader.left)
+    else if (tag === TAG.sender) fact.sender = { feed: reader.hex(FEED_BYTES), at: reader.f64() }
+    else reader.fail('an event has an unknown field')
   return fact
 }

@@ -25,7 +25,10 @@ import {
 
 export const ID_BYTES = 16
 
-/** Identifies the region that is responsible for delivering a fact, by one of its feeds. */
+/**
+ * Identifies the region that is responsible for delivering a fact, by one of its feeds (the numbered writes of one run
+ * of its store).
+ */
 export interface Sender {
   readonly feed: FeedId
   /** The fact's sequence in that feed. An expiry is in no feed, so its time is used. */
@@ -137,11 +140,11 @@ export const transitions = (key: SessionKey, before: SessionRecord | undefined, 
   return facts
 }
 
-const identityChanges = (key: SessionKey, { identity: was }: LiveRecord, after: LiveRecord): Fact[] => {
+const identityChanges = (key: SessionKey, { identity: previous }: LiveRecord, after: LiveRecord): Fact[] => {
   const login = after.identity?.authentication
-  if (login && compareAuthentications(was?.authentication, login) !== 0)
+  if (login && compareAuthentications(previous?.authentication, login) !== 0)
     return [factOf('elevated', key, stampText(login.stamp), after, login.stamp.time)]
-  return newSecrets(after.identity?.credentials, was?.credentials).map((secret) =>
+  return newSecrets(after.identity?.credentials, previous?.credentials).map((secret) =>
     factOf('rotated', key, secret, after),
   )
 }

@@ -7,8 +7,8 @@ import type { NotedEntry, RecordStore } from '@sojourn/store'
 import { type EventOffset, positionsIn } from '@sojourn/wire'
 import { BATCH_BYTES } from './delivery.js'
 import type { Envelopes } from './envelopes.js'
-import { factsIn } from './fact-codec.js'
-import { type Filter, selectionOf, wants } from './selection.js'
+import { decodeFacts } from './fact-codec.js'
+import { acceptsKind, type Filter, selectionOf } from './selection.js'
 
 /** A page ends after this many events or entries, so that reading it takes only milliseconds. */
 const PAGE_EVENTS = 1_000
@@ -35,7 +35,7 @@ export interface EventPage {
   readonly head: number
 }
 
-export interface HistoryOptions {
+export interface EventReaderOptions {
   readonly region: string
   readonly shard: number
   /** The offset that is added to entry numbers in positions. */
@@ -47,25 +47,25 @@ export interface HistoryOptions {
 }
 
 export class EventReader {
-  readonly #options: HistoryOptions
+  readonly #options: EventReaderOptions
 
-  constructor(options: HistoryOptions) {
+  constructor(options: EventReaderOptions) {
     this.#options = options
   }
 
   /** Reads one page of events. @throws STORE_FAILED */
-  async page({ position: from, time }: EventStart, filter: Filter): Promise<EventPage> {
+  async readPage({ position: from, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { entryOffset } = this.#options
     const shifted = ({ entry, index }: EventOffset, by: number) => ({ entry: entry + by, index })
     // A lower position is from before the region moved, so fall back to the time.
-    const own = from && from.entry > entryOffset ? shifted(from, -entryOffset) : undefined
-    const page = await this.#page({ position: own, time }, filter)
+    const localPosition = from && from.entry > entryOffset ? shifted(from, -entryOffset) : undefined
+    const page = await this.#readLocalPage({ position: localPosition, time }, filter)
     if (entryOffset === 0) return page
     const events = page.events.map((each) => ({ ...each, next: shifted(each.next, entryOffset) }))
     return { events, next: shifted(page.next, entryOffset), head: page.head + entryOffset }
   }
 
-  async #page({ position: from, time }: EventStart, filter: Filter): Promise<EventPage> {
+  async #readLocalPage({ position: from, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { store, clock, envelopes } = this.#options
     const { head } = store.notes
     // A position beyond the end belongs to a journal that was lost, so fall back to the time.
@@ -83,7 +83,7 @@ export class EventReader {
         // Report a gap, except for entry 1, which has no events and which a database drops at the first checkpoint.
         else if (!isBeforeOldest && entry.number > 1 && events.at(-1)?.event.data.since === undefined) {
           const since = events.at(-1)?.time ?? time ?? 0
-          events.push({ event: envelopes.gap(entry.number, since, clock.now()), next, time: since })
+          events.push({ event: envelopes.gapEvent(entry.number, since, clock.now()), next, time: since })
         }
         if (entry.notes?.time) isBeforeOldest = false
         bytes += entry.notes?.bytes.length ?? 0
@@ -99,42 +99,45 @@ export class EventReader {
     if (bytes.length === 0) return []
     const selection = selectionOf(filter)
     const position = positionsIn(region, time, shard, entryOffset + entry)
-    return factsIn(bytes).flatMap((fact, index) => {
-      if (index < skipped || !wants(filter, fact.kind)) return []
-      const event = envelopes.event(fact, selection, time, position + index)
+    return decodeFacts(bytes).flatMap((fact, index) => {
+      if (index < skipped || !acceptsKind(filter, fact.kind)) return []
+      const event = envelopes.toEvent(fact, selection, time, position + index)
       const origin = fact.sender ? regionOf(fact.sender.feed) : region
       return { event, next: { entry, index: index + 1 }, time, origin }
     })
   }
 
   async #positionAt(time: number | undefined): Promise<EventOffset> {
-    return { entry: 1 + (time === undefined ? this.#options.store.notes.head : await this.lastBefore(time)), index: 0 }
+    return {
+      entry: 1 + (time === undefined ? this.#options.store.notes.head : await this.lastEntryBefore(time)),
+      index: 0,
+    }
   }
 
   /**
    * Finds the last entry that is known to be older than `time`, by binary search. Returns 0 if there is none.
    * @throws STORE_FAILED
    */
-  async lastBefore(time: number): Promise<number> {
+  async lastEntryBefore(time: number): Promise<number> {
     let low = 0
     for (let high = time > 0 ? this.#options.store.notes.head : 0; low < high; ) {
       const middle = Math.floor((low + high) / 2)
-      const timed = await this.#timedAfter(middle, high)
-      const firstLater = timed.findIndex(({ notes }) => notes!.time >= time)
-      if (firstLater > 0) return timed[firstLater - 1]!.number
-      if (firstLater === 0 || timed.length === 0) high = middle
-      else low = timed.at(-1)!.number
+      const timedEntries = await this.#timedEntriesAfter(middle, high)
+      const firstLater = timedEntries.findIndex(({ notes }) => notes!.time >= time)
+      if (firstLater > 0) return timedEntries[firstLater - 1]!.number
+      if (firstLater === 0 || timedEntries.length === 0) high = middle
+      else low = timedEntries.at(-1)!.number
     }
     return low
   }
 
   /** Returns the first chunk of entries after `after` that have a time. */
-  async #timedAfter(after: number, through: number): Promise<readonly NotedEntry[]> {
+  async #timedEntriesAfter(after: number, through: number): Promise<readonly NotedEntry[]> {
     const { store, clock } = this.#options
     for await (const entries of store.notes.read(after, through)) {
       await yieldToLoop(clock)
-      const timed = entries.filter(({ notes }) => notes?.time)
-      if (timed.length > 0) return timed
+      const timedEntries = entries.filter(({ notes }) => notes?.time)
+      if (timedEntries.length > 0) return timedEntries
     }
     return []
   }

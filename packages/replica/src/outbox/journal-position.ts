@@ -17,7 +17,7 @@ export interface JournalPosition {
   readonly time: number
 }
 
-const NUMBERS = 4
+const NUMBERS_PER_POSITION = 4
 
 export const endOfJournal = (store: RecordStore, clock: Clock): JournalPosition => ({
   entry: store.notes.head,
@@ -26,23 +26,24 @@ export const endOfJournal = (store: RecordStore, clock: Clock): JournalPosition 
   time: clock.now(),
 })
 
+/** Flattens positions into a *bookmark*, the list of numbers that the store saves for a reader of the journal. */
 export const bookmarkOf = (...positions: readonly JournalPosition[]): number[] =>
   positions.flatMap(({ entry, sequence, expiredThrough, time }) => [entry, sequence, expiredThrough, time])
 
 /** Translates a bookmark for a journal whose entries are numbered differently. */
-export const withEntries = (bookmark: readonly number[], entryOf: (entry: number) => number): number[] =>
-  bookmark.map((number, at) => (at % NUMBERS === 0 ? entryOf(number) : number))
+export const renumberEntries = (bookmark: readonly number[], entryOf: (entry: number) => number): number[] =>
+  bookmark.map((number, at) => (at % NUMBERS_PER_POSITION === 0 ? entryOf(number) : number))
 
 /**
  * Reads one position from a stored bookmark. If the journal has lost its tail, the position is moved back, because the
  * lost numbers will be reused.
  */
 export const journalPositionIn = (bookmark: readonly number[], index: number, store: RecordStore): JournalPosition => {
-  const [entry = 0, sequence = 0, expiredThrough = 0, markedAt = 0] = bookmark.slice(NUMBERS * index)
+  const [entry = 0, sequence = 0, expiredThrough = 0, time = 0] = bookmark.slice(NUMBERS_PER_POSITION * index)
   return {
     entry: Math.min(entry, store.notes.head),
     sequence: Math.min(sequence, store.recovered.heldThrough),
     expiredThrough: Math.min(expiredThrough, store.expiredThrough),
-    time: markedAt,
+    time,
   }
 }

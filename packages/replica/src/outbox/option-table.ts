@@ -19,14 +19,14 @@ import {
   wholeRule,
 } from '@sojourn/core/internal'
 
-const PORT = portRule('open', 'send', 'close')
+const SINK_METHODS_RULE = portRule('open', 'send', 'close')
 
 /** The rule for a sink. It is secret, because a wrong value may be a URL with a password. */
-const SINK = secretOption(
+const SINK_RULE = secretOption(
   typedOption<EventSink>('EventSink', {
     allowed: 'a sink, such as kafkaSink({ url }) or sinkFromUrl(url), or an object with name, open, send and close',
     takes: (value, at, owner) => {
-      if (!PORT.takes(value, at, owner)) return false
+      if (!SINK_METHODS_RULE.takes(value, at, owner)) return false
       for (const [name, rule] of Object.entries({ ...SINK_OPTIONS, maxBatchEvents: wholeRule(1) })) {
         const field = (value as EventSink)[name as keyof EventSink]
         if (field !== undefined || name === 'name') checkOption(field, `${at}.${name}`, rule, owner)
@@ -36,7 +36,7 @@ const SINK = secretOption(
   }),
 )
 
-const SINKS = secretOption(listRule(SINK, { allowed: 'an array of sinks, such as [kafkaSink({ url })]' }))
+const SINKS_RULE = secretOption(listRule(SINK_RULE, { allowed: 'an array of sinks, such as [kafkaSink({ url })]' }))
 
 export const EVENT_OPTIONS = {
   retainBytes: optional(
@@ -56,8 +56,8 @@ export const EVENT_OPTIONS = {
   ),
 }
 
-export const EVENTS_TABLE = { sinks: option(SINKS, [], 'The destinations of events'), ...EVENT_OPTIONS }
-const GROUP = optionalGroup(
+export const EVENTS_TABLE = { sinks: option(SINKS_RULE, [], 'The destinations of events'), ...EVENT_OPTIONS }
+const EVENTS_GROUP = optionalGroup(
   EVENTS_TABLE,
   'Durable events: an array of sinks, or an object with `sinks` and the options in docs/events.md',
   'none are recorded',
@@ -66,14 +66,15 @@ const GROUP = optionalGroup(
 type Given = readonly EventSink[] | GivenOf<typeof EVENTS_TABLE>
 
 export const EVENTS_OPTION: Option<Given, SettingsOf<typeof EVENTS_TABLE> | undefined, false> = {
-  ...GROUP,
+  ...EVENTS_GROUP,
   isSecret: true,
-  allowed: `${SINKS.allowed}, or ${GROUP.allowed}`,
+  allowed: `${SINKS_RULE.allowed}, or ${EVENTS_GROUP.allowed}`,
   type: 'readonly EventSink[] | EventOptions',
   // A single sink that is not in an array is rejected as a whole, not for its first unknown field.
   takes: (value, ...context) =>
-    (Array.isArray(value) || 'send' in Object(value) ? SINKS : GROUP).takes(value, ...context),
-  read: (given) => GROUP.read!(Array.isArray(given) ? { sinks: given } : (given as GivenOf<typeof EVENTS_TABLE>)),
+    (Array.isArray(value) || 'send' in Object(value) ? SINKS_RULE : EVENTS_GROUP).takes(value, ...context),
+  read: (given) =>
+    EVENTS_GROUP.read!(Array.isArray(given) ? { sinks: given } : (given as GivenOf<typeof EVENTS_TABLE>)),
 }
 
 export const ARCHIVE_TABLE = {

@@ -19,8 +19,8 @@ import { PeerReports } from './peer-reports.js'
 import { PurgeGate } from './purge-gate.js'
 import { RecordDelivery } from './record-delivery.js'
 import { Recorder } from './recorder.js'
-import { wants } from './selection.js'
-import { within } from './sink-connection.js'
+import { acceptsKind } from './selection.js'
+import { withTimeout } from './sink-connection.js'
 import { TransitionDelivery } from './transition-delivery.js'
 
 /** Commits within this time share a batch, because each batch has a fixed cost in the process and in the broker. */
@@ -32,10 +32,10 @@ const FLUSH_MS = 1_000
 /** Without the `events` option, facts are recorded only for this long after somebody last read them. */
 const WATCH_MS = 60_000
 /** How many times per `retainFor` old entries are dropped from the journal. */
-const CUTS = 16
+const TRIMS_PER_RETENTION = 16
 const REPLAY_ATTEMPTS = 3
 /** The name of the journal reader that retains entries for replays. No sink can have this name. */
-const HISTORY = '(history)'
+const HISTORY_READER = '(history)'
 
 /** The part of a link that carries reports. */
 export interface ReportLink {
@@ -51,7 +51,7 @@ export interface OutboxHost {
   readonly links: Iterable<ReportLink>
   readonly logins: { decryptSubject(encrypted: Uint8Array): string | undefined }
   readonly progress: { regionOf(feed: string): string | undefined }
-  failed(error: unknown): void
+  reportFault(error: unknown): void
 }
 
 const progressOf = ({ sequence, expiredThrough }: JournalPosition) => ({
@@ -68,7 +68,7 @@ export class Outbox {
   readonly #deliveries: Delivery[] = []
   readonly #timers: { [name in 'linger' | 'tick' | 'cut' | 'watch']?: Timer | undefined } = {}
   /** Undefined without an archive. */
-  purges: PurgeGate | undefined
+  purgeGate: PurgeGate | undefined
   /** The number of events that had been sent when the positions were last stored. */
   #sentAtLastSave = 0
   #saving: Promise<void> | undefined
@@ -100,9 +100,9 @@ export class Outbox {
   async start(): Promise<void> {
     const { settings, store } = this.#host
     const { region, shard, events, ports } = settings
-    store.notes.annotator = this.#recorder.committed
-    store.readers.forgetAbsent([HISTORY, ...events.sinks.map(readerName)])
-    const history = await store.readers.follow(HISTORY)
+    store.notes.annotator = this.#recorder.recordCommit
+    store.readers.forgetAbsent([HISTORY_READER, ...events.sinks.map(readerName)])
+    const history = await store.readers.follow(HISTORY_READER)
     const shared = {
       ...events,
       ...ports,
@@ -110,7 +110,7 @@ export class Outbox {
       shard,
       entryOffset: settings.entryOffset,
       store,
-      failed: this.#failed,
+      onError: this.#onError,
     }
     for (const sink of events.sinks) {
       const reader = await store.readers.follow(readerName(sink))
@@ -119,26 +119,26 @@ export class Outbox {
       const delivery = sink.records ? new RecordDelivery(options) : new TransitionDelivery(options)
       this.#deliveries.push(delivery)
       if (sink === events.archive?.sink && delivery instanceof TransitionDelivery)
-        this.purges = new PurgeGate(delivery, ports.clock, events.archive.maxPurgeDelayMs)
+        this.purgeGate = new PurgeGate(delivery, ports.clock, events.archive.maxPurgeDelayMs)
     }
     await store.readers.save(true)
     this.wake()
     this.#repeat('tick', Math.min(TICK_MS, events.takeoverAfterMs / 4), async () => this.#tick())
-    this.#repeat('cut', Math.max(TICK_MS, events.retainForMs / CUTS), async () => {
-      history.done(await this.#history.lastBefore(ports.clock.now() - events.retainForMs))
+    this.#repeat('cut', Math.max(TICK_MS, events.retainForMs / TRIMS_PER_RETENTION), async () => {
+      history.done(await this.#history.lastEntryBefore(ports.clock.now() - events.retainForMs))
       await store.readers.release(history.through)
     })
   }
 
-  readonly #failed = (error: unknown): void => {
-    if (!this.#closed) this.#host.failed(error)
+  readonly #onError = (error: unknown): void => {
+    if (!this.#closed) this.#host.reportFault(error)
   }
 
   #repeat(name: 'tick' | 'cut', pauseMs: number, work: () => Promise<void>): void {
     if (this.#closed) return
     this.#timers[name] = this.#host.settings.ports.clock.after(pauseMs, () => {
       work()
-        .catch(this.#failed)
+        .catch(this.#onError)
         .then(() => this.#repeat(name, pauseMs, work))
     })
   }
@@ -155,7 +155,7 @@ export class Outbox {
     this.#sentAtLastSave = sent
     this.#saving = this.#host.store.readers
       .save(false)
-      .catch(this.#failed)
+      .catch(this.#onError)
       .then(() => {
         this.#saving = undefined
       })
@@ -171,25 +171,28 @@ export class Outbox {
   }
 
   /** Records an expiry. Resolves when the journal has it; returns undefined if events are not being recorded. */
-  expired(key: SessionKey, entry: Entry): Promise<void> | undefined {
+  recordExpiry(key: SessionKey, entry: Entry): Promise<void> | undefined {
     const { notes } = this.#host.store
     if (notes.annotator === undefined) return undefined
-    this.#recorder.expired(key, entry)
+    this.#recorder.recordExpiry(key, entry)
     return notes.write()
   }
 
   /** Records the use of a superseded secret. */
-  async reused(key: SessionKey): Promise<void> {
+  async recordReuse(key: SessionKey): Promise<void> {
     const { store } = this.#host
     if (store.notes.annotator === undefined) return
-    await store.load([key], ([reading]) => !this.#closed && this.#recorder.reused(key, reading!) && store.notes.write())
+    await store.load(
+      [key],
+      ([reading]) => !this.#closed && this.#recorder.recordReuse(key, reading!) && store.notes.write(),
+    )
   }
 
   /** Sends our report on a new link. Call it before any commit is sent, so that the peer knows who delivers what. */
   greet(link: ReportLink): void {
     const { region, feed } = link.peer
     if (!link.can('events')) this.#reports.received(region, { type: 'delivered', feed, lineage: [], sinks: [] })
-    else if (this.#deliveries.length > 0) link.send(this.#report)
+    else if (this.#deliveries.length > 0) link.send(this.#currentReport)
   }
 
   /**
@@ -197,15 +200,15 @@ export class Outbox {
    */
   received(link: ReportLink, report: Delivered): void {
     if (this.#deliveries.length > 0) this.#reports.received(link.peer.region, report)
-    else if (report.sinks.length > 0 && link.hasCapacity) link.send(this.#report)
+    else if (report.sinks.length > 0 && link.hasCapacity) link.send(this.#currentReport)
   }
 
   #reportToAll(): void {
     if (this.#deliveries.length === 0) return
-    for (const link of this.#host.links) if (link.can('events')) link.send(this.#report)
+    for (const link of this.#host.links) if (link.can('events')) link.send(this.#currentReport)
   }
 
-  get #report(): Delivered {
+  get #currentReport(): Delivered {
     const { actor: feed, lineage } = this.#host.store
     const sinks = this.#deliveries
       .filter((delivery) => delivery instanceof TransitionDelivery)
@@ -220,33 +223,33 @@ export class Outbox {
   get status(): EventsStatus | undefined {
     if (!this.#host.settings.events.isOn) return undefined
     const sinks = Object.fromEntries(this.#deliveries.map(({ courier, status }) => [courier.sink.name, status]))
-    return this.purges ? { sinks, archive: this.purges.status } : { sinks }
+    return this.purgeGate ? { sinks, archive: this.purgeGate.status } : { sinks }
   }
 
   /** Reads a page of events, with the data that `events.data` allows. @throws STORE_FAILED */
   read(start: EventStart, types?: readonly EventKind[]): Promise<EventPage> {
     const { settings, store } = this.#host
     if (!settings.events.isOn) {
-      store.notes.annotator = this.#recorder.committed
+      store.notes.annotator = this.#recorder.recordCommit
       this.#timers.watch?.cancel()
       this.#timers.watch = settings.ports.clock.after(WATCH_MS, () => {
         store.notes.annotator = undefined
       })
     }
-    return this.#history.page(start, { types, data: settings.events.data })
+    return this.#history.readPage(start, { types, data: settings.events.data })
   }
 
   /** Redelivers a page of events to one of the sinks. @throws INVALID_OPTION, SINK_FAILED, STORE_FAILED */
   async replay(name: string, start: EventStart, types?: readonly EventKind[]): Promise<EventPage> {
     const couriers = this.#deliveries.map(({ courier }) => courier).filter(({ sink }) => !sink.records)
-    const known = quotedList(couriers.map(({ sink }) => sink.name)) || 'none'
+    const sinkNames = quotedList(couriers.map(({ sink }) => sink.name)) || 'none'
     const courier =
       couriers.find(({ sink }) => sink.name === name) ??
-      refuseOption('sink', `${quoted(name)} is not a sink for transitions. This region has ${known}`)
+      refuseOption('sink', `${quoted(name)} is not a sink for transitions. This region has ${sinkNames}`)
     const { sink } = courier
-    const page = await this.#history.page(start, {
+    const page = await this.#history.readPage(start, {
       data: sink.data,
-      types: types?.filter((kind) => wants(sink, kind)) ?? sink.types,
+      types: types?.filter((kind) => acceptsKind(sink, kind)) ?? sink.types,
     })
     await courier.deliver(
       page.events.map(({ event }) => event),
@@ -259,9 +262,9 @@ export class Outbox {
   async flush(): Promise<void> {
     if (this.#deliveries.length === 0 || this.#closed) return
     // Skip sinks that are failing or lagging, because calls are blocked while a shard moves.
-    const working = this.#deliveries.filter(({ status }) => !status.lastError && status.lagMs < TICK_MS + FLUSH_MS)
-    const flushed = Promise.all(working.map((delivery) => delivery.wake()))
-    await within(this.#host.settings.ports.clock, FLUSH_MS, flushed, true).catch(() => {})
+    const healthy = this.#deliveries.filter(({ status }) => !status.lastError && status.lagMs < TICK_MS + FLUSH_MS)
+    const flushed = Promise.all(healthy.map((delivery) => delivery.wake()))
+    await withTimeout(this.#host.settings.ports.clock, FLUSH_MS, flushed, true).catch(() => {})
     this.#reportToAll()
   }
 

@@ -18,6 +18,7 @@ export type DeliveryState = 'delivered' | 'awaited' | 'orphaned'
 export interface DeliveryDuty {
   readonly sink: string
   readonly feed: FeedId
+  /** The unit of progress: a sequence in the feed for commits, or a time for expiries. */
   readonly measure: 'sequence' | 'expiredThrough'
 }
 
@@ -33,7 +34,7 @@ export class PeerReports {
   readonly #reports = new Map<string, Delivered>()
   /** The monotonic time of each region's last report. */
   readonly #reportedAt = new Map<string, number>()
-  readonly #gone = new Set<string>()
+  readonly #silentRegions = new Set<string>()
 
   constructor(options: PeerReportsOptions) {
     this.#options = options
@@ -42,15 +43,15 @@ export class PeerReports {
   received(region: string, report: Delivered): void {
     this.#reports.set(region, report)
     this.#reportedAt.set(region, this.#options.clock.monotonic())
-    this.#gone.delete(region)
+    this.#silentRegions.delete(region)
   }
 
-  /** Marks the regions that have not reported for `takeoverAfterMs` as gone. */
+  /** Marks the regions that have not reported for `takeoverAfterMs` as silent. */
   tick(): void {
     const { clock, peers, takeoverAfterMs } = this.#options
     const now = clock.monotonic()
     for (const region of peers.keys()) if (!this.#reportedAt.has(region)) this.#reportedAt.set(region, now)
-    for (const [region, at] of this.#reportedAt) if (now - at >= takeoverAfterMs) this.#gone.add(region)
+    for (const [region, at] of this.#reportedAt) if (now - at >= takeoverAfterMs) this.#silentRegions.add(region)
   }
 
   /**
@@ -61,10 +62,12 @@ export class PeerReports {
     const { peers } = this.#options
     for (const [region, report] of this.#reports) {
       const state = deliveryStateIn(report, duty, at)
-      if (state) return state === 'awaited' && (this.#gone.has(region) || !peers.has(region)) ? 'orphaned' : state
+      if (state)
+        return state === 'awaited' && (this.#silentRegions.has(region) || !peers.has(region)) ? 'orphaned' : state
     }
     // The feed may belong to a region that has not reported yet.
-    for (const region of peers.keys()) if (!this.#reports.has(region) && !this.#gone.has(region)) return 'awaited'
+    for (const region of peers.keys())
+      if (!this.#reports.has(region) && !this.#silentRegions.has(region)) return 'awaited'
     return 'orphaned'
   }
 }

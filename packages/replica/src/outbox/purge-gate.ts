@@ -15,7 +15,7 @@ export class PurgeGate {
   /** Waiting is counted from this time at the earliest, so that downtime does not count. */
   readonly #openedAt: number
   /** The record that has waited longest. */
-  #oldest: { readonly entry: Entry; readonly since: number } | undefined
+  #longestWaiting: { readonly entry: Entry; readonly since: number } | undefined
   #purgedUnarchived = 0
 
   constructor(archive: TransitionDelivery, clock: Clock, maxDelayMs: number) {
@@ -35,25 +35,29 @@ export class PurgeGate {
   }
 
   get #waitingSince(): number | undefined {
-    if (this.#oldest && this.#isArchived(this.#oldest.entry)) this.#oldest = undefined
-    return this.#oldest?.since
+    if (this.#longestWaiting && this.#isArchived(this.#longestWaiting.entry)) this.#longestWaiting = undefined
+    return this.#longestWaiting?.since
   }
 
   #isArchived({ record, sequence }: Entry): boolean {
-    const { settled } = this.#archive
-    return sequence <= settled.sequence && (record.kind === 'ended' || expiresAt(record) <= settled.expiredThrough)
+    const { deliveredByAll } = this.#archive
+    return (
+      sequence <= deliveredByAll.sequence &&
+      (record.kind === 'ended' || expiresAt(record) <= deliveredByAll.expiredThrough)
+    )
   }
 
   /**
    * Returns when to check a record again, or undefined if it may be purged now.
    * @param dueAt when its purge was due
    */
-  holdsUntil(entry: Entry, dueAt: number, now: number): number | undefined {
+  delayedUntil(entry: Entry, dueAt: number, now: number): number | undefined {
     if (this.#isArchived(entry)) return undefined
     const since = Math.max(dueAt, this.#openedAt)
-    if (since < (this.#waitingSince ?? Number.POSITIVE_INFINITY)) this.#oldest = { entry, since }
-    const limit = since + this.#maxDelayMs
-    if (now < limit) return Math.min(limit, now + Math.min(Math.max(MIN_PAUSE_MS, now - since), MAX_PAUSE_MS))
+    if (since < (this.#waitingSince ?? Number.POSITIVE_INFINITY)) this.#longestWaiting = { entry, since }
+    const latestPurgeAt = since + this.#maxDelayMs
+    if (now < latestPurgeAt)
+      return Math.min(latestPurgeAt, now + Math.min(Math.max(MIN_PAUSE_MS, now - since), MAX_PAUSE_MS))
     this.#purgedUnarchived++
     return undefined
   }

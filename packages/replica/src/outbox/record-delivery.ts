@@ -19,15 +19,15 @@ export class RecordDelivery extends Delivery {
 
   protected async catchUp(): Promise<void> {
     const { store, clock, courier } = this.options
-    courier.check()
+    courier.throwIfClosed()
     const end = endOfJournal(store, clock)
     const cursor = store.index.openFeed(this.delivered.sequence)
     try {
       while (this.delivered.sequence < end.sequence) {
-        const { events, sequence } = await this.#batch(cursor, end.sequence)
+        const { events, sequence } = await this.#nextBatch(cursor, end.sequence)
         await courier.deliver(events)
         this.delivered = this.#savePosition({ ...this.delivered, sequence })
-        await this.pause()
+        await this.yieldOrStop()
       }
       this.delivered = this.#savePosition({ ...end, sequence: this.delivered.sequence })
     } finally {
@@ -36,7 +36,7 @@ export class RecordDelivery extends Delivery {
   }
 
   /** Returns the next batch of records, and the sequence through which it covers the feed. */
-  async #batch(cursor: FeedCursor, end: number): Promise<{ events: CloudEvent[]; sequence: number }> {
+  async #nextBatch(cursor: FeedCursor, end: number): Promise<{ events: CloudEvent[]; sequence: number }> {
     const { store, courier } = this.options
     const events: CloudEvent[] = []
     for (let bytes = 0; ; ) {
@@ -44,13 +44,13 @@ export class RecordDelivery extends Delivery {
       const next = store.index.nextInFeed(cursor)
       if (next === undefined) return { events, sequence: end }
       const entry = await this.committedEntry(next.key)
-      if (entry) events.push(this.#event(next.key, entry))
+      if (entry) events.push(this.#recordEvent(next.key, entry))
       bytes += entry?.size ?? 0
       if (bytes >= BATCH_BYTES || events.length >= courier.maxBatchEvents) return { events, sequence: next.sequence }
     }
   }
 
-  #event(key: SessionKey, entry: Entry): CloudEvent {
+  #recordEvent(key: SessionKey, entry: Entry): CloudEvent {
     const { record } = entry
     const encoded = encodeRecord(record, record instanceof RestingRecord ? record.bytes : undefined)
     const event = this.stateEvent(key, entry)

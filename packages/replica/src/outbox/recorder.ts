@@ -1,18 +1,18 @@
 /**
  * Records events. It writes the *facts* (stored events) of each commit into the same journal entry as the commit, so
- * that neither can exist without the other.
+ * that neither can exist without the other. The *reaper* is the background task that reports expiries.
  */
 import type { Clock, EventKind, FeedId, LiveRecord, SessionKey } from '@sojourn/core/internal'
 import { dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojourn/core/internal'
 import type { Commit, Entry, Reading, RecordStore, TransactOptions } from '@sojourn/store'
 import { writeFact } from './fact-codec.js'
 import { expiryOf, type Fact, factOf, type Sender, stateOf, transitions } from './facts.js'
-import { type Filter, type Selection, select, selectionOf, wants } from './selection.js'
+import { acceptsKind, type Filter, type Selection, select, selectionOf } from './selection.js'
 
 /** The reuse of an old secret is recorded once per session in this period, so that a thief cannot fill the journal. */
 const REUSE_MS = 1_000
 
-export interface FactRecorderOptions {
+export interface RecorderOptions {
   readonly store: RecordStore
   readonly clock: Clock
   readonly purgeGraceMs: number
@@ -21,40 +21,41 @@ export interface FactRecorderOptions {
 }
 
 export class Recorder {
-  readonly #options: FactRecorderOptions
+  readonly #options: RecorderOptions
   readonly #selections: ReadonlyMap<EventKind, Selection | undefined>
   readonly #ownFeeds: ReadonlySet<FeedId>
   /** The store had no sessions before this time. 0 if it is unknown. */
-  readonly #foundedAt: number
+  readonly #storeCreatedAt: number
   #reuses = { period: 0, keys: new Set<SessionKey>() }
 
-  constructor(options: FactRecorderOptions) {
+  constructor(options: RecorderOptions) {
     const { store, clock, filters } = options
     this.#options = options
     this.#selections = new Map(
-      EVENT_KINDS.map((kind) => [kind, selectionOf(...filters.filter((filter) => wants(filter, kind)))]),
+      EVENT_KINDS.map((kind) => [kind, selectionOf(...filters.filter((filter) => acceptsKind(filter, kind)))]),
     )
     this.#ownFeeds = new Set([store.actor, ...store.lineage.map(({ feed }) => feed)])
-    this.#foundedAt = store.lineage.length === 0 ? clock.now() : 0
+    this.#storeCreatedAt = store.lineage.length === 0 ? clock.now() : 0
   }
 
-  readonly committed = ({ key, entry, event }: Commit, reading: Reading, options: TransactOptions): void => {
+  /** Records the facts of a commit. The store calls it with the previous state, before it writes the journal entry. */
+  readonly recordCommit = ({ key, entry, event }: Commit, reading: Reading, options: TransactOptions): void => {
     const isLocal = options.source === undefined
     // Fast path: most commits are renewals, which cause no event.
-    if (entry === undefined || (isLocal && event === undefined && !this.#wasDue(reading))) return
+    if (entry === undefined || (isLocal && event === undefined && !this.#isPastReaper(reading))) return
     const before = reading.state === 'held' ? reading : undefined
     const { origin } = options
     const sender = origin && !hasMoreDetails(before, entry) ? { feed: origin.feed, at: origin.sequence } : undefined
-    if (before && (!isLocal || this.#wasDue(before))) this.#revive(key, before, entry)
+    if (before && (!isLocal || this.#isPastReaper(before))) this.#recordRevival(key, before, entry)
     for (const fact of transitions(key, before?.record, entry.record))
       this.#write(fact, fact.kind === 'ended' ? before : entry, sender)
-    if (!before && !isLocal) this.#arrived(key, entry, options.isCatchUp ? sender : undefined)
+    if (!before && !isLocal) this.#recordArrival(key, entry, options.isCatchUp ? sender : undefined)
     // The reaper has already passed this deadline, so after a crash it would assume that the expiry was recorded.
-    if (this.#wasDue(entry)) this.expired(key, entry)
+    if (this.#isPastReaper(entry)) this.recordExpiry(key, entry)
   }
 
   /** Returns true if the reaper has already passed the deadline of this state. */
-  #wasDue(reading: Reading): boolean {
+  #isPastReaper(reading: Reading): boolean {
     if (reading.state !== 'held' || reading.record.kind !== 'live') return false
     return expiresAt(reading.record) <= this.#options.store.expiredThrough
   }
@@ -63,30 +64,31 @@ export class Recorder {
    * Records `revived` if a commit brings back an expired session. It does not check whether the expiry was reported,
    * because a crash or a late commit can make the reaper forget that.
    */
-  #revive(key: SessionKey, before: Entry, after: Entry): void {
+  #recordRevival(key: SessionKey, before: Entry, after: Entry): void {
     if (before.record.kind !== 'live') return
     const now = this.#options.clock.now()
     const deadline = expiresAt(before.record)
-    if ((deadline <= now || this.#wasDue(before)) && isVisible(after.record, Math.max(deadline, now)))
+    if ((deadline <= now || this.#isPastReaper(before)) && isVisible(after.record, Math.max(deadline, now)))
       this.#write(factOf('revived', key, deadline, after.record), after, undefined)
   }
 
   /**
    * Records the state of a session that is new here, if `created` alone may mislead: a catch-up skips transitions, and
    * an old session may have been reported as expired and purged here while another region renewed it.
-   * @param catchUp the sender, if the session came in a catch-up
+   * @param catchUpSender the sender, if the session came in a catch-up
    */
-  #arrived(key: SessionKey, entry: Entry, catchUp: Sender | undefined): void {
+  #recordArrival(key: SessionKey, entry: Entry, catchUpSender: Sender | undefined): void {
     const { clock, purgeGraceMs } = this.#options
     const { record } = entry
     const now = clock.now()
     if (!isVisible(record, now)) return
-    const mayBeRevived = Math.max(record.limit.createdAt, this.#foundedAt) + purgeGraceMs <= now
-    if (mayBeRevived || catchUp) this.#write(stateOf(key, record, now), entry, mayBeRevived ? undefined : catchUp)
+    const mayBeRevived = Math.max(record.limit.createdAt, this.#storeCreatedAt) + purgeGraceMs <= now
+    if (mayBeRevived || catchUpSender)
+      this.#write(stateOf(key, record, now), entry, mayBeRevived ? undefined : catchUpSender)
   }
 
   /** Records an expiry. Every region does so, but only the region of the last renewal delivers it. */
-  expired(key: SessionKey, entry: Entry): void {
+  recordExpiry(key: SessionKey, entry: Entry): void {
     const record = entry.record as LiveRecord
     const { actor: feed } = record.lease.stamp
     const at = expiresAt(record)
@@ -94,7 +96,7 @@ export class Recorder {
   }
 
   /** Records the use of a superseded secret. Returns false if nothing was recorded. */
-  reused(key: SessionKey, reading: Reading): boolean {
+  recordReuse(key: SessionKey, reading: Reading): boolean {
     const period = Math.floor(this.#options.clock.now() / REUSE_MS)
     if (period !== this.#reuses.period) this.#reuses = { period, keys: new Set() }
     if (this.#reuses.keys.has(key) || reading.state !== 'held' || reading.record.kind !== 'live') return false

@@ -6,7 +6,7 @@ export type Filter = Pick<EventSink, 'types' | 'data'>
 /** `true` selects a whole value. A list selects the paths of its JSON pointers, where `*` matches any key. */
 export type Selection = true | readonly (readonly string[])[]
 
-export const wants = ({ types }: Filter, kind: EventKind): boolean => types === undefined || types.includes(kind)
+export const acceptsKind = ({ types }: Filter, kind: EventKind): boolean => types === undefined || types.includes(kind)
 
 /** Returns the union of the data that the filters allow, or undefined if they allow none. */
 export const selectionOf = (...filters: readonly Filter[]): Selection | undefined => {
@@ -30,8 +30,8 @@ const partOf = (value: Value, paths: Exclude<Selection, true>): Value | undefine
     return Object.hasOwn(value, key) ? partOf((value as Data)[key]!, inner) : undefined
   }
   const keys = paths.map(([first]) => first!)
-  const isAny = keys.includes('*')
-  if (isAny && Array.isArray(value)) return value.map((_, at) => partAt(String(at)) ?? null)
-  const fields = (isAny ? Object.keys(value) : [...new Set(keys)]).map((key) => [key, partAt(key)] as const)
+  const hasWildcard = keys.includes('*')
+  if (hasWildcard && Array.isArray(value)) return value.map((_, at) => partAt(String(at)) ?? null)
+  const fields = (hasWildcard ? Object.keys(value) : [...new Set(keys)]).map((key) => [key, partAt(key)] as const)
   return Object.fromEntries(fields.filter(([, part]) => part !== undefined)) as Data
 }

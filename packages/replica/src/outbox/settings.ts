@@ -9,7 +9,7 @@ const MB = 1024 * 1024
 /** The journal allows 16 named readers, and one of them retains it for replays. */
 const MAX_SINKS = 15
 
-type Read = Pick<SettingsOf<typeof REPLICA_OPTIONS>, 'events' | 'archive' | 'erasureInterval'> & {
+type ParsedOptions = Pick<SettingsOf<typeof REPLICA_OPTIONS>, 'events' | 'archive' | 'erasureInterval'> & {
   readonly location: unknown
 }
 
@@ -19,17 +19,17 @@ type Read = Pick<SettingsOf<typeof REPLICA_OPTIONS>, 'events' | 'archive' | 'era
  * @param shards the number of shards, which share `retainBytes`
  * @throws INVALID_OPTION
  */
-export const eventSettings = (read: Read, archiveSink: EventSink | undefined, shards: number) => {
-  const { events = defaultsOf(EVENTS_TABLE), erasureInterval, location } = read
+export const eventSettings = (options: ParsedOptions, archiveSink: EventSink | undefined, shards: number) => {
+  const { events = defaultsOf(EVENTS_TABLE), erasureInterval, location } = options
   const { retainFor = erasureInterval, retainBytes = (location === IN_MEMORY ? 32 : 1024) * MB } = events
   if (retainFor > erasureInterval)
     refuseOption(
       'events.retainFor',
       `is ${retainFor} ms, but the journal contains deleted data and is erased after erasureInterval, ${erasureInterval} ms. Raise that option, too`,
     )
-  const archive = read.archive && {
-    sink: archiveSink ?? optionalArchive(read.archive),
-    maxPurgeDelayMs: read.archive.maxPurgeDelay,
+  const archive = options.archive && {
+    sink: archiveSink ?? optionalArchive(options.archive),
+    maxPurgeDelayMs: options.archive.maxPurgeDelay,
   }
   const sinks = archive ? [...events.sinks, archive.sink] : events.sinks
   if (sinks.length > MAX_SINKS)
@@ -38,7 +38,7 @@ export const eventSettings = (read: Read, archiveSink: EventSink | undefined, sh
   if (duplicate) refuseOption('events', `two sinks are named ${quoted(duplicate.name)}. Give each its own \`name\``)
   return {
     /** True if events are always recorded and kept. */
-    isOn: read.events !== undefined || archive !== undefined,
+    isOn: options.events !== undefined || archive !== undefined,
     sinks,
     archive,
     data: events.data,

@@ -22,7 +22,7 @@ export interface SinkConnectionOptions {
  * Settles like `work`, or rejects after `ms`.
  * @param keepsAlive keeps the process alive meanwhile
  */
-export const within = <T>(clock: Clock, ms: number, work: Promise<T>, keepsAlive = false): Promise<T> =>
+export const withTimeout = <T>(clock: Clock, ms: number, work: Promise<T>, keepsAlive = false): Promise<T> =>
   new Promise((resolve, reject) => {
     const timeOut = () => reject(new SojournError('SINK_FAILED', `no answer within ${ms} ms (events.timeout)`))
     const timer = clock.after(ms, timeOut)
@@ -38,7 +38,7 @@ export class SinkConnection {
   readonly #sink: EventSink
   readonly #options: SinkConnectionOptions
   readonly #backoff: Backoff
-  #users = 0
+  #userCount = 0
   #isOpen = false
   /** Resolves when the next call may start. The queue is bounded, because each user has at most one batch waiting. */
   #queue: Promise<void> = Promise.resolve()
@@ -53,24 +53,24 @@ export class SinkConnection {
 
   /** Returns the shared connection of a sink. Call {@link release} when you are done. */
   static acquire(sink: EventSink, options: SinkConnectionOptions): SinkConnection {
-    const known = connections.get(sink)
-    const connection = known && known.#users > 0 ? known : new SinkConnection(sink, options, known)
+    const existing = connections.get(sink)
+    const connection = existing && existing.#userCount > 0 ? existing : new SinkConnection(sink, options, existing)
     connections.set(sink, connection)
-    connection.#users++
+    connection.#userCount++
     return connection
   }
 
   /**
    * Makes one attempt to send, after the backoff from earlier failures. With no events, it only connects.
-   * @param check throws if the batch is no longer wanted
+   * @param throwIfCancelled throws if the batch is no longer wanted
    */
-  send(events: readonly CloudEvent[], check: () => void): Promise<readonly RejectedEvent[]> {
+  send(events: readonly CloudEvent[], throwIfCancelled: () => void): Promise<readonly RejectedEvent[]> {
     const { clock, region, timeoutMs } = this.#options
     let isSinkAtFault = false
     const call = async <T>(method: () => Promise<T>): Promise<T> => {
-      check()
+      throwIfCancelled()
       isSinkAtFault = true
-      const result = await within(clock, timeoutMs, method())
+      const result = await withTimeout(clock, timeoutMs, method())
       isSinkAtFault = false
       return result
     }
@@ -91,7 +91,7 @@ export class SinkConnection {
 
   async #recover(): Promise<void> {
     // Without users, a newer connection may have opened the sink by now, so do not close it.
-    if (this.#users === 0) return
+    if (this.#userCount === 0) return
     await this.#close()
     await sleep(this.#options.clock, this.#backoff.next())
   }
@@ -99,7 +99,7 @@ export class SinkConnection {
   async #close(): Promise<void> {
     this.#isOpen = false
     try {
-      await within(this.#options.clock, CLOSE_MS, this.#sink.close(), true)
+      await withTimeout(this.#options.clock, CLOSE_MS, this.#sink.close(), true)
     } catch {
       // No event is lost, because they stay in the journal. The next `open` reports a lasting fault.
     }
@@ -107,7 +107,7 @@ export class SinkConnection {
 
   /** Releases the connection. The last user closes the sink, without waiting for a pending call. */
   async release(): Promise<void> {
-    if (--this.#users > 0) return
+    if (--this.#userCount > 0) return
     this.#queue = this.#close()
     await this.#queue
   }

@@ -9,7 +9,7 @@ import type { DeliveryDuty, DeliveryState, PeerReports } from './peer-reports.js
 
 /** Facts that were recorded within this time share a span. */
 const SPAN_MS = 1_000
-/** The maximum number of spans per duty. Beyond it, the last span grows. */
+/** The maximum number of spans per duty (the commits or the expiries of one peer). Beyond it, the last span grows. */
 const MAX_SPANS = 256
 
 /** A run of awaited facts after a journal position, with their lowest and highest position in their duty's measure. */
@@ -33,7 +33,7 @@ export class Standby {
    * Returns the delivery state of a peer's fact, and remembers the fact if it is still awaited.
    * @param after the journal position before the fact's entry
    */
-  consider({ kind, sender }: Fact, after: JournalPosition): DeliveryState {
+  trackFact({ kind, sender }: Fact, after: JournalPosition): DeliveryState {
     const { feed, at } = sender!
     const measure = kind === 'expired' ? 'expiredThrough' : 'sequence'
     const state = this.#reports.deliveryStateOf({ sink: this.#sink, feed, measure }, at)
@@ -48,13 +48,13 @@ export class Standby {
   }
 
   /** The journal position before the first awaited fact. */
-  get first(): JournalPosition | undefined {
+  get firstAwaitedPosition(): JournalPosition | undefined {
     const positions = Object.values(this.#spans).flatMap((feeds) => [...feeds.values()].map(([span]) => span!.after))
     return positions.sort((a, b) => a.entry - b.entry)[0]
   }
 
   /** Forgets the facts that peers have confirmed meanwhile. Returns true if any of the rest are orphaned. */
-  review(): boolean {
+  pruneAndFindOrphans(): boolean {
     let hasOrphans = false
     for (const measure of ['sequence', 'expiredThrough'] as const)
       for (const [feed, spans] of this.#spans[measure]) {

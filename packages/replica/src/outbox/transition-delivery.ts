@@ -7,14 +7,14 @@ import { type CloudEvent, expiresAt, type SessionKey } from '@sojourn/core/inter
 import type { NotedEntry } from '@sojourn/store'
 import { positionsIn } from '@sojourn/wire'
 import { BATCH_BYTES, Delivery, type DeliveryOptions } from './delivery.js'
-import { factsIn } from './fact-codec.js'
+import { decodeFacts } from './fact-codec.js'
 import { type Fact, isSession } from './facts.js'
 import { bookmarkOf, endOfJournal, type JournalPosition, journalPositionIn } from './journal-position.js'
-import { wants } from './selection.js'
+import { acceptsKind } from './selection.js'
 import { Standby } from './standby.js'
 
 /** If a takeover affects this many sessions, all later facts are resent, instead of only those of these sessions. */
-const MAX_REPEATED_SESSIONS = 100_000
+const MAX_RESENT_SESSIONS = 100_000
 /** The position advances by whole entries, so the last batch of a step is partial. Larger steps waste less. */
 const BATCHES_PER_STEP = 4
 /** How many records are read before yielding to the event loop. */
@@ -26,12 +26,12 @@ export class TransitionDelivery extends Delivery {
   /** This region's facts are delivered through this position. */
   delivered: JournalPosition
   /** All regions' facts are delivered through this position. Reading resumes here after a restart. */
-  settled: JournalPosition
+  deliveredByAll: JournalPosition
   /** The journal has been read through this position. A takeover moves it back. */
   #cursor: JournalPosition
   readonly #standby: Standby
   /** Sessions with a fact that was taken over late. Their later facts are resent, so that the last one arrives last. */
-  readonly #repeated = new Set<SessionKey>()
+  readonly #sessionsToResend = new Set<SessionKey>()
   /** Set if the sink missed facts after this position, and still needs the state of the sessions changed since. */
   #gap: JournalPosition | undefined
 
@@ -39,17 +39,17 @@ export class TransitionDelivery extends Delivery {
     super(options)
     const { reader, store, clock, courier, reports } = options
     const isNew = reader.bookmark.length === 0 && reader.through > 0
-    const stored = (index: number) =>
+    const storedPosition = (index: number) =>
       isNew ? endOfJournal(store, clock) : journalPositionIn(reader.bookmark, index, store)
-    this.#cursor = this.settled = stored(0)
-    this.delivered = stored(1)
-    this.start = stored(2)
+    this.#cursor = this.deliveredByAll = storedPosition(0)
+    this.delivered = storedPosition(1)
+    this.start = storedPosition(2)
     this.#standby = new Standby(courier.sink.name, reports)
     this.#savePosition()
   }
 
   #savePosition(): void {
-    this.options.reader.done(this.settled.entry, bookmarkOf(this.settled, this.delivered, this.start))
+    this.options.reader.done(this.deliveredByAll.entry, bookmarkOf(this.deliveredByAll, this.delivered, this.start))
   }
 
   protected async catchUp(): Promise<void> {
@@ -59,9 +59,9 @@ export class TransitionDelivery extends Delivery {
 
   async #readJournal(): Promise<void> {
     const { store, clock, courier } = this.options
-    courier.check()
-    if (this.#standby.review()) {
-      this.#cursor = this.#standby.first!
+    courier.throwIfClosed()
+    if (this.#standby.pruneAndFindOrphans()) {
+      this.#cursor = this.#standby.firstAwaitedPosition!
       this.#standby.clear()
     }
     const end = endOfJournal(store, clock)
@@ -70,33 +70,33 @@ export class TransitionDelivery extends Delivery {
     let bytes = 0
     for await (const entries of store.notes.read(reached.entry, end.entry)) {
       for (const entry of entries) {
-        reached = this.#collect(entry, reached, events)
+        reached = this.#collectEvents(entry, reached, events)
         bytes += entry.notes?.bytes.length ?? 0
         if (events.length < BATCHES_PER_STEP * courier.maxBatchEvents && bytes < BATCH_BYTES) continue
         await this.#send(events, reached)
-        await this.pause()
+        await this.yieldOrStop()
         events = []
         bytes = 0
       }
-      if (reached.entry < end.entry) await this.pause()
+      if (reached.entry < end.entry) await this.yieldOrStop()
     }
     await this.#send(events, end)
   }
 
   /** Adds the events of an entry to `events`, and returns the position after the entry. */
-  #collect({ number, notes }: NotedEntry, before: JournalPosition, events: CloudEvent[]): JournalPosition {
+  #collectEvents({ number, notes }: NotedEntry, before: JournalPosition, events: CloudEvent[]): JournalPosition {
     const { envelopes, courier, region, shard, entryOffset } = this.options
     if (notes === undefined) {
-      this.#noteGap(before, events)
+      this.#reportGap(before, events)
       return { ...before, entry: number }
     }
-    const facts = factsIn(notes.bytes)
+    const facts = decodeFacts(notes.bytes)
     let position: string | undefined
     for (let index = 0; index < facts.length; index++) {
       const fact = facts[index]!
-      if (!wants(courier.sink, fact.kind) || !this.#shouldSend(fact, before)) continue
+      if (!acceptsKind(courier.sink, fact.kind) || !this.#shouldSend(fact, before)) continue
       position ??= positionsIn(region, notes.time, shard, entryOffset + number)
-      events.push(envelopes.event(fact, this.selection, notes.time, position + index))
+      events.push(envelopes.toEvent(fact, this.selection, notes.time, position + index))
     }
     const sequence = Math.max(before.sequence, notes.sequence)
     return { entry: number, sequence, expiredThrough: before.expiredThrough, time: notes.time || before.time }
@@ -104,11 +104,12 @@ export class TransitionDelivery extends Delivery {
 
   #shouldSend(fact: Fact, before: JournalPosition): boolean {
     const isReread = before.entry < this.delivered.entry
-    if (isReread && (this.#repeated.has(fact.key) || this.#repeated.size >= MAX_REPEATED_SESSIONS)) return true
+    if (isReread && (this.#sessionsToResend.has(fact.key) || this.#sessionsToResend.size >= MAX_RESENT_SESSIONS))
+      return true
     if (fact.sender === undefined) return !isReread
-    if (this.#standby.consider(fact, before) !== 'orphaned') return false
+    if (this.#standby.trackFact(fact, before) !== 'orphaned') return false
     this.courier.totals.takenOver++
-    if (isReread) this.#repeated.add(fact.key)
+    if (isReread) this.#sessionsToResend.add(fact.key)
     return true
   }
 
@@ -117,23 +118,23 @@ export class TransitionDelivery extends Delivery {
     await this.courier.deliver(events)
     this.#cursor = reached
     if (reached.entry < this.delivered.entry) return
-    this.#repeated.clear()
+    this.#sessionsToResend.clear()
     this.delivered = reached
     // Do not settle past an unfilled gap, so that it is found again after a crash.
-    if (this.#gap === undefined) this.settled = this.#standby.first ?? reached
+    if (this.#gap === undefined) this.deliveredByAll = this.#standby.firstAwaitedPosition ?? reached
     this.#savePosition()
   }
 
-  #noteGap(after: JournalPosition, events: CloudEvent[]): void {
+  #reportGap(after: JournalPosition, events: CloudEvent[]): void {
     const { envelopes, clock, courier } = this.options
     // Create a new object, so that a running `#fillGap` notices the new gap and starts again.
     this.#gap = { ...(this.#gap && this.#gap.entry < after.entry ? this.#gap : after) }
-    const notice = envelopes.gap(this.#gap.entry, this.#gap.time, clock.now())
-    if (events.at(-1)?.id === notice.id) return
-    events.push(notice)
+    const gapEvent = envelopes.gapEvent(this.#gap.entry, this.#gap.time, clock.now())
+    if (events.at(-1)?.id === gapEvent.id) return
+    events.push(gapEvent)
     courier.totals.gaps++
     courier.warn(
-      `has missed events since ${notice.data.since}, which the journal does not have (events.retainBytes, events.retainFor)`,
+      `has missed events since ${gapEvent.data.since}, which the journal does not have (events.retainBytes, events.retainFor)`,
     )
   }
 
@@ -142,12 +143,12 @@ export class TransitionDelivery extends Delivery {
     const { index } = this.options.store
     for (const keys of index.keys()) {
       const changed = keys.filter((key) => {
-        const known = index.get(key)
-        return known !== undefined && (known.sequence > since.sequence || known.isExpired)
+        const indexed = index.get(key)
+        return indexed !== undefined && (indexed.sequence > since.sequence || indexed.isExpired)
       })
       for (let start = 0; start < changed.length; start += RECORDS_PER_TICK)
         await this.#sendStates(changed.slice(start, start + RECORDS_PER_TICK), since)
-      await this.pause()
+      await this.yieldOrStop()
     }
     if (this.#gap === since) this.#gap = undefined
     await this.#readJournal()
@@ -168,6 +169,6 @@ export class TransitionDelivery extends Delivery {
     await this.courier.deliver(states.live)
     await this.#readJournal()
     await this.courier.deliver(states.ended)
-    await this.pause()
+    await this.yieldOrStop()
   }
 }

@@ -7,7 +7,7 @@ export interface CertificateWatchOptions {
   readonly certificates: { readonly files: TlsFiles; readonly reloadIntervalMs: number } | undefined
   readonly clock: Clock
   /** Called if a file is invalid; the previous one stays in use. */
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 const MAX_REASONS = 16
@@ -20,31 +20,31 @@ export class CertificateWatch {
   readonly #options: CertificateWatchOptions
   #timer: Timer | undefined
   /** The reasons for failed handshakes that were reported since the files were last checked. */
-  readonly #reasons = new Set<string>()
-  #isWarned = false
+  readonly #reportedReasons = new Set<string>()
+  #hasWarned = false
 
   constructor(options: CertificateWatchOptions) {
     this.#options = options
   }
 
   start(): void {
-    const { certificates, clock, failed } = this.#options
+    const { certificates, clock, onError } = this.#options
     if (certificates === undefined) return
     certificates.files.onHandshakeFailed((why) => {
-      if (this.#reasons.has(why) || this.#reasons.size >= MAX_REASONS) return
-      this.#reasons.add(why)
-      failed(new SojournError('LINK_TLS', `a TLS handshake with a peer failed: ${why}`))
+      if (this.#reportedReasons.has(why) || this.#reportedReasons.size >= MAX_REASONS) return
+      this.#reportedReasons.add(why)
+      onError(new SojournError('LINK_TLS', `a TLS handshake with a peer failed: ${why}`))
     })
     this.#timer = clock.after(certificates.reloadIntervalMs, () => {
-      this.#reasons.clear()
+      this.#reportedReasons.clear()
       // Report the warning here instead of at the start, because the app has registered its listeners by now.
       const { warning } = certificates.files
-      if (warning !== undefined && !this.#isWarned) failed(new SojournError('INVALID_OPTION', warning))
-      this.#isWarned = true
+      if (warning !== undefined && !this.#hasWarned) onError(new SojournError('INVALID_OPTION', warning))
+      this.#hasWarned = true
       try {
         certificates.files.reload()
       } catch (error) {
-        failed(error)
+        onError(error)
       }
       this.start()
     })

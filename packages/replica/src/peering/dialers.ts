@@ -23,8 +23,11 @@ export interface DialersOptions {
   /** The longest delay, milliseconds. */
   readonly maxReconnectDelayMs: number
   /** Returns true if the region should be dialed now. */
-  readonly isWanted: (region: string) => boolean
-  /** Returns false while the shard lease has lapsed. Peers would keep a link dialed then, and refuse the next owner. */
+  readonly shouldDial: (region: string) => boolean
+  /**
+   * Returns false while the shard lease has lapsed. Peers would keep a link from this former owner, and refuse the
+   * shard's next owner.
+   */
   readonly isOwner: () => boolean
   /** Returns the handler for a connection to a dialed region. */
   readonly handleConnection: (connection: Connection, region: string) => ConnectionHandler
@@ -71,7 +74,7 @@ export class Dialers {
   }
 
   /** Removes a region. Returns the connection to it, if there is one. */
-  drop(region: string): Connection | undefined {
+  remove(region: string): Connection | undefined {
     const dialer = this.#dialers.get(region)
     this.#dialers.delete(region)
     dialer?.timer?.cancel()
@@ -101,7 +104,7 @@ export class Dialers {
    * Schedules a redial after a link was lost.
    * @param wasSteady true if the link had lasted for a while, which resets the backoff
    */
-  lost(region: string, wasSteady: boolean): void {
+  onLinkLost(region: string, wasSteady: boolean): void {
     const dialer = this.#dialers.get(region)
     if (dialer === undefined) return
     if (wasSteady) dialer.backoff.reset()
@@ -109,10 +112,10 @@ export class Dialers {
   }
 
   #dial(dialer: Dialer): void {
-    const { isWanted, isOwner, handleConnection, transport, transportOptions } = this.#options
-    if (dialer.connection || dialer.timer || !isWanted(dialer.region)) return
+    const { shouldDial, isOwner, handleConnection, transport, transportOptions } = this.#options
+    if (dialer.connection || dialer.timer || !shouldDial(dialer.region)) return
     if (!isOwner()) {
-      this.#dialIn(dialer, LEASE_POLL_MS)
+      this.#scheduleDial(dialer, LEASE_POLL_MS)
       return
     }
     let connection: Connection | undefined
@@ -128,7 +131,7 @@ export class Dialers {
       },
       dialer.region,
     )
-    const attended: ConnectionHandler = {
+    const redialingHandler: ConnectionHandler = {
       opened: () => handler.opened(),
       received: (frame) => handler.received(frame),
       drained: () => handler.drained(),
@@ -138,19 +141,19 @@ export class Dialers {
         this.#redial(dialer)
       },
     }
-    connection = transport.dial(dialer.url, attended, transportOptions)
+    connection = transport.dial(dialer.url, redialingHandler, transportOptions)
     dialer.connection = connection
   }
 
   #redial(dialer: Dialer): void {
-    const { isWanted, isOwner } = this.#options
+    const { shouldDial, isOwner } = this.#options
     const { region } = dialer
-    if (dialer.timer || this.#dialers.get(region) !== dialer || !isWanted(region)) return
+    if (dialer.timer || this.#dialers.get(region) !== dialer || !shouldDial(region)) return
     // The backoff has full jitter, so that two regions that lost each other do not keep dialing simultaneously.
-    this.#dialIn(dialer, isOwner() ? 1 + dialer.backoff.next() : LEASE_POLL_MS)
+    this.#scheduleDial(dialer, isOwner() ? 1 + dialer.backoff.next() : LEASE_POLL_MS)
   }
 
-  #dialIn(dialer: Dialer, delayMs: number): void {
+  #scheduleDial(dialer: Dialer, delayMs: number): void {
     const { clock } = this.#options
     dialer.nextTryAt = clock.now() + Math.ceil(delayMs)
     dialer.timer = clock.after(delayMs, () => {

@@ -12,7 +12,7 @@ const MAX_FEEDS_PER_REGION = 32
 /** How long to wait for a sign of life beyond the heartbeat interval. The response comes with the next heartbeat. */
 const ANSWER_MS = 1_000
 
-type KnownLink = Pick<Link, 'peer' | 'isClosed' | 'challenge'> & {
+type ExistingLink = Pick<Link, 'peer' | 'isClosed' | 'sendHeartbeat'> & {
   readonly heartbeat: Pick<Link['heartbeat'], 'answeredSince'>
 }
 
@@ -31,7 +31,7 @@ export class DuplicateRegions {
   /** The feeds of each region in the order of their first connection. */
   readonly #feeds = new Map<string, FeedId[]>()
   /** The links whose process was asked for a sign of life, and when (monotonic). */
-  readonly #challenges = new WeakMap<KnownLink, number>()
+  readonly #probedAt = new WeakMap<ExistingLink, number>()
 
   constructor(options: DuplicateRegionsOptions) {
     this.#options = options
@@ -53,7 +53,7 @@ export class DuplicateRegions {
    * @throws LINK_REGION_TAKEN if this is the second process; LINK_DUPLICATE if it is not known yet whether the first
    * one is alive
    */
-  settle(current: KnownLink, feed: FeedId): SojournError | undefined {
+  resolveDuplicate(current: ExistingLink, feed: FeedId): SojournError | undefined {
     const { region } = current.peer
     if (current.isClosed || current.peer.feed === feed) return undefined
     const isKnown = this.#feeds.get(region)?.includes(feed) ?? false
@@ -73,14 +73,14 @@ export class DuplicateRegions {
    * old link has not timed out yet.
    * @throws LINK_DUPLICATE while waiting for the answer; the caller will retry
    */
-  #isAlive(link: KnownLink): boolean {
+  #isAlive(link: ExistingLink): boolean {
     const { clock, heartbeatMs } = this.#options
-    const askedAt = this.#challenges.get(link)
+    const askedAt = this.#probedAt.get(link)
     if (askedAt !== undefined && link.heartbeat.answeredSince(askedAt)) return true
     if (askedAt !== undefined && clock.monotonic() - askedAt > heartbeatMs + ANSWER_MS) return false
     if (askedAt === undefined) {
-      this.#challenges.set(link, clock.monotonic())
-      link.challenge()
+      this.#probedAt.set(link, clock.monotonic())
+      link.sendHeartbeat()
     }
     throw new SojournError(
       'LINK_DUPLICATE',

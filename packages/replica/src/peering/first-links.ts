@@ -10,7 +10,7 @@ const SETTLING_MS = 2_000
 export interface FirstLinksOptions {
   readonly clock: Pick<Clock, 'monotonic' | 'after'>
   /** The number of linked regions. */
-  readonly linked: () => number
+  readonly linkCount: () => number
   readonly maxWaiting: number
   /** How long after its opening a replica expects its first link. */
   readonly linkTimeoutMs: number
@@ -19,39 +19,39 @@ export interface FirstLinksOptions {
 export class FirstLinks {
   readonly #options: FirstLinksOptions
   /** The monotonic time after which no more links are expected. */
-  #until: number
+  #expectedUntil: number
   #waiting: (() => void)[] = []
 
   constructor(options: FirstLinksOptions) {
     this.#options = options
-    this.#until = options.clock.monotonic() + options.linkTimeoutMs
+    this.#expectedUntil = options.clock.monotonic() + options.linkTimeoutMs
   }
 
-  /** Returns true if fewer than `regions` are linked, but more may be soon. */
-  areExpected(regions: number): boolean {
-    return this.#options.linked() < regions && this.#options.clock.monotonic() < this.#until
+  /** Returns true if fewer than `neededLinks` regions are linked, but more may be soon. */
+  expectsMoreLinks(neededLinks: number): boolean {
+    return this.#options.linkCount() < neededLinks && this.#options.clock.monotonic() < this.#expectedUntil
   }
 
   /** Wakes the waiting reads after a region was linked. */
-  changed(): void {
-    this.#until = Math.min(this.#until, this.#options.clock.monotonic() + SETTLING_MS)
+  onLinked(): void {
+    this.#expectedUntil = Math.min(this.#expectedUntil, this.#options.clock.monotonic() + SETTLING_MS)
     for (const resolve of this.#waiting.splice(0)) resolve()
   }
 
   /**
-   * Resolves when `regions` regions are linked, or no more links are expected.
-   * @param until the deadline (monotonic)
+   * Resolves when `neededLinks` regions are linked, or no more links are expected.
+   * @param deadline on the monotonic clock
    * @throws OVERLOADED
    */
-  async wait(regions: number, until: number): Promise<void> {
+  async waitForLinks(neededLinks: number, deadline: number): Promise<void> {
     const { clock, maxWaiting } = this.#options
-    while (this.areExpected(regions) && clock.monotonic() < until) {
+    while (this.expectsMoreLinks(neededLinks) && clock.monotonic() < deadline) {
       if (this.#waiting.length >= maxWaiting)
         throw new SojournError('OVERLOADED', `${maxWaiting} reads wait for links (limits.maxPendingQuorums)`, {
           limit: maxWaiting,
         })
       await new Promise<void>((resolve) => {
-        const timer = clock.after(Math.min(until, this.#until) - clock.monotonic(), resolve)
+        const timer = clock.after(Math.min(deadline, this.#expectedUntil) - clock.monotonic(), resolve)
         timer.hold()
         this.#waiting.push(() => {
           timer.cancel()

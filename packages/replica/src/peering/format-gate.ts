@@ -57,8 +57,8 @@ export class FormatGate {
   readonly #announced = new WeakMap<Link, string>()
   readonly #gracePeriod: GracePeriod
   /** True from the switch until the journal has it. Until then, a crash or a new owner would undo the switch. */
-  #isUnwritten = false
-  #writing: Promise<void> | undefined
+  #isSwitchUnsaved = false
+  #saving: Promise<void> | undefined
 
   constructor(options: FormatGateOptions) {
     this.#options = options
@@ -66,18 +66,18 @@ export class FormatGate {
     this.#gracePeriod = new GracePeriod(options)
   }
 
-  get #isReached(): boolean {
+  get #hasNewestFormat(): boolean {
     return this.#options.store.format.current === FORMATS.newest
   }
 
   /** The protocol versions to offer on a new link. With the newest format, earlier versions are refused. */
   get protocolOffer(): ProtocolOffer {
-    return this.#isReached ? { ...protocolOfferOf(LINK_DIALECT), min: LINK_VERSION } : this.#options.protocolOffer
+    return this.#hasNewestFormat ? { ...protocolOfferOf(LINK_DIALECT), min: LINK_VERSION } : this.#options.protocolOffer
   }
 
   get status(): NonNullable<ReplicaStatus['format']> {
-    if (this.#isUnwritten) return { current: FORMATS.first, reasons: ['the switch is not stored yet'] }
-    return { current: this.#options.store.format.current, reasons: this.#isReached ? [] : this.#reasons }
+    if (this.#isSwitchUnsaved) return { current: FORMATS.first, reasons: ['the switch is not stored yet'] }
+    return { current: this.#options.store.format.current, reasons: this.#hasNewestFormat ? [] : this.#obstacles }
   }
 
   /** The option that prevents the switch, with its value. */
@@ -99,11 +99,11 @@ export class FormatGate {
     return isBehind ? `${name} has a lower maxFormat, or a process of an earlier version` : undefined
   }
 
-  get #reasons(): string[] {
+  get #obstacles(): string[] {
     const { peers, links } = this.#options
-    const { wait } = this.#gracePeriod
-    const own = this.#ownObstacle ?? wait
-    if (own) return [own]
+    const { reasonToWait } = this.#gracePeriod
+    const ownObstacle = this.#ownObstacle ?? reasonToWait
+    if (ownObstacle) return [ownObstacle]
     return [...peers.keys()].flatMap((region) => {
       const link = links.get(region)
       const hasAnnounced = link !== undefined && this.#allowedByPeer.has(link)
@@ -115,20 +115,20 @@ export class FormatGate {
   async start(): Promise<void> {
     const { formatHost, region } = this.#options
     const blocker = this.#blockingOption
-    if (this.#isReached) {
+    if (this.#hasNewestFormat) {
       formatHost?.reached()
       const text = `${blocker}, but ${quoted(region)} has format ${FORMATS.newest} already, and keeps it. Only a backup from before leads back`
       if (blocker) warnOnce('SOJOURN_FORMAT', text)
     } else if (blocker === undefined) {
-      this.#task.every(CHECK_MS, () => (this.#isUnwritten ? this.#write() : this.#check()))
-      this.#check()
-      await this.#writing
+      this.#task.every(CHECK_MS, () => (this.#isSwitchUnsaved ? this.#saveSwitch() : this.#switchIfAllowed()))
+      this.#switchIfAllowed()
+      await this.#saving
     }
   }
 
   /** Checks a completed handshake. @throws LINK_VERSION if the store has switched meanwhile and the peer is too old */
-  admit({ capabilities }: Agreement): void {
-    if (this.#isReached && !capabilities.includes('format'))
+  checkAgreement({ capabilities }: Agreement): void {
+    if (this.#hasNewestFormat && !capabilities.includes('format'))
       throw new SojournError('LINK_VERSION', `${quoted(this.#options.region)} has switched to format ${FORMATS.newest}`)
   }
 
@@ -143,11 +143,11 @@ export class FormatGate {
    */
   received(link: Link, { current, allowed }: Extract<Message, { type: 'format' }>): void {
     this.#allowedByPeer.set(link, Math.max(current, allowed))
-    if (current > this.#options.store.format.current) this.#follow(current)
-    else this.#check()
+    if (current > this.#options.store.format.current) this.#followPeer(current)
+    else this.#switchIfAllowed()
   }
 
-  #follow(current: number): void {
+  #followPeer(current: number): void {
     const { links, region } = this.#options
     const obstacle =
       current > FORMATS.newest
@@ -157,10 +157,10 @@ export class FormatGate {
     this.#switch()
   }
 
-  #check(): void {
+  #switchIfAllowed(): void {
     const { links } = this.#options
-    if (this.#isReached || this.#task.isClosed) return
-    if (this.#reasons.length === 0) this.#switch()
+    if (this.#hasNewestFormat || this.#task.isClosed) return
+    if (this.#obstacles.length === 0) this.#switch()
     else for (const link of links.values()) this.#announce(link)
   }
 
@@ -168,8 +168,8 @@ export class FormatGate {
     const { store, links, formatHost } = this.#options
     store.format.raise(FORMATS.newest)
     for (const link of links.values()) this.#announce(link)
-    this.#isUnwritten = true
-    this.#write()
+    this.#isSwitchUnsaved = true
+    this.#saveSwitch()
     formatHost?.reached()
   }
 
@@ -177,12 +177,12 @@ export class FormatGate {
    * Stores the switch by appending an entry, since every entry names the format. After a failure, the next check
    * retries.
    */
-  #write(): void {
-    const written = () => {
-      this.#isUnwritten = false
+  #saveSwitch(): void {
+    const onSaved = () => {
+      this.#isSwitchUnsaved = false
       this.close()
     }
-    this.#writing = this.#options.store.notes.write().then(written, () => {})
+    this.#saving = this.#options.store.notes.write().then(onSaved, () => {})
   }
 
   #announce(link: Link): void {

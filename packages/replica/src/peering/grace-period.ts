@@ -25,7 +25,7 @@ export class GracePeriod {
   }
 
   /** The reason to wait, or undefined if the region may decide now. */
-  get wait(): string | undefined {
+  get reasonToWait(): string | undefined {
     const { peers, clock } = this.#options
     if (peers.size > 0) this.#hadPeersAt = clock.monotonic()
     else if (clock.monotonic() < this.#hadPeersAt + GRACE_MS)

@@ -31,33 +31,34 @@ export interface HandshakeOptions {
   readonly acceptedSecret: string | undefined
   readonly random: Random
   /** The region that this side dialed, or undefined for an incoming connection. */
-  readonly dials: string | undefined
+  readonly dialedRegion: string | undefined
   /** The protocol versions of this side. */
   readonly protocolOffer: ProtocolOffer
   readonly isMember: (region: string) => boolean
   /** Creates our hello after authentication. */
-  readonly hello: () => Hello
+  readonly createHello: () => Hello
   readonly maxFrameBytes: number
   /** Called when the other side has proven that it knows the secret. */
-  readonly authenticated: () => void
-  readonly ready: (peer: AuthenticatedPeer) => void
+  readonly onAuthenticated: () => void
+  readonly onReady: (peer: AuthenticatedPeer) => void
 }
 
 /** The result of a successful handshake. */
 export interface AuthenticatedPeer {
   readonly region: string
   readonly hello: Hello
+  /** True if this side opened the connection. */
   readonly dialed: boolean
   readonly agreement: Agreement
 }
 
-/** A peer as the parts of a link see it. Each link has its own object, so it also identifies the link. */
+/** The other side of an established link. Each link has its own object, so it also identifies the link. */
 export interface Peer {
   readonly region: string
   /** The id of the feed (the stream of writes) of its current run. */
   readonly feed: FeedId
   /** Its own feed, and the feeds that it receives directly. We need not relay their entries to it. */
-  linked: ReadonlySet<FeedId>
+  directFeeds: ReadonlySet<FeedId>
 }
 
 type Step = 'greet' | 'prove' | 'accept' | 'hello' | 'done'
@@ -75,102 +76,105 @@ type Step = 'greet' | 'prove' | 'accept' | 'hello' | 'done'
 export class Handshake {
   readonly #options: HandshakeOptions
   readonly #nonce: string
-  #expects: Step
-  #peer = ''
+  #expectedStep: Step
+  #peerRegion = ''
   #transcript: Transcript | undefined
 
   constructor(options: HandshakeOptions) {
     this.#options = options
     this.#nonce = Buffer.from(options.random.bytes(NONCE_BYTES)).toString('hex')
-    this.#expects = options.dials === undefined ? 'greet' : 'prove'
+    this.#expectedStep = options.dialedRegion === undefined ? 'greet' : 'prove'
   }
 
   /** The region that the other side claims to be. */
-  get peer(): string {
-    return this.#peer
+  get peerRegion(): string {
+    return this.#peerRegion
   }
 
   opened(): void {
-    const { region, dials, protocolOffer } = this.#options
-    if (dials !== undefined)
+    const { region, dialedRegion, protocolOffer } = this.#options
+    if (dialedRegion !== undefined)
       this.#send({ type: 'greet', magic: LINK_MAGIC, ...protocolOffer, region, nonce: this.#nonce })
   }
 
   /** @throws a LINK_ or FRAME_ error, after which the connection must be closed */
   received(frame: Uint8Array): void {
     const message = this.#decode(frame)
-    if (message.type !== this.#expects)
-      throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame while waiting for ${this.#expects}`)
-    if (message.type === 'greet') this.#greeted(message)
-    else if (message.type === 'prove') this.#proven(message)
-    else if (message.type === 'accept') this.#accepted(message)
+    if (message.type !== this.#expectedStep)
+      throw new SojournError('FRAME_UNEXPECTED', `a ${message.type} frame while waiting for ${this.#expectedStep}`)
+    if (message.type === 'greet') this.#handleGreet(message)
+    else if (message.type === 'prove') this.#handleProve(message)
+    else if (message.type === 'accept') this.#handleAccept(message)
     else if (message.type === 'hello') {
-      this.#expects = 'done'
+      this.#expectedStep = 'done'
       const { version, capabilities } = this.#transcript!.listener
-      this.#options.ready({
-        region: this.#peer,
+      this.#options.onReady({
+        region: this.#peerRegion,
         hello: message,
-        dialed: this.#options.dials !== undefined,
+        dialed: this.#options.dialedRegion !== undefined,
         agreement: { version, capabilities },
       })
     }
   }
 
   #decode(frame: Uint8Array): Message {
-    const known = this.#expects === 'hello'
+    const isAuthenticated = this.#expectedStep === 'hello'
     try {
-      return decodeMessage(frame, known ? this.#options.maxFrameBytes : MAX_GREETING_BYTES)
+      return decodeMessage(frame, isAuthenticated ? this.#options.maxFrameBytes : MAX_GREETING_BYTES)
     } catch (error) {
       // The first frame of another version or program may have any form.
-      if (this.#expects === 'greet' && isSojournError(error, 'FRAME_INVALID'))
+      if (this.#expectedStep === 'greet' && isSojournError(error, 'FRAME_INVALID'))
         throw new SojournError('LINK_VERSION', 'the first frame is not a greeting of this protocol', { cause: error })
       throw error
     }
   }
 
-  #greeted(message: Message & { type: 'greet' }): void {
+  #handleGreet(message: Message & { type: 'greet' }): void {
     const { region, secret, protocolOffer } = this.#options
     if (message.magic !== LINK_MAGIC)
       throw new SojournError('LINK_VERSION', 'the first frame is not a greeting of this protocol')
     // Record the name before negotiating, so that a failure appears in the status of the right link.
-    this.#peer = message.region
+    this.#peerRegion = message.region
     const agreement = negotiate(protocolOffer, message)
-    this.#admit(message.region)
+    this.#checkRegion(message.region)
     this.#transcript = { dialer: message, listener: { ...agreement, region, nonce: this.#nonce } }
     const proof = prove(secret, 'listener', this.#transcript)
     this.#send({ type: 'prove', ...this.#transcript.listener, proof })
-    this.#expects = 'accept'
+    this.#expectedStep = 'accept'
   }
 
-  #proven(message: Message & { type: 'prove' }): void {
-    const { region, secret, dials, hello, protocolOffer } = this.#options
-    this.#admit(message.region)
-    if (message.region !== dials)
-      throw new SojournError('LINK_REGION', `the address of ${quoted(dials!)} is that of ${quoted(message.region)}`)
+  #handleProve(message: Message & { type: 'prove' }): void {
+    const { region, secret, dialedRegion, createHello, protocolOffer } = this.#options
+    this.#checkRegion(message.region)
+    if (message.region !== dialedRegion)
+      throw new SojournError(
+        'LINK_REGION',
+        `the address of ${quoted(dialedRegion!)} is that of ${quoted(message.region)}`,
+      )
     checkAgreement(protocolOffer, message)
     this.#transcript = { dialer: { ...protocolOffer, region, nonce: this.#nonce }, listener: message }
-    this.#check(message.proof, 'listener')
+    this.#verifyProof(message.proof, 'listener')
     this.#send({ type: 'accept', proof: prove(secret, 'dialer', this.#transcript) })
-    this.#send(hello())
-    this.#expects = 'hello'
+    this.#send(createHello())
+    this.#expectedStep = 'hello'
   }
 
-  #accepted(message: Message & { type: 'accept' }): void {
-    this.#check(message.proof, 'dialer')
-    this.#send(this.#options.hello())
-    this.#expects = 'hello'
+  #handleAccept(message: Message & { type: 'accept' }): void {
+    this.#verifyProof(message.proof, 'dialer')
+    this.#send(this.#options.createHello())
+    this.#expectedStep = 'hello'
   }
 
-  #check(proof: string, role: keyof Transcript): void {
+  #verifyProof(proof: string, role: keyof Transcript): void {
     const { secret, acceptedSecret = secret } = this.#options
     if (![secret, acceptedSecret].some((each) => sameProof(proof, prove(each, role, this.#transcript!))))
-      throw new SojournError('LINK_SECRET', `the region ${quoted(this.#peer)} does not know the secret`)
-    this.#options.authenticated()
+      throw new SojournError('LINK_SECRET', `the region ${quoted(this.#peerRegion)} does not know the secret`)
+    this.#options.onAuthenticated()
   }
 
-  #admit(region: string): void {
+  #checkRegion(region: string): void {
     const { connection } = this.#options
-    this.#peer = region
+    this.#peerRegion = region
     if (region === this.#options.region || !this.#options.isMember(region))
       throw new SojournError('LINK_REGION', `${quoted(region)} is not a peer of ${quoted(this.#options.region)}`)
     // All regions share the secret, so only a certificate can prove which region this is.

@@ -4,7 +4,7 @@
  */
 import { SojournError } from '@sojourn/core/internal'
 import type { Heartbeat } from '@sojourn/wire'
-import type { ShownClock, TrustedClock } from '../agreement/trusted-clock.js'
+import type { ClockReport, TrustedClock } from '../agreement/trusted-clock.js'
 
 export interface LinkHeartbeatOptions {
   readonly region: string
@@ -19,11 +19,11 @@ export interface LinkHeartbeatOptions {
 export class LinkHeartbeat {
   readonly #options: LinkHeartbeatOptions
   readonly #openedAt: number
-  readonly #greetedAt: number
+  readonly #helloSentAt: number
   #receivedAt: number
-  #beatAt: number
+  #lastCheckAt: number
   /** The peer's last heartbeat, which our next one echoes. */
-  #last: { readonly sentAt: number; readonly at: number } | undefined
+  #lastPeerHeartbeat: { readonly sentAt: number; readonly at: number } | undefined
   /** The send time of our latest heartbeat that the peer has echoed. */
   #echoedAt = Number.NEGATIVE_INFINITY
   #rttMs: number | undefined
@@ -31,8 +31,8 @@ export class LinkHeartbeat {
 
   constructor(options: LinkHeartbeatOptions) {
     this.#options = options
-    this.#openedAt = this.#receivedAt = this.#beatAt = options.clock.monotonic()
-    this.#greetedAt = this.#openedAt - options.helloAgeMs
+    this.#openedAt = this.#receivedAt = this.#lastCheckAt = options.clock.monotonic()
+    this.#helloSentAt = this.#openedAt - options.helloAgeMs
   }
 
   /** The round-trip time in milliseconds; undefined before the first answer. */
@@ -60,33 +60,33 @@ export class LinkHeartbeat {
     const { clock, heartbeatMs, linkTimeoutMs } = this.#options
     const now = clock.monotonic()
     // If this timer fired late, the process was paused or busy, and the peer's frames may still be unread.
-    const wasLate = now - this.#beatAt > heartbeatMs + linkTimeoutMs / 2
-    this.#beatAt = now
+    const wasLate = now - this.#lastCheckAt > heartbeatMs + linkTimeoutMs / 2
+    this.#lastCheckAt = now
     return now - this.#receivedAt > linkTimeoutMs && !wasLate
   }
 
   /** Returns the timing fields for our next heartbeat. */
-  beat(): Pick<Heartbeat, 'sentAt' | 'echo' | 'echoAge' | 'clock' | 'isClockSure'> {
+  timingFields(): Pick<Heartbeat, 'sentAt' | 'echo' | 'echoAge' | 'clock' | 'isClockSure'> {
     const { clock } = this.#options
     const now = clock.monotonic()
     return {
       sentAt: Math.round(now * 1_000),
-      echo: this.#last?.sentAt ?? 0,
-      echoAge: this.#last ? Math.round((now - this.#last.at) * 1_000) : 0,
-      ...clock.shown(),
+      echo: this.#lastPeerHeartbeat?.sentAt ?? 0,
+      echoAge: this.#lastPeerHeartbeat ? Math.round((now - this.#lastPeerHeartbeat.at) * 1_000) : 0,
+      ...clock.reportForPeers(),
     }
   }
 
   /** Handles the timing fields of the peer's heartbeat. @throws LINK_SKEW */
-  received({ sentAt, echo, echoAge, ...shown }: Heartbeat): void {
+  received({ sentAt, echo, echoAge, ...clockReport }: Heartbeat): void {
     const now = this.#options.clock.monotonic()
     // The peer wrote this heartbeat after it received the one that it echoes, which bounds its age.
-    const ageMs = echo > 0 ? Math.max(0, now - (echo + echoAge) / 1_000) : now - this.#greetedAt
+    const ageMs = echo > 0 ? Math.max(0, now - (echo + echoAge) / 1_000) : now - this.#helloSentAt
     if (echo > 0) this.#rttMs = ageMs
     // The echo is not validated: a forged one would only keep the forger's own link open.
     this.#echoedAt = Math.max(this.#echoedAt, echo / 1_000)
-    this.#last = { sentAt, at: now }
-    this.checkSkew(shown, ageMs)
+    this.#lastPeerHeartbeat = { sentAt, at: now }
+    this.checkSkew(clockReport, ageMs)
   }
 
   /** Returns true if the peer has echoed a heartbeat that was sent at or after `time` (monotonic). */
@@ -100,7 +100,7 @@ export class LinkHeartbeat {
    * @param ageMs the maximum age of that reading
    * @throws LINK_SKEW if the difference certainly exceeds the limit
    */
-  checkSkew(theirs: ShownClock, ageMs: number): void {
+  checkSkew(theirs: ClockReport, ageMs: number): void {
     const { region, clock, maxClockSkewMs } = this.#options
     clock.recordPeerClock(region, theirs, ageMs)
     const aheadMs = theirs.clock - clock.wall()

@@ -32,23 +32,24 @@ export interface IntakeOptions {
   readonly actors: Actors
   readonly conflicts: Conflicts
   readonly totals: { refusedItems: number }
-  readonly failed: (error: SojournError) => void
+  readonly onError: (error: SojournError) => void
 }
 
 /** The items of one segment of a peer's feed. */
 export interface ReceivedItems {
   readonly region: string
   readonly items: readonly Uint8Array[]
+  /** The peer's feed, and the sequence at which the segment ends. */
   readonly origin: Origin
   /** True during a catch-up, whose many records must not displace the cache. */
   readonly isCatchUp: boolean
 }
 
-export interface Applied {
+export interface AppliedItems {
   /** The writes that must complete before the items can be acknowledged. */
   readonly writes: readonly Promise<void>[]
   /** The keys of deltas whose base record is missing here. */
-  readonly wants: readonly SessionKey[]
+  readonly missingRecords: readonly SessionKey[]
 }
 
 /** The decision about an item, before it is committed. */
@@ -66,7 +67,7 @@ export const recordOf = (reading: Reading): SessionRecord | undefined =>
 export class Intake {
   readonly #options: IntakeOptions
   /** Idle deadlines whose chosen timeout was replaced by the merges in progress. */
-  readonly #replaced = new Map<SessionKey, IdleDeadline>()
+  readonly #overwrittenDeadlines = new Map<SessionKey, IdleDeadline>()
 
   constructor(options: IntakeOptions) {
     this.#options = options
@@ -83,14 +84,14 @@ export class Intake {
    * once it is acceptable.
    * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID, STORE_FAILED
    */
-  apply(arrived: ReceivedItems): MaybePromise<Applied> {
-    const items = arrived.items.map(decodeItem)
+  applyItems(received: ReceivedItems): MaybePromise<AppliedItems> {
+    const items = received.items.map(decodeItem)
     const keys = items.map(({ key }) => key)
-    const take = (readings: readonly Reading[]) => this.#take(arrived, items, readings)
-    return this.#options.store.load(keys, take, arrived.isCatchUp ? 'scan' : 'decision')
+    const commitItems = (readings: readonly Reading[]) => this.#commitItems(received, items, readings)
+    return this.#options.store.load(keys, commitItems, received.isCatchUp ? 'scan' : 'decision')
   }
 
-  #take(
+  #commitItems(
     { region, items: encoded, origin, isCatchUp }: ReceivedItems,
     items: readonly Item[],
     readings: readonly Reading[],
@@ -98,69 +99,77 @@ export class Intake {
     const { store } = this.#options
     const context = this.#context
     /** The records that earlier items have changed. */
-    const latest = new Map<SessionKey, SessionRecord>()
-    const wants = new Set<SessionKey>()
+    const changedRecords = new Map<SessionKey, SessionRecord>()
+    const missingRecords = new Set<SessionKey>()
     const writes = new Set<Promise<void>>()
-    const taken: DecidedItem[] = []
-    let refused = 0
+    const accepted: DecidedItem[] = []
+    let refusedCount = 0
     for (let at = 0; at < items.length; at++) {
       const item = items[at]!
       const { key } = item
-      const reading = latest.has(key) ? undefined : readings[at]!
-      const before = reading ? recordOf(reading) : latest.get(key)
+      const reading = changedRecords.has(key) ? undefined : readings[at]!
+      const before = reading ? recordOf(reading) : changedRecords.get(key)
       const decision = takeItem(before, item, context)
-      if (decision.isMissing) wants.add(key)
-      if (decision.isRefused) refused++
-      if (decision.next) taken.push({ key, decision, reading, bytes: encoded[at]! })
+      if (decision.isMissing) missingRecords.add(key)
+      if (decision.isRefused) refusedCount++
+      if (decision.next) accepted.push({ key, decision, reading, bytes: encoded[at]! })
       // A duplicate item may have just arrived over another link, so wait until that copy is in the journal.
       const written = decision.next === undefined && store.whenJournaled(key)
       if (written) writes.add(written)
-      if (decision.next) latest.set(key, decision.next)
+      if (decision.next) changedRecords.set(key, decision.next)
     }
-    if (refused > 0) this.#refused(region, refused)
-    for (const { key, decision, reading, bytes } of taken) {
+    if (refusedCount > 0) this.#reportRefused(region, refusedCount)
+    for (const { key, decision, reading, bytes } of accepted) {
       // An earlier item changed this record. That commit is still pending, so the read is synchronous.
       const current = reading ?? (store.read(key) as Reading)
-      const written = this.#enter(key, current, decision, { source: region, origin, bytes, isCatchUp })
+      const written = this.#commitDecision(key, current, decision, { source: region, origin, bytes, isCatchUp })
       if (written) writes.add(written)
     }
-    for (const written of this.#restoreChoices()) writes.add(written)
+    for (const written of this.#restoreChosenTimeouts()) writes.add(written)
     // Backpressure: while the store is overloaded, delay the acknowledgement, which makes the peer pause.
     const writable = store.whenWritable()
     if (writable) writes.add(writable)
-    return { writes: [...writes], wants: [...wants] }
+    return { writes: [...writes], missingRecords: [...missingRecords] }
   }
 
   /** Reports that invalid items of a peer were ignored. */
-  #refused(region: string, count: number): void {
+  #reportRefused(region: string, count: number): void {
     this.#options.totals.refusedItems += count
     const text = `${region} sent ${count} sessions that were stamped more than a day ahead of the local clock, or are larger than limits.maxRecordBytes. The replica ignored them`
-    this.#options.failed(new SojournError('ITEM_REFUSED', text))
+    this.#options.onError(new SojournError('ITEM_REFUSED', text))
   }
 
-  #enter(key: SessionKey, reading: Reading, decision: Decision, options: TransactOptions): Promise<void> | undefined {
+  #commitDecision(
+    key: SessionKey,
+    reading: Reading,
+    decision: Decision,
+    options: TransactOptions,
+  ): Promise<void> | undefined {
     const { store, actors, conflicts } = this.#options
     const { next } = decision
-    if (reading.state !== 'held' && next?.kind === 'live') actors.arrived(key, frontierOf(next).seen.keys())
+    if (reading.state !== 'held' && next?.kind === 'live') actors.retireActorIn(key, frontierOf(next).seen.keys())
     const before = recordOf(reading)
     if (before?.kind === 'live' && next?.kind === 'live' && restoreChoice(before.lease, next.lease, store.actor))
-      this.#replaced.set(key, before.lease)
-    const made = store.commitDecision(key, reading, decision, options)
-    conflicts.note(key, made, options.source!)
-    return made.done
+      this.#overwrittenDeadlines.set(key, before.lease)
+    const committed = store.commitDecision(key, reading, decision, options)
+    conflicts.reportLostEdits(key, committed, options.source!)
+    return committed.done
   }
 
-  /** Rewrites the chosen idle timeouts that a peer's concurrent renewals overwrote. Returns the pending writes. */
-  #restoreChoices(): Promise<void>[] {
+  /**
+   * Restores the idle timeouts that an app chose here, and that a peer's concurrent renewals overwrote. Records and
+   * items call the idle deadline `lease`. Returns the pending writes.
+   */
+  #restoreChosenTimeouts(): Promise<void>[] {
     const { store } = this.#options
-    const replaced = [...this.#replaced]
-    this.#replaced.clear()
+    const replaced = [...this.#overwrittenDeadlines]
+    this.#overwrittenDeadlines.clear()
     return replaced.flatMap(([key, before]) => {
       const reading = store.read(key) as Reading
       const record = recordOf(reading)
-      const lease = record?.kind === 'live' && restoreChoice(before, record.lease, store.actor)
-      if (!lease) return []
-      const decision = takeItem(record, { type: 'lease', key, lease }, this.#context)
+      const deadline = record?.kind === 'live' && restoreChoice(before, record.lease, store.actor)
+      if (!deadline) return []
+      const decision = takeItem(record, { type: 'lease', key, lease: deadline }, this.#context)
       return store.commitDecision(key, reading, decision, { isAdmitted: true }).done ?? []
     })
   }
@@ -169,26 +178,26 @@ export class Intake {
    * Merges whole records into the store. Resolves when they are in the journal.
    * @throws RECORD_INVALID, STORE_FAILED
    */
-  async join(records: Records['records'], region: string): Promise<void> {
+  async mergeRecords(records: Records['records'], region: string): Promise<void> {
     const { store, limits } = this.#options
-    const taken = records.filter(({ record }) => record.length <= limits.maxRecordBytes)
-    const decoded = taken.map(({ key, record }) => ({ key, theirs: decodeRecord(record, limits) }))
-    let refused = records.length - taken.length
+    const accepted = records.filter(({ record }) => record.length <= limits.maxRecordBytes)
+    const decoded = accepted.map(({ key, record }) => ({ key, theirs: decodeRecord(record, limits) }))
+    let refusedCount = records.length - accepted.length
     const keys = decoded.map(({ key }) => key)
     await store.load(keys, (readings) => {
       const context = this.#context
-      const joined = new Set<SessionKey>()
+      const mergedKeys = new Set<SessionKey>()
       for (const [at, { key, theirs }] of decoded.entries()) {
-        const reading = joined.has(key) ? (store.read(key) as Reading) : readings[at]!
+        const reading = mergedKeys.has(key) ? (store.read(key) as Reading) : readings[at]!
         const decision = takeRecord(recordOf(reading), theirs, context)
-        if (decision.isRefused) refused++
+        if (decision.isRefused) refusedCount++
         if (decision.next === undefined) continue
-        this.#enter(key, reading, decision, { source: region })
-        joined.add(key)
+        this.#commitDecision(key, reading, decision, { source: region })
+        mergedKeys.add(key)
       }
-      this.#restoreChoices()
+      this.#restoreChosenTimeouts()
     })
-    if (refused > 0) this.#refused(region, refused)
+    if (refusedCount > 0) this.#reportRefused(region, refusedCount)
     await Promise.all(keys.map((key) => store.whenJournaled(key)))
     await store.whenWritable()
   }

@@ -33,7 +33,7 @@ interface PeerHistory {
   readonly failures: { [reason in LinkReason]?: number }
   readonly traffic: { sent: number; received: number }
   /** True if the peer refused us because another process runs under our region name. */
-  isTaken: boolean
+  isOurNameTaken: boolean
 }
 
 export class LinkHistory {
@@ -42,17 +42,17 @@ export class LinkHistory {
   #historyOf(region: string): PeerHistory {
     let history = this.#regions.get(region)
     if (history === undefined) {
-      history = { lastError: undefined, failures: {}, traffic: { sent: 0, received: 0 }, isTaken: false }
+      history = { lastError: undefined, failures: {}, traffic: { sent: 0, received: 0 }, isOurNameTaken: false }
       this.#regions.set(region, history)
     }
     return history
   }
 
-  failed(region: string, failure: LinkFailure): void {
+  recordFailure(region: string, failure: LinkFailure): void {
     const history = this.#historyOf(region)
     history.lastError = failure
     history.failures[failure.reason] = (history.failures[failure.reason] ?? 0) + 1
-    if (failure.code === 'LINK_REGION_TAKEN') history.isTaken = true
+    if (failure.code === 'LINK_REGION_TAKEN') history.isOurNameTaken = true
   }
 
   failuresOf(region: string): LinkFailures {
@@ -66,15 +66,15 @@ export class LinkHistory {
 
   /**
    * Returns the peers that refuse us because another process runs under our region name.
-   * @param isOver returns true if a peer has accepted us since
+   * @param hasAcceptedUs returns true if a peer has accepted us since
    */
-  takenAt(isOver: (region: string) => boolean): string[] {
-    const taken: string[] = []
+  peersRefusingOurName(hasAcceptedUs: (region: string) => boolean): string[] {
+    const regions: string[] = []
     for (const [region, history] of this.#regions) {
-      if (history.isTaken && isOver(region)) history.isTaken = false
-      if (history.isTaken) taken.push(region)
+      if (history.isOurNameTaken && hasAcceptedUs(region)) history.isOurNameTaken = false
+      if (history.isOurNameTaken) regions.push(region)
     }
-    return taken
+    return regions
   }
 
   forget(region: string): void {

@@ -10,41 +10,44 @@ import type { Outbox } from '../outbox/outbox.js'
 import type { FormatGate } from './format-gate.js'
 import type { Intake } from './intake.js'
 import type { ReplicationProgress } from './replication-progress.js'
-import type { LastFrame } from './segments.js'
+import type { FrameCache } from './segments.js'
 import type { SharedOptions } from './shared-options.js'
 
 export interface LinkHost<Link> {
   readonly region: string
   readonly store: RecordStore
   readonly progress: ReplicationProgress
-  readonly frames: LastFrame
+  readonly frameCache: FrameCache
   readonly clock: TrustedClock
   readonly limits: Limits
   readonly heartbeatMs: number
   readonly linkTimeoutMs: number
   readonly maxClockSkewMs: number
   /** Returns the feeds that we receive directly, except those of stalled peers. */
-  linked(): readonly FeedId[]
+  directFeeds(): readonly FeedId[]
+  /** Returns false if another process may have taken over this shard. */
   isOwner(): boolean
-  isAwaited(): boolean
-  /** See {@link OutboundOptions.awaits}. */
-  awaits(after: number, through: number): boolean
+  /** Returns true if any write waits for its quorum. */
+  hasWaitingWrites(): boolean
+  /** Returns true if a write waits for the acknowledgement of a commit in this range. */
+  isAwaitingRange(after: number, through: number): boolean
   /** Called when a link has received news about the progress of other regions. */
-  learned(from: Link): void
+  onPeerProgress(from: Link): void
   /** Completes all possible acknowledgements on all links. */
-  settle(): void
+  settleAcks(): void
   /** Called when we have everything that the peer has sent, which shows that it is not stalled. */
-  delivered(link: Link): void
-  /** See `ShardRole`. */
+  onFullyReceived(link: Link): void
+  /** Resolves when no other process caches a state older than the commits so far. Undefined if none does. */
   readonly copiesEnded: (() => Promise<unknown> | undefined) | undefined
   readonly intake: Intake
   readonly repair: RecordRepair
   readonly reads: QuorumReads
   readonly digests: Digests
   readonly outbox: Pick<Outbox, 'greet' | 'received'>
-  readonly options: SharedOptions
+  readonly sharedOptions: SharedOptions
   readonly format: FormatGate
   readonly split: SplitGate
-  moved(link: Link, state: 'live' | 'lagging'): void
-  failed(error: unknown): void
+  /** Called when a link changes between sending new commits (`live`) and catching its peer up (`lagging`). */
+  onStateChange(link: Link, state: 'live' | 'lagging'): void
+  onError(error: unknown): void
 }

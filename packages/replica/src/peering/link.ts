@@ -19,14 +19,14 @@ import {
 import type { AuthenticatedPeer, Peer } from './handshake.js'
 import { LinkHeartbeat } from './heartbeat.js'
 import { Inbound } from './inbound.js'
-import type { Applied } from './intake.js'
+import type { AppliedItems } from './intake.js'
 import type { LinkHost } from './link-host.js'
 import { Outbound } from './outbound.js'
 import { Acknowledgements } from './replication-progress.js'
 import { SocketCapacity } from './socket-capacity.js'
 
 /** The reason for closing the links of a replica that may have lost its shard. */
-export const LAPSED = 'the process cannot renew its lease in the database'
+export const LEASE_LAPSED = 'the process cannot renew its lease in the database'
 
 /** An authenticated connection to a peer. */
 export class Link {
@@ -40,17 +40,17 @@ export class Link {
   readonly #outbound: Outbound
   readonly inbound: Inbound
   /** The sequence through which the peer had our feed, according to its hello. */
-  readonly #peerStart: number
+  readonly #peerResumesFrom: number
   readonly #acks: Acknowledgements
   readonly #capacity: SocketCapacity
   #heartbeatTimer: Timer | undefined
   readonly heartbeat: LinkHeartbeat
   /** The head of the peer's feed in its latest heartbeat. */
   #peerHead: number | undefined
-  /** The head in the peer's first heartbeat. The latest head is no target, because continuous writes keep it ahead. */
+  /** The head in the peer's first heartbeat. The latest head would never be reached while the peer keeps writing. */
   #catchUpTarget = Number.POSITIVE_INFINITY
   #closed = false
-  #closedFor: SojournError | undefined
+  #closeError: SojournError | undefined
 
   /** @param helloAgeMs the maximum age of the peer's hello */
   constructor(host: LinkHost<Link>, connection: Connection, peer: AuthenticatedPeer, helloAgeMs: number) {
@@ -59,20 +59,20 @@ export class Link {
     this.#connection = connection
     this.dialed = peer.dialed
     this.#agreement = peer.agreement
-    this.peer = { region: peer.region, feed: hello.feed, linked: new Set([hello.feed, ...hello.linked]) }
+    this.peer = { region: peer.region, feed: hello.feed, directFeeds: new Set([hello.feed, ...hello.linked]) }
     this.heartbeat = new LinkHeartbeat({ ...host, region: peer.region, helloAgeMs })
     this.heartbeat.checkSkew(hello, helloAgeMs)
     const { store, progress, limits, clock } = host
-    progress.introduce(peer.region, hello.feed, hello.vector)
+    progress.recordHello(peer.region, hello.feed, hello.vector)
     const from = resumeFrom(progress.vector, hello.feed, hello.lineage)
     progress.advance(hello.feed, from)
-    progress.retire(peer.region, hello.feed, hello.lineage)
+    progress.retireFeeds(peer.region, hello.feed, hello.lineage)
     this.#acks = new Acknowledgements({
       peer: this.peer,
       progress,
-      linked: () => host.linked(),
+      directFeeds: () => host.directFeeds(),
       clock,
-      maxHoldings: 8 * limits.maxVectorFeeds,
+      maxRemembered: 8 * limits.maxVectorFeeds,
       send: (acks) => this.send(acks),
     })
     const { maxBufferedBytes } = limits
@@ -80,7 +80,7 @@ export class Link {
       connection,
       clock,
       maxBufferedBytes,
-      overloaded: (error) => this.close(error),
+      onOverload: (error) => this.close(error),
     })
     this.inbound = new Inbound({
       peer: this.peer,
@@ -88,33 +88,34 @@ export class Link {
       from,
       maxPending: limits.maxPendingFrames,
       maxPendingBytes: limits.maxPendingBytes,
-      apply: (arrived) => andThen(host.intake.apply(arrived), (applied) => this.#afterCopies(applied)),
-      want: (keys) => this.send({ type: 'want', keys }),
-      resume: (position, epoch) => this.send({ type: 'resume', epoch, from: position, linked: host.linked() }),
-      received: (through, epoch) => this.send({ type: 'received', through, epoch }),
-      settle: () => host.settle(),
-      onAcknowledged: (prompt, whole) => {
-        this.#acks.scheduleReport(prompt)
-        if (whole) host.delivered(this)
+      apply: (items) => andThen(host.intake.applyItems(items), (applied) => this.#afterCacheInvalidation(applied)),
+      requestRecords: (keys) => this.send({ type: 'want', keys }),
+      requestResend: (position, epoch) =>
+        this.send({ type: 'resume', epoch, from: position, linked: host.directFeeds() }),
+      sendReceipt: (through, epoch) => this.send({ type: 'received', through, epoch }),
+      settleAcks: () => host.settleAcks(),
+      onAcknowledged: (isUrgent, coversWholeFeed) => {
+        this.#acks.scheduleReport(isUrgent)
+        if (coversWholeFeed) host.onFullyReceived(this)
       },
-      failed: (error) => this.#fail(error),
+      onError: (error) => this.#fail(error),
     })
     const theirVector = new Map(hello.vector.map(({ feed, through }) => [feed, through]))
-    this.#peerStart = resumeFrom(theirVector, store.actor, store.lineage)
+    this.#peerResumesFrom = resumeFrom(theirVector, store.actor, store.lineage)
     this.#outbound = new Outbound({
-      frames: host.frames,
+      frameCache: host.frameCache,
       connection,
       peer: this.peer,
       store,
       progress,
       limits,
       clock,
-      from: this.#peerStart,
-      scanned: Math.min(hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0, store.committed),
-      isAwaited: () => host.isAwaited(),
-      awaits: (after, through) => host.awaits(after, through),
-      moved: (state) => host.moved(this, state),
-      failed: (error) => host.failed(error),
+      from: this.#peerResumesFrom,
+      scannedThrough: Math.min(hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0, store.committed),
+      hasWaitingWrites: () => host.hasWaitingWrites(),
+      isAwaitingRange: (after, through) => host.isAwaitingRange(after, through),
+      onStateChange: (state) => host.onStateChange(this, state),
+      onError: (error) => host.onError(error),
     })
   }
 
@@ -122,7 +123,7 @@ export class Link {
     const { store, progress, clock } = this.#host
     const unacked = this.#outbound.unacked
     const since =
-      unacked > 0 ? store.tail.firstCommitTimeAfter(progress.heldBy(this.peer.feed, store.actor)) : undefined
+      unacked > 0 ? store.tail.firstCommitTimeAfter(progress.ackedBy(this.peer.feed, store.actor)) : undefined
     return {
       state: this.#outbound.state,
       unacked,
@@ -133,7 +134,7 @@ export class Link {
       toReceive:
         this.#peerHead === undefined ? undefined : Math.max(0, this.#peerHead - progress.through(this.peer.feed)),
       held: progress.through(this.peer.feed),
-      differingOptions: this.#host.options.differing(this.peer),
+      differingOptions: this.#host.sharedOptions.differingOptionsOf(this.peer),
       ...this.#agreement,
     }
   }
@@ -166,16 +167,22 @@ export class Link {
     this.#host.format.greet(this)
     // The vector in the hello counts as an acknowledgement of our current feed.
     const { store, progress } = this.#host
-    progress.learn({ region: this.peer.region, holder: this.peer.feed, feed: store.actor, through: this.#peerStart })
+    progress.recordProgress({
+      region: this.peer.region,
+      holder: this.peer.feed,
+      feed: store.actor,
+      through: this.#peerResumesFrom,
+    })
     // Pass on the peer's progress on other feeds, which the constructor recorded.
-    this.#host.learned(this)
-    this.#host.options.greet(this)
+    this.#host.onPeerProgress(this)
+    this.#host.sharedOptions.sendHashes(this)
     this.#host.outbox.greet(this)
-    this.#host.split.greet(this)
+    this.#host.split.sendState(this)
     this.#outbound.pump()
-    this.#beat()
+    this.#heartbeatTick()
   }
 
+  /** Sends as much of our feed as the link can take now. */
   pump(): void {
     this.#outbound.pump()
   }
@@ -211,42 +218,42 @@ export class Link {
         this.inbound.received(message)
         break
       case 'acks':
-        this.#acked(message.holdings)
+        this.#handleAcks(message.holdings)
         break
       case 'heartbeat':
-        this.#heartbeat(message)
+        this.#handleHeartbeat(message)
         break
       case 'received':
-        this.#outbound.received(message.through, message.epoch)
+        this.#outbound.handleReceipt(message.through, message.epoch)
         break
       case 'resume':
-        this.#setLinked(message.linked)
+        this.#setDirectFeeds(message.linked)
         this.#outbound.resume(Math.min(message.from, host.store.committed), message.epoch)
         break
       case 'ask':
         // Do not respond if we may have lost the shard. The peer asks again when the next owner has linked.
-        this.#reply(host.repair.answer(message).then((reply) => (host.isOwner() ? reply : undefined)))
+        this.#sendWhenReady(host.repair.answer(message).then((reply) => (host.isOwner() ? reply : undefined)))
         break
       case 'tell':
-        this.#reply(host.reads.answered(this.peer, message))
+        this.#sendWhenReady(host.reads.handleResponse(this.peer, message))
         break
       case 'want':
-        this.#closeOnFailure(this.#sendAll(host.repair.wanted(message.keys)))
+        this.#closeOnFailure(this.#sendAll(host.repair.supplyRecords(message.keys)))
         break
       case 'records':
-        this.#supplied(message)
+        this.#handleRecords(message)
         break
       case 'digest':
         // Do not respond to a peer that has not read our earlier messages. It will compare again.
-        if (this.hasCapacity) this.#answer(host.digests.received(this.peer, message))
+        if (this.hasCapacity) this.#sendIfAny(host.digests.compareDigest(this.peer, message))
         break
       case 'versions':
         this.#closeOnFailure(
-          host.digests.compared(this.peer, message).then((messages) => messages && this.#sendAll(messages)),
+          host.digests.compareVersions(this.peer, message).then((messages) => messages && this.#sendAll(messages)),
         )
         break
       case 'options':
-        host.options.received(this.peer, message.hashes)
+        host.sharedOptions.received(this.peer, message.hashes)
         break
       case 'format':
         host.format.received(this, message)
@@ -262,37 +269,39 @@ export class Link {
     }
   }
 
-  #acked(holdings: Acks['holdings']): void {
+  #handleAcks(holdings: Acks['holdings']): void {
     const { progress } = this.#host
-    const news = holdings.filter((holding) => progress.learn(holding))
-    if (news.length > 0) this.#host.learned(this)
-    this.#outbound.acked(progress.heldBy(this.peer.feed, this.#host.store.actor))
+    const advanced = holdings.filter((holding) => progress.recordProgress(holding))
+    if (advanced.length > 0) this.#host.onPeerProgress(this)
+    this.#outbound.handleAck(progress.ackedBy(this.peer.feed, this.#host.store.actor))
   }
 
-  #supplied(message: Records): void {
+  #handleRecords(message: Records): void {
     const keys = new Set([...message.records.map(({ key }) => key), ...message.absent])
-    const joined = this.#host.intake.join(message.records, this.peer.region)
-    this.#closeOnFailure(joined.then(() => andThen(this.#host.copiesEnded?.(), () => this.inbound.supplied(keys))))
+    const merging = this.#host.intake.mergeRecords(message.records, this.peer.region)
+    this.#closeOnFailure(
+      merging.then(() => andThen(this.#host.copiesEnded?.(), () => this.inbound.onRecordsSupplied(keys))),
+    )
   }
 
   /**
    * Delays the acknowledgement until no process of this region caches an older copy, because a write may be a logout.
    */
-  #afterCopies(applied: Applied): Applied {
+  #afterCacheInvalidation(applied: AppliedItems): AppliedItems {
     const { copiesEnded } = this.#host
     if (copiesEnded === undefined) return applied
     const written = Promise.all(applied.writes).then(copiesEnded) as Promise<void>
     // Avoid an unhandled rejection: nobody awaits a segment that the peer has to resend.
     written.catch(() => {})
-    return { wants: applied.wants, writes: [written] }
+    return { missingRecords: applied.missingRecords, writes: [written] }
   }
 
-  #answer(message: Message | undefined): void {
+  #sendIfAny(message: Message | undefined): void {
     if (message) this.send(message)
   }
 
-  #reply(message: Promise<Message | undefined>): void {
-    this.#closeOnFailure(message.then((reply) => this.#answer(reply)))
+  #sendWhenReady(message: Promise<Message | undefined>): void {
+    this.#closeOnFailure(message.then((reply) => this.#sendIfAny(reply)))
   }
 
   /** Sends messages one at a time, waiting for the socket to drain in between. */
@@ -313,75 +322,77 @@ export class Link {
   onFeedAdvanced(feed: FeedId): void {
     if (feed !== this.peer.feed) {
       this.#outbound.onFeedAdvanced(feed)
-      if (!this.peer.linked.has(feed)) this.#acks.scheduleReport(false)
+      if (!this.peer.directFeeds.has(feed)) this.#acks.scheduleReport(false)
     }
   }
 
   /** Called when another link has reported progress, which may have to be relayed to this peer. */
-  learned(): void {
+  relayProgress(): void {
     this.#acks.scheduleReport(false)
   }
 
   /**
    * Called when the set of linked feeds has changed.
-   * @param lost true if entries that this peer left out may now never arrive
+   * @param mayHaveLostEntries true if entries that this peer left out may now never arrive
    */
-  linksChanged(lost: boolean): void {
+  linksChanged(mayHaveLostEntries: boolean): void {
     // Acknowledgements that can no longer be sent directly must be relayed by this peer.
     this.#acks.scheduleReport(false)
-    if (lost) this.inbound.restart()
-    else this.challenge()
+    if (mayHaveLostEntries) this.inbound.restart()
+    else this.sendHeartbeat()
   }
 
-  #setLinked(linked: readonly FeedId[]): void {
-    this.peer.linked = new Set([this.peer.feed, ...linked])
+  #setDirectFeeds(linked: readonly FeedId[]): void {
+    this.peer.directFeeds = new Set([this.peer.feed, ...linked])
   }
 
-  #beat(): void {
+  #heartbeatTick(): void {
     const { clock, heartbeatMs, linkTimeoutMs } = this.#host
     if (this.#closed) return
     if (this.heartbeat.isSilent())
       this.close(new SojournError('LINK_TIMEOUT', `the peer was silent for ${linkTimeoutMs} ms`))
-    else if (!this.#host.isOwner()) this.close(new SojournError('LINK_CLOSED', LAPSED))
+    else if (!this.#host.isOwner()) this.close(new SojournError('LINK_CLOSED', LEASE_LAPSED))
     else {
-      this.challenge()
-      this.#heartbeatTimer = clock.after(heartbeatMs, () => this.#beat())
+      this.sendHeartbeat()
+      this.#heartbeatTimer = clock.after(heartbeatMs, () => this.#heartbeatTick())
     }
   }
 
   /** Sends a heartbeat, which the peer echoes in its next one. `heartbeat.answeredSince` shows whether it has. */
-  challenge(): void {
+  sendHeartbeat(): void {
     const { store, progress } = this.#host
     // Do not add heartbeats to a full send buffer.
     if (!this.hasCapacity) return
     this.#outbound.flushLeftOut()
     this.send({
       type: 'heartbeat',
-      ...this.heartbeat.beat(),
+      ...this.heartbeat.timingFields(),
       head: store.committed,
       sum: this.#host.digests.sum,
-      vector: progress.held(),
-      linked: this.#host.linked(),
+      vector: progress.vectorEntries(),
+      linked: this.#host.directFeeds(),
     })
   }
 
-  #heartbeat(message: Heartbeat): void {
+  #handleHeartbeat(message: Heartbeat): void {
     const { progress } = this.#host
     this.heartbeat.received(message)
-    this.#setLinked(message.linked)
+    this.#setDirectFeeds(message.linked)
     const { region, feed: holder } = this.peer
-    this.#acked(message.vector.map(({ feed, through }) => ({ region, holder, feed, through })))
+    this.#handleAcks(message.vector.map(({ feed, through }) => ({ region, holder, feed, through })))
     this.#peerHead = message.head
     this.#catchUpTarget = Math.min(this.#catchUpTarget, message.head)
     this.inbound.receivedHead(message.head, message.vector)
-    if (progress.through(this.peer.feed) >= message.head) this.#host.delivered(this)
-    if (this.isLive && this.can('digest')) this.#answer(this.#host.digests.receivedSum(this.peer, message.sum))
+    if (progress.through(this.peer.feed) >= message.head) this.#host.onFullyReceived(this)
+    if (this.isLive && this.can('digest')) this.#sendIfAny(this.#host.digests.receivedSum(this.peer, message.sum))
   }
 
   #fail(error: unknown): void {
-    const known = isSojournError(error) ? error : new SojournError('FRAME_INVALID', String(error), { cause: error })
-    this.#host.failed(error)
-    this.close(known)
+    const closeError = isSojournError(error)
+      ? error
+      : new SojournError('FRAME_INVALID', String(error), { cause: error })
+    this.#host.onError(error)
+    this.close(closeError)
   }
 
   drained(): void {
@@ -391,14 +402,14 @@ export class Link {
 
   close(error: SojournError): void {
     if (this.#closed) return
-    this.#closedFor = error
+    this.#closeError = error
     this.stop()
     this.#connection.close(error.message)
   }
 
   /** The reason why this side closed the link. */
-  get closedFor(): SojournError | undefined {
-    return this.#closedFor
+  get closeError(): SojournError | undefined {
+    return this.#closeError
   }
 
   /** Called when the connection is closed or about to be. */

@@ -12,7 +12,7 @@ import { FirstLinks } from './first-links.js'
 import { FormatGate, type FormatGateOptions } from './format-gate.js'
 import { type AuthenticatedPeer, Handshake } from './handshake.js'
 import { settleAcknowledgements } from './inbound.js'
-import { LAPSED, Link } from './link.js'
+import { LEASE_LAPSED, Link } from './link.js'
 import { type LinkChange, type LinkFailures, LinkHistory, type Traffic } from './link-history.js'
 import type { LinkHost } from './link-host.js'
 import { type ConnectionEnd, PendingLink } from './pending-link.js'
@@ -35,19 +35,27 @@ export interface LinksOptions
   readonly transport: Transport
   readonly maxReconnectDelayMs: number
   readonly succession: Succession
-  readonly hello: () => Omit<Hello, 'linked'>
+  readonly createHello: () => Omit<Hello, 'linked'>
   /** The part of the link host that this class does not provide. */
   readonly host: Omit<
     LinkHost<Link>,
-    'options' | 'format' | 'split' | 'linked' | 'moved' | 'learned' | 'settle' | 'delivered' | 'copiesEnded'
+    | 'sharedOptions'
+    | 'format'
+    | 'split'
+    | 'directFeeds'
+    | 'onStateChange'
+    | 'onPeerProgress'
+    | 'settleAcks'
+    | 'onFullyReceived'
+    | 'copiesEnded'
   >
   /** Called when a newer connection to the same region replaces a link. */
-  readonly replaced: (old: Link, link: Link) => void
-  readonly changed: (change: LinkChange) => void
+  readonly onReplaced: (old: Link, link: Link) => void
+  readonly onChange: (change: LinkChange) => void
 }
 
 /** Strips the error code from a close reason. */
-const textOf = (why: string): string => {
+const withoutCode = (why: string): string => {
   const error = parseError(why)
   return error ? messageOf(error) : why
 }
@@ -69,7 +77,7 @@ export class Links {
   readonly #history = new LinkHistory()
   readonly #duplicates: DuplicateRegions
   readonly #stalls: Stalls
-  readonly first: FirstLinks
+  readonly firstLinks: FirstLinks
   readonly format: FormatGate
   readonly split: SplitGate
   /** Unauthenticated connections, oldest first. */
@@ -87,20 +95,20 @@ export class Links {
       copiesEnded: options.copiesEnded,
       format: this.format,
       split: this.split,
-      options: new SharedOptions(options.sharedOptions, options.host.failed),
-      linked: () => this.linked,
-      settle: () => {
+      sharedOptions: new SharedOptions(options.sharedOptions, options.host.onError),
+      directFeeds: () => this.directFeeds,
+      settleAcks: () => {
         settleAcknowledgements([...this.#links.values()].map((link) => link.inbound))
-        this.#stalls.watch()
+        this.#stalls.watchBlockedAcks()
       },
-      delivered: (link) => this.#stalls.delivered(link),
-      learned: (from) => {
-        for (const link of this.#links.values()) if (link !== from) link.learned()
+      onFullyReceived: (link) => this.#stalls.onFullyReceived(link),
+      onPeerProgress: (from) => {
+        for (const link of this.#links.values()) if (link !== from) link.relayProgress()
       },
-      moved: (link, state) => {
+      onStateChange: (link, state) => {
         if (this.#links.get(link.peer.region) === link) {
           const whole = state === 'lagging' && { whole: link.position === 0 }
-          options.changed({ region: link.peer.region, state, ...whole })
+          options.onChange({ region: link.peer.region, state, ...whole })
         }
       },
     }
@@ -110,19 +118,19 @@ export class Links {
       links: () => this.#links.values(),
     })
     const { clock, heartbeatMs, linkTimeoutMs, limits } = options.host
-    const linked = () => this.#links.size
-    this.first = new FirstLinks({ clock, linked, linkTimeoutMs, maxWaiting: limits.maxPendingQuorums })
+    const linkCount = () => this.#links.size
+    this.firstLinks = new FirstLinks({ clock, linkCount, linkTimeoutMs, maxWaiting: limits.maxPendingQuorums })
     this.#duplicates = new DuplicateRegions({ clock, heartbeatMs })
     const { random, transport, maxReconnectDelayMs } = options
     this.#dialers = new Dialers({
       clock,
       random,
       transport,
-      transportOptions: this.#transport,
+      transportOptions: this.#transportOptions,
       maxReconnectDelayMs,
-      isWanted: (region) => !this.#closed && !this.#isolated && !this.#links.has(region),
+      shouldDial: (region) => !this.#closed && !this.#isolated && !this.#links.has(region),
       isOwner: () => options.host.isOwner(),
-      handleConnection: (connection, region) => this.#handle(connection, region),
+      handleConnection: (connection, region) => this.#handleConnection(connection, region),
     })
     for (const [region, url] of options.peers) this.#dialers.add(region, url)
   }
@@ -143,13 +151,13 @@ export class Links {
   }
 
   #dropDialer(region: string): void {
-    const connection = this.#dialers.drop(region)
+    const connection = this.#dialers.remove(region)
     // If the connection has become the link, it stays open.
     if (connection && !this.#links.has(region)) connection.close('LINK_REGION: the address changed')
   }
 
   /** The feeds that are received directly, so that others need not relay them. */
-  get linked(): FeedId[] {
+  get directFeeds(): FeedId[] {
     return [...this.#links.values()].filter((link) => !this.#stalls.isStalled(link)).map((link) => link.peer.feed)
   }
 
@@ -162,8 +170,8 @@ export class Links {
   }
 
   /** The incoming connections that have not authenticated yet. */
-  get #incoming(): PendingLink[] {
-    return [...this.#pending].filter(({ isCaller }) => isCaller)
+  get #unauthenticatedIncoming(): PendingLink[] {
+    return [...this.#pending].filter(({ isIncoming }) => isIncoming)
   }
 
   get address(): Listener['address'] | undefined {
@@ -171,7 +179,7 @@ export class Links {
   }
 
   get unauthenticated(): NonNullable<Listener['unauthenticated']> {
-    return this.#listener?.unauthenticated ?? { connections: this.#incoming.length, evicted: 0 }
+    return this.#listener?.unauthenticated ?? { connections: this.#unauthenticatedIncoming.length, evicted: 0 }
   }
 
   /** Returns the bytes exchanged with a region since the replica was opened. */
@@ -185,10 +193,14 @@ export class Links {
 
   /** Starts accepting links. @throws INVALID_OPTION if it cannot listen on the address */
   async listen(at: { host: string; port: number }): Promise<void> {
-    this.#listener = await this.#options.transport.listen(at, (connection) => this.#accept(connection), this.#transport)
+    this.#listener = await this.#options.transport.listen(
+      at,
+      (connection) => this.#accept(connection),
+      this.#transportOptions,
+    )
   }
 
-  get #transport() {
+  get #transportOptions() {
     const { maxFrameBytes, maxHandshakes, maxHandshakesPerAddress } = this.#host.limits
     return { maxFrameBytes, connectTimeoutMs: this.#host.linkTimeoutMs, maxHandshakes, maxHandshakesPerAddress }
   }
@@ -201,8 +213,10 @@ export class Links {
   }
 
   /** The peers that refuse us because they are linked with another process of this region. */
-  get takenAt(): string[] {
-    return this.#history.takenAt((region) => (this.#links.get(region)?.heartbeat.ageMs ?? 0) >= ACCEPTED_MS)
+  get peersRefusingOurName(): string[] {
+    return this.#history.peersRefusingOurName(
+      (region) => (this.#links.get(region)?.heartbeat.ageMs ?? 0) >= ACCEPTED_MS,
+    )
   }
 
   dialAll(): void {
@@ -235,48 +249,52 @@ export class Links {
   }
 
   #accept(connection: Connection): ConnectionHandler {
-    return this.#handle(connection, undefined)
+    return this.#handleConnection(connection, undefined)
   }
 
   /** Handles a connection from its first frame to its end. */
-  #handle(connection: Connection, dials: string | undefined): ConnectionHandler {
-    const { clock, limits, linkTimeoutMs, failed } = this.#host
+  #handleConnection(connection: Connection, dialedRegion: string | undefined): ConnectionHandler {
+    const { clock, limits, linkTimeoutMs, onError } = this.#host
     const { succession } = this.#options
     const pending = new PendingLink({
       connection,
-      dials,
+      dialedRegion,
       clock,
       timeoutMs: linkTimeoutMs,
-      handshake: (ready) => this.#handshake(connection, dials, ready),
+      createHandshake: (onReady) => this.#handshake(connection, dialedRegion, onReady),
       createLink: (peer, helloAgeMs) => {
-        this.format.admit(peer.agreement)
+        this.format.checkAgreement(peer.agreement)
         this.#resolveDuplicate(peer.region, peer.hello.feed)
-        succession.greeted(peer.region, peer.hello)
-        return this.#admit(new Link(this.#host, this.#countingTraffic(connection, peer.region), peer, helloAgeMs))
+        succession.recordHello(peer.region, peer.hello)
+        return this.#register(new Link(this.#host, this.#countingTraffic(connection, peer.region), peer, helloAgeMs))
       },
-      frameReceived: (region, bytes) => {
+      onFrame: (region, bytes) => {
         this.#history.trafficWith(region).received += bytes
-        succession.answered(region)
+        succession.recordResponse(region)
       },
-      settled: (settled) => this.#pending.delete(settled),
-      ended: (link, ended) => {
-        if (link) this.#lost(link, ended)
-        else this.#refused(ended, dials !== undefined)
+      onHandshakeOver: (settled) => this.#pending.delete(settled),
+      onClosed: (link, end) => {
+        if (link) this.#onLinkLost(link, end)
+        else this.#onHandshakeFailed(end, dialedRegion !== undefined)
       },
-      failed,
+      onError,
     })
     this.#pending.add(pending)
     // Refuse on a later tick, because the handler is not attached to an incoming connection yet.
-    if (pending.isCaller && (this.#isolated || !this.#host.isOwner()))
+    if (pending.isIncoming && (this.#isolated || !this.#host.isOwner()))
       clock.soon(() =>
-        pending.refuse(new SojournError('LINK_CLOSED', this.#isolated ? 'the region is isolated' : LAPSED)),
+        pending.refuse(new SojournError('LINK_CLOSED', this.#isolated ? 'the region is isolated' : LEASE_LAPSED)),
       )
-    else if (this.#incoming.length > limits.maxHandshakes) this.#refuseOldest()
+    else if (this.#unauthenticatedIncoming.length > limits.maxHandshakes) this.#refuseOldest()
     return pending
   }
 
-  #handshake(connection: Connection, dials: string | undefined, ready: (peer: AuthenticatedPeer) => void): Handshake {
-    const { region, secret, acceptedSecret, random, peers, hello } = this.#options
+  #handshake(
+    connection: Connection,
+    dialedRegion: string | undefined,
+    onReady: (peer: AuthenticatedPeer) => void,
+  ): Handshake {
+    const { region, secret, acceptedSecret, random, peers, createHello } = this.#options
     return new Handshake({
       connection,
       region,
@@ -284,12 +302,12 @@ export class Links {
       acceptedSecret,
       protocolOffer: this.format.protocolOffer,
       random,
-      dials,
+      dialedRegion,
       isMember: (name) => peers.has(name),
-      hello: () => ({ ...hello(), linked: this.linked }),
+      createHello: () => ({ ...createHello(), linked: this.directFeeds }),
       maxFrameBytes: this.#host.limits.maxFrameBytes,
-      authenticated: () => connection.authenticated?.(),
-      ready,
+      onAuthenticated: () => connection.authenticated?.(),
+      onReady,
     })
   }
 
@@ -297,28 +315,34 @@ export class Links {
    * Evicts the oldest unauthenticated connection. It has had time to authenticate, and the newest may be a real peer.
    */
   #refuseOldest(): void {
-    this.#incoming[0]?.refuse(new SojournError('OVERLOADED', 'too many handshakes at a time (limits.maxHandshakes)'))
+    this.#unauthenticatedIncoming[0]?.refuse(
+      new SojournError('OVERLOADED', 'too many handshakes at a time (limits.maxHandshakes)'),
+    )
   }
 
   /** Called when a connection ended before it became a link. */
-  #refused({ region, code, fault, why }: ConnectionEnd, isDialed: boolean): void {
+  #onHandshakeFailed({ region, code, fault, why }: ConnectionEnd, isDialed: boolean): void {
     // These failures are expected after closing, isolating, or changing an address.
     if (isDialed && (this.#closed || this.#isolated || !this.#dialers.has(region))) return
     if (code === 'LINK_DUPLICATE') return
-    const known = code ?? (isDialed ? 'LINK_UNREACHABLE' : undefined)
-    if (known === undefined || (known === 'LINK_CLOSED' && !isDialed)) return
+    const failureCode = code ?? (isDialed ? 'LINK_UNREACHABLE' : undefined)
+    if (failureCode === undefined || (failureCode === 'LINK_CLOSED' && !isDialed)) return
     // Report it only once, because every further dial fails in the same way.
-    const isRepeated = this.#history.failuresOf(region).lastError?.code === known
-    if (known === 'OPTIONS_DIFFER' && this.split.reports(region, isRepeated))
-      this.#host.failed(new SojournError(known, `no link with ${quoted(region)}, because ${textOf(why)}`))
-    const failure = this.#recordFailure({ region, code: known, fault, why })
-    this.#options.changed({ region, state: known === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused', ...failure })
+    const isRepeated = this.#history.failuresOf(region).lastError?.code === failureCode
+    if (failureCode === 'OPTIONS_DIFFER' && this.split.shouldReportRefusal(region, isRepeated))
+      this.#host.onError(new SojournError(failureCode, `no link with ${quoted(region)}, because ${withoutCode(why)}`))
+    const failure = this.#recordFailure({ region, code: failureCode, fault, why })
+    this.#options.onChange({
+      region,
+      state: failureCode === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused',
+      ...failure,
+    })
   }
 
   #recordFailure({ region, code = 'LINK_CLOSED', fault, why }: ConnectionEnd): Omit<LinkFailure, 'at'> {
     const isUnreachable = code === 'LINK_UNREACHABLE' || (code === 'LINK_CLOSED' && fault !== undefined)
     const failure = { code, reason: isUnreachable ? (fault ?? 'other') : code, why }
-    if (this.#options.peers.has(region)) this.#history.failed(region, { ...failure, at: this.#host.clock.now() })
+    if (this.#options.peers.has(region)) this.#history.recordFailure(region, { ...failure, at: this.#host.clock.now() })
     return failure
   }
 
@@ -336,51 +360,51 @@ export class Links {
   }
 
   /**
-   * Handles a second process of a region. See {@link DuplicateRegions.settle}.
+   * Handles a second process of a region. See {@link DuplicateRegions.resolveDuplicate}.
    * @throws LINK_REGION_TAKEN, LINK_DUPLICATE
    */
   #resolveDuplicate(region: string, feed: FeedId): void {
     const current = this.#links.get(region)
-    const second = current && this.#duplicates.settle(current, feed)
-    if (!second) return
-    const failure = this.#recordFailure({ region, code: second.code, why: second.message })
-    this.#options.changed({ region, state: 'refused', ...failure })
-    current.close(second)
+    const duplicateError = current && this.#duplicates.resolveDuplicate(current, feed)
+    if (!duplicateError) return
+    const failure = this.#recordFailure({ region, code: duplicateError.code, why: duplicateError.message })
+    this.#options.onChange({ region, state: 'refused', ...failure })
+    current.close(duplicateError)
   }
 
   /**
    * Registers and starts a new link, replacing any current one. If two regions dial each other at the same time, both
    * keep the connection that the region whose name sorts first opened.
    */
-  #admit(link: Link): Link {
+  #register(link: Link): Link {
     const { region } = link.peer
     // The region may have been removed during the handshake.
     if (!this.#options.peers.has(region))
       throw new SojournError('LINK_REGION', `${quoted(region)} is no longer a member`)
     const current = this.#links.get(region)
     if (current) {
-      const rival = current.peer.feed === link.peer.feed && current.dialed !== link.dialed
+      const isSimultaneousDial = current.peer.feed === link.peer.feed && current.dialed !== link.dialed
       const shouldDial = this.#options.region < region
-      if (rival && link.dialed !== shouldDial)
+      if (isSimultaneousDial && link.dialed !== shouldDial)
         throw new SojournError('LINK_DUPLICATE', `a link with ${quoted(region)} is open already`)
       current.close(
-        rival
+        isSimultaneousDial
           ? new SojournError('LINK_DUPLICATE', 'the other connection is kept')
           : new SojournError('LINK_REPLACED', 'a newer connection'),
       )
     }
     this.#links.set(region, link)
     this.#duplicates.recordFeed(region, link.peer.feed)
-    this.first.changed()
-    if (!current) this.#options.changed({ region, state: 'up' })
+    this.firstLinks.onLinked()
+    if (!current) this.#options.onChange({ region, state: 'up' })
     link.start()
-    if (current) this.#options.replaced(current, link)
-    const lost = current !== undefined && current.peer.feed !== link.peer.feed
-    for (const other of this.#links.values()) if (other !== link) other.linksChanged(lost)
+    if (current) this.#options.onReplaced(current, link)
+    const hasFeedChanged = current !== undefined && current.peer.feed !== link.peer.feed
+    for (const other of this.#links.values()) if (other !== link) other.linksChanged(hasFeedChanged)
     return link
   }
 
-  #lost(link: Link, { code, fault, why }: ConnectionEnd): void {
+  #onLinkLost(link: Link, { code, fault, why }: ConnectionEnd): void {
     link.stop()
     this.#stalls.forget(link)
     const { region } = link.peer
@@ -389,9 +413,9 @@ export class Links {
     this.#links.delete(region)
     for (const other of this.#links.values()) other.linksChanged(true)
     const { reason } = this.#recordFailure({ region, code, fault, why })
-    this.#options.changed({ region, state: 'down', ...(code && { code }), reason, why })
+    this.#options.onChange({ region, state: 'down', ...(code && { code }), reason, why })
     // Keep the backoff for a link that fails at once, for example because of a full disk, or it would be redialed in a
     // tight loop.
-    this.#dialers.lost(region, link.heartbeat.ageMs >= STEADY_MS && code !== 'LINK_VERSION')
+    this.#dialers.onLinkLost(region, link.heartbeat.ageMs >= STEADY_MS && code !== 'LINK_VERSION')
   }
 }

@@ -7,7 +7,7 @@ import { encodeItem, yieldToLoop } from '@sojourn/core/internal'
 import type { FeedCursor, RecordStore } from '@sojourn/store'
 import type { Peer } from './handshake.js'
 import type { ReplicationProgress } from './replication-progress.js'
-import { type LastFrame, Segments } from './segments.js'
+import { type FrameCache, Segments } from './segments.js'
 
 /**
  * The minimum interval between segments. A quiet link sends at once; a busy one combines the commits of this interval,
@@ -22,7 +22,7 @@ const SCAN_RETRY_MS = 1_000
 const ROWS_PER_TICK = 64
 
 export interface OutboundOptions {
-  readonly frames: LastFrame
+  readonly frameCache: FrameCache
   readonly connection: Connection
   readonly peer: Peer
   readonly store: RecordStore
@@ -32,18 +32,18 @@ export interface OutboundOptions {
   /** The sequence through which the peer already has the feed. */
   readonly from: number
   /** The sequence that an earlier, interrupted scan has reached. */
-  readonly scanned: number
+  readonly scannedThrough: number
   /** True if a write waits for acks. */
-  readonly isAwaited: () => boolean
+  readonly hasWaitingWrites: () => boolean
   /** True if a write waits for a commit after `after` and up to `through`. */
-  readonly awaits: (after: number, through: number) => boolean
+  readonly isAwaitingRange: (after: number, through: number) => boolean
   /** Called when the link changes between sending new commits and reading the feed from the disk. */
-  readonly moved: (state: 'live' | 'lagging') => void
-  readonly failed: (error: unknown) => void
+  readonly onStateChange: (state: 'live' | 'lagging') => void
+  readonly onError: (error: unknown) => void
 }
 
 /**
- * The state of sending.
+ * The state of the sender. The journal's *tail* is its latest commits, which are kept in memory.
  *
  *     behind ──▶ live                   the end of the feed is reached
  *     behind, live ──▶ scanning         the journal's tail does not reach back to the position
@@ -51,7 +51,8 @@ export interface OutboundOptions {
  *     scanning ──▶ pausing ──▶ behind   the store could not be read
  *
  * `isPartial`: an incomplete scan has reached the position. A record that it has passed may have moved to a later
- * position, where the journal's tail has only a delta from a state that was not sent. So only another scan may continue.
+ * position, where the journal's tail has only a delta from a state that was not sent. So only another scan may
+ * continue.
  */
 type State =
   | { readonly name: 'behind'; readonly isPartial: boolean }
@@ -73,22 +74,22 @@ export class Outbound {
   #state: State
   /** Everything up to this sequence was sent, or left out because the peer gets it elsewhere. */
   #position: number
-  #reported: 'live' | 'lagging' | undefined
+  #reportedState: 'live' | 'lagging' | undefined
   /** The monotonic time when deltas were last sent. */
   #sentAt = Number.NEGATIVE_INFINITY
   #gapTimer: Timer | undefined
 
   constructor(options: OutboundOptions) {
     this.#options = options
-    this.#position = Math.max(options.from, options.scanned)
+    this.#position = Math.max(options.from, options.scannedThrough)
     this.#segments = new Segments({ ...options, from: this.#position })
-    this.#state = { name: 'behind', isPartial: options.scanned > options.from }
+    this.#state = { name: 'behind', isPartial: options.scannedThrough > options.from }
   }
 
   /** The number of commits that the peer has not acknowledged, except those that it gets from other regions. */
   get unacked(): number {
     const { store, progress, peer } = this.#options
-    const acked = progress.heldBy(peer.feed, store.actor)
+    const acked = progress.ackedBy(peer.feed, store.actor)
     return store.committed - (acked >= this.#segments.through ? Math.max(acked, this.#position) : acked)
   }
 
@@ -97,7 +98,7 @@ export class Outbound {
   }
 
   get state(): 'live' | 'lagging' {
-    return this.#reported === 'live' && this.#state.name !== 'closed' ? 'live' : 'lagging'
+    return this.#reportedState === 'live' && this.#state.name !== 'closed' ? 'live' : 'lagging'
   }
 
   /** Continues at the position that the peer requested. */
@@ -112,13 +113,13 @@ export class Outbound {
   }
 
   /** Called when the peer has stored segments that it cannot acknowledge yet. This frees the send window. */
-  received(through: number, epoch: number): void {
-    if (epoch === this.#segments.epoch) this.acked(through)
+  handleReceipt(through: number, epoch: number): void {
+    if (epoch === this.#segments.epoch) this.handleAck(through)
   }
 
   /** Called when the peer has acknowledged the feed through a sequence. */
-  acked(through: number): void {
-    this.#segments.acked(through)
+  handleAck(through: number): void {
+    this.#segments.handleAck(through)
     this.pump()
   }
 
@@ -126,7 +127,7 @@ export class Outbound {
   onFeedAdvanced(feed: FeedId): void {
     if (!this.#segments.onFeedAdvanced(feed)) return
     this.#options.clock.soon(() => {
-      if (this.#segments.holdsDue && this.state === 'live') this.#segments.send([], this.#position, 'live')
+      if (this.#segments.mustReportHolds && this.state === 'live') this.#segments.send([], this.#position, 'live')
     })
   }
 
@@ -151,40 +152,40 @@ export class Outbound {
       if (state.name === 'scanning' && !this.#isFull()) state.wake?.()
       if (state.name !== 'live' && state.name !== 'behind') return
       if (this.#position >= store.committed) {
-        this.#caughtUp()
+        this.#onAllSent()
         return
       }
       if (this.#isFull()) return
       const isPartial = state.name === 'behind' && state.isPartial
       if (isPartial || !store.tail.covers(this.#position)) void this.#scan(isPartial)
-      else if (state.name === 'live' && this.#mayWait()) return
+      else if (state.name === 'live' && this.#deferToCombine()) return
       else this.#sendRecent()
     }
   }
 
   /** Called when everything was sent or left out. */
-  #caughtUp(): void {
+  #onAllSent(): void {
     if (this.#state.name === 'behind') this.#state = { name: 'live' }
-    this.#report('live')
+    this.#reportState('live')
     if (this.#isFull()) return
-    const { through, holdsDue } = this.#segments
+    const { through, mustReportHolds } = this.#segments
     // Left-out entries are normally reported with the next segment, but at once if a write waits for the peer's ack.
-    if (this.#position > through && this.#options.awaits(through, this.#position))
+    if (this.#position > through && this.#options.isAwaitingRange(through, this.#position))
       this.#segments.send([], this.#position, 'prompt')
-    else if (holdsDue) this.#segments.send([], this.#position, 'live')
+    else if (mustReportHolds) this.#segments.send([], this.#position, 'live')
   }
 
-  #report(state: 'live' | 'lagging'): void {
-    if (state === this.#reported) return
-    this.#reported = state
-    this.#options.moved(state)
+  #reportState(state: 'live' | 'lagging'): void {
+    if (state === this.#reportedState) return
+    this.#reportedState = state
+    this.#options.onStateChange(state)
   }
 
   /** Returns true if the next commits should wait briefly to be combined, and sets a timer that sends them. */
-  #mayWait(): boolean {
-    const { clock, isAwaited } = this.#options
+  #deferToCombine(): boolean {
+    const { clock, hasWaitingWrites } = this.#options
     const waitMs = this.#sentAt + MIN_GAP_MS - clock.monotonic()
-    if (waitMs <= 0 || isAwaited()) return false
+    if (waitMs <= 0 || hasWaitingWrites()) return false
     this.#gapTimer ??= clock.after(waitMs, () => {
       this.#gapTimer = undefined
       this.pump()
@@ -193,7 +194,7 @@ export class Outbound {
   }
 
   #sendRecent(): void {
-    const { store, limits, isAwaited, clock } = this.#options
+    const { store, limits, hasWaitingWrites, clock } = this.#options
     const segments = this.#segments
     const items: Uint8Array[] = []
     let bytes = 0
@@ -201,15 +202,15 @@ export class Outbound {
     this.#sentAt = clock.monotonic()
     for (const commit of store.tail.after(this.#position)) {
       through = commit.sequence
-      if (segments.leavesOut(commit.sequence, commit.origin)) continue
-      segments.close()
+      if (segments.tryLeaveOut(commit.sequence, commit.origin)) continue
+      segments.endLeftOutRun()
       items.push(commit.item)
       bytes += commit.item.length
       if (bytes >= limits.targetFrameBytes) break
     }
     this.#position = bytes >= limits.targetFrameBytes ? through : Math.max(through, store.committed)
     // Left-out entries are reported with the next entry that is sent; see `pump`.
-    if (items.length > 0) segments.send(items, this.#position, isAwaited() ? 'prompt' : 'live')
+    if (items.length > 0) segments.send(items, this.#position, hasWaitingWrites() ? 'prompt' : 'live')
   }
 
   /**
@@ -217,24 +218,24 @@ export class Outbound {
    * moves there, and must also be sent whole.
    */
   async #scan(isPartial: boolean): Promise<void> {
-    const { store, failed, clock } = this.#options
+    const { store, onError, clock } = this.#options
     const scan: Scanning = { name: 'scanning', isPartial, wake: undefined }
     this.#state = scan
-    this.#report('lagging')
+    this.#reportState('lagging')
     const cursor = store.index.openFeed(this.#position)
     try {
       await this.#sendScanned(scan, cursor)
       if (this.#state === scan) this.#state = { name: 'behind', isPartial: scan.isPartial }
       clock.soon(() => this.pump())
     } catch (error) {
-      if (this.#state === scan) this.#pause(scan)
-      failed(error)
+      if (this.#state === scan) this.#retryScanLater(scan)
+      onError(error)
     } finally {
       store.index.closeFeed(cursor)
     }
   }
 
-  #pause({ isPartial }: Scanning): void {
+  #retryScanLater({ isPartial }: Scanning): void {
     // Rewind, because the records that were read since the last segment were not sent.
     this.#position = this.#segments.through
     const timer = this.#options.clock.after(SCAN_RETRY_MS, () => {
@@ -259,14 +260,14 @@ export class Outbound {
       this.#position = Math.max(this.#position, row.sequence)
       if (count % ROWS_PER_TICK === 0) await yieldToLoop(clock)
       if (this.#state !== scan) return
-      if (segments.leavesOut(row.sequence, row.origin)) continue
-      const found = store.journaled(row.key)
-      const held = found instanceof Promise ? await found : found
+      if (segments.tryLeaveOut(row.sequence, row.origin)) continue
+      const reading = store.journaled(row.key)
+      const stored = reading instanceof Promise ? await reading : reading
       if (this.#state !== scan) return
       // Skip corrupt records. Once a peer has supplied a copy, they are committed and sent again.
-      if (held.state !== 'held') continue
-      const item = encodeItem({ type: 'record', key: row.key, record: held.encoded })
-      segments.close()
+      if (stored.state !== 'held') continue
+      const item = encodeItem({ type: 'record', key: row.key, record: stored.encoded })
+      segments.endLeftOutRun()
       items.push(item)
       bytes += item.length
       if (bytes < limits.targetFrameBytes) continue

@@ -18,23 +18,23 @@ export interface ConnectionEnd {
 export interface PendingLinkOptions {
   readonly connection: Connection
   /** The dialed region; undefined for an incoming connection. */
-  readonly dials: string | undefined
+  readonly dialedRegion: string | undefined
   readonly clock: Clock
   /** The time limit for connecting and for the handshake. Milliseconds. */
   readonly timeoutMs: number
-  readonly handshake: (ready: (peer: AuthenticatedPeer) => void) => Handshake
+  readonly createHandshake: (onReady: (peer: AuthenticatedPeer) => void) => Handshake
   /**
    * Creates the link once the peer is authenticated.
    * @param helloAgeMs the maximum age of the peer's first message
    * @throws an error that refuses the peer
    */
   readonly createLink: (peer: AuthenticatedPeer, helloAgeMs: number) => Link
-  readonly frameReceived: (region: string, bytes: number) => void
+  readonly onFrame: (region: string, bytes: number) => void
   /** Called when the handshake is over: the connection has ended or become a link. */
-  readonly settled: (pending: PendingLink) => void
-  readonly ended: (link: Link | undefined, ended: ConnectionEnd) => void
+  readonly onHandshakeOver: (pending: PendingLink) => void
+  readonly onClosed: (link: Link | undefined, ended: ConnectionEnd) => void
   /** Called with unexpected errors. */
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 /** `connecting` → `greeting` → `linked`. Each state can change to `refused`. */
@@ -49,21 +49,21 @@ export class PendingLink implements ConnectionHandler {
   #refusal: SojournError | undefined
 
   constructor(options: PendingLinkOptions) {
-    const { dials, clock, timeoutMs } = options
+    const { dialedRegion, clock, timeoutMs } = options
     this.#options = options
-    this.#state = dials === undefined ? 'greeting' : 'connecting'
+    this.#state = dialedRegion === undefined ? 'greeting' : 'connecting'
     const startedAt = clock.monotonic()
-    this.#handshake = options.handshake((peer) => {
-      this.#settle()
+    this.#handshake = options.createHandshake((peer) => {
+      this.#finishHandshake()
       this.#link = options.createLink(peer, clock.monotonic() - startedAt)
       this.#state = 'linked'
     })
     this.#handshakeTimer = clock.after(timeoutMs, () => {
-      const [code, what] =
+      const [code, stage] =
         this.#state === 'connecting'
           ? (['LINK_UNREACHABLE', 'connection'] as const)
           : (['LINK_TIMEOUT', 'handshake'] as const)
-      this.refuse(new SojournError(code, `no ${what} within ${timeoutMs} ms`))
+      this.refuse(new SojournError(code, `no ${stage} within ${timeoutMs} ms`))
     })
   }
 
@@ -72,13 +72,13 @@ export class PendingLink implements ConnectionHandler {
   }
 
   /** True for an incoming connection. */
-  get isCaller(): boolean {
-    return this.#options.dials === undefined
+  get isIncoming(): boolean {
+    return this.#options.dialedRegion === undefined
   }
 
-  #settle(): void {
+  #finishHandshake(): void {
     this.#handshakeTimer.cancel()
-    this.#options.settled(this)
+    this.#options.onHandshakeOver(this)
   }
 
   opened(): void {
@@ -90,7 +90,7 @@ export class PendingLink implements ConnectionHandler {
     if (this.#state === 'refused') return
     try {
       if (this.#link) {
-        this.#options.frameReceived(this.#link.peer.region, frame.length)
+        this.#options.onFrame(this.#link.peer.region, frame.length)
         this.#link.received(frame)
       } else this.#handshake.received(frame)
     } catch (error) {
@@ -104,24 +104,29 @@ export class PendingLink implements ConnectionHandler {
 
   /** Closes the connection. */
   refuse(error: unknown): void {
-    const isOurs = isSojournError(error)
-    this.#refusal = isOurs ? error : new SojournError('FRAME_INVALID', String(error), { cause: error })
+    const isExpected = isSojournError(error)
+    this.#refusal = isExpected ? error : new SojournError('FRAME_INVALID', String(error), { cause: error })
     this.#state = 'refused'
     // Free the handshake slot at once, without waiting for the other side to disconnect.
-    this.#settle()
-    if (!isOurs) this.#options.failed(error)
+    this.#finishHandshake()
+    if (!isExpected) this.#options.onError(error)
     this.#link?.stop()
     this.connection.close(this.#refusal.message)
   }
 
   closed(why: string, transportCode?: ErrorCode, fault?: ConnectionFault): void {
-    this.#settle()
-    const { dials, ended } = this.#options
+    this.#finishHandshake()
+    const { dialedRegion, onClosed } = this.#options
     // Trust the close reason only of peers and of servers that we dialed, not of unauthenticated callers.
-    const isKnown = this.#link !== undefined || dials !== undefined
-    const ours = this.#refusal ?? this.#link?.closedFor
-    const code = ours?.code ?? transportCode ?? (isKnown ? parseError(why)?.code : undefined)
-    const kind = ours?.code === 'LINK_UNREACHABLE' ? 'timeout' : fault
-    ended(this.#link, { region: dials ?? this.#handshake.peer, code, fault: kind, why: ours?.message ?? why })
+    const isReasonTrusted = this.#link !== undefined || dialedRegion !== undefined
+    const ownError = this.#refusal ?? this.#link?.closeError
+    const code = ownError?.code ?? transportCode ?? (isReasonTrusted ? parseError(why)?.code : undefined)
+    const kind = ownError?.code === 'LINK_UNREACHABLE' ? 'timeout' : fault
+    onClosed(this.#link, {
+      region: dialedRegion ?? this.#handshake.peerRegion,
+      code,
+      fault: kind,
+      why: ownError?.message ?? why,
+    })
   }
 }

@@ -24,7 +24,7 @@ export interface ReplicationProgressOptions {
   /** Called when this replica has more of a feed. */
   readonly onFeedAdvanced: (feed: FeedId) => void
   /** Called when a region has acknowledged more of this replica's own feed. */
-  readonly acked: (region: string, through: number) => void
+  readonly onAcked: (region: string, through: number) => void
 }
 
 /** This replica's vector, and the known vectors of the others. */
@@ -50,7 +50,7 @@ export class ReplicationProgress {
   }
 
   /** Returns our vector as a list, for messages and for the store. */
-  held(except: ReadonlySet<FeedId> = new Set()): VectorEntry[] {
+  vectorEntries(except: ReadonlySet<FeedId> = new Set()): VectorEntry[] {
     const out: VectorEntry[] = []
     for (const [feed, through] of this.#vector) if (!except.has(feed)) out.push({ feed, through })
     return out
@@ -69,12 +69,12 @@ export class ReplicationProgress {
   }
 
   /** Returns the progress of the incomplete scans. */
-  scans(): VectorEntry[] {
+  scanEntries(): VectorEntry[] {
     return [...this.#scanned].map(([feed, through]) => ({ feed, through }))
   }
 
   /** Records the progress of a scan. Records that have moved to a later sequence may still be missing. */
-  scanned(feed: FeedId, through: number): void {
+  recordScan(feed: FeedId, through: number): void {
     if (through <= this.through(feed) || !raise(this.#scanned, feed, through)) return
     this.#trim(this.#scanned)
   }
@@ -91,17 +91,17 @@ export class ReplicationProgress {
    * Handles the hello of a peer, whose vector replaces what we knew about its region.
    * @throws LINK_REGION if it presents another region's feed as its own
    */
-  introduce(region: string, holder: FeedId, vector: readonly VectorEntry[]): void {
+  recordHello(region: string, holder: FeedId, vector: readonly VectorEntry[]): void {
     const owner = holder === this.#options.feed ? this.#options.region : this.#holders.get(holder)?.region
     if (owner !== undefined && owner !== region)
       throw new SojournError('LINK_REGION', `${quoted(region)} claims the feed of ${quoted(owner)} as its own`)
     // A feed that is being written now cannot be retired, even if a copy of its directory, running under another region
     // name, has listed it as an ancestor.
     for (const feeds of this.#retired.values()) feeds.delete(holder)
-    for (const [feed, known] of this.#holders) if (known.region === region) this.#holders.delete(feed)
-    if (this.#holders.size >= this.#options.maxFeeds) this.#forgetHolder()
+    for (const [feed, holderState] of this.#holders) if (holderState.region === region) this.#holders.delete(feed)
+    if (this.#holders.size >= this.#options.maxFeeds) this.#evictHolder()
     this.#holders.set(holder, { region, vector: new Map() })
-    for (const { feed, through } of vector) this.learn({ region, holder, feed, through })
+    for (const { feed, through } of vector) this.recordProgress({ region, holder, feed, through })
   }
 
   /**
@@ -109,7 +109,7 @@ export class ReplicationProgress {
    * their entries are dropped, and ignored when other peers still report them. Otherwise, the vectors would grow with
    * every restart.
    */
-  retire(region: string, current: FeedId, lineage: readonly Ancestor[]): void {
+  retireFeeds(region: string, current: FeedId, lineage: readonly Ancestor[]): void {
     const last = this.#currentFeeds.get(region)
     const retired = new Set(lineage.map(({ feed }) => feed))
     if (last !== undefined && last !== current) retired.add(last)
@@ -145,7 +145,7 @@ export class ReplicationProgress {
       }
   }
 
-  #forgetHolder(): void {
+  #evictHolder(): void {
     const current = new Set(this.#currentFeeds.values())
     for (const holder of this.#holders.keys())
       if (!current.has(holder)) {
@@ -158,20 +158,20 @@ export class ReplicationProgress {
    * Records the reported progress of a replica on a feed. Returns true if it was new.
    * @throws FRAME_INVALID for an acknowledgement of commits that were never sent, because quorums rely on it
    */
-  learn({ region, holder, feed, through }: FeedProgress): boolean {
+  recordProgress({ region, holder, feed, through }: FeedProgress): boolean {
     if (holder === this.#options.feed || this.#isRetired(holder) || this.#isRetired(feed)) return false
     if (feed === this.#options.feed && through > this.#options.committed())
       throw new SojournError('FRAME_INVALID', `sequence ${through} was acknowledged but never sent`)
-    let known = this.#holders.get(holder)
-    if (known === undefined) {
-      if (this.#holders.size >= this.#options.maxFeeds) this.#forgetHolder()
+    let holderState = this.#holders.get(holder)
+    if (holderState === undefined) {
+      if (this.#holders.size >= this.#options.maxFeeds) this.#evictHolder()
       if (this.#holders.size >= this.#options.maxFeeds) return false
-      known = { region, vector: new Map() }
-      this.#holders.set(holder, known)
+      holderState = { region, vector: new Map() }
+      this.#holders.set(holder, holderState)
     }
-    if (!raise(known.vector, feed, through)) return false
-    this.#trim(known.vector)
-    if (feed === this.#options.feed) this.#options.acked(region, through)
+    if (!raise(holderState.vector, feed, through)) return false
+    this.#trim(holderState.vector)
+    if (feed === this.#options.feed) this.#options.onAcked(region, through)
     return true
   }
 
@@ -181,7 +181,7 @@ export class ReplicationProgress {
   }
 
   /** Returns the sequence through which a peer has a feed. */
-  heldBy(holder: FeedId, feed: FeedId): number {
+  ackedBy(holder: FeedId, feed: FeedId): number {
     return heldThrough(this.#holders.get(holder)?.vector ?? new Map(), feed)
   }
 
@@ -189,16 +189,22 @@ export class ReplicationProgress {
    * Yields the progress to report to a peer: our own, and that of the regions to which it has no link. The writer of a
    * feed gets our acknowledgement over its own link. If we have none to it, the peer must relay the acknowledgement,
    * even though it receives that feed itself.
-   * @param linked the feeds that the peer receives over its own links
-   * @param linkedHere the feeds that this replica receives over its links
+   * @param peerDirectFeeds the feeds that the peer receives over its own links
+   * @param ownDirectFeeds the feeds that this replica receives over its links
    */
-  *holdingsFor(peer: FeedId, linked: ReadonlySet<FeedId>, linkedHere: readonly FeedId[]): Iterable<FeedProgress> {
+  *progressToReport(
+    peer: FeedId,
+    peerDirectFeeds: ReadonlySet<FeedId>,
+    ownDirectFeeds: readonly FeedId[],
+  ): Iterable<FeedProgress> {
     const { region, feed: holder } = this.#options
     for (const [feed, through] of this.#vector)
-      if (feed === peer || !linked.has(feed) || !linkedHere.includes(feed)) yield { region, holder, feed, through }
-    for (const [other, known] of this.#holders) {
-      if (other === peer || linked.has(other)) continue
-      for (const [feed, through] of known.vector) yield { region: known.region, holder: other, feed, through }
+      if (feed === peer || !peerDirectFeeds.has(feed) || !ownDirectFeeds.includes(feed))
+        yield { region, holder, feed, through }
+    for (const [other, holderState] of this.#holders) {
+      if (other === peer || peerDirectFeeds.has(other)) continue
+      for (const [feed, through] of holderState.vector)
+        yield { region: holderState.region, holder: other, feed, through }
     }
   }
 }
@@ -210,13 +216,14 @@ export interface AcknowledgementsOptions {
   readonly peer: Peer
   readonly progress: ReplicationProgress
   /** The feeds that this replica receives over links. */
-  readonly linked: () => readonly FeedId[]
+  readonly directFeeds: () => readonly FeedId[]
   readonly clock: Clock
   /** The maximum number of reported values to remember. */
-  readonly maxHoldings: number
+  readonly maxRemembered: number
   readonly send: (acks: Acks) => void
 }
 
+/** Reports replication progress to one peer. It batches the reports, and omits values that it has already sent. */
 export class Acknowledgements {
   readonly #options: AcknowledgementsOptions
   /** The reported sequence for each `holder feed`. */
@@ -227,23 +234,23 @@ export class Acknowledgements {
     this.#options = options
   }
 
-  /** Schedules a report. @param prompt true if a write waits for it */
-  scheduleReport(prompt: boolean): void {
-    if (prompt) this.#report()
+  /** Schedules a report. @param isUrgent true if a write waits for it */
+  scheduleReport(isUrgent: boolean): void {
+    if (isUrgent) this.#report()
     else this.#timer ??= this.#options.clock.after(ACK_DELAY_MS, () => this.#report())
   }
 
   #report(): void {
     this.close()
-    const { peer, progress, linked, maxHoldings, send } = this.#options
+    const { peer, progress, directFeeds, maxRemembered, send } = this.#options
     const holdings = []
-    for (const holding of progress.holdingsFor(peer.feed, peer.linked, linked())) {
-      const name = `${holding.holder} ${holding.feed}`
-      if ((this.#reported.get(name) ?? 0) >= holding.through) continue
-      this.#reported.set(name, holding.through)
-      holdings.push(holding)
+    for (const entry of progress.progressToReport(peer.feed, peer.directFeeds, directFeeds())) {
+      const name = `${entry.holder} ${entry.feed}`
+      if ((this.#reported.get(name) ?? 0) >= entry.through) continue
+      this.#reported.set(name, entry.through)
+      holdings.push(entry)
     }
-    if (this.#reported.size > maxHoldings) this.#reported.clear()
+    if (this.#reported.size > maxRemembered) this.#reported.clear()
     if (holdings.length > 0) send({ type: 'acks', holdings })
   }
 

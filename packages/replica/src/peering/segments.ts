@@ -13,7 +13,7 @@ import type { ReplicationProgress } from './replication-progress.js'
 const RECEIVED_ITEM_BYTES = 2_048
 
 export interface SegmentsOptions {
-  readonly frames: LastFrame
+  readonly frameCache: FrameCache
   readonly connection: Connection
   readonly peer: Peer
   readonly store: Pick<RecordStore, 'committed'>
@@ -34,7 +34,7 @@ export class Segments {
   #unacked: { readonly through: number; readonly bytes: number }[] = []
   #unackedBytes = 0
   /** True if the next segment must report which other feeds the peer gets through ours (`holds`). */
-  #holdsDue = true
+  #mustReportHolds = true
 
   constructor(options: SegmentsOptions) {
     this.#options = options
@@ -49,8 +49,8 @@ export class Segments {
     return this.#unackedBytes
   }
 
-  get holdsDue(): boolean {
-    return this.#holdsDue
+  get mustReportHolds(): boolean {
+    return this.#mustReportHolds
   }
 
   get epoch(): number {
@@ -65,7 +65,7 @@ export class Segments {
     this.#unackedBytes = 0
   }
 
-  acked(through: number): void {
+  handleAck(through: number): void {
     let count = 0
     for (const sent of this.#unacked) {
       if (sent.through > through) break
@@ -81,8 +81,8 @@ export class Segments {
    */
   onFeedAdvanced(feed: FeedId): boolean {
     const { peer } = this.#options
-    if (feed === peer.feed || peer.linked.has(feed) || this.#holdsDue) return false
-    this.#holdsDue = true
+    if (feed === peer.feed || peer.directFeeds.has(feed) || this.#mustReportHolds) return false
+    this.#mustReportHolds = true
     return true
   }
 
@@ -90,35 +90,35 @@ export class Segments {
    * Returns true if an entry can be left out, because the peer has it or will get it from its origin. In the second
    * case, the next segment lists that feed as a need.
    */
-  leavesOut(sequence: number, origin: Origin | undefined): boolean {
+  tryLeaveOut(sequence: number, origin: Origin | undefined): boolean {
     if (origin === undefined) return false
     const { peer, progress } = this.#options
-    if (origin.feed === peer.feed || progress.heldBy(peer.feed, origin.feed) >= origin.sequence) return true
-    if (!peer.linked.has(origin.feed)) return false
+    if (origin.feed === peer.feed || progress.ackedBy(peer.feed, origin.feed) >= origin.sequence) return true
+    if (!peer.directFeeds.has(origin.feed)) return false
     this.#needs.add(sequence, origin)
     return true
   }
 
   /** Ends the current run of left-out entries. Call it before adding an entry that is sent. */
-  close(): void {
-    this.#needs.close()
+  endLeftOutRun(): void {
+    this.#needs.endRun()
   }
 
   send(items: Uint8Array[], through: number, mode: Segment['mode']): void {
-    const { connection, frames, progress, peer, store } = this.#options
+    const { connection, frameCache, progress, peer, store } = this.#options
     // Our vector applies to the peer only once it has our feed up to the current end.
-    const isComplete = mode !== 'catchup' && mode !== 'caughtup' && through === store.committed
-    const frame = frames.of({
+    const reachesHead = mode !== 'catchup' && mode !== 'caughtup' && through === store.committed
+    const frame = frameCache.encode({
       type: 'segment',
       epoch: this.#epoch,
       from: this.#through,
       through,
       mode,
       needs: this.#needs.take(),
-      holds: isComplete ? progress.held(peer.linked) : [],
+      holds: reachesHead ? progress.vectorEntries(peer.directFeeds) : [],
       items,
     })
-    if (isComplete) this.#holdsDue = false
+    if (reachesHead) this.#mustReportHolds = false
     this.#through = through
     const bytes = frame.length + items.length * RECEIVED_ITEM_BYTES
     this.#unacked.push({ through, bytes })
@@ -138,7 +138,7 @@ class NeedList {
     else this.#run.set(origin.feed, { at, through: origin.sequence })
   }
 
-  close(): void {
+  endRun(): void {
     if (this.#run.size === 0) return
     const needs = [...this.#run].map(([feed, need]) => ({ feed, ...need }))
     this.#needs.push(...needs.sort((a, b) => a.at - b.at))
@@ -146,17 +146,17 @@ class NeedList {
   }
 
   take(): Need[] {
-    this.close()
+    this.endRun()
     return this.#needs.splice(0)
   }
 }
 
 /** Caches the last encoded segment. Links at the same position send the same one, so it is encoded only once. */
-export class LastFrame {
+export class FrameCache {
   #segment: Segment | undefined
   #frame: Uint8Array | undefined
 
-  of(segment: Segment): Uint8Array {
+  encode(segment: Segment): Uint8Array {
     if (this.#frame && this.#segment && isSameSegment(segment, this.#segment)) return this.#frame
     this.#segment = segment
     this.#frame = encodeMessage(segment)

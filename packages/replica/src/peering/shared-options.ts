@@ -28,12 +28,12 @@ interface Settings {
  * Hashes the options that a table marks as shared, except secrets.
  * @param settings the values of all options in the table
  */
-export const hashShared = (table: Options, settings: Settings, prefix = ''): OptionHashes =>
+export const hashSharedOptions = (table: Options, settings: Settings, prefix = ''): OptionHashes =>
   Object.entries(table).flatMap(([name, option]) => {
     const path = `${prefix}${name}`
     const value = settings[name]
-    const inside = insideOf(option)
-    if (inside) return value === undefined ? [] : hashShared(inside, value as Settings, `${path}.`)
+    const nestedTable = insideOf(option)
+    if (nestedTable) return value === undefined ? [] : hashSharedOptions(nestedTable, value as Settings, `${path}.`)
     return option.isShared && !option.isSecret ? [{ option: path, hash: hashOf(value) }] : []
   })
 
@@ -46,15 +46,15 @@ const hashOf = (value: unknown): string =>
 
 export class SharedOptions {
   readonly #hashes: OptionHashes
-  readonly #failed: (error: SojournError) => void
+  readonly #onError: (error: SojournError) => void
   readonly #differing = new WeakMap<Peer, readonly string[]>()
 
-  constructor(hashes: OptionHashes, failed: (error: SojournError) => void) {
+  constructor(hashes: OptionHashes, onError: (error: SojournError) => void) {
     this.#hashes = hashes
-    this.#failed = failed
+    this.#onError = onError
   }
 
-  greet(link: Link): void {
+  sendHashes(link: Link): void {
     if (link.can('options')) link.send({ type: 'options', hashes: this.#hashes })
   }
 
@@ -66,11 +66,11 @@ export class SharedOptions {
     this.#differing.set(peer, differing)
     if (differing.length === 0) return
     const text = `${quoted(peer.region)} has other values for ${differing.join(', ')}. Set the same in all regions`
-    this.#failed(new SojournError('OPTIONS_DIFFER', text))
+    this.#onError(new SojournError('OPTIONS_DIFFER', text))
   }
 
   /** Returns the names of the options that differ, or undefined until the peer has sent its hashes. */
-  differing(peer: Peer): readonly string[] | undefined {
+  differingOptionsOf(peer: Peer): readonly string[] | undefined {
     return this.#differing.get(peer)
   }
 }

@@ -10,7 +10,7 @@ export interface SocketCapacityOptions {
   readonly clock: Clock
   readonly maxBufferedBytes: number
   /** Called if the peer sends requests without reading the answers; the link must be closed. */
-  readonly overloaded: (error: SojournError) => void
+  readonly onOverload: (error: SojournError) => void
 }
 
 export class SocketCapacity {
@@ -32,8 +32,8 @@ export class SocketCapacity {
     while (!this.hasCapacity) {
       if (this.#waiting.length < MAX_WAITING) await new Promise<void>((resolve) => this.#waiting.push(resolve))
       else {
-        const what = `${MAX_WAITING} answers wait for a peer that does not read`
-        this.#options.overloaded(new SojournError('LINK_OVERLOADED', what, { limit: MAX_WAITING }))
+        const problem = `${MAX_WAITING} answers wait for a peer that does not read`
+        this.#options.onOverload(new SojournError('LINK_OVERLOADED', problem, { limit: MAX_WAITING }))
       }
     }
   }

@@ -16,15 +16,19 @@ export interface StallsOptions {
 }
 
 /** A link whose next acknowledgement waits for entries from another link, the blocker. */
-interface Wait {
+interface BlockedAck {
   readonly link: Link
-  readonly next: unknown
+  readonly pendingAck: unknown
   readonly blocker: Link
-  readonly position: number
+  /** How far the blocker's feed had been received. If this advances, the blocker is not stalled. */
+  readonly blockerPosition: number
 }
 
-const isSame = (before: Wait, now: Wait | undefined): boolean =>
-  now !== undefined && before.next === now.next && before.blocker === now.blocker && before.position === now.position
+const isUnchanged = (before: BlockedAck, now: BlockedAck | undefined): boolean =>
+  now !== undefined &&
+  before.pendingAck === now.pendingAck &&
+  before.blocker === now.blocker &&
+  before.blockerPosition === now.blockerPosition
 
 /**
  * Peers leave out the entries that this replica gets directly from another peer. If that peer hangs, their segments
@@ -46,38 +50,39 @@ export class Stalls {
   }
 
   /** Starts a timer for the acknowledgements that are still blocked. Call it after all possible ones were made. */
-  watch(): void {
+  watchBlockedAcks(): void {
     if (this.#timer) return
-    const waits = [...this.#options.links()].flatMap((link) => this.#waitOf(link) ?? [])
-    if (waits.length === 0) return
+    const blockedAcks = [...this.#options.links()].flatMap((link) => this.#blockedAckOf(link) ?? [])
+    if (blockedAcks.length === 0) return
     this.#timer = this.#options.clock.after(STALL_MS, () => {
       this.#timer = undefined
-      this.#markStalled(waits.filter((wait) => isSame(wait, this.#waitOf(wait.link))))
-      this.watch()
+      this.#markStalled(blockedAcks.filter((blocked) => isUnchanged(blocked, this.#blockedAckOf(blocked.link))))
+      this.watchBlockedAcks()
     })
   }
 
   /** Describes what blocks a link's next acknowledgement, if another link does. */
-  #waitOf(link: Link): Wait | undefined {
-    const feed = link.isClosed ? undefined : link.inbound.awaited
+  #blockedAckOf(link: Link): BlockedAck | undefined {
+    const feed = link.isClosed ? undefined : link.inbound.awaitedFeed
     if (feed === undefined) return undefined
     const blocker = [...this.#options.links()].find((other) => other.peer.feed === feed)
     // The peer is not at fault if its data is merely being written here, or if it waits for another feed itself.
-    if (blocker === undefined || blocker.inbound.isWriting || blocker.inbound.awaited !== undefined) return undefined
-    return { link, next: link.inbound.next, blocker, position: blocker.inbound.position }
+    if (blocker === undefined || blocker.inbound.isWriting || blocker.inbound.awaitedFeed !== undefined)
+      return undefined
+    return { link, pendingAck: link.inbound.nextAck, blocker, blockerPosition: blocker.inbound.position }
   }
 
   /** Marks the blockers as stalled, and notifies all peers. */
-  #markStalled(waits: readonly Wait[]): void {
+  #markStalled(blockedAcks: readonly BlockedAck[]): void {
     const { clock, links } = this.#options
-    if (waits.length === 0) return
-    for (const { blocker } of waits) this.#stalled.set(blocker, clock.monotonic())
-    const stuck = new Set(waits.map(({ link }) => link))
+    if (blockedAcks.length === 0) return
+    for (const { blocker } of blockedAcks) this.#stalled.set(blocker, clock.monotonic())
+    const stuck = new Set(blockedAcks.map(({ link }) => link))
     for (const link of links()) link.linksChanged(stuck.has(link))
   }
 
   /** Clears the stall of a peer once we have everything that it has sent, but not before `minStallMs`. */
-  delivered(link: Link): void {
+  onFullyReceived(link: Link): void {
     const since = this.#stalled.get(link)
     const { clock, minStallMs, links } = this.#options
     if (since === undefined || clock.monotonic() - since < minStallMs) return

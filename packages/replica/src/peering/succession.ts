@@ -14,11 +14,11 @@ interface PeerReport {
   /** The current feed of the peer. */
   readonly feed: FeedId | undefined
   /** False if the peer may know of an incarnation between the last one and this one. It never becomes true again. */
-  readonly isClear: boolean
+  readonly confirmsSuccession: boolean
   /** The feeds in its vector. */
-  readonly named: readonly FeedId[]
+  readonly vectorFeeds: readonly FeedId[]
   /** The feeds that its region has written. */
-  readonly written: ReadonlySet<FeedId>
+  readonly ownFeeds: ReadonlySet<FeedId>
   /** When the peer first responded to this incarnation (monotonic). */
   readonly answeredAt: number | undefined
 }
@@ -34,7 +34,7 @@ export class Succession {
   readonly #peers: ReadonlyMap<string, unknown>
   readonly #reports = new Map<string, PeerReport>()
   /** The feeds of this store, and those that the last incarnation knew. */
-  readonly #known: ReadonlySet<FeedId>
+  readonly #knownFeeds: ReadonlySet<FeedId>
 
   constructor(
     store: Pick<RecordStore, 'actor' | 'lineage' | 'recovered'>,
@@ -45,33 +45,36 @@ export class Succession {
     this.#clock = clock
     this.#peers = peers
     const { actor, lineage, recovered } = store
-    this.#known = new Set([actor, ...[...lineage, ...recovered.progress.vector].map(({ feed }) => feed)])
+    this.#knownFeeds = new Set([actor, ...[...lineage, ...recovered.progress.vector].map(({ feed }) => feed)])
   }
 
   /** Handles the hello of a peer. */
-  greeted(region: string, { feed, lineage, vector }: Pick<Hello, 'feed' | 'lineage' | 'vector'>): void {
+  recordHello(region: string, { feed, lineage, vector }: Pick<Hello, 'feed' | 'lineage' | 'vector'>): void {
     const {
       actor,
-      lineage: [last],
+      lineage: [previousIncarnation],
     } = this.#store
-    const before = this.#reports.get(region)
-    const held = vector.find((each) => each.feed === last?.feed)
+    const earlierReport = this.#reports.get(region)
+    const previousFeedEntry = vector.find((each) => each.feed === previousIncarnation?.feed)
     // If the peer already met this incarnation over an earlier connection, it has removed our previous feed, so the
     // absence of that feed proves nothing.
-    const isInconclusive = held === undefined && vector.some((each) => each.feed === actor)
-    if (isInconclusive && before === undefined) return
+    const isInconclusive = previousFeedEntry === undefined && vector.some((each) => each.feed === actor)
+    if (isInconclusive && earlierReport === undefined) return
     this.#reports.set(region, {
       feed,
-      isClear: before?.isClear !== false && (isInconclusive || (held !== undefined && held.through <= last!.through)),
-      named: vector.map((each) => each.feed),
-      written: new Set([feed, ...lineage.map((each) => each.feed)]),
+      confirmsSuccession:
+        earlierReport?.confirmsSuccession !== false &&
+        (isInconclusive ||
+          (previousFeedEntry !== undefined && previousFeedEntry.through <= previousIncarnation!.through)),
+      vectorFeeds: vector.map((each) => each.feed),
+      ownFeeds: new Set([feed, ...lineage.map((each) => each.feed)]),
       // A restarted peer that still has the last feed does not remember this incarnation.
-      answeredAt: isInconclusive || before?.feed === feed ? before?.answeredAt : undefined,
+      answeredAt: isInconclusive || earlierReport?.feed === feed ? earlierReport?.answeredAt : undefined,
     })
   }
 
   /** Called when a peer has sent something over a link, which proves that it has met this incarnation. */
-  answered(region: string): void {
+  recordResponse(region: string): void {
     const report = this.#reports.get(region)
     if (report && report.answeredAt === undefined)
       this.#reports.set(region, { ...report, answeredAt: this.#clock.monotonic() })
@@ -86,22 +89,33 @@ export class Succession {
    * True if there are peers, and each has shown that it knows no incarnation after our previous one, and has had time
    * to persist this one.
    */
-  get isClear(): boolean {
+  get isConfirmed(): boolean {
     if (this.isAlone) return false
-    const since = this.#clock.monotonic() - PERSIST_MS
+    const persistedIfBefore = this.#clock.monotonic() - PERSIST_MS
     for (const region of this.#peers.keys()) {
-      const { isClear, answeredAt = Number.POSITIVE_INFINITY, named } = this.#reports.get(region) ?? NO_REPORT
-      if (!isClear || answeredAt > since || !named.every((feed) => this.#isKnown(feed))) return false
+      const {
+        confirmsSuccession,
+        answeredAt = Number.POSITIVE_INFINITY,
+        vectorFeeds,
+      } = this.#reports.get(region) ?? NO_REPORT
+      if (!confirmsSuccession || answeredAt > persistedIfBefore || !vectorFeeds.every((feed) => this.#isKnown(feed)))
+        return false
     }
     return true
   }
 
   /** Returns true if the feed is accounted for, and so cannot belong to a later incarnation of this store. */
   #isKnown(feed: FeedId): boolean {
-    if (this.#known.has(feed)) return true
-    for (const { written } of this.#reports.values()) if (written.has(feed)) return true
+    if (this.#knownFeeds.has(feed)) return true
+    for (const { ownFeeds } of this.#reports.values()) if (ownFeeds.has(feed)) return true
     return false
   }
 }
 
-const NO_REPORT: PeerReport = { feed: undefined, isClear: false, named: [], written: new Set(), answeredAt: undefined }
+const NO_REPORT: PeerReport = {
+  feed: undefined,
+  confirmsSuccession: false,
+  vectorFeeds: [],
+  ownFeeds: new Set(),
+  answeredAt: undefined,
+}

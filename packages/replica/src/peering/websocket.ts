@@ -48,16 +48,16 @@ export interface WebSocketOptions {
   readonly hostOf?: HostOf | undefined
 }
 
-const ORIGINS: OptionRule = {
+const ORIGINS_RULE: OptionRule = {
   allowed: "a list of origins, such as ['https://console.example.net']",
   takes: (value) => Array.isArray(value) && value.every((each) => typeof each === 'string'),
 }
 const CLOCK_RULE = portRule('now', 'monotonic', 'after', 'soon', 'endOfTurn')
-const TABLE = optionTable<WebSocketOptions>({
+const OPTION_TABLE = optionTable<WebSocketOptions>({
   createServer: FUNCTION_RULE,
   name: textRule('a name'),
   option: textRule('the name of an option'),
-  allowedOrigins: ORIGINS,
+  allowedOrigins: ORIGINS_RULE,
   dialOptions: FUNCTION_RULE,
   tls: { allowed: 'certificates from files', takes: (value) => value instanceof TlsFiles },
   hostOf: FUNCTION_RULE,
@@ -72,11 +72,11 @@ const TABLE = optionTable<WebSocketOptions>({
  */
 export const webSocketTransport = (clock: Clock, options: WebSocketOptions = {}): Transport => {
   checkOption(clock, 'clock', CLOCK_RULE)
-  checkOptions(options, TABLE, 'webSocketTransport')
-  return transport(clock, options)
+  checkOptions(options, OPTION_TABLE, 'webSocketTransport')
+  return createTransport(clock, options)
 }
 
-const transport = (
+const createTransport = (
   clock: Clock,
   {
     tls,
@@ -127,8 +127,8 @@ const withRegionCheck = (connection: SocketConnection, hostOf: HostOf | undefine
         refusalOf: (region: string) => certificateRefusal(connection.certificate, region, hostOf),
       })
 
-/** Maps TLS failures to the error code LINK_TLS. @param dialing the certificate that this side presents */
-const withLinkCodes = (handler: ConnectionHandler, dialing?: TlsFiles): ConnectionHandler => {
+/** Maps TLS failures to the error code LINK_TLS. @param ownCertificate the certificate that this side presents */
+const withLinkCodes = (handler: ConnectionHandler, ownCertificate?: TlsFiles): ConnectionHandler => {
   let isOpen = false
   return {
     opened: () => {
@@ -139,7 +139,7 @@ const withLinkCodes = (handler: ConnectionHandler, dialing?: TlsFiles): Connecti
     drained: () => handler.drained(),
     closed: (why, code, fault) => {
       // A server that refuses our certificate only resets the connection, so add the likely reason ourselves.
-      const refusal = fault === 'reset' && !isOpen ? dialing?.warning : undefined
+      const refusal = fault === 'reset' && !isOpen ? ownCertificate?.warning : undefined
       if (refusal !== undefined) handler.closed(`${why}. ${refusal}`, 'LINK_TLS', 'tls')
       else handler.closed(why, code ?? (fault === 'tls' ? 'LINK_TLS' : undefined), fault)
     },

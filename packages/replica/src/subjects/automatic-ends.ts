@@ -13,41 +13,41 @@ export interface AutomaticEndsOptions {
   readonly store: RecordStore
   readonly settings: Pick<ReplicaSettings, 'reuse' | 'maxLifetimeMs' | 'ports'>
   readonly events: Events
-  readonly outbox: Pick<Outbox, 'reused'>
-  readonly failed: (error: unknown) => void
+  readonly outbox: Pick<Outbox, 'recordReuse'>
+  readonly onError: (error: unknown) => void
 }
 
 export class AutomaticEnds {
   readonly #options: AutomaticEndsOptions
-  #reused = 0
+  #reuseCount = 0
 
   constructor(options: AutomaticEndsOptions) {
     this.#options = options
   }
 
   /** The number of uses of superseded secrets. */
-  get reused(): number {
-    return this.#reused
+  get reuseCount(): number {
+    return this.#reuseCount
   }
 
   /** Reports that a superseded secret was used after its grace period, or that two parties keep rotating one id. */
-  reuse(key: SessionKey): void {
-    const { settings, events, outbox, failed } = this.#options
-    this.#reused++
-    outbox.reused(key).catch(failed)
+  reportReuse(key: SessionKey): void {
+    const { settings, events, outbox, onError } = this.#options
+    this.#reuseCount++
+    outbox.recordReuse(key).catch(onError)
     events.emit('reused', { key, origin: 'local' })
-    if (settings.reuse === 'end') settings.ports.clock.soon(() => this.end(key, 'reused').catch(failed))
+    if (settings.reuse === 'end') settings.ports.clock.soon(() => this.end(key, 'reused').catch(onError))
   }
 
   /** Ends a session that is stored here. Resolves when the end is in the journal. */
   async end(key: SessionKey, reason: EndReason): Promise<void> {
     const { store, settings } = this.#options
     const { maxLifetimeMs, ports } = settings
-    const made = await store.transact(key, (reading) => {
+    const committed = await store.transact(key, (reading) => {
       const isLive = reading.state === 'held' && reading.record.kind === 'live'
       if (!isLive) return GONE
       return endSession(reading.record, ports.clock.now(), { key, reason, stamps: store.actor, maxLifetimeMs })
     })
-    await made.done
+    await committed.done
   }
 }

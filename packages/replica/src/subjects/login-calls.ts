@@ -37,7 +37,7 @@ import {
 import type { Committed, Entry } from '@sojourn/store'
 import type { Changes } from '../calls/changes.js'
 import { type Commits, UNREADABLE } from '../calls/commits.js'
-import { type OpenedId, openId } from '../calls/opened-ids.js'
+import { type HashedId, hashId } from '../calls/id-cache.js'
 import { lifetimeOf } from '../options.js'
 import type { Runtime } from '../runtime.js'
 
@@ -47,8 +47,8 @@ const LOGGED_OUT: Refusal = {
   }),
 }
 
-/** See `CallOrder.creating`. */
-type Created = (key: SessionKey) => void
+/** Called with the key of a new session, so that an `endAll` that was called earlier spares it. */
+type OnCreated = (key: SessionKey) => void
 
 type NewLogin = NonNullable<Parameters<typeof createSuccessorSession>[2]['login']>
 
@@ -72,82 +72,86 @@ export class LoginCalls {
     const { settings, store, logins, subjects, actors } = this.#runtime
     const { clock } = settings.ports
     const id = options.id ?? settings.newId()
-    const resolved = openId(id)
+    const resolved = hashId(id)
     const { key, secret } = resolved
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout') ?? settings.idleTimeoutMs
     const lifetimeMs = lifetimeOf(settings, options.maxLifetime)
-    // Only a chosen id can be created in two regions, so only then does the document need a time. Imported data gets
-    // none, so that any write here wins over it.
+    // Only an id that the caller chose can be created in two regions, so only then does the document need a time.
+    // Imported data gets none, so that any write here wins over it.
     const isTimed = options.id !== undefined && options.loggedInAt === undefined && this.#changes.format === 2
     const time = isTimed ? Math.floor(clock.now()) : undefined
     const document = createDocument(data, actors.mint(), this.#changes.dataOptions(options), time)
-    const names = logins.namesOf(options)
+    const scopes = logins.cutoffScopesOf(options)
     // A later login may extend the absolute lifetime, so reserve time for that.
     const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
-    const created = this.#commits.order.creating()
-    const make = (made: WriteOptions) => {
+    const onCreated = this.#commits.order.protectNewSession()
+    const run = (writeOptions: WriteOptions) => {
       // Stamp the login only now, so that it is later than the logouts that this call has waited for.
-      const identity = logins.identity(secret, options, clock.now())
+      const identity = logins.createIdentity(secret, options, clock.now())
       const request = { document, idleTimeoutMs, lifetimeMs, prolongedMs, identity, stamps: store.actor }
       return this.#commits.write(
         resolved,
-        made,
+        writeOptions,
         (record, now) => {
           const decided = createSession(record, now, request)
           if (options.loggedInAt === undefined || 'refusal' in decided) return decided
-          return subjects.cutoffEnding(key, decided.next as LiveRecord) ? LOGGED_OUT : decided
+          return subjects.cutoffFor(key, decided.next as LiveRecord) ? LOGGED_OUT : decided
         },
         ({ entry }) => {
-          created(key)
-          return this.#commits.session<T>(id, key, entry!)
+          onCreated(key)
+          return this.#commits.toSession<T>(id, key, entry!)
         },
       )
     }
-    if (options.id !== undefined) this.#commits.lookUp(key, options)
-    const [subject] = names
-    if (subject === undefined) return this.#commits.order.next(key, () => make(options))
-    return this.#login(names, key, options, async (late) =>
-      this.#withinSubjectLimit(subject, key, late, () => make(late)),
+    if (options.id !== undefined) this.#commits.fetchIfCatchingUp(key, options)
+    const [subject] = scopes
+    if (subject === undefined) return this.#commits.order.runInOrder(key, () => run(options))
+    return this.#orderLogin(scopes, key, options, async (orderedOptions) =>
+      this.#withinSubjectLimit(subject, key, orderedOptions, () => run(orderedOptions)),
     )
   }
 
   async elevate<T extends object>(id: string, options: ElevateOptions): Promise<Session<T>> {
-    const resolved = openId(id)
-    const names = this.#runtime.logins.namesOf(options)
-    const created = this.#commits.order.creating()
-    this.#commits.lookUp(resolved.key, options)
-    return this.#login(names, resolved.key, options, (late) => this.#elevate<T>(id, resolved, names[0]!, late, created))
+    const resolved = hashId(id)
+    const scopes = this.#runtime.logins.cutoffScopesOf(options)
+    const onCreated = this.#commits.order.protectNewSession()
+    this.#commits.fetchIfCatchingUp(resolved.key, options)
+    return this.#orderLogin(scopes, resolved.key, options, (orderedOptions) =>
+      this.#elevate<T>(id, resolved, scopes[0]!, orderedOptions, onCreated),
+    )
   }
 
   /**
    * Orders a login. Logins of one subject run concurrently, but each waits for earlier logouts of that subject, and
    * later logouts wait for it.
    */
-  #login<O extends WriteOptions, T extends object>(
-    names: readonly SubjectHash[],
+  #orderLogin<O extends WriteOptions, T extends object>(
+    scopes: readonly SubjectHash[],
     key: SessionKey,
     options: O,
     login: (options: O) => Promise<Session<T>>,
   ): Promise<Session<T>> {
     const { order } = this.#commits
-    const cutoffs = names.map(cutoffKey)
-    const make = async (late: O) => {
-      const session = await login(late)
+    const cutoffs = scopes.map(cutoffKey)
+    const run = async (orderedOptions: O) => {
+      const session = await login(orderedOptions)
       // Logouts that were called meanwhile did not know the new handle, so make calls on it wait for them.
-      for (const cutoff of cutoffs) order.follow(session.handle, cutoff)
+      for (const cutoff of cutoffs) order.orderAfter(session.handle, cutoff)
       return session
     }
-    const pending = { key, names }
-    order.logins.add(pending)
-    return order.late([key, ...names], options, make, [key, ...cutoffs]).finally(() => order.logins.delete(pending))
+    const pending = { key, cutoffScopes: scopes }
+    order.pendingLogins.add(pending)
+    return order
+      .runUntilCommitted([key, ...scopes], options, run, [key, ...cutoffs])
+      .finally(() => order.pendingLogins.delete(pending))
   }
 
   async #elevate<T extends object>(
     id: string,
-    resolved: OpenedId,
+    resolved: HashedId,
     subject: SubjectHash,
     options: ElevateOptions,
-    created: Created,
+    onCreated: OnCreated,
   ): Promise<Session<T>> {
     const { settings, store, logins } = this.#runtime
     const { key } = resolved
@@ -155,14 +159,15 @@ export class LoginCalls {
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout')
     const { clock, random } = settings.ports
     const entry = await this.#commits.readHealed(key)
-    const before = entry?.record.kind === 'live' ? entry.record.identity?.authentication?.stamp : undefined
-    const login = (secret: SecretHash | undefined) => logins.identity(secret, options, clock.now(), before)
-    const hasSuccessor = this.#commits.wasMade(options)
+    const lastLoginStamp = entry?.record.kind === 'live' ? entry.record.identity?.authentication?.stamp : undefined
+    const login = (secret: SecretHash | undefined) =>
+      logins.createIdentity(secret, options, clock.now(), lastLoginStamp)
+    const hasSuccessor = this.#commits.wasApplied(options)
       ? entry?.record.kind !== 'live'
       : needsSuccessor(resolved, entry, subject, clock.now() + lifetimeMs)
     if (hasSuccessor)
       return this.#withinSubjectLimit(subject, key, options, () =>
-        this.#moveToSuccessor<T>(id, options, created, (newSecret) => ({
+        this.#moveToSuccessor<T>(id, options, onCreated, (newSecret) => ({
           identity: login(newSecret),
           lifetimeMs,
           prolongedMs: settings.maxLifetimeMs,
@@ -177,36 +182,38 @@ export class LoginCalls {
         resolved,
         options,
         (record, now) => elevateSession(record, now, request),
-        (made) => this.#commits.session<T>(newId, key, made.entry!),
+        (committed) => this.#commits.toSession<T>(newId, key, committed.entry!),
         notFound,
       )
     })
   }
 
   async rotate<T extends object>(id: string, options: RotateOptions): Promise<Session<T>> {
-    const resolved = openId(id)
+    const resolved = hashId(id)
     const { key, secret } = resolved
     const { order } = this.#commits
-    this.#commits.lookUp(key, options)
+    this.#commits.fetchIfCatchingUp(key, options)
     if (secret === undefined) {
-      const created = order.creating()
-      return order.late([key], options, (late) => this.#moveToSuccessor<T>(id, late, created))
+      const onCreated = order.protectNewSession()
+      return order.runUntilCommitted([key], options, (orderedOptions) =>
+        this.#moveToSuccessor<T>(id, orderedOptions, onCreated),
+      )
     }
     const newId = withNewSecret(id, this.#runtime.settings.ports.random, writeIdOf(options)?.newId)
     const graceMs = options.grace === undefined || options.grace === 0 ? 0 : parseDuration(options.grace, 'grace')
     const { store, automaticEnds } = this.#runtime
     const renewal = this.#changes.renewal(undefined)
     const request = { shown: secret, next: resolveId(newId).secret!, graceMs, renewal, stamps: store.actor }
-    return order.next(key, () =>
+    return order.runInOrder(key, () =>
       this.#commits.write(
         resolved,
         options,
         (record, now) => {
           const decided = rotateSecret(record, now, request)
-          if (decided.isForked) automaticEnds.reuse(key)
+          if (decided.isForked) automaticEnds.reportReuse(key)
           return decided
         },
-        (made) => this.#commits.session<T>(newId, key, made.entry!),
+        (committed) => this.#commits.toSession<T>(newId, key, committed.entry!),
         notFound,
       ),
     )
@@ -216,7 +223,7 @@ export class LoginCalls {
   async #moveToSuccessor<T extends object>(
     id: string,
     options: WriteOptions,
-    created: Created,
+    onCreated: OnCreated,
     login?: (secret: string) => NewLogin,
   ): Promise<Session<T>> {
     const { settings, store, actors } = this.#runtime
@@ -227,12 +234,12 @@ export class LoginCalls {
     const next = resolveId(newId)
     const document = (entry: Entry) =>
       createDocument(store.viewOf(entry)!.data, actors.mint(), this.#changes.dataOptions({}))
-    return this.#commits.run(
+    return this.#commits.commitAndWait(
       options,
-      () => this.#handOver(resolved, next, document, login?.(next.secret!), writeId),
-      (made) => {
-        created(next.key)
-        return this.#commits.session<T>(newId, next.key, made.entry!)
+      () => this.#commitSuccessor(resolved, next, document, login?.(next.secret!), writeId),
+      (committed) => {
+        onCreated(next.key)
+        return this.#commits.toSession<T>(newId, next.key, committed.entry!)
       },
     )
   }
@@ -245,7 +252,7 @@ export class LoginCalls {
     login: () => MaybePromise<T>,
   ): MaybePromise<T> {
     const { maxPerSubject, atLimit } = this.#runtime.settings
-    if (maxPerSubject === undefined || atLimit !== 'refuse' || this.#commits.wasMade(options)) return login()
+    if (maxPerSubject === undefined || atLimit !== 'refuse' || this.#commits.wasApplied(options)) return login()
     return this.#checkSubjectLimit(subject, key, maxPerSubject, login)
   }
 
@@ -255,19 +262,19 @@ export class LoginCalls {
     limit: number,
     login: () => MaybePromise<T>,
   ): Promise<T> {
-    const others = this.#loginsInProgress.get(subject) ?? new Set()
-    const before = [...others]
-    this.#loginsInProgress.set(subject, others.add(key))
+    const loginsInProgress = this.#loginsInProgress.get(subject) ?? new Set()
+    const earlierLogins = [...loginsInProgress]
+    this.#loginsInProgress.set(subject, loginsInProgress.add(key))
     try {
-      const shown = await this.#runtime.subjects.liveSessionsOf(subject)
-      const taken = new Set([...before, ...shown.map((each) => each.key)])
-      taken.delete(key)
-      if (taken.size < limit) return await login()
+      const liveSessions = await this.#runtime.subjects.liveSessionsOf(subject)
+      const countedKeys = new Set([...earlierLogins, ...liveSessions.map((each) => each.key)])
+      countedKeys.delete(key)
+      if (countedKeys.size < limit) return await login()
       const why = `the subject has ${limit} sessions, and session.atLimit refuses more. End one of them first`
       throw new SojournError('SUBJECT_LIMIT', why, { limit })
     } finally {
-      others.delete(key)
-      if (others.size === 0) this.#loginsInProgress.delete(subject)
+      loginsInProgress.delete(key)
+      if (loginsInProgress.size === 0) this.#loginsInProgress.delete(subject)
     }
   }
 
@@ -275,7 +282,7 @@ export class LoginCalls {
    * Commits the successor and the end of the old session in one journal entry. The successor comes first, so that every
    * region that sees the end also has it.
    */
-  #handOver(
+  #commitSuccessor(
     id: ResolvedId,
     newId: ResolvedId,
     document: (entry: Entry) => Uint8Array,
@@ -286,13 +293,13 @@ export class LoginCalls {
     return store.load([id.key, newId.key], ([before, successor]) => {
       const now = settings.ports.clock.now()
       if (writeId && store.writeIds.has(writeId)) {
-        const again = this.#commits.repeated(newId, writeId, successor!)
-        if ('refusal' in again) throw again.refusal
-        return store.commitDecision(newId.key, successor!, again, {})
+        const retry = this.#commits.decideRetry(newId, writeId, successor!)
+        if ('refusal' in retry) throw retry.refusal
+        return store.commitDecision(newId.key, successor!, retry, {})
       }
       if (before!.state === 'corrupt') throw UNREADABLE.refusal
       const entry = before!.state === 'held' ? before : undefined
-      if (entry && !this.#commits.opens(id, entry, now)) throw notFound().refusal
+      if (entry && !this.#commits.idOpensSession(id, entry, now)) throw notFound().refusal
       const decided = createSuccessorSession(entry?.record, now, {
         document: () => document(entry!),
         stamps: store.actor,
@@ -300,11 +307,16 @@ export class LoginCalls {
         ...(login && { login }),
       })
       if ('refusal' in decided) throw decided.refusal
-      const ending = this.#commits.ending(id.key, entry?.record, now, 'rotated')
+      const ending = this.#commits.decideEnd(id.key, entry?.record, now, 'rotated')
       if ('refusal' in ending) throw ending.refusal
-      const created = store.commitDecision(newId.key, successor!, decided, { writeId })
+      const successorCommit = store.commitDecision(newId.key, successor!, decided, { writeId })
       const ended = store.commitDecision(id.key, before!, ending, { isAdmitted: true })
-      return { ...created, sequence: ended.sequence, done: ended.done, bytes: created.bytes + ended.bytes }
+      return {
+        ...successorCommit,
+        sequence: ended.sequence,
+        done: ended.done,
+        bytes: successorCommit.bytes + ended.bytes,
+      }
     })
   }
 }
@@ -320,6 +332,6 @@ const needsSuccessor = ({ secret }: ResolvedId, entry: Entry | undefined, subjec
   if (secret === undefined) return true
   if (entry?.record.kind !== 'live') return false
   const { limit, identity } = entry.record
-  const known = identity?.authentication?.subject
-  return deadline > limit.horizon || (known !== undefined && known !== subject)
+  const currentSubject = identity?.authentication?.subject
+  return deadline > limit.horizon || (currentSubject !== undefined && currentSubject !== subject)
 }

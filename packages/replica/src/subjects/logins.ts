@@ -1,6 +1,7 @@
 /**
  * Converts login details between the form in calls and the form in records. A record has the *subject* (the user) only
- * as a keyed hash and in encrypted form, and a *stamp* that orders the login against logouts.
+ * as a keyed hash and in encrypted form, and a *stamp* that orders the login against logouts. A *cutoff* ends all
+ * earlier logins in its *scope*: a subject, or a session at an identity provider.
  */
 import type {
   ActorId,
@@ -53,7 +54,7 @@ export interface Login {
 const EARLIEST_MS = 1e11
 
 /** The error for a time in seconds, such as the unconverted `auth_time` of an ID token. */
-const inSeconds = (time: number): SojournError =>
+const timeInSecondsError = (time: number): SojournError =>
   new SojournError('INVALID_OPTION', `auth.time is in milliseconds; ${time} looks like seconds: multiply by 1000`, {
     option: 'auth.time',
   })
@@ -66,8 +67,8 @@ export class Logins {
   readonly #actor: ActorId
   readonly #maxClockSkewMs: number
   /** The stamp of the last login in this region. */
-  #last: Stamp | undefined
-  readonly #shown = new WeakMap<Uint8Array, ShownIdentity>()
+  #lastStamp: Stamp | undefined
+  readonly #decodedLogins = new WeakMap<Uint8Array, ShownIdentity>()
 
   /** @param actor the actor for the stamps of logins */
   constructor(
@@ -104,30 +105,30 @@ export class Logins {
    * the identity provider.
    * @throws INVALID_OPTION
    */
-  namesOf({ subject, auth }: Login): readonly SubjectHash[] {
+  cutoffScopesOf({ subject, auth }: Login): readonly SubjectHash[] {
     if (subject === undefined) return []
-    return auth?.sid ? [this.hashOf(subject), this.providerSession(auth.sid)] : [this.hashOf(subject)]
+    return auth?.sid ? [this.hashOf(subject), this.hashProviderSession(auth.sid)] : [this.hashOf(subject)]
   }
 
   /** Hashes the `sid` of an identity provider. @throws INVALID_OPTION without a configured key */
-  providerSession(sid: string): ProviderSession {
-    return this.#requiredKeys.providerSession(sid)
+  hashProviderSession(sid: string): ProviderSession {
+    return this.#requiredKeys.hashProviderSession(sid)
   }
 
   /**
    * Creates the new identity of a session.
    * @param secret undefined for an id without one
-   * @param before the stamp of the session's last login
+   * @param lastLoginStamp the stamp of the session's last login
    * @throws INVALID_OPTION
    */
-  identity(secret: SecretHash | undefined, login: Login, now: number, before?: Stamp): NewIdentity {
+  createIdentity(secret: SecretHash | undefined, login: Login, now: number, lastLoginStamp?: Stamp): NewIdentity {
     const { subject, device, auth, loggedInAt } = withLabels(login)
     if (subject === undefined && device === undefined && auth === undefined)
       return { secret, authentication: undefined }
     // The identity provider's clock may be a little ahead of ours.
     if (auth?.time !== undefined && auth.time > now + this.#maxClockSkewMs)
       refuseOption('auth.time', `is ${auth.time}, and now is ${now}. Give the time at which the user was authenticated`)
-    if (auth?.time !== undefined && auth.time < EARLIEST_MS && now >= EARLIEST_MS) throw inSeconds(auth.time)
+    if (auth?.time !== undefined && auth.time < EARLIEST_MS && now >= EARLIEST_MS) throw timeInSecondsError(auth.time)
     const time = Math.min(auth?.time ?? loggedInAt ?? now, now)
     const amr = auth?.amr ?? []
     if (amr.length > MAX_AMR) refuseOption('auth.amr', `has ${amr.length} methods. Give at most ${MAX_AMR}`)
@@ -135,19 +136,19 @@ export class Logins {
     const encryptedSubject =
       subject === undefined || subject.startsWith(KEY_SUBJECT) ? undefined : this.#requiredKeys.encrypt(subject)
     const details = encodeDetails({ encryptedSubject, device, time, acr: auth?.acr, amr, region: this.#region })
-    const providerSession = this.#providerSession(login)
+    const providerSession = this.#checkedProviderSession(login)
     const stamp =
       loggedInAt === undefined
-        ? this.#stamp([hash, providerSession], now, before)
+        ? this.#nextLoginStamp([hash, providerSession], now, lastLoginStamp)
         : nextStamp(undefined, Math.min(loggedInAt, now), this.#actor)
     return { secret, authentication: { stamp, subject: hash, details }, providerSession }
   }
 
   /** Returns the hashed provider session of a login. @throws INVALID_OPTION if the provider has already ended it */
-  #providerSession({ subject, auth: { sid, time } = {} }: Login): ProviderSession | undefined {
+  #checkedProviderSession({ subject, auth: { sid, time } = {} }: Login): ProviderSession | undefined {
     if (sid === undefined || sid === '') return undefined
     if (subject === undefined) refuseOption('auth.sid', 'nobody is logged in. Give the `subject`, too')
-    const session = this.providerSession(sid)
+    const session = this.hashProviderSession(sid)
     const ends = this.#subjects.cutoffOf(session)?.entries ?? []
     // The provider's logout may have arrived before this login.
     if (time !== undefined && ends.some(({ stamp }) => stamp.time >= time))
@@ -159,30 +160,34 @@ export class Logins {
   }
 
   /**
-   * Creates a stamp that is later than the session's last login, the latest cutoff under its names, and the last login
+   * Creates a stamp that is later than the session's last login, the latest cutoff in its scopes, and the last login
    * in this region. Otherwise, two logins in the same millisecond could have equal stamps, and their order would depend
    * on their keys.
    */
-  #stamp(names: readonly (SubjectHash | undefined)[], now: number, before: Stamp | undefined): Stamp {
-    const cutoffs = names.flatMap((name) => (name === undefined ? [] : (this.#subjects.cutoffOf(name)?.entries ?? [])))
+  #nextLoginStamp(scopes: readonly (SubjectHash | undefined)[], now: number, lastLoginStamp: Stamp | undefined): Stamp {
+    const cutoffs = scopes.flatMap((scope) =>
+      scope === undefined ? [] : (this.#subjects.cutoffOf(scope)?.entries ?? []),
+    )
     // Ignore stamps from a wrong clock: a stamp after them would be refused by other regions.
-    const last = this.#last && this.#last.time <= now + this.#maxClockSkewMs ? this.#last : undefined
-    const own = [before, ...cutoffs.map(({ stamp }) => stamp)].filter((stamp) => stamp && !isFarAhead({ stamp }, now))
-    const known = [last, ...own].filter((stamp) => stamp !== undefined)
-    this.#last = nextStamp(known.sort(compareStamps).at(-1), now, this.#actor)
-    return this.#last
+    const last = this.#lastStamp && this.#lastStamp.time <= now + this.#maxClockSkewMs ? this.#lastStamp : undefined
+    const sessionStamps = [lastLoginStamp, ...cutoffs.map(({ stamp }) => stamp)].filter(
+      (stamp) => stamp && !isFarAhead({ stamp }, now),
+    )
+    const candidates = [last, ...sessionStamps].filter((stamp) => stamp !== undefined)
+    this.#lastStamp = nextStamp(candidates.sort(compareStamps).at(-1), now, this.#actor)
+    return this.#lastStamp
   }
 
   /**
    * Decodes and decrypts the details of a login. They are read far more often than changed, so they are cached while
    * the record is in memory.
    */
-  shown({ details }: Authentication): ShownIdentity {
-    const known = this.#shown.get(details)
-    if (known) return known
-    const shown = this.#decode(details)
-    this.#shown.set(details, shown)
-    return shown
+  decodeLogin({ details }: Authentication): ShownIdentity {
+    const cached = this.#decodedLogins.get(details)
+    if (cached) return cached
+    const decoded = this.#decode(details)
+    this.#decodedLogins.set(details, decoded)
+    return decoded
   }
 
   /** Decrypts a subject. Returns undefined if it was encrypted with a different key. */
@@ -205,9 +210,9 @@ export class Logins {
   }
 
   /** Converts a session to the form that `sessionsOf` returns. */
-  listed(session: SubjectEntry): SubjectSession {
+  toSubjectSession(session: SubjectEntry): SubjectSession {
     const { key: handle, lease, limit, authentication } = session
-    const { device, auth } = this.shown(authentication)
+    const { device, auth } = this.decodeLogin(authentication)
     return {
       handle,
       ...(device !== undefined && { device }),

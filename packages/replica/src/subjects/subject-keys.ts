@@ -11,8 +11,8 @@ const DERIVED_BYTES = 32
 const NO_ASSOCIATED_DATA = new Uint8Array(0)
 
 /** Derives independent keys with HKDF (RFC 5869). */
-const deriveKey = (key: string, use: string): Uint8Array =>
-  new Uint8Array(hkdfSync('sha256', key, 'sojourn subjects', use, DERIVED_BYTES))
+const deriveKey = (key: string, purpose: string): Uint8Array =>
+  new Uint8Array(hkdfSync('sha256', key, 'sojourn subjects', purpose, DERIVED_BYTES))
 
 const hmac = (key: Uint8Array, text: string): string =>
   createHmac('sha256', key)
@@ -38,7 +38,7 @@ export class SubjectKeys {
   }
 
   /** Hashes the `sid` of an identity provider. The result never equals that of a subject. */
-  providerSession(sid: string): ProviderSession {
+  hashProviderSession(sid: string): ProviderSession {
     return hmac(this.#sidKey, sid)
   }
 

@@ -1,9 +1,9 @@
 /**
  * Enforces the rules that span the sessions of a *subject* (a user): cutoffs and the session limit.
  *
- * A *cutoff* is a record that ends all sessions whose login is earlier, by subject or by the session at an identity
- * provider. Reads apply cutoffs immediately; a background task then ends those sessions one by one, and also ends those
- * above `session.maxPerSubject`. All regions derive the same result from the same records.
+ * A *cutoff* is a record that ends all sessions with an earlier login in its *scope*: a subject, or a session at an
+ * identity provider. Reads apply cutoffs immediately; a background task then ends those sessions one by one, and also
+ * ends those above `session.maxPerSubject`. All regions derive the same result from the same records.
  */
 import type {
   Authentication,
@@ -54,34 +54,36 @@ export interface SubjectsOptions {
   readonly atLimit: AtLimit
   /** Ends a session that exceeds the limit. */
   readonly displace: (key: SessionKey) => Promise<void>
-  readonly failed: (error: unknown) => void
+  readonly onError: (error: unknown) => void
 }
 
 /** A live session of a subject, without its data, because the data of all its sessions may not fit into memory. */
 export interface SubjectEntry {
   readonly key: SessionKey
+  /** The idle deadline, under the key that records use for it. */
   readonly lease: IdleDeadline
+  /** The creation time and the absolute deadline. */
   readonly limit: Limit
   readonly authentication: Authentication
   readonly providerSession: ProviderSession | undefined
 }
 
-/** A login that has a session at an identity provider. `holder` is its subject. */
+/** A login that has a session at an identity provider. It is remembered until `horizon`. */
 interface ProviderLogin {
-  readonly holder: SubjectHash
+  readonly subject: SubjectHash
   readonly stamp: Stamp
   readonly horizon: number
 }
 
-/** The sessions of subjects and of identity providers' sessions. Cutoffs can end sessions by either name. */
+/** Keeps all cutoffs in memory, finds the sessions in a scope, and runs the background task. */
 export class Subjects {
   readonly #options: SubjectsOptions
   /** The cutoffs, by subject or provider session. */
   readonly #cutoffs = new Map<SubjectHash, Cutoff>()
   /** The subject of each cutoff record, by key, so that its purge can be noticed. */
   readonly #cutoffKeys = new Map<SessionKey, SubjectHash>()
-  /** The subjects whose sessions must be checked. The number of sessions bounds this set. */
-  readonly #due = new Set<SubjectHash>()
+  /** The scopes whose sessions must be checked. The number of sessions bounds this set. */
+  readonly #scopesToCheck = new Set<SubjectHash>()
   /** The logins whose provider session is not stored yet. The number of sessions bounds this map. */
   readonly #providerLogins = new Map<ProviderSession, ProviderLogin>()
   readonly #task: Task
@@ -110,51 +112,51 @@ export class Subjects {
   }
 
   /** Called when commits are in the journal. */
-  committed(commits: readonly Commit[]): void {
+  onCommitted(commits: readonly Commit[]): void {
     for (const { key, entry, event } of commits) {
-      if (entry === undefined) this.#forget(key)
+      if (entry === undefined) this.#forgetCutoff(key)
       else if (entry.record.kind === 'ended') {
         if (!entry.record.cutoff) continue
         this.#loadCutoff(key, entry)
         this.#schedule(entry.record.cutoff.subject)
       } else {
         const isLogin = event?.name === 'created' || event?.name === 'elevated'
-        this.#changed(key, entry.record, isLogin)
+        this.#checkSession(key, entry.record, isLogin)
       }
     }
   }
 
   /** Checks a changed session: an earlier cutoff may end it, or it may exceed the limit. */
-  #changed(key: SessionKey, record: LiveRecord, isLogin: boolean): void {
+  #checkSession(key: SessionKey, record: LiveRecord, isLogin: boolean): void {
     const { stamp, subject } = record.identity?.authentication ?? {}
     if (stamp === undefined || subject === undefined) return
     const session = record.others && providerSessionOf(record)
     if (session && isLogin)
-      this.#providerLogins.set(session, { holder: subject, stamp, horizon: record.limit.deadline })
-    const isCut = this.cutoffEnding(key, record) !== undefined
-    if (isCut || this.#options.maxPerSubject !== undefined) this.#schedule(subject)
-    if (session && (isCut || isLogin)) this.#schedule(session)
+      this.#providerLogins.set(session, { subject: subject, stamp, horizon: record.limit.deadline })
+    const isCutOff = this.cutoffFor(key, record) !== undefined
+    if (isCutOff || this.#options.maxPerSubject !== undefined) this.#schedule(subject)
+    if (session && (isCutOff || isLogin)) this.#schedule(session)
   }
 
   /**
    * Returns the keys of the sessions that some commits may affect, for cache invalidation. For a cutoff, these are all
    * sessions that it may end, even before those ends are committed.
    */
-  changedBy(commits: readonly Commit[]): readonly SessionKey[] {
+  keysAffectedBy(commits: readonly Commit[]): readonly SessionKey[] {
     const keys: SessionKey[] = []
     for (const { key, entry } of commits) {
       if (entry === undefined) continue
       keys.push(key)
       const cutoff = entry.record.kind === 'ended' ? entry.record.cutoff : undefined
       if (cutoff === undefined) continue
-      const holder =
-        this.#providerLogins.get(cutoff.subject)?.holder ?? providerSubjectOf(entry.record) ?? cutoff.subject
-      for (const session of this.#options.store.index.keysOfSubject(holder)) keys.push(session)
+      const owningSubject =
+        this.#providerLogins.get(cutoff.subject)?.subject ?? providerSubjectOf(entry.record) ?? cutoff.subject
+      for (const session of this.#options.store.index.keysOfSubject(owningSubject)) keys.push(session)
     }
     return keys
   }
 
-  #forget(key: SessionKey): void {
+  #forgetCutoff(key: SessionKey): void {
     const subject = this.#cutoffKeys.get(key)
     if (subject === undefined) return
     this.#cutoffKeys.delete(key)
@@ -162,7 +164,7 @@ export class Subjects {
   }
 
   /** The number of subjects with cutoffs. */
-  get cutoffs(): number {
+  get cutoffCount(): number {
     return this.#cutoffs.size
   }
 
@@ -173,54 +175,58 @@ export class Subjects {
 
   /** Returns true if a session is live at `now` and no cutoff has ended it. */
   isLive(key: SessionKey, record: SessionRecord, now: number): record is LiveRecord {
-    return isVisible(record, now) && this.cutoffEnding(key, record) === undefined
+    return isVisible(record, now) && this.cutoffFor(key, record) === undefined
   }
 
   /** Returns the cutoff that ends a session, if there is one. */
-  cutoffEnding(key: SessionKey, record: LiveRecord): CutoffEntry | undefined {
+  cutoffFor(key: SessionKey, record: LiveRecord): CutoffEntry | undefined {
     if (this.#cutoffs.size === 0) return undefined
     const { authentication } = record.identity ?? {}
     if (authentication?.subject === undefined) return undefined
-    const cut = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record)
-    const session = cut === undefined && record.others ? providerSessionOf(record) : undefined
-    return session === undefined ? cut : cutByEntry(this.#cutoffs.get(session)?.entries ?? [], key, authentication)
+    const cutoff = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record)
+    const session = cutoff === undefined && record.others ? providerSessionOf(record) : undefined
+    return session === undefined ? cutoff : cutByEntry(this.#cutoffs.get(session)?.entries ?? [], key, authentication)
   }
 
   /**
    * Returns true if this region knows a login or logout with this provider session.
    * @param subject the subject that it may belong to
    */
-  async knows(session: ProviderSession, subject: SubjectHash | undefined): Promise<boolean> {
+  async knowsProviderSession(session: ProviderSession, subject: SubjectHash | undefined): Promise<boolean> {
     if (this.#cutoffs.has(session) || (await this.#subjectOf(session)) !== undefined) return true
     if (subject === undefined) return false
     const login = (await this.liveSessionsOf(subject)).find(({ providerSession }) => providerSession === session)
     if (login === undefined) return false
     const { authentication, limit } = login
-    this.#providerLogins.set(session, { holder: subject, stamp: authentication.stamp, horizon: limit.deadline })
+    this.#providerLogins.set(session, { subject: subject, stamp: authentication.stamp, horizon: limit.deadline })
     return true
   }
 
   /** Returns a superset of the sessions of a subject or provider session, as far as it is known synchronously. */
-  keysNow(name: SubjectHash): readonly SessionKey[] {
+  candidateKeysSync(scope: SubjectHash): readonly SessionKey[] {
     const { store } = this.#options
-    const holder = this.#providerLogins.get(name)?.holder ?? holderIn(readIfSync(store, cutoffKey(name)))
-    return store.index.keysOfSubject(holder ?? name)
+    const owningSubject =
+      this.#providerLogins.get(scope)?.subject ?? providerSubjectIn(readIfSync(store, cutoffKey(scope)))
+    return store.index.keysOfSubject(owningSubject ?? scope)
   }
 
-  async #subjectOf(name: SubjectHash): Promise<SubjectHash | undefined> {
-    return this.#providerLogins.get(name)?.holder ?? holderIn(await this.#options.store.read(cutoffKey(name), 'scan'))
+  async #subjectOf(scope: SubjectHash): Promise<SubjectHash | undefined> {
+    return (
+      this.#providerLogins.get(scope)?.subject ??
+      providerSubjectIn(await this.#options.store.read(cutoffKey(scope), 'scan'))
+    )
   }
 
   /** Returns a superset of the sessions of a subject or provider session. */
-  async #keysOf(name: SubjectHash): Promise<readonly SessionKey[]> {
-    return this.#options.store.index.keysOfSubject((await this.#subjectOf(name)) ?? name)
+  async #candidateKeys(scope: SubjectHash): Promise<readonly SessionKey[]> {
+    return this.#options.store.index.keysOfSubject((await this.#subjectOf(scope)) ?? scope)
   }
 
   /** Returns the live sessions of a subject or provider session, oldest login first. */
-  async liveSessionsOf(name: SubjectHash): Promise<SubjectEntry[]> {
+  async liveSessionsOf(scope: SubjectHash): Promise<SubjectEntry[]> {
     const { store, clock } = this.#options
-    const shown: SubjectEntry[] = []
-    const keys = await this.#keysOf(name)
+    const liveSessions: SubjectEntry[] = []
+    const keys = await this.#candidateKeys(scope)
     for (const [count, key] of keys.entries()) {
       if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
       store.readAhead(keys, count)
@@ -230,32 +236,32 @@ export class Subjects {
       const authentication = identity?.authentication
       // The result omits the credentials, which share memory with the record and would keep all its data alive.
       const providerSession = providerSessionOf(entry.record)
-      const isNamed = authentication?.subject === name || providerSession === name
-      if (authentication && isNamed && this.cutoffEnding(key, entry.record) === undefined)
-        shown.push({ key, lease, limit, authentication, providerSession })
+      const isInScope = authentication?.subject === scope || providerSession === scope
+      if (authentication && isInScope && this.cutoffFor(key, entry.record) === undefined)
+        liveSessions.push({ key, lease, limit, authentication, providerSession })
     }
-    return shown.sort(byLogin)
+    return liveSessions.sort(byLogin)
   }
 
   #schedule(subject: SubjectHash): void {
-    this.#due.add(subject)
-    if (!this.#task.isClosed && !this.#task.isBusy) void this.#work()
+    this.#scopesToCheck.add(subject)
+    if (!this.#task.isClosed && !this.#task.isBusy) void this.#checkScheduled()
   }
 
-  async #work(): Promise<void> {
+  async #checkScheduled(): Promise<void> {
     this.#task.enter()
     await yieldToLoop(this.#options.clock)
-    for (const subject of this.#due) {
+    for (const subject of this.#scopesToCheck) {
       if (this.#task.isClosed) break
       // Delete it first, so that a change during the work schedules it again.
-      this.#due.delete(subject)
+      this.#scopesToCheck.delete(subject)
       try {
         await this.#recordProviderSession(subject)
         await this.#applyCutoff(subject)
-        await this.#displace(subject)
+        await this.#enforceLimit(subject)
       } catch (error) {
-        this.#options.failed(error)
-        this.#due.add(subject)
+        this.#options.onError(error)
+        this.#scopesToCheck.add(subject)
         this.#task.after(RETRY_MS, () => this.#schedule(subject))
         break
       }
@@ -265,40 +271,40 @@ export class Subjects {
 
   /** Records the subject of a provider's session, so that a logout that names only this session finds it. */
   async #recordProviderSession(session: ProviderSession): Promise<void> {
-    const origin = this.#providerLogins.get(session)
-    if (origin === undefined) return
-    const made = await this.#options.store.transact(cutoffKey(session), (reading) => {
+    const login = this.#providerLogins.get(session)
+    if (login === undefined) return
+    const committed = await this.#options.store.transact(cutoffKey(session), (reading) => {
       const current = reading.state === 'held' ? reading.record : undefined
-      const holder = providerSubjectRecord(origin.holder, origin.stamp, origin.horizon)
-      const next = current ? joinRecords(current, holder) : holder
+      const subjectRecord = providerSubjectRecord(login.subject, login.stamp, login.horizon)
+      const next = current ? joinRecords(current, subjectRecord) : subjectRecord
       return current && sameRecord(current, next) ? GONE : { next, item: undefined, event: undefined }
     })
-    await made.done
-    if (this.#providerLogins.get(session) === origin) this.#providerLogins.delete(session)
+    await committed.done
+    if (this.#providerLogins.get(session) === login) this.#providerLogins.delete(session)
   }
 
   /** Ends the sessions to which a cutoff applies, so that their data is removed. */
   async #applyCutoff(subject: SubjectHash): Promise<void> {
     const { store, clock } = this.#options
     if (!this.#cutoffs.has(subject)) return
-    for (const [count, key] of (await this.#keysOf(subject)).entries()) {
+    for (const [count, key] of (await this.#candidateKeys(subject)).entries()) {
       if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
-      const made = await store.transact(key, (reading) => {
+      const committed = await store.transact(key, (reading) => {
         if (reading.state !== 'held' || reading.record.kind !== 'live') return GONE
-        const entry = this.cutoffEnding(key, reading.record)
+        const entry = this.cutoffFor(key, reading.record)
         return entry ? cutSession(key, reading.record, entry) : GONE
       })
-      await made.done
+      await committed.done
     }
   }
 
   /** Ends the sessions above the limit, chosen by login stamp and key, so that all regions end the same ones. */
-  async #displace(subject: SubjectHash): Promise<void> {
+  async #enforceLimit(subject: SubjectHash): Promise<void> {
     const { store, maxPerSubject, atLimit, displace } = this.#options
     // Fast path: the index usually shows that there are not too many, and no record is read.
     if (maxPerSubject === undefined || store.index.keysOfSubject(subject).length <= maxPerSubject) return
-    const shown = await this.liveSessionsOf(subject)
-    const extra = atLimit === 'endOldest' ? shown.slice(0, -maxPerSubject) : shown.slice(maxPerSubject)
+    const liveSessions = await this.liveSessionsOf(subject)
+    const extra = atLimit === 'endOldest' ? liveSessions.slice(0, -maxPerSubject) : liveSessions.slice(maxPerSubject)
     for (const { key } of extra) await displace(key)
   }
 
@@ -307,7 +313,7 @@ export class Subjects {
   }
 }
 
-const holderIn = (reading: Reading | undefined): SubjectHash | undefined =>
+const providerSubjectIn = (reading: Reading | undefined): SubjectHash | undefined =>
   reading?.state === 'held' ? providerSubjectOf(reading.record) : undefined
 
 const byLogin = (a: SubjectEntry, b: SubjectEntry): number =>

@@ -13,12 +13,12 @@ it('[NET-16] endAll creates no promise per session when it ends 10,000 sessions,
     },
   }).enable()
   const log: string[] = []
-  const ended = order.late(keys, {}, async () => log.push('ended'))
+  const ended = order.runUntilCommitted(keys, {}, async () => log.push('ended'))
   hook.disable()
   expect(promises).toBeLessThan(100)
-  const again = order.late(['7', '8'], {}, async () => log.push('ended again'))
-  await Promise.all([order.next('7', () => log.push('read')), again, ended])
+  const again = order.runUntilCommitted(['7', '8'], {}, async () => log.push('ended again'))
+  await Promise.all([order.runInOrder('7', () => log.push('read')), again, ended])
   expect(log).toEqual(['ended', 'ended again', 'read'])
   await new Promise((resolve) => setImmediate(resolve))
-  expect(order.next('7', () => 'at once')).toBe('at once')
+  expect(order.runInOrder('7', () => 'at once')).toBe('at once')
 })

@@ -1,44 +1,48 @@
 /** Tests when a replica trusts its wall clock, and which time it uses otherwise. */
 import type { Clock } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-import { type ClockView, clockSkewOf } from '../../src/agreement/clock-trust.js'
+import { type ClockView, plausibleRangeOf } from '../../src/agreement/clock-trust.js'
 import { TrustedClock } from '../../src/agreement/trusted-clock.js'
 
 const SKEW = 5_000
 const HOUR = 3_600_000
 const view = (more: Partial<ClockView> = {}): ClockView => ({
   offset: 0,
-  trusted: 0,
+  trustedOffset: 0,
   wasVerified: true,
-  peers: [],
+  peerOffsets: [],
   maxSkewMs: SKEW,
   ...more,
 })
 const around = (center: number) => ({ min: center - SKEW, max: center + SKEW })
 
 describe('[CLOCK-1] the decision to trust the wall clock', () => {
-  it.each<[string, Partial<ClockView>, ReturnType<typeof clockSkewOf>]>([
+  it.each<[string, Partial<ClockView>, ReturnType<typeof plausibleRangeOf>]>([
     ['trusts a steady clock without peers', {}, undefined],
     ['trusts a drift within the allowed skew', { offset: SKEW }, undefined],
     ['distrusts a jump forward without peers', { offset: HOUR }, around(0)],
     ['distrusts a jump back without peers', { offset: -HOUR }, around(0)],
-    ['trusts it if the only peer agrees', { peers: [SKEW] }, undefined],
-    ['trusts a jump that the only peer confirms', { offset: HOUR, peers: [HOUR] }, undefined],
-    ['follows the only peer after a local jump', { offset: HOUR, peers: [1] }, around(1)],
-    ['keeps the last trusted time if both clocks jumped differently', { offset: HOUR, peers: [2 * HOUR] }, around(0)],
-    ['trusts it if only the peer jumped', { peers: [HOUR] }, undefined],
+    ['trusts it if the only peer agrees', { peerOffsets: [SKEW] }, undefined],
+    ['trusts a jump that the only peer confirms', { offset: HOUR, peerOffsets: [HOUR] }, undefined],
+    ['follows the only peer after a local jump', { offset: HOUR, peerOffsets: [1] }, around(1)],
+    [
+      'keeps the last trusted time if both clocks jumped differently',
+      { offset: HOUR, peerOffsets: [2 * HOUR] },
+      around(0),
+    ],
+    ['trusts it if only the peer jumped', { peerOffsets: [HOUR] }, undefined],
     [
       'caps the time if it never agreed with the only peer',
-      { wasVerified: false, peers: [-HOUR] },
+      { wasVerified: false, peerOffsets: [-HOUR] },
       { min: Number.NEGATIVE_INFINITY, max: SKEW - HOUR },
     ],
-    ['follows two peers that are both ahead', { peers: [HOUR, HOUR + 1] }, around(HOUR)],
-    ['follows two peers that are both behind', { peers: [-HOUR, -HOUR] }, around(-HOUR)],
-    ['trusts it if one of two peers disagrees', { peers: [HOUR, 0] }, undefined],
-    ['distrusts it if two of three peers disagree', { peers: [HOUR, 0, HOUR] }, around(HOUR)],
-    ['trusts it if two of four peers disagree', { peers: [HOUR, 0, HOUR, 0] }, undefined],
+    ['follows two peers that are both ahead', { peerOffsets: [HOUR, HOUR + 1] }, around(HOUR)],
+    ['follows two peers that are both behind', { peerOffsets: [-HOUR, -HOUR] }, around(-HOUR)],
+    ['trusts it if one of two peers disagrees', { peerOffsets: [HOUR, 0] }, undefined],
+    ['distrusts it if two of three peers disagree', { peerOffsets: [HOUR, 0, HOUR] }, around(HOUR)],
+    ['trusts it if two of four peers disagree', { peerOffsets: [HOUR, 0, HOUR, 0] }, undefined],
   ])("depends on the clock's jump and the peers' clocks: it %s", (_, more, skew) => {
-    expect(clockSkewOf(view(more))).toEqual(skew)
+    expect(plausibleRangeOf(view(more))).toEqual(skew)
   })
 })
 
@@ -190,10 +194,10 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     const { clock, jump, hear } = machine(['us', 'ap'])
     for (const peer of ['us', 'ap']) hear(peer)
     jump(-HOUR)
-    expect(clock.shown()).toEqual(unsure(START - HOUR))
+    expect(clock.reportForPeers()).toEqual(unsure(START - HOUR))
     // All machines were set back. Each still doubts its clock, and all agree.
     for (const peer of ['us', 'ap']) clock.recordPeerClock(peer, unsure(START - HOUR), 20)
-    expect(clock.shown()).toEqual(sure(START - HOUR))
+    expect(clock.reportForPeers()).toEqual(sure(START - HOUR))
   })
 
   it('accepts a jump forward at once without peers, and allows purges after ten minutes', () => {
@@ -220,7 +224,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
 
   it('allows no purge after a start until a peer reports its time or a minute passes', () => {
     const { clock, pass, hear } = machine(['us'])
-    expect(clock.isKnown).toBe(false)
+    expect(clock.isInitialCheckDone).toBe(false)
     hear('us', SKEW + 1)
     expect(clock.mayPurge).toBe(false)
     pass(60_000)

@@ -50,7 +50,7 @@ beforeEach(() => {
 /** Receives the peer's version, runs `meanwhile` during the recheck delay, and returns the repaired keys. */
 const compare = async (theirs: number | undefined, meanwhile = () => {}) => {
   const versions = theirs === undefined ? [] : [{ key: KEY, version: `0000000${theirs}00000000` }]
-  const work = digests().compared(PEER, { type: 'versions', bits: 10, ranges: [3], versions })
+  const work = digests().compareVersions(PEER, { type: 'versions', bits: 10, ranges: [3], versions })
   meanwhile()
   for (const run of later) run()
   await work

@@ -2,7 +2,7 @@
 import type { Segment } from '@sojourn/wire'
 import { beforeEach, describe, expect, it } from 'vitest'
 import { Inbound, type InboundOptions } from '../../src/peering/inbound.js'
-import type { Applied, ReceivedItems } from '../../src/peering/intake.js'
+import type { AppliedItems, ReceivedItems } from '../../src/peering/intake.js'
 
 const ITEM_BYTES = 100
 const MAX_PENDING = 8
@@ -21,7 +21,7 @@ const segment = (from: number): Segment => ({
 /** Segments whose records are being read. */
 let reading: {
   readonly through: number
-  readonly done: (applied: Applied) => void
+  readonly done: (applied: AppliedItems) => void
   readonly fail: (error: Error) => void
 }[]
 let received: number[]
@@ -35,7 +35,7 @@ const open = (maxPendingBytes = 1_000_000) =>
     maxPending: MAX_PENDING,
     maxPendingBytes,
     apply: ({ origin }: ReceivedItems) =>
-      new Promise<Applied>((done, fail) => reading.push({ through: origin.sequence, done, fail })),
+      new Promise<AppliedItems>((done, fail) => reading.push({ through: origin.sequence, done, fail })),
     received: (through: number) => received.push(through),
     settle: () => {},
     failed: (error: unknown) => failures.push(error),
@@ -56,7 +56,7 @@ describe('[STORE-1] segments whose records are read asynchronously', () => {
     expect(inbound.isWriting).toBe(true)
     for (let through = 1; through <= 5; through++) {
       expect(reading.map((each) => each.through)).toEqual([through])
-      reading.pop()!.done({ writes: [], wants: [] })
+      reading.pop()!.done({ writes: [], missingRecords: [] })
       await nextTick()
       expect(received.at(-1)).toBe(through)
     }
@@ -82,7 +82,7 @@ describe('[STORE-1] segments whose records are read asynchronously', () => {
     const closing = open()
     for (const from of [0, 1]) closing.received(segment(from))
     closing.close()
-    reading.pop()!.done({ writes: [], wants: [] })
+    reading.pop()!.done({ writes: [], missingRecords: [] })
     await nextTick()
     expect(reading).toEqual([])
   })

@@ -60,9 +60,9 @@ const WAYS: Record<string, (intake: Intake, ...records: SessionRecord[]) => Prom
   'a catch-up': async (intake, ...records) => {
     const items = encoded(records).map((each) => encodeItem({ type: 'record', ...each }))
     const origin = { feed: actorOf(4), sequence: 1 }
-    return Promise.all((await intake.apply({ region: 'us', items, origin, isCatchUp: true })).writes)
+    return Promise.all((await intake.applyItems({ region: 'us', items, origin, isCatchUp: true })).writes)
   },
-  'a repair': (intake, ...records) => intake.join(encoded(records), 'us'),
+  'a repair': (intake, ...records) => intake.mergeRecords(encoded(records), 'us'),
 }
 
 it.each(Object.keys(WAYS))(

@@ -14,13 +14,13 @@ const open = (maxFeeds: number, restored: readonly VectorEntry[] = []) =>
     maxFeeds,
     committed: () => 1_000,
     onFeedAdvanced: () => {},
-    acked: () => {},
+    onAcked: () => {},
   })
 
 /** Simulates the handshake with a region. */
 const link = (progress: ReplicationProgress, region: string, feed: string, lineage: readonly string[] = []) => {
-  progress.introduce(region, feed, [])
-  progress.retire(
+  progress.recordHello(region, feed, [])
+  progress.retireFeeds(
     region,
     feed,
     lineage.map((ancestor) => ({ feed: ancestor, through: 1 })),
@@ -42,14 +42,14 @@ describe('[SYNC-2] the bounded version vector', () => {
     link(progress, 'b', feedOf(3), [feedOf(2), feedOf(1)])
     progress.advance(feedOf(1), 9)
     progress.advance(feedOf(2), 9)
-    expect(progress.held()).toEqual([])
-    expect(progress.learn({ region: 'b', holder: feedOf(2), feed: OWN, through: 3 })).toBe(false)
+    expect(progress.vectorEntries()).toEqual([])
+    expect(progress.recordProgress({ region: 'b', holder: feedOf(2), feed: OWN, through: 3 })).toBe(false)
     // A region that has lost its disk does not know its former feed. Its new feed is sufficient.
     progress.advance(feedOf(3), 4)
     link(progress, 'b', feedOf(4))
     progress.advance(feedOf(3), 9)
     progress.advance(feedOf(4), 1)
-    expect(progress.held()).toEqual([{ feed: feedOf(4), through: 1 }])
+    expect(progress.vectorEntries()).toEqual([{ feed: feedOf(4), through: 1 }])
   })
 
   it('keeps the current feed of a region when another region lists it as an ancestor', () => {
@@ -58,6 +58,6 @@ describe('[SYNC-2] the bounded version vector', () => {
     progress.advance(feedOf(1), 7)
     link(progress, 'c', feedOf(2), [feedOf(1), OWN])
     expect(progress.through(feedOf(1))).toBe(7)
-    expect(progress.learn({ region: 'b', holder: feedOf(1), feed: OWN, through: 3 })).toBe(true)
+    expect(progress.recordProgress({ region: 'b', holder: feedOf(1), feed: OWN, through: 3 })).toBe(true)
   })
 })

@@ -1,7 +1,7 @@
 /** Checks that links at the same position share one encoded frame. */
 import { encodeMessage, type Segment } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
-import { LastFrame } from '../../src/peering/segments.js'
+import { FrameCache } from '../../src/peering/segments.js'
 
 const items = [Uint8Array.of(1, 2, 3), Uint8Array.of(4)]
 const segment: Segment = { type: 'segment', epoch: 0, from: 3, through: 5, mode: 'live', needs: [], holds: [], items }
@@ -9,10 +9,10 @@ const feed = '0a'.repeat(16)
 
 describe('[CATCH-3] a segment of commits', () => {
   it('is encoded once for all links that send it', () => {
-    const frames = new LastFrame()
-    const frame = frames.of(segment)
+    const frames = new FrameCache()
+    const frame = frames.encode(segment)
     expect(frame).toEqual(encodeMessage(segment))
-    expect(frames.of({ ...segment, items: [...items] })).toBe(frame)
+    expect(frames.encode({ ...segment, items: [...items] })).toBe(frame)
   })
 
   it.each<[string, Partial<Segment>]>([
@@ -25,9 +25,9 @@ describe('[CATCH-3] a segment of commits', () => {
     ['fewer items', { items: items.slice(1) }],
     ['other items', { items: [items[0]!, Uint8Array.of(5)] }],
   ])('is encoded again if it differs from the previous segment: %s', (_what, change) => {
-    const frames = new LastFrame()
-    frames.of(segment)
+    const frames = new FrameCache()
+    frames.encode(segment)
     const other = { ...segment, ...change }
-    expect(frames.of(other)).toEqual(encodeMessage(other))
+    expect(frames.encode(other)).toEqual(encodeMessage(other))
   })
 })

@@ -32,12 +32,12 @@ const open = (regions: readonly string[], restored: readonly VectorEntry[] = [])
       vector: readonly VectorEntry[],
       feed = region === 'us' ? US : AP,
       lineage: Ancestor[] = [],
-    ) => succession.greeted(region, { feed, lineage, vector }),
+    ) => succession.recordHello(region, { feed, lineage, vector }),
     /** Simulates a response from the peer, and waits until the peer has persisted this incarnation. */
     settled(region: string) {
-      succession.answered(region)
+      succession.recordResponse(region)
       now += NOTED_MS
-      return succession.isClear
+      return succession.isConfirmed
     },
   }
 }
@@ -49,12 +49,12 @@ describe('[UNIQ-1] the previous incarnation of a store', () => {
     expect(settled('us')).toBe(false)
     greeted('ap', held(LAST))
     pass(NOTED_MS)
-    expect(succession.isClear).toBe(false)
-    succession.answered('ap')
+    expect(succession.isConfirmed).toBe(false)
+    succession.recordResponse('ap')
     pass(NOTED_MS - 1)
-    expect(succession.isClear).toBe(false)
+    expect(succession.isConfirmed).toBe(false)
     pass(1)
-    expect(succession.isClear).toBe(true)
+    expect(succession.isConfirmed).toBe(true)
   })
 
   test.each([
@@ -92,9 +92,9 @@ describe('[UNIQ-1] the previous incarnation of a store', () => {
     greeted('us', held(LAST))
     expect(settled('us')).toBe(true)
     greeted('us', held(LAST))
-    expect(succession.isClear).toBe(true)
+    expect(succession.isConfirmed).toBe(true)
     greeted('us', held(LAST), 'b1'.repeat(16))
-    expect(succession.isClear).toBe(false)
+    expect(succession.isConfirmed).toBe(false)
     expect(settled('us')).toBe(true)
   })
 
@@ -113,6 +113,6 @@ describe('[UNIQ-1] the previous incarnation of a store', () => {
     greeted('us', held(LAST))
     expect(settled('us')).toBe(true)
     peers.set('ap', null)
-    expect(succession.isClear).toBe(false)
+    expect(succession.isConfirmed).toBe(false)
   })
 })

@@ -3,34 +3,34 @@ import { newSessionId, systemRandom } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
 import { heldBytes } from '../../../../test/support/heap.js'
 import { closeOpened, HOUR, openStepped, refuses } from '../../../../test/support/regions/replica.js'
-import { OpenedIds, openId } from '../../src/calls/opened-ids.js'
+import { hashId, IdCache } from '../../src/calls/id-cache.js'
 
 afterEach(closeOpened)
 
 describe('the cache of hashed session ids', () => {
   it('is bounded, and keeps the most recently used ids', () => {
-    const ids = new OpenedIds(8)
+    const ids = new IdCache(8)
     const made = Array.from({ length: 40 }, () => newSessionId(systemRandom))
     for (const id of made) {
-      ids.add(id, openId(id))
-      expect(ids.get(made[0]!)).toEqual(openId(made[0]!))
+      ids.add(id, hashId(id))
+      expect(ids.get(made[0]!)).toEqual(hashId(made[0]!))
     }
     const known = made.filter((id) => ids.get(id) !== undefined)
     expect(known.length).toBeLessThanOrEqual(8)
     expect(known).toContain(made.at(-1))
     const long = 'x'.repeat(500)
-    ids.add(long, openId(long))
+    ids.add(long, hashId(long))
     expect(ids.get(long)).toBeUndefined()
-    expect(ids.resolve(long)).toEqual(openId(long))
+    expect(ids.resolve(long)).toEqual(hashId(long))
   })
 
   it('does not retain the header string that an id was sliced from', async () => {
     const headerBytes = 256 * 1024
-    const ids = new OpenedIds(800)
+    const ids = new IdCache(800)
     const made = Array.from({ length: 500 }, () => newSessionId(systemRandom))
     const cut = (id: string) => id.padEnd(headerBytes).slice(0, id.length)
     const before = await heldBytes()
-    for (const id of made) ids.add(cut(id), openId(id))
+    for (const id of made) ids.add(cut(id), hashId(id))
     for (const id of made.slice(0, 250)) ids.get(cut(id))
     expect((await heldBytes()) - before).toBeLessThan(100 * headerBytes)
     expect(ids.get(made[0]!)).toBeDefined()

@@ -3,15 +3,15 @@ import { type ResolvedId, resolveId } from '@sojourn/core/internal'
 import type { RecordBookmark } from '@sojourn/store'
 
 /** The default size of the session cache. */
-const MAX_OPENED_IDS = 50_000
+const MAX_CACHED_IDS = 50_000
 /** Longer ids are not cached. Our own ids have 45 characters, and the Redis keys of Spring and Laravel up to 90. */
-const MAX_KEPT_CHARS = 96
+const MAX_CACHED_ID_CHARS = 96
 
 /** The hashes of an id, with a bookmark for its session in the cache of one store. */
-export type OpenedId = ResolvedId & RecordBookmark
+export type HashedId = ResolvedId & RecordBookmark
 
 /** Hashes an id. @throws INVALID_OPTION if it is not a string */
-export const openId = (id: string): OpenedId => {
+export const hashId = (id: string): HashedId => {
   const { key, secret } = resolveId(id)
   return { key, secret, slot: undefined }
 }
@@ -20,19 +20,19 @@ export const openId = (id: string): OpenedId => {
  * A two-generation cache from ids to their hashes. The hashes depend only on the id, so entries never go stale; each
  * call still checks them against the record. Ids are secrets, so the maps are never exposed.
  */
-export class OpenedIds {
+export class IdCache {
   readonly #maxYoung: number
   /** When the young generation is full, it replaces the old one. */
-  #young = new Map<string, OpenedId>()
-  #old = new Map<string, OpenedId>()
+  #young = new Map<string, HashedId>()
+  #old = new Map<string, HashedId>()
 
   /** @param maxCached the size of the session cache. Caching more ids than sessions would gain little */
   constructor(maxCached: number) {
-    this.#maxYoung = Math.ceil(Math.min(maxCached, MAX_OPENED_IDS) / 2)
+    this.#maxYoung = Math.ceil(Math.min(maxCached, MAX_CACHED_IDS) / 2)
   }
 
   /** Returns undefined if the id has not opened a session recently. */
-  get(id: string): OpenedId | undefined {
+  get(id: string): HashedId | undefined {
     const young = this.#young.get(id)
     if (young !== undefined) return young
     const old = this.#old.get(id)
@@ -41,13 +41,13 @@ export class OpenedIds {
   }
 
   /** Returns the cached hashes, or computes them. @throws INVALID_OPTION if the id is not a string */
-  resolve(id: string): OpenedId {
-    return this.get(id) ?? openId(id)
+  resolve(id: string): HashedId {
+    return this.get(id) ?? hashId(id)
   }
 
   /** Caches an id. Call it only after the id has opened its session. */
-  add(id: string, resolved: OpenedId): void {
-    if (id.length > MAX_KEPT_CHARS) return
+  add(id: string, resolved: HashedId): void {
+    if (id.length > MAX_CACHED_ID_CHARS) return
     if (this.#young.size >= this.#maxYoung) {
       this.#old = this.#young
       this.#young = new Map()
