@@ -28,7 +28,7 @@ export interface ReaperOptions {
   readonly clock: TrustedClock
   readonly purgeGraceMs: number
   /** Set if a CLI command runs the shard instead of an app. */
-  readonly visit?: Visit | undefined
+  readonly cliCommand?: Visit | undefined
   readonly events: Events
   readonly outbox: Pick<Outbox, 'recordExpiry' | 'purgeGate'>
   readonly onError: (error: unknown) => void
@@ -112,7 +112,7 @@ export class Reaper {
     }
     if (this.#recordings.size > 0) await this.#awaitRecordings()
     // Record the progress only if nothing is due any more. A close or a concurrent commit may have left a due record.
-    if (store.index.nextDue > now && !this.#options.visit) store.setExpiredThrough(now)
+    if (store.index.nextDue > now && !this.#options.cliCommand) store.setExpiredThrough(now)
   }
 
   #process(key: SessionKey, reading: Reading, now: number): void {
@@ -132,7 +132,7 @@ export class Reaper {
   }
 
   #reportExpiry(key: SessionKey, entry: Entry, record: LiveRecord): void {
-    const { store, outbox, events, visit: cliCommand } = this.#options
+    const { store, outbox, events, cliCommand } = this.#options
     if (cliCommand) return void this.#unreported.push(key)
     const recording = outbox.recordExpiry(key, entry)
     if (recording) this.#recordings.add(recording)
@@ -151,7 +151,7 @@ export class Reaper {
 
   /** Purges a record. It is postponed first, so that it comes up again if the disk refuses the removal. */
   #purge(key: SessionKey, now: number): void {
-    const { store, clock, visit: cliCommand, onError } = this.#options
+    const { store, clock, cliCommand, onError } = this.#options
     store.postponeCheck(key, now + (cliCommand ? DEFERRED_PURGE_MS : RETRY_MS))
     if (clock.mayPurge && !cliCommand) store.purge(key).catch(onError)
   }

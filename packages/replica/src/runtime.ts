@@ -106,7 +106,12 @@ export class Runtime {
     })
     this.outbox = new Outbox(this)
     const shared = { store, events: this.events, outbox: this.outbox, onError }
-    this.reaper = new Reaper({ ...shared, clock, purgeGraceMs: settings.purgeGraceMs, visit: settings.host?.visit })
+    this.reaper = new Reaper({
+      ...shared,
+      clock,
+      purgeGraceMs: settings.purgeGraceMs,
+      cliCommand: settings.host?.visit,
+    })
     this.healing = this.#createHealing()
     this.automaticEnds = new AutomaticEnds({ ...shared, settings })
     this.subjects = new Subjects({

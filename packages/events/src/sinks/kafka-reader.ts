@@ -26,7 +26,7 @@ const eventsIn = ({ attributes, firstOffset, records }: Kafka.RecordsBatch, from
  * @throws INVALID_OPTION, SINK_FAILED
  */
 export const readKafka = async function* (url: string): AsyncGenerator<readonly CloudEvent[]> {
-  const { topic, where: destinationName, client: clientOptions } = kafkaTopic({ url })
+  const { topic, destinationName, clientOptions } = kafkaTopic({ url })
   const { Consumer, ListOffsetTimestamps, compressionsAlgorithms } = await loadKafka()
   addSnappyFraming(compressionsAlgorithms.snappy)
   const source = new Destination(destinationName, systemClock)

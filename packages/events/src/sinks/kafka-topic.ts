@@ -29,5 +29,5 @@ export const kafkaTopic = (options: KafkaOptions) => {
     // Hosted brokers route by the TLS server name (SNI), which must not be an IP address.
     ...(usesTls(settings) && { tls: certificatesOf(settings), tlsServerName: !/^[\d.]+$|:/.test(url.hosts[0]!.host) }),
   })
-  return { topic: url.path, where: `Kafka at ${url.servers}`, settings, client: clientOptions }
+  return { topic: url.path, destinationName: `Kafka at ${url.servers}`, settings, clientOptions }
 }

@@ -79,7 +79,7 @@ const createBatchSender = (produce: (messages: Message[]) => Promise<boolean>, t
  */
 export const kafkaSink = (options: KafkaOptions): EventSink => {
   const target = kafkaTopic(options)
-  const { topic, where: destinationName, settings, client: clientOptions } = target
+  const { topic, destinationName, settings, clientOptions } = target
   return sinkOf('kafka', destinationName, settings, async (destination) => {
     const { Admin, Producer, ProduceAcks, compatibilityPartitioner } = await loadKafka()
     const admin = destination.addResource(new Admin(clientOptions()), (opened) => opened.close())

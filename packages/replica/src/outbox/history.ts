@@ -54,27 +54,27 @@ export class EventReader {
   }
 
   /** Reads one page of events. @throws STORE_FAILED */
-  async readPage({ position: from, time }: EventStart, filter: Filter): Promise<EventPage> {
+  async readPage({ position, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { entryOffset } = this.#options
     const shifted = ({ entry, index }: EventOffset, by: number) => ({ entry: entry + by, index })
     // A lower position is from before the region moved, so fall back to the time.
-    const localPosition = from && from.entry > entryOffset ? shifted(from, -entryOffset) : undefined
+    const localPosition = position && position.entry > entryOffset ? shifted(position, -entryOffset) : undefined
     const page = await this.#readLocalPage({ position: localPosition, time }, filter)
     if (entryOffset === 0) return page
     const events = page.events.map((each) => ({ ...each, next: shifted(each.next, entryOffset) }))
     return { events, next: shifted(page.next, entryOffset), head: page.head + entryOffset }
   }
 
-  async #readLocalPage({ position: from, time }: EventStart, filter: Filter): Promise<EventPage> {
+  async #readLocalPage({ position, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { store, clock, envelopes } = this.#options
     const { head } = store.notes
     // A position beyond the end belongs to a journal that was lost, so fall back to the time.
-    const start = from && from.entry <= head + 1 ? from : await this.#positionAt(time)
+    const start = position && position.entry <= head + 1 ? position : await this.#positionAt(time)
     const events: EventPage['events'][number][] = []
     let next = start
     let bytes = 0
     // A reader that starts at the oldest event gets no gap for the entries that were dropped before it.
-    let isBeforeOldest = time === 0 && from === undefined
+    let isBeforeOldest = time === 0 && position === undefined
     for await (const entries of store.notes.read(start.entry - 1, head))
       for (const entry of entries) {
         const skipped = next.index

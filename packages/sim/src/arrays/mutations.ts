@@ -49,7 +49,7 @@ export const ARRAY_MUTATIONS: readonly SeededBug[] = [
     'switch-without-the-peers',
     'a region switches its format although a peer holds it back',
     'replica/dist/peering/format-gate.js',
-    'this.#reasons.length === 0',
+    'this.#obstacles.length === 0',
     '!this.#ownObstacle',
     100,
   ),

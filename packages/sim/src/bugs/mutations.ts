@@ -60,8 +60,8 @@ export const MUTATIONS: readonly SeededBug[] = [
     'ack-before-commit',
     'records of a peer are acknowledged before they are on disk',
     'replica/dist/peering/inbound.js',
-    'Promise.all(writes).then(written, failed);',
-    'written(), Promise.all(writes).catch(failed);',
+    'Promise.all(writes).then(onWritten, onError);',
+    'onWritten(), Promise.all(writes).catch(onError);',
     400,
   ),
   mutation(
@@ -116,8 +116,8 @@ export const MUTATIONS: readonly SeededBug[] = [
     'go-on-without-asking',
     'the actors of the last incarnation are reused before the peers confirm that there was none in between',
     'replica/dist/peering/succession.js',
-    'get isClear() {',
-    'get isClear() { return true;',
+    'get isConfirmed() {',
+    'get isConfirmed() { return true;',
     400,
   ),
   mutation(
@@ -172,7 +172,7 @@ export const MUTATIONS: readonly SeededBug[] = [
     'forget-to-relay',
     'commits are not passed on to regions that have no link to their author',
     'replica/dist/peering/segments.js',
-    'if (!peer.linked.has(origin.feed))',
+    'if (!peer.directFeeds.has(origin.feed))',
     'if (false)',
     200,
   ),
@@ -188,13 +188,13 @@ export const MUTATIONS: readonly SeededBug[] = [
       // Two guards prevent this bug, so both must be removed.
       {
         file: 'replica/dist/agreement/write-quorum.js',
-        find: 'if (through <= (this.#acked.get(region) ?? 0))',
+        find: 'if (through <= (this.#ackedThrough.get(region) ?? 0))',
         replace: 'if (false)',
       },
       {
         file: 'replica/dist/peering/replication-progress.js',
-        find: 'if (!raise(known.vector, feed, through))\n            return false;',
-        replace: 'raise(known.vector, feed, through);',
+        find: 'if (!raise(holderState.vector, feed, through))\n            return false;',
+        replace: 'raise(holderState.vector, feed, through);',
       },
     ],
     within: 30,
@@ -211,8 +211,8 @@ export const MUTATIONS: readonly SeededBug[] = [
     'a-silent-region-counts',
     'a region that went down counts as one that answered a read',
     'replica/dist/agreement/quorum-reads.js',
-    'this.#count(request, question, fail(question.tally, region));',
-    'this.#count(request, question, answer(question.tally, region));',
+    'this.#updateTally(request, question, fail(question.tally, region));',
+    'this.#updateTally(request, question, answer(question.tally, region));',
     30,
   ),
   mutation(

@@ -51,8 +51,8 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     'cut-off-what-is-here-only',
     'a cutoff ends only the sessions that its region has, and is forgotten',
     'replica/dist/subjects/subjects.js',
-    'const cut = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record);',
-    'const cut = undefined;',
+    'const cutoff = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record);',
+    'const cutoff = undefined;',
     60,
   ),
   loginBug(
@@ -67,8 +67,8 @@ export const LOGIN_MUTATIONS: readonly SeededBug[] = [
     'count-in-any-order',
     'the order of arrival decides which of too many sessions of a subject end',
     'replica/dist/subjects/subjects.js',
-    'return shown.sort(byLogin);',
-    'return shown;',
+    'return liveSessions.sort(byLogin);',
+    'return liveSessions;',
     40,
   ),
 ]

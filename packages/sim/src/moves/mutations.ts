@@ -65,7 +65,11 @@ export const MOVE_MUTATIONS: readonly SeededBug[] = [
     'leave-the-events-behind',
     'sinks go on at the end of the journal of a successor',
     40,
-    edit('replica/dist/moving/event-copy.js', 'base + countThrough(ends, entry)', 'base + ends.length'),
+    edit(
+      'replica/dist/moving/event-copy.js',
+      'base + countThrough(sourceEntries, entry)',
+      'base + sourceEntries.length',
+    ),
   ),
   bug(
     'keep-the-old-sessions',

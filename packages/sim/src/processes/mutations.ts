@@ -118,8 +118,8 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
     'keep-copies-without-the-owner',
     'a process shows its copy of a session although the owner no longer answers its pings',
     'client/dist/uplink.js',
-    'channel.isGranted ? Math.min(nearCache.maxStaleMs, GRANT_USE_MS) : nearCache.maxStaleMs',
-    'channel.isGranted ? Infinity : nearCache.maxStaleMs',
+    'channel.hasCacheGrants ? Math.min(nearCache.maxStaleMs, GRANT_USE_MS) : nearCache.maxStaleMs',
+    'channel.hasCacheGrants ? Infinity : nearCache.maxStaleMs',
     60,
   ),
   mutation(
