@@ -40,8 +40,8 @@ const untilTopic = (url: string, condition: (events: CloudEvent[]) => boolean = 
 
 const createTopic = async (settings: { readonly [name: string]: string } = {}): Promise<string> => {
   const url = newTopic()
-  const { client, topic } = kafkaTopic({ url })
-  const admin = new Admin(client())
+  const { clientOptions, topic } = kafkaTopic({ url })
+  const admin = new Admin(clientOptions())
   const configs = Object.entries(settings).map(([name, value]) => ({ name, value }))
   await admin.createTopics({ topics: [topic], partitions: 3, configs }).finally(() => admin.close())
   await untilTopic(url)
@@ -97,8 +97,13 @@ describe.skipIf(!withKafka)('the Kafka sink', () => {
       expect(await (await opened(kafkaSink({ url, compression }))).send([large, sampleEvent(1)])).toMatchObject([
         { id: large.id },
       ])
-    const { client, topic } = kafkaTopic({ url })
-    const consumer = new Consumer({ ...client(), retries: 400, groupId: 'tests', deserializers: stringDeserializers })
+    const { clientOptions, topic } = kafkaTopic({ url })
+    const consumer = new Consumer({
+      ...clientOptions(),
+      retries: 400,
+      groupId: 'tests',
+      deserializers: stringDeserializers,
+    })
     onTestFinished(() => consumer.close(true))
     const stream = await consumer.consume({ topics: [topic], mode: 'earliest', autocommit: false, maxWaitTime: 100 })
     const { key, value, headers } = (await stream[Symbol.asyncIterator]().next()).value
@@ -167,8 +172,8 @@ archive: { to: "${postgres.url}", keep: 90d, data: [/user] }`)
       expect(await answerOf('archive', 'forget', '--subject', 'ada', '-c', config)).toEqual({ erased: 1 })
       expect(await second.end('SIGTERM')).toMatchObject({ code: 0, stdout: expect.not.stringContaining('for-tests') })
 
-      const { client, topic } = kafkaTopic({ url: state })
-      const admin = new Admin(client())
+      const { clientOptions, topic } = kafkaTopic({ url: state })
+      const admin = new Admin(clientOptions())
       const resources = [
         { resourceType: ConfigResourceTypes.TOPIC, resourceName: topic, configurationKeys: ['cleanup.policy'] },
       ]

@@ -6,7 +6,7 @@ import { Digests, type DigestsOptions } from '../../src/agreement/digests.js'
 const NOW = 1_800_000_000_000
 const HOUR = 3_600_000
 const KEY = '00c0ffee'.repeat(4) as SessionKey
-const PEER = { region: 'us', feed: 'f'.repeat(32), linked: new Set() } as never
+const PEER = { region: 'us', feed: 'f'.repeat(32), directFeeds: new Set() } as never
 
 /** Our copy of the record, and the peer's progress on our feed. */
 const ours: { high: number; sequence: number; deadline: number; isDue: boolean; held: number } = {} as never
@@ -33,7 +33,7 @@ const digests = () =>
     clock: { now: () => NOW, monotonic: () => 0, after: (_: number, run: () => void) => void later.push(run) },
     region: 'eu',
     intervalMs: 1_000,
-    heldBy: () => ours.held,
+    ackedBy: () => ours.held,
     repair: (keys: readonly SessionKey[]) => {
       repaired = keys
       return []

@@ -29,16 +29,16 @@ let failures: unknown[]
 
 const open = (maxPendingBytes = 1_000_000) =>
   new Inbound({
-    peer: { region: 'us', feed: 'f'.repeat(32), linked: new Set() },
+    peer: { region: 'us', feed: 'f'.repeat(32), directFeeds: new Set() },
     progress: { scannedThrough: () => 0, through: () => 0 },
     from: 0,
     maxPending: MAX_PENDING,
     maxPendingBytes,
     apply: ({ origin }: ReceivedItems) =>
       new Promise<AppliedItems>((done, fail) => reading.push({ through: origin.sequence, done, fail })),
-    received: (through: number) => received.push(through),
-    settle: () => {},
-    failed: (error: unknown) => failures.push(error),
+    sendReceipt: (through: number) => received.push(through),
+    settleAcks: () => {},
+    onError: (error: unknown) => failures.push(error),
   } as unknown as InboundOptions)
 
 const nextTick = () => new Promise((resolve) => setImmediate(resolve))

@@ -36,7 +36,7 @@ class Receiver extends StoreMachine {
         RecordStore.open({ ...options, engine, clock, random, handover: () => undefined, vector: () => [] }),
       undefined,
     )
-    const listeners = { actors: { arrived: nothing }, conflicts: { note: nothing }, failed: nothing }
+    const listeners = { actors: { retireActorIn: nothing }, conflicts: { reportLostEdits: nothing }, onError: nothing }
     return new Intake({ ...listeners, store: this.store, limits, now: () => this.now } as unknown as IntakeOptions)
   }
 }
