@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import fc from 'fast-check'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { glob } from '../../packages/protocols/src/keyspace/glob.js'
+import { compileGlob } from '../../packages/protocols/src/keyspace/glob.js'
 import { run } from '../support/processes/program.js'
 import { type Flags, TOKENS } from '../support/regions/servers.js'
 import { runs } from '../support/runs.js'
@@ -137,7 +137,7 @@ describe.skipIf(!(await hasService('redis')))('[KEYS-6] Sojourn replies exactly 
     const redis = new RawClient(Number(new URL(service.url).port))
     await redis.call('MSET', ...WORDS.KEY!.flatMap((key) => [key, 1]))
     for (const pattern of WORDS.PATTERN!)
-      expect(WORDS.KEY!.filter(glob(pattern)).sort(), pattern).toEqual(
+      expect(WORDS.KEY!.filter(compileGlob(pattern)).sort(), pattern).toEqual(
         ((await redis.call('KEYS', pattern)) as string[]).sort(),
       )
   })

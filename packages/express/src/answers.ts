@@ -26,7 +26,7 @@ export interface CallbackOptions {
   readonly failed?: ((error: unknown) => void) | undefined
 }
 
-export class Answers {
+export class ResultDelivery {
   readonly #clock: Clock
   readonly #timeoutMs: () => number
 
@@ -41,32 +41,32 @@ export class Answers {
    * piece.
    * @param work receives a function that restarts the timeout; call it on progress
    */
-  answer<T>(
+  deliver<T>(
     callback: StoreCallback<T> | undefined,
-    work: (progressed: () => void) => MaybePromise<T>,
+    work: (onProgress: () => void) => MaybePromise<T>,
     { isNextTick = false, isTimed = true, waits, failed }: CallbackOptions = {},
   ): Promise<T> {
     const progress: Progress = { hasProgressed: false }
-    const progressed = () => {
+    const onProgress = () => {
       progress.hasProgressed = true
     }
-    const result = attempt(() => work(progressed))
+    const result = attempt(() => work(onProgress))
     if (!types.isPromise(result)) {
-      if (callback && isNextTick) this.#clock.soon(() => this.#call(callback, null, result))
-      else if (callback) this.#call(callback, null, result)
+      if (callback && isNextTick) this.#clock.soon(() => this.#invokeCallback(callback, null, result))
+      else if (callback) this.#invokeCallback(callback, null, result)
       return Promise.resolve(result)
     }
     if (callback) waits?.()
-    const answered = isTimed ? this.#withTimeout(result, progress) : result
-    if (failed) answered.catch((error: unknown) => this.#clock.soon(() => failed(error)))
-    if (!callback) return answered
-    return answered.then(
+    const outcome = isTimed ? this.#withTimeout(result, progress) : result
+    if (failed) outcome.catch((error: unknown) => this.#clock.soon(() => failed(error)))
+    if (!callback) return outcome
+    return outcome.then(
       (value) => {
-        this.#call(callback, null, value)
+        this.#invokeCallback(callback, null, value)
         return value
       },
       (error: unknown) => {
-        this.#call(callback, error)
+        this.#invokeCallback(callback, error)
         return undefined as T
       },
     )
@@ -76,16 +76,16 @@ export class Answers {
    * Invokes the callback. If it throws, it is called again with that error, as connect-redis does, because frameworks
    * continue the request inside it. A second error becomes an uncaught exception.
    */
-  #call<T>(callback: StoreCallback<T>, error: unknown, value?: T): void {
+  #invokeCallback<T>(callback: StoreCallback<T>, error: unknown, value?: T): void {
     try {
       if (error === null) callback(null, value)
       else callback(error)
     } catch (thrown) {
       try {
         callback(thrown)
-      } catch (again) {
+      } catch (secondError) {
         this.#clock.soon(() => {
-          throw again
+          throw secondError
         })
       }
     }
@@ -94,17 +94,17 @@ export class Answers {
   #withTimeout<T>(result: Promise<T>, progress: Progress): Promise<T> {
     return new Promise((resolve, reject) => {
       let timer: Timer
-      const watch = () => {
+      const startTimer = () => {
         const timeoutMs = this.#timeoutMs()
         timer = this.#clock.after(timeoutMs, () => {
           if (!progress.hasProgressed)
             return reject(new SojournError('TIMEOUT', `the session store did not answer within ${timeoutMs} ms`))
           progress.hasProgressed = false
-          watch()
+          startTimer()
         })
         timer.hold()
       }
-      watch()
+      startTimer()
       result.then(
         (value) => {
           timer.cancel()
@@ -120,21 +120,21 @@ export class Answers {
 }
 
 /**
- * Detects the progress of a long operation: polls a number, and calls `changed` when it differs. Errors are ignored.
+ * Detects the progress of a long operation: polls a number, and calls `onChange` when it differs. Errors are ignored.
  * @returns a function that stops the polling
  */
-export const watchNumber = (
+export const pollForChange = (
   clock: Clock,
   everyMs: number,
-  number: () => Promise<number>,
-  changed: () => void,
+  readValue: () => Promise<number>,
+  onChange: () => void,
 ): (() => void) => {
   let timer: Timer | undefined
   let isStopped = false
   let last: number | undefined
   const poll = async () => {
-    const current = await number().catch(() => last)
-    if (last !== undefined && current !== last) changed()
+    const current = await readValue().catch(() => last)
+    if (last !== undefined && current !== last) onChange()
     last = current
     if (isStopped) return
     timer = clock.after(everyMs, () => void poll())

@@ -19,16 +19,16 @@ const JITTER_MS = { least: 10, most: 1_000 }
  * Returns the form of the cookie to store in the session's data. The session's own deadline decides when it expires, so
  * `expires` is stored only if the cookie has no `originalMaxAge`.
  *
- * @param before the stored cookie; a lifetime that differs only by clock jitter counts as equal
+ * @param previous the stored cookie; a lifetime that differs only by clock jitter counts as equal
  */
-export const storedCookie = (cookie: unknown, before: unknown): unknown => {
+export const toStoredCookie = (cookie: unknown, previous: unknown): unknown => {
   const plain = toPlain(cookie)
   if (!isPlainObject(plain)) return plain
   const stored: Record<string, unknown> = {}
   // @fastify/session keeps the `expires` that it read in `originalExpires`.
   for (const key of Object.keys(plain)) if (key !== 'expires' && key !== 'originalExpires') stored[key] = plain[key]
   const { originalMaxAge, expires = null } = plain
-  if (typeof originalMaxAge === 'number') stored.originalMaxAge = withoutJitter(originalMaxAge, before)
+  if (typeof originalMaxAge === 'number') stored.originalMaxAge = withoutJitter(originalMaxAge, previous)
   else if (expires !== null) stored.expires = expires
   return stored
 }
@@ -37,7 +37,7 @@ export const storedCookie = (cookie: unknown, before: unknown): unknown => {
  * Returns a copy of the stored cookie in the form that middleware expects. It expires with the session, unless it is a
  * browser-session cookie or has a fixed expiry time.
  */
-export const revivedCookie = (stored: unknown, expiresAt: number): unknown => {
+export const fromStoredCookie = (stored: unknown, expiresAt: number): unknown => {
   const cookie = thaw(stored)
   if (!isPlainObject(cookie)) return cookie
   cookie.originalMaxAge ??= null
@@ -46,8 +46,8 @@ export const revivedCookie = (stored: unknown, expiresAt: number): unknown => {
 }
 
 /** Returns true if the cookie has a fixed expiry time that has passed. */
-export const isCookieOver = ({ cookie }: Data, now: number): boolean => {
-  const expires = isPlainObject(cookie) ? timeOf(cookie.expires) : undefined
+export const isCookieExpired = ({ cookie }: Data, now: number): boolean => {
+  const expires = isPlainObject(cookie) ? parseExpires(cookie.expires) : undefined
   return expires !== undefined && expires <= now
 }
 
@@ -59,80 +59,80 @@ export const requestedLifetimeMs = (cookie: unknown, now: number): number | unde
   if (typeof cookie !== 'object' || cookie === null) return undefined
   const { originalMaxAge, maxAge, expires } = cookie as Fields
   if (isNumber(originalMaxAge)) return originalMaxAge
-  const time = timeOf(expires)
+  const time = parseExpires(expires)
   if (time !== undefined) return time - now
   return isNumber(maxAge) ? maxAge : undefined
 }
 
 /** Returns the stored lifetime if the new one differs only by clock jitter, so that jitter causes no write. */
-export const withoutJitter = (requestedMs: number | undefined, before: unknown): number | undefined => {
-  const storedMs = isPlainObject(before) ? before.originalMaxAge : undefined
+export const withoutJitter = (requestedMs: number | undefined, previous: unknown): number | undefined => {
+  const storedMs = isPlainObject(previous) ? previous.originalMaxAge : undefined
   if (requestedMs === undefined || !isNumber(storedMs)) return requestedMs
-  const pauseMs = Math.max(JITTER_MS.least, Math.min(JITTER_MS.most, storedMs / 20))
-  return requestedMs >= storedMs - pauseMs && requestedMs <= storedMs + JITTER_MS.least ? storedMs : requestedMs
+  const toleranceMs = Math.max(JITTER_MS.least, Math.min(JITTER_MS.most, storedMs / 20))
+  return requestedMs >= storedMs - toleranceMs && requestedMs <= storedMs + JITTER_MS.least ? storedMs : requestedMs
 }
 
 const isNumber = (value: unknown): value is number => typeof value === 'number' && Number.isFinite(value)
 
-const timeOf = (expires: unknown): number | undefined => {
+const parseExpires = (expires: unknown): number | undefined => {
   if (!types.isDate(expires) && typeof expires !== 'string') return undefined
   const time = new Date(expires).getTime()
   return Number.isNaN(time) ? undefined : time
 }
 
 /** How express-session (a getter) and @fastify/session (a method) read the attributes to send. */
-type Sent = { data?: Fields; toJSON?: () => Fields }
+type SerializableCookie = { data?: Fields; toJSON?: () => Fields }
 
 /** Returns the latest possible end of the cookie's session, in milliseconds since the epoch. */
-type Latest = () => number
+type MaxExpiryGetter = () => number
 
 /** A symbol, so that it does not appear when a cookie is printed or copied. */
-const LATEST = Symbol('sojourn.latest')
+const MAX_EXPIRY = Symbol('sojourn.latest')
 
-type Capped = object & { readonly [LATEST]: Latest }
+type CappedCookie = object & { readonly [MAX_EXPIRY]: MaxExpiryGetter }
 
-const capped = (cookie: Capped, sent: Fields): Fields => {
-  const { expires } = sent
-  if (!(expires instanceof Date)) return sent
-  const latest = cookie[LATEST]()
-  return expires.getTime() > latest ? { ...sent, expires: new Date(latest) } : sent
+const capExpires = (cookie: CappedCookie, attributes: Fields): Fields => {
+  const { expires } = attributes
+  if (!(expires instanceof Date)) return attributes
+  const maxExpiry = cookie[MAX_EXPIRY]()
+  return expires.getTime() > maxExpiry ? { ...attributes, expires: new Date(maxExpiry) } : attributes
 }
 
-const prototypeOf = (cookie: object): Sent => Object.getPrototypeOf(cookie) ?? {}
+const prototypeOf = (cookie: object): SerializableCookie => Object.getPrototypeOf(cookie) ?? {}
 
 // Shared by all cookies, because separate functions would give every cookie its own hidden class.
 const CAPPED_DATA: PropertyDescriptor = {
   configurable: true,
-  get(this: Capped) {
-    return capped(this, Reflect.get(prototypeOf(this), 'data', this) as Fields)
+  get(this: CappedCookie) {
+    return capExpires(this, Reflect.get(prototypeOf(this), 'data', this) as Fields)
   },
 }
 const CAPPED_JSON: PropertyDescriptor = {
   configurable: true,
-  value(this: Capped) {
-    return capped(this, prototypeOf(this).toJSON!.call(this))
+  value(this: CappedCookie) {
+    return capExpires(this, prototypeOf(this).toJSON!.call(this))
   },
 }
 
 /**
  * Caps the `expires` that the browser receives at the session's maximum lifetime. Modifies the cookie in place, because
  * the middleware owns that object.
- * @param latest returns the latest possible end of the session, in milliseconds since the epoch
+ * @param maxExpiry returns the latest possible end of the session, in milliseconds since the epoch
  */
-export const capCookie = (cookie: unknown, latest: Latest): void => {
+export const capCookie = (cookie: unknown, maxExpiry: MaxExpiryGetter): void => {
   if (typeof cookie !== 'object' || cookie === null || Object.hasOwn(cookie, 'toJSON') || !Object.isExtensible(cookie))
     return
   const prototype = prototypeOf(cookie)
-  Object.defineProperty(cookie, LATEST, { configurable: true, value: latest })
+  Object.defineProperty(cookie, MAX_EXPIRY, { configurable: true, value: maxExpiry })
   if ('data' in prototype) Object.defineProperty(cookie, 'data', CAPPED_DATA)
   if (typeof prototype.toJSON === 'function') Object.defineProperty(cookie, 'toJSON', CAPPED_JSON)
 }
 
 /**
  * Caps the cookie of koa-session, which sends it after the save, using options that belong to this request.
- * @param leftMs the longest time that the session can still live
+ * @param remainingMs the longest time that the session can still live
  */
-export const capKoaCookie = (context: object, leftMs: number): void => {
+export const capKoaCookie = (context: object, remainingMs: number): void => {
   const { sessionOptions } = context as { sessionOptions?: { maxAge?: unknown } }
-  if (isNumber(sessionOptions?.maxAge) && sessionOptions.maxAge > leftMs) sessionOptions.maxAge = leftMs
+  if (isNumber(sessionOptions?.maxAge) && sessionOptions.maxAge > remainingMs) sessionOptions.maxAge = remainingMs
 }

@@ -4,7 +4,7 @@
  */
 import { refuseOption } from '@sojourn/core/internal'
 import { BaseSession, type RequestSession, signalOf, type Watchable } from '@sojourn/middleware'
-import { readIn } from './reads.js'
+import { attachedRead } from './reads.js'
 import { SojournStore } from './store.js'
 import { requestOf } from './subject.js'
 
@@ -16,9 +16,9 @@ import { requestOf } from './subject.js'
  * @throws INVALID_OPTION
  */
 export const endSignal = (session: object, socket?: object): AbortSignal =>
-  signalOf(watchableOf(Object(session)), socket)
+  signalOf(toWatchable(Object(session)), socket)
 
-const watchableOf = (session: object): Watchable | undefined => {
+const toWatchable = (session: object): Watchable | undefined => {
   const requestSession = BaseSession.ownerOf(session) as RequestSession | undefined
   if (requestSession)
     return {
@@ -27,11 +27,12 @@ const watchableOf = (session: object): Watchable | undefined => {
       handle: requestSession.handle,
       request: requestSession.request,
     }
-  const read = readIn(session)
+  const read = attachedRead(session)
   // Fastify's request wraps that of Node.js.
   const request: { readonly sessionStore?: object; readonly raw?: object } | undefined = requestOf(session)
-  if (read) return { ...read.owner.source, handle: read.found?.handle, request: request?.raw ?? request }
-  // A session of koa-session exposes neither its request nor its store, so a new one is recognized by `isNew`.
+  if (read) return { ...read.owner.source, handle: read.storedSession?.handle, request: request?.raw ?? request }
+  // A session that is not stored yet has no read. One of koa-session exposes neither its request nor its store, so a
+  // new one is recognized by `isNew`.
   if (request ? request.sessionStore instanceof SojournStore : 'isNew' in session && session.isNew) return undefined
   return refuseOption(
     'session',

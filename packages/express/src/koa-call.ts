@@ -6,7 +6,7 @@ export interface KoaCall {
 }
 
 /** Returns the Koa context in the arguments of a store call, or undefined for other middleware. */
-export const contextOf = (...args: readonly unknown[]): object | undefined => {
+export const findKoaContext = (...args: readonly unknown[]): object | undefined => {
   for (const arg of args) {
     const ctx = typeof arg === 'object' && arg !== null ? (arg as KoaCall).ctx : undefined
     if (typeof ctx === 'object' && ctx !== null) return ctx

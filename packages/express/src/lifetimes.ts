@@ -19,32 +19,32 @@ export class CookieLifetimes {
    * Returns the session's idle timeout: from its cookie, from koa-session's argument, or the default, capped at the
    * maximum lifetime. 0 or less ends the session. Returns undefined if even the default is not known yet.
    */
-  idleMs(data: SessionData, koaMaxAge: unknown, base?: Data): number | undefined {
-    const lifetimes = this.#lifetimes()
-    const given = withoutJitter(requestedLifetimeMs(data.cookie, this.#clock.now()), base?.cookie)
-    const requestedMs = given ?? (typeof koaMaxAge === 'number' ? koaMaxAge : undefined)
+  idleTimeoutFor(data: SessionData, koaMaxAge: unknown, base?: Data): number | undefined {
+    const lifetimes = this.#knownLifetimes()
+    const cookieLifetimeMs = withoutJitter(requestedLifetimeMs(data.cookie, this.#clock.now()), base?.cookie)
+    const requestedMs = cookieLifetimeMs ?? (typeof koaMaxAge === 'number' ? koaMaxAge : undefined)
     if (requestedMs === undefined) return lifetimes?.idleTimeoutMs
     if (lifetimes === undefined || requestedMs <= lifetimes.maxLifetimeMs)
       return requestedMs <= 0 ? requestedMs : Math.ceil(requestedMs)
-    this.#warnings.once('SOJOURN_COOKIE_CUT', requestedMs, lifetimes.maxLifetimeMs)
+    this.#warnings.emitOnce('SOJOURN_COOKIE_CUT', requestedMs, lifetimes.maxLifetimeMs)
     return lifetimes.maxLifetimeMs
   }
 
-  #lifetimes(): Lifetimes | undefined {
+  #knownLifetimes(): Lifetimes | undefined {
     const lifetimes = this.#storeLifetimes()
     return (lifetimes?.maxLifetimeMs ?? 0) > 0 ? lifetimes : undefined
   }
 
   /** Prevents a cookie from outliving its session. */
-  cap(data: SessionData, createdAt: number | undefined): void {
-    capCookie(data.cookie, () => this.latest(createdAt))
+  capCookieExpiry(data: SessionData, createdAt: number | undefined): void {
+    capCookie(data.cookie, () => this.maxExpiryOf(createdAt))
   }
 
   /**
    * Returns the latest possible end of a session, in milliseconds since the epoch. A session that has not been created
    * yet counts as starting now.
    */
-  latest(createdAt: number | undefined): number {
-    return (createdAt ?? this.#clock.now()) + (this.#lifetimes()?.maxLifetimeMs ?? Number.POSITIVE_INFINITY)
+  maxExpiryOf(createdAt: number | undefined): number {
+    return (createdAt ?? this.#clock.now()) + (this.#knownLifetimes()?.maxLifetimeMs ?? Number.POSITIVE_INFINITY)
   }
 }

@@ -23,7 +23,7 @@ import {
   type Lockable,
   RequestLock,
   type ResilientSessions,
-  refreshed,
+  refreshFields,
   saveInOrder,
   sessionEnded,
   withStatus,
@@ -43,9 +43,9 @@ interface PendingRequest {
 }
 
 /**
- * The result of a read under the lock. A session that ended while its request waited keeps its id, even if its `data`
- * has only the cookie left. Otherwise, express-session would start an anonymous session, whose cookie could replace
- * that of a login.
+ * The result of a read under the lock. A session that ended while its request waited keeps its id, and `data` replaces
+ * its stored data, possibly with just the cookie. Otherwise, express-session would start an anonymous session, whose
+ * cookie could replace that of a login.
  */
 export interface LockedRead {
   readonly found?: Session
@@ -60,57 +60,61 @@ const withoutCookie = ({ cookie: _, ...data }: Data): Data => data
  */
 const withholdCookie = (response: ServerResponse, id: string): void => {
   const { setHeader } = response
-  const isOther = (line: unknown) => !String(line).includes(`=${encodeURIComponent(`s:${id}.`)}`)
+  const isOtherCookie = (line: unknown) => !String(line).includes(`=${encodeURIComponent(`s:${id}.`)}`)
   response.setHeader = (name, value) =>
-    setHeader.call(response, name, /^set-cookie$/i.test(name) ? ([value].flat().filter(isOther) as string[]) : value)
+    setHeader.call(
+      response,
+      name,
+      /^set-cookie$/i.test(name) ? ([value].flat().filter(isOtherCookie) as string[]) : value,
+    )
 }
 
 /** A session object of express-session or @fastify/session. */
 type SessionObject = Record<string, unknown> & { save(callback: (error: unknown) => void): void }
 
-const locksByStore = new WeakMap<object, Locks>()
+const locksByStore = new WeakMap<object, StoreLocks>()
 
-export class Locks {
-  readonly #open: () => MaybePromise<ResilientSessions>
+export class StoreLocks {
+  readonly #openSessions: () => MaybePromise<ResilientSessions>
   readonly #clock: Clock
   readonly #requestLocks = new WeakMap<object, RequestLock>()
   /** The lock of each request that is inside `withLock`. */
   readonly #sectionLocks = new WeakMap<object, RequestLock | undefined>()
   readonly #reads: RequestReads
-  #pending: PendingRequest | undefined
-  /** The timeout for `withLock`, which follows that of `store.lock`. */
+  #pendingRequest: PendingRequest | undefined
+  /** The timeout for `withLock`, which is that of the last `store.lock` call. */
   #lockTimeout = readLockOptions({}).timeout
 
   constructor(store: object, reads: RequestReads, open: () => MaybePromise<ResilientSessions>, clock: Clock) {
     locksByStore.set(store, this)
     this.#reads = reads
-    this.#open = open
+    this.#openSessions = open
     this.#clock = clock
   }
 
   /** Wraps express-session's middleware, so that its read waits for the lock. @throws INVALID_OPTION */
-  around<M>(middleware: M, options: LockOptions = {}): M {
+  wrapMiddleware<M>(middleware: M, options: LockOptions = {}): M {
     if (typeof middleware !== 'function')
       refuseOption('lock', 'takes the middleware of express-session: app.use(store.lock(session({ store, … })))')
     const { when, timeout: lockTimeout } = readLockOptions(options)
     this.#lockTimeout = lockTimeout
-    const locking = (request: IncomingMessage, response: ServerResponse, next: Next): void => {
+    const lockingMiddleware = (request: IncomingMessage, response: ServerResponse, next: Next): void => {
       if (!isSocket(request, response) && (when === undefined || when(request))) {
         this.#releaseAtEnd(request, response)
-        this.#pending = { request, response, lockTimeout }
+        this.#pendingRequest = { request, response, lockTimeout }
       }
       try {
-        ;(middleware as typeof locking)(request, response, (error) => {
+        ;(middleware as typeof lockingMiddleware)(request, response, (error) => {
           // Without a cookie, the middleware reads nothing and runs the handler synchronously.
-          this.#pending = undefined
-          this.#mergeAfterStream(request, response)
+          this.#pendingRequest = undefined
+          this.#allowMergeAfterStream(request, response)
           next(withStatus(error))
         })
       } finally {
-        this.#pending = undefined
+        this.#pendingRequest = undefined
       }
     }
-    return locking as M
+    return lockingMiddleware as M
   }
 
   /** Releases the lock in `end`. express-session wraps this method again, and calls it after its save. */
@@ -126,7 +130,7 @@ export class Locks {
   }
 
   /** Lets the save of a streamed response merge. This wrapper of `end` runs before express-session's, which saves. */
-  #mergeAfterStream(request: IncomingMessage, response: ServerResponse): void {
+  #allowMergeAfterStream(request: IncomingMessage, response: ServerResponse): void {
     const [lock, { end }] = [this.#requestLocks.get(request), response]
     if (lock === undefined) return
     response.end = (...args: unknown[]) => {
@@ -136,23 +140,35 @@ export class Locks {
   }
 
   /** Reads a session under its request's lock. Returns undefined unless a wrapped middleware is the caller. */
-  read(find: () => MaybePromise<Session | undefined>): Promise<LockedRead> | undefined {
-    const pending = this.#pending
+  readUnderLock(find: () => MaybePromise<Session | undefined>): Promise<LockedRead> | undefined {
+    const pending = this.#pendingRequest
     if (pending === undefined) return undefined
-    this.#pending = undefined
-    return this.#read(pending, find)
+    this.#pendingRequest = undefined
+    return this.#lockAndRead(pending, find)
   }
 
-  async #read({ request, response, lockTimeout }: PendingRequest, find: () => MaybePromise<Session | undefined>) {
-    const first = await find()
-    if (first === undefined) return {}
+  async #lockAndRead(
+    { request, response, lockTimeout }: PendingRequest,
+    find: () => MaybePromise<Session | undefined>,
+  ) {
+    const firstRead = await find()
+    if (firstRead === undefined) return {}
     const settings = { clock: this.#clock, random: systemRandom, lockTimeout }
-    const lock = new RequestLock(await this.#open(), first.handle, settings, request, () => response.headersSent)
+    const lock = new RequestLock(
+      await this.#openSessions(),
+      firstRead.handle,
+      settings,
+      request,
+      () => response.headersSent,
+    )
     this.#requestLocks.set(request, lock)
     const found = await lock.take(find)
     if (found) return { found }
-    withholdCookie(response, first.id)
-    return { found: first, data: (await lock.mayUseFirstRead()) ? first.data : ({ cookie: first.data.cookie } as Data) }
+    withholdCookie(response, firstRead.id)
+    return {
+      found: firstRead,
+      data: (await lock.mayUseFirstRead()) ? firstRead.data : ({ cookie: firstRead.data.cookie } as Data),
+    }
   }
 
   /** Adapts a session for `withLock`. Returns undefined unless it belongs to a request and to a `SojournStore`. */
@@ -160,12 +176,12 @@ export class Locks {
     const request = requestOf(session)
     const locks = locksByStore.get(request?.sessionStore as object)
     if (!request || !locks) return undefined
-    // A login or logout gives the request a new session object, which must then be followed.
+    // A login or logout gives the request a new session object, and `withLock` must then use that one.
     const isCurrent = request.session === session
     return locks.#lockable(request, () => (isCurrent ? request.session : session) as SessionObject | undefined)
   }
 
-  #lockable(request: object, current: () => SessionObject | undefined): Lockable {
+  #lockable(request: object, currentSession: () => SessionObject | undefined): Lockable {
     const readOf = (sessionObject: SessionObject | undefined) =>
       sessionObject
         ? this.#reads.find(
@@ -179,31 +195,31 @@ export class Locks {
       request,
       heldLock: this.#requestLocks.get(request),
       newLock: async () => {
-        const found = readOf(current())?.found
-        return found && new RequestLock(await this.#open(), found.handle, settings, {})
+        const found = readOf(currentSession())?.storedSession
+        return found && new RequestLock(await this.#openSessions(), found.handle, settings, {})
       },
       saveIn: (lock) => void this.#sectionLocks.set(request, lock),
       // Save through the middleware's method, because it compares later changes with its last save.
       save: async () => {
-        const sessionObject = current()
-        if (sessionObject && (readOf(sessionObject)?.found || Object.keys(sessionObject).length > 1))
+        const sessionObject = currentSession()
+        if (sessionObject && (readOf(sessionObject)?.storedSession || Object.keys(sessionObject).length > 1))
           await promisify(sessionObject.save).call(sessionObject)
       },
       hasEnded: async () => {
-        const read = readOf(current())
-        return read?.found !== undefined && !(await getSession(await this.#open(), read.sid))
+        const read = readOf(currentSession())
+        return read?.storedSession !== undefined && !(await getSession(await this.#openSessions(), read.sid))
       },
       refresh: () => {
-        const sessionObject = current()
+        const sessionObject = currentSession()
         const read = readOf(sessionObject)
         if (!sessionObject || !read) throw sessionEnded()
         return saveInOrder(read, async () => {
-          const found = await getSession(await this.#open(), read.sid)
+          const found = await getSession(await this.#openSessions(), read.sid)
           if (found === undefined) throw sessionEnded()
           // The request keeps its own cookie object, which the middleware created.
           const { cookie } = read.base.data
           read.stored(found)
-          read.base = refreshed(sessionObject, read.base, {
+          read.base = refreshFields(sessionObject, read.base, {
             ...withoutCookie(found.data),
             ...(cookie ? { cookie } : {}),
           })
@@ -213,18 +229,18 @@ export class Locks {
   }
 
   /** Releases the lock of the session's request after a save, if it holds one. */
-  saved(session: object): void {
+  releaseAfterSave(session: object): void {
     this.#requestLocks.get(requestOf(session)!)?.pass()
   }
 
   /** Runs a save under the lock of the session's request, if it holds one. */
-  save(session: object, read: RequestRead, save: () => MaybePromise<void>): MaybePromise<void> {
+  saveUnderLock(session: object, read: RequestRead, save: () => MaybePromise<void>): MaybePromise<void> {
     const request = requestOf(session)!
     const lock = this.#sectionLocks.get(request) ?? this.#requestLocks.get(request)
-    if (!lock || lock.handle !== read.found?.handle) return save()
+    if (!lock || lock.handle !== read.storedSession?.handle) return save()
     const isUnchanged = async () =>
       andThen(
-        getSession(await this.#open(), read.sid),
+        getSession(await this.#openSessions(), read.sid),
         (found) => !found || sameValue(withoutCookie(found.data), withoutCookie(read.base.data)),
       )
     return lock.write(isUnchanged, save)

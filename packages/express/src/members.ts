@@ -22,8 +22,8 @@ class Cookie {
   }
 
   /** `null` and `false` restore the default, and a time in the past ends the session. */
-  set maxAge(life: unknown) {
-    const ms = types.isDate(life) ? life.getTime() - this.#owner.settings.clock.now() : life
+  set maxAge(lifetime: unknown) {
+    const ms = types.isDate(lifetime) ? lifetime.getTime() - this.#owner.settings.clock.now() : lifetime
     if (typeof ms === 'number' && ms < 1) answer(this.#owner.destroy(), undefined)
     else this.#owner.remember(ms === null || ms === undefined || ms === false ? 'default' : (ms as number))
   }
@@ -32,8 +32,8 @@ class Cookie {
     return this.maxAge
   }
 
-  set originalMaxAge(life: unknown) {
-    this.maxAge = life
+  set originalMaxAge(lifetime: unknown) {
+    this.maxAge = lifetime
   }
 
   get expires(): Date | null {
@@ -41,8 +41,8 @@ class Cookie {
     return maxAge === null ? null : new Date(this.#owner.settings.clock.now() + maxAge)
   }
 
-  set expires(end: unknown) {
-    this.maxAge = end || null
+  set expires(expiry: unknown) {
+    this.maxAge = expiry || null
   }
 
   toJSON(): object {
@@ -107,15 +107,15 @@ export class ExpressSession extends BaseSession {
   }
 }
 
-const IDS = Symbol('sojourn.ids')
+const ID_SOURCE = Symbol('sojourn.ids')
 
-type Ids = Pick<SessionOwner, 'lastingId'>
+type IdSource = Pick<SessionOwner, 'lastingId'>
 
 /** One descriptor for all requests, so that they keep a common hidden class. */
-const SESSION_ID: PropertyDescriptor & ThisType<{ readonly [IDS]: Ids }> = {
+const SESSION_ID: PropertyDescriptor & ThisType<{ readonly [ID_SOURCE]: IdSource }> = {
   configurable: true,
   get() {
-    return this[IDS].lastingId()
+    return this[ID_SOURCE].lastingId()
   },
   set(value: unknown) {
     Object.defineProperty(this, 'sessionID', { value, configurable: true, writable: true })
@@ -123,7 +123,7 @@ const SESSION_ID: PropertyDescriptor & ThisType<{ readonly [IDS]: Ids }> = {
 }
 
 /** Defines `request.sessionID` as a getter, which generates an id when it is first read. */
-export const giveSessionId = (request: IncomingMessage, ids: Ids): void => {
-  ;(request as { [IDS]?: Ids })[IDS] = ids
+export const defineSessionId = (request: IncomingMessage, idSource: IdSource): void => {
+  ;(request as { [ID_SOURCE]?: IdSource })[ID_SOURCE] = idSource
   Object.defineProperty(request, 'sessionID', SESSION_ID)
 }

@@ -20,14 +20,14 @@ export interface SessionRequest {
   readonly res?: Response | undefined
 }
 
-export interface Moved {
+export interface RotatedSession {
   readonly session: Session
   /** Restores the request's previous session, unless the headers have been sent. */
   undo(): void
 }
 
 /** Moves the data to a new session. Returns undefined for other middleware, or if the headers have been sent. */
-export const withNewId = (session: object): Moved | undefined => {
+export const rotateSessionId = (session: object): RotatedSession | undefined => {
   const { req } = session as { readonly req?: SessionRequest }
   if (req?.session !== session || req.res?.headersSent !== false || !req.sessionStore.generate) return undefined
   const { sessionID, res } = req
@@ -37,7 +37,10 @@ export const withNewId = (session: object): Moved | undefined => {
 }
 
 /** Creates a cookie from the app's options, for sessions that the session API or Sojourn's middleware created. */
-export const newCookie = (request: SessionRequest, generate: ((request: never) => void) | undefined): Cookie => {
+export const createDefaultCookie = (
+  request: SessionRequest,
+  generate: ((request: never) => void) | undefined,
+): Cookie => {
   // `store.load` passes a fake request, which has no headers.
   if (!generate || !('headers' in request)) return { originalMaxAge: null }
   const scratch = Object.create(request, { res: { value: undefined } })
@@ -53,7 +56,7 @@ function writeHead(this: Response, ...args: unknown[]): unknown {
 }
 
 /** Calls a function just before express-session sets its cookie. In a streamed response, that precedes the save. */
-export const beforeCookie = ({ res }: SessionRequest, before: () => void): void => {
+export const onBeforeCookie = ({ res }: SessionRequest, before: () => void): void => {
   if (typeof res?.writeHead !== 'function' || res[HEADER_HOOK]) return
   res[HEADER_HOOK] = { writeHead: res.writeHead, before }
   res.writeHead = writeHead

@@ -13,7 +13,7 @@ interface SessionWithRequest {
 }
 
 /**
- * express-session sends a response without its last byte, and sends that byte after the save, which takes two packets
+ * express-session sends a response without its last byte, and sends that byte after the save, which costs two packets
  * and twice the system calls. Most saves finish within the current tick, so the socket is corked until then. Responses
  * that have already begun, and slower saves, are not delayed.
  *

@@ -32,7 +32,7 @@ const MIN_TIMEOUT_MS = 5_000
 /** The store's default timeout exceeds that of the session calls by this much, so that their errors come first. */
 const MARGIN_MS = 1_000
 /** How long a call waits while the region or client is still being opened. */
-const OPENING_MS = 60_000
+const OPENING_TIMEOUT_MS = 60_000
 
 const USAGE = 'new SojournStore({ sessions: () => openRegion({ … }) })'
 
@@ -80,7 +80,7 @@ const LIFETIME_HINT = "The middleware's cookie.maxAge says how long a session li
 const MIDDLEWARE_HINT = 'It is an option of the middleware'
 const SESSIONS_HINT = 'Give `sessions`, which connect or openReplica opens'
 
-const read = settingsReader(STORE_OPTIONS, 'SojournStore', {
+const readStoreOptions = settingsReader(STORE_OPTIONS, 'SojournStore', {
   lock: 'Wrap the middleware of express-session: app.use(store.lock(session({ store, … })))',
   ttl: LIFETIME_HINT,
   maxAge: LIFETIME_HINT,
@@ -92,9 +92,9 @@ const read = settingsReader(STORE_OPTIONS, 'SojournStore', {
 })
 
 const defaultTimeoutMs = (sessions: SessionApi | undefined): number =>
-  sessions ? Math.max(MIN_TIMEOUT_MS, (sessions.answersWithinMs ?? 0) + MARGIN_MS) : OPENING_MS
+  sessions ? Math.max(MIN_TIMEOUT_MS, (sessions.answersWithinMs ?? 0) + MARGIN_MS) : OPENING_TIMEOUT_MS
 
-const refuse = (message: string): never => {
+const rejectSessionsOption = (message: string): never => {
   throw new SojournError('INVALID_OPTION', message, { option: 'sessions' })
 }
 
@@ -103,10 +103,10 @@ const refuse = (message: string): never => {
  */
 export const checkOptions = (given: GivenOf<typeof STORE_OPTIONS>) => {
   if (typeof given !== 'object' || given === null || Array.isArray(given))
-    return refuse(`SojournStore needs the option sessions: ${USAGE}`)
+    return rejectSessionsOption(`SojournStore needs the option sessions: ${USAGE}`)
   if (SESSIONS_RULE.takes(given, 'options', 'SojournStore'))
-    return refuse(`SojournStore got the region itself, or a promise. Give it as sessions: ${USAGE}`)
-  const { sessions, timeout, clock = systemClock, ...others } = read(given)
+    return rejectSessionsOption(`SojournStore got the region itself, or a promise. Give it as sessions: ${USAGE}`)
+  const { sessions, timeout, clock = systemClock, ...others } = readStoreOptions(given)
   checkLogins(others)
   return {
     ...others,

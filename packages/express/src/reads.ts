@@ -2,7 +2,7 @@
  * Remembers the state in which each request read its session, so that `SojournStore` can save only the difference.
  *
  * The store's `set` receives just an id and an object, which is often the middleware's copy of the one that `get`
- * returned. So this file links each returned object, and its copies, to a `Read`.
+ * returned. So this file links each returned object, and its copies, to a `RequestRead`.
  */
 
 import { type Data, LazySession, type Session } from '@sojourn/core/internal'
@@ -10,15 +10,15 @@ import { NO_DATA, type SaveOrder, type Snapshot, type Tracked, type Watchable } 
 
 /** The state of one session as one request has read or written it. */
 export class RequestRead implements SaveOrder, Tracked {
-  /** The store that made this read. An app may save one session object in several stores. */
+  /** The reads of the store that made this one. An app may save one session object in several stores. */
   readonly owner: RequestReads
   readonly sid: string
   base: Snapshot
   /** The session as the store last reported it. Undefined until it is created. */
-  found: Session | undefined
+  storedSession: Session | undefined
   saving: Promise<void> | undefined
   /** The data of the latest save, which may still be queued. */
-  latest: Data | undefined
+  latestSaveData: Data | undefined
   /** The read of the session that this one replaces, after a login or logout. */
   replaced: RequestRead | undefined
 
@@ -26,7 +26,7 @@ export class RequestRead implements SaveOrder, Tracked {
     this.owner = owner
     this.sid = sid
     this.base = base
-    this.found = found
+    this.storedSession = found
   }
 
   /** The data that the request read or last wrote; undefined for a new session. */
@@ -34,8 +34,9 @@ export class RequestRead implements SaveOrder, Tracked {
     return this.base === NO_DATA ? undefined : this.base.data
   }
 
+  /** Records the result of a write or reload. */
   stored(session: Session): void {
-    this.found = session
+    this.storedSession = session
   }
 }
 
@@ -67,14 +68,14 @@ class ReadField extends ReturnedObject {
     return #read in object ? object.#read : undefined
   }
 
-  static give(object: object, read: RequestRead): void {
+  static attach(object: object, read: RequestRead): void {
     if (#read in object) object.#read = read
     else new ReadField(object, read)
   }
 }
 
 /** Returns the read on which the next save of a session object builds, whichever store made it. */
-export const readIn = (session: object): RequestRead | undefined => ReadField.readOf(session)
+export const attachedRead = (session: object): RequestRead | undefined => ReadField.readOf(session)
 
 /**
  * The prototype of the objects that `get` returns. @fastify/session and koa-session copy a session together with its
@@ -86,7 +87,7 @@ const RESULT_PROTOTYPE: object = Object.create(Object.prototype, {
     enumerable: true,
     get(this: object) {
       const read = ReadField.readOf(this)
-      return read && linkingToJson(this, read)
+      return read && createLinkingToJson(this, read)
     },
     set(this: object, value: unknown) {
       Object.defineProperty(this, 'toJSON', { value, configurable: true, enumerable: true, writable: true })
@@ -94,18 +95,18 @@ const RESULT_PROTOTYPE: object = Object.create(Object.prototype, {
   },
 })
 
-/** Returns the temporary `toJSON` that links a copy of `given` to the read when the middleware first calls it. */
-const linkingToJson = (given: object, read: RequestRead) =>
+/** Returns the temporary `toJSON` that links a copy of `result` to the read when the middleware first calls it. */
+const createLinkingToJson = (result: object, read: RequestRead) =>
   function toJSON(this: { toJSON?: () => object }): object {
-    if (this === given) return this
+    if (this === result) return this
     Reflect.deleteProperty(this, 'toJSON')
-    read.owner.note(this, read)
+    read.owner.link(this, read)
     const classToJson = this.toJSON
     if (classToJson === undefined) return this
     // koa-session saves this result instead of the session.
     const value = () => {
       const json = classToJson.call(this)
-      read.owner.note(json, read)
+      read.owner.link(json, read)
       return json
     }
     Object.defineProperty(this, 'toJSON', { value, configurable: true, writable: true })
@@ -130,17 +131,20 @@ export class RequestReads {
     this.source = source
   }
 
-  /** Links a result of `get` to its read. @param data created by {@link newResultObject}, and not yet returned to anyone */
-  given(data: object, read: RequestRead, context: object | undefined): void {
+  /**
+   * Links a result of `get` to its read.
+   * @param data created by {@link newResultObject}, and not yet returned to anyone
+   */
+  linkResult(data: object, read: RequestRead, context: object | undefined): void {
     this.#linkWithContext(data, read, context)
     const { cookie } = data as { cookie?: unknown }
-    if (typeof cookie === 'object' && cookie !== null) this.note(cookie, read)
+    if (typeof cookie === 'object' && cookie !== null) this.link(cookie, read)
   }
 
   /** Returns the request's read, or starts an empty one if the request has not read the session. */
-  of(sid: string, data: object, context: object | undefined): RequestRead {
-    const known = this.find(sid, data, context)
-    if (known) return known
+  findOrCreate(sid: string, data: object, context: object | undefined): RequestRead {
+    const existing = this.find(sid, data, context)
+    if (existing) return existing
     const created = new RequestRead(this, sid)
     this.#linkWithContext(data, created, context)
     return created
@@ -160,16 +164,19 @@ export class RequestReads {
    * Passes the read on when middleware builds its session object from the store's. Keys that the middleware leaves out
    * are removed from the base, so that the next save does not delete them.
    */
-  taken(from: object, sessionObject: object): void {
+  transferRead(from: object, sessionObject: object): void {
     const read = this.#readOf(from)
     if (read)
-      this.note(sessionObject, new RequestRead(this, read.sid, restrictTo(read.base, sessionObject), read.found))
+      this.link(
+        sessionObject,
+        new RequestRead(this, read.sid, restrictTo(read.base, sessionObject), read.storedSession),
+      )
   }
 
   /** Links an object to a read, on which its next save will build. */
-  note(object: object, read: RequestRead): void {
+  link(object: object, read: RequestRead): void {
     const attached = ReadField.readOf(object)
-    if (attached ? attached.owner === this : Object.isExtensible(object)) ReadField.give(object, read)
+    if (attached ? attached.owner === this : Object.isExtensible(object)) ReadField.attach(object, read)
     else this.#byObject.set(object, read)
   }
 
@@ -179,7 +186,7 @@ export class RequestReads {
   }
 
   #linkWithContext(data: object, read: RequestRead, context: object | undefined): void {
-    this.note(data, read)
+    this.link(data, read)
     if (context === undefined) return
     const reads = this.#byContext.get(context) ?? new Map<string, RequestRead>()
     this.#byContext.set(context, reads.set(read.sid, read))

@@ -8,6 +8,6 @@ export interface SaveFailure {
 }
 
 /** Returns a function that reports errors of one session, or undefined without a listener. */
-export const reporterOf = (sid: string, report: ((failure: SaveFailure) => void) | undefined) =>
+export const createErrorReporter = (sid: string, onSaveError: ((failure: SaveFailure) => void) | undefined) =>
   // A faulty `genid` may return an id that is not a string. That is rejected elsewhere, and must not crash here.
-  report && ((error: unknown) => report({ handle: sessionKey(String(sid)), error }))
+  onSaveError && ((error: unknown) => onSaveError({ handle: sessionKey(String(sid)), error }))

@@ -5,7 +5,7 @@ import { attempt, refuseOption } from '@sojourn/core/internal'
 import { holdResponse, type MiddlewareOptions, type RequestSession, SessionMiddleware } from '@sojourn/middleware'
 import { useDictionaryMode } from './dictionary-mode.js'
 import { isHandshake, isSocket } from './handshake.js'
-import { ExpressSession, giveSessionId } from './members.js'
+import { defineSessionId, ExpressSession } from './members.js'
 import { SojournStore } from './store.js'
 
 type Next = (error?: unknown) => void
@@ -24,7 +24,7 @@ interface SessionRequest extends IncomingMessage {
 export const session = (options: MiddlewareOptions) => {
   const middleware = new SessionMiddleware(options, ExpressSession)
   const { counters, atomic, merge, subject, auth, clock, adoptFrom } = options
-  const former = { adoptFrom: adoptFrom?.from, adoptTimeout: adoptFrom?.timeoutMs }
+  const adoptionOptions = { adoptFrom: adoptFrom?.from, adoptTimeout: adoptFrom?.timeoutMs }
   // Becomes `request.sessionStore`, for apps that read or end other sessions by their ids.
   const sessionStore = new SojournStore({
     sessions: middleware.sessions,
@@ -34,7 +34,7 @@ export const session = (options: MiddlewareOptions) => {
     subject,
     auth,
     clock,
-    ...former,
+    ...adoptionOptions,
   })
   return (request: IncomingMessage, response: ServerResponse, next: Next): void => {
     const sessionRequest: SessionRequest = request
@@ -50,7 +50,7 @@ export const session = (options: MiddlewareOptions) => {
       )
     const onOpened = (requestSession: RequestSession) => {
       sessionRequest.sessionStore = sessionStore
-      giveSessionId(request, requestSession)
+      defineSessionId(request, requestSession)
       const save = (isLate: boolean) => requestSession.close((sessionRequest.session ?? null) as object | null, isLate)
       if (!isHandshake(request, response)) holdResponse(response, save, next, () => requestSession.failureCookies())
       next()

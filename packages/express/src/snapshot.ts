@@ -2,31 +2,31 @@
 import { type Copied, type Data, thaw } from '@sojourn/core/internal'
 import { type Snapshot, snapshotOf as snapshotWithout } from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
-import { revivedCookie, storedCookie } from './cookie.js'
+import { fromStoredCookie, toStoredCookie } from './cookie.js'
 
 /** Copies a session's data as its middleware would serialize it. */
 export const snapshotOf = (session: SessionData, base?: Snapshot): Snapshot => {
   const { toJSON } = session as { toJSON?: unknown }
   const serialized = (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
   const snapshot = snapshotWithout(serialized, 'cookie', base)
-  const cookie = storedCookie(serialized.cookie, base?.data.cookie)
+  const cookie = toStoredCookie(serialized.cookie, base?.data.cookie)
   if (cookie !== undefined) Object.assign(snapshot.data, { cookie })
   return snapshot
 }
 
-export const isEmpty = (data: Data): boolean => Object.keys(data).every((key) => key === 'cookie')
+export const hasOnlyCookie = (data: Data): boolean => Object.keys(data).every((key) => key === 'cookie')
 
 /** Fills a session with a writable copy of stored data. */
-export const revive = (
+export const fillSession = (
   data: Data,
   expiresAt: number,
   session: Record<string, unknown> = {},
-  copied?: Copied,
+  onCopy?: Copied,
 ): SessionData => {
   for (const key of Object.keys(data)) {
     const value = data[key]
-    if (key === 'cookie') session[key] = revivedCookie(value, expiresAt)
-    else session[key] = typeof value === 'object' ? thaw(value, copied) : value
+    if (key === 'cookie') session[key] = fromStoredCookie(value, expiresAt)
+    else session[key] = typeof value === 'object' ? thaw(value, onCopy) : value
   }
   return session as unknown as SessionData
 }

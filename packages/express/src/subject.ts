@@ -1,6 +1,6 @@
 /** Detects logins and logouts in a session's data for `SojournStore`, and finds the request and device of a session. */
 import { type Data, SojournError } from '@sojourn/core/internal'
-import { deviceNamed, isReauthenticated, type LoginOptions, type SubjectOf, subjectIn } from '@sojourn/middleware'
+import { decodeUserAgent, isReauthenticated, type LoginOptions, type SubjectOf, subjectIn } from '@sojourn/middleware'
 
 /** Returns true if the data names a user who was not logged in before. */
 const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): boolean => {
@@ -9,14 +9,14 @@ const isLogin = (next: Data, base: Data, subjectOf: SubjectOf | undefined): bool
 }
 
 /** Returns true if the change is a login or a logout, either of which needs a new session id. */
-export const needsNewId = (next: Data, base: Data, logins: LoginOptions): boolean =>
-  subjectIn(next, logins.subject) !== subjectIn(base, logins.subject) || isReauthenticated(next, base, logins)
+export const needsNewId = (next: Data, base: Data, options: LoginOptions): boolean =>
+  subjectIn(next, options.subject) !== subjectIn(base, options.subject) || isReauthenticated(next, base, options)
 
 /**
  * Rejects a login to an existing session, because anyone who knew its id beforehand would be logged in too.
  * @throws INVALID_DATA if the session belongs to another user
  */
-export const checkSubject = (next: Data, base: Data, subjectOf: SubjectOf | undefined): void => {
+export const rejectLoginWithoutNewId = (next: Data, base: Data, subjectOf: SubjectOf | undefined): void => {
   if (!isLogin(next, base, subjectOf)) return
   throw new SojournError(
     'INVALID_DATA',
@@ -42,5 +42,5 @@ export const requestOf = (session: { readonly req?: Request }): Request | undefi
  * Returns the User-Agent of the browser that starts a session.
  * @param context the request of koa-session
  */
-export const deviceOf = (session: object, context: Request | undefined): string | undefined =>
-  deviceNamed((context ?? requestOf(session))?.headers?.['user-agent'])
+export const userAgentOf = (session: object, context: Request | undefined): string | undefined =>
+  decodeUserAgent((context ?? requestOf(session))?.headers?.['user-agent'])

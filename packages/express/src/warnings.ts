@@ -2,9 +2,9 @@
  * The process warnings with which `SojournStore` points out likely mistakes in an app. Each is emitted once per store.
  */
 
-const TEXTS = {
-  SOJOURN_COOKIE_CUT: (asked: number, longest: number) =>
-    `a session's cookie asks for ${asked} ms, and session.maxLifetime is ${longest} ms. The shorter of the two ends the session and the cookie. Shorten cookie.maxAge, or set a longer session.maxLifetime in all regions`,
+const MESSAGES = {
+  SOJOURN_COOKIE_CUT: (requestedMs: number, maxLifetimeMs: number) =>
+    `a session's cookie asks for ${requestedMs} ms, and session.maxLifetime is ${maxLifetimeMs} ms. The shorter of the two ends the session and the cookie. Shorten cookie.maxAge, or set a longer session.maxLifetime in all regions`,
   SOJOURN_COOKIE_DROPPED: () =>
     "express-session did not send the cookie of a new session, because cookie.secure is true and the request came over plain HTTP. The browser loses its session. Behind a proxy that terminates TLS, call app.set('trust proxy', 1). Without TLS, on your own machine, set cookie.secure to 'auto'",
   SOJOURN_ENDED_ID: () =>
@@ -17,10 +17,10 @@ const TEXTS = {
 export class Warnings {
   readonly #emitted = new Set<string>()
 
-  once<C extends keyof typeof TEXTS>(code: C, ...args: Parameters<(typeof TEXTS)[C]>): void {
+  emitOnce<C extends keyof typeof MESSAGES>(code: C, ...args: Parameters<(typeof MESSAGES)[C]>): void {
     if (this.#emitted.has(code)) return
     this.#emitted.add(code)
-    const text = TEXTS[code] as (...args: readonly unknown[]) => string
+    const text = MESSAGES[code] as (...args: readonly unknown[]) => string
     process.emitWarning(text(...args), { type: 'SojournWarning', code })
   }
 }
@@ -41,12 +41,12 @@ interface SessionWithRequest {
  * Warns if express-session sends no cookie for a new session because the connection is not secure. It checks the
  * finished response, because only that shows whether Express trusted a proxy.
  */
-export const watchCookie = (sid: string, session: object, warnings: Warnings): void => {
+export const warnIfCookieNotSent = (sid: string, session: object, warnings: Warnings): void => {
   const { cookie, req } = session as SessionWithRequest
   if (cookie?.secure !== true || req?.secure !== false || !req.res) return
   const { res } = req
   res.once('finish', () => {
     const sent = [res.getHeader('set-cookie')].flat().join()
-    if (!sent.includes(encodeURIComponent(sid))) warnings.once('SOJOURN_COOKIE_DROPPED')
+    if (!sent.includes(encodeURIComponent(sid))) warnings.emitOnce('SOJOURN_COOKIE_DROPPED')
   })
 }

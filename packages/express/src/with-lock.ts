@@ -4,7 +4,7 @@
  */
 import { SojournError } from '@sojourn/core/internal'
 import { BaseSession, runLocked, withStatus } from '@sojourn/middleware'
-import { Locks } from './locks.js'
+import { StoreLocks } from './locks.js'
 
 const USAGE =
   "withLock takes the session of a request, and a function. The session must be one of Sojourn's middleware, or of express-session or @fastify/session with a SojournStore"
@@ -20,7 +20,7 @@ const USAGE =
  * @throws LOCK_TIMEOUT, LOCK_LOST; SESSION_NOT_FOUND if another request has ended the session or changed its id
  */
 export const withLock = async <T>(session: object, work: () => T | PromiseLike<T>): Promise<T> => {
-  const lockable = BaseSession.ownerOf(session)?.lockable() ?? Locks.lockable(Object(session))
+  const lockable = BaseSession.ownerOf(session)?.lockable() ?? StoreLocks.lockable(Object(session))
   if (lockable === undefined || typeof work !== 'function') throw new SojournError('INVALID_OPTION', USAGE)
   return runLocked(lockable, work).catch((error: unknown) => Promise.reject(withStatus(error)))
 }

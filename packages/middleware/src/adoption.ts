@@ -31,7 +31,7 @@ export interface FormerSessions {
   readonly failed: number
   /** @internal The previous store, for `request.sessionStore`. */
   readonly from: LegacyStore | undefined
-  /** @internal How long a request waits for it. */
+  /** @internal How long a request waits for the previous store. */
   readonly timeoutMs: number
   /** @internal Returns the session id in the request's previous cookie. */
   idIn(headers: RequestHeaders): string | undefined
@@ -47,9 +47,10 @@ export interface Adopter extends LoginOptions {
   readonly dataOf: (legacy: object) => Data
 }
 
-/** Errors that concern just one session. It is left behind, so that they do not fail every request of its user. */
-const UNSTORABLE = ['SESSION_TOO_LARGE', 'INVALID_DATA', 'SUBJECT_LIMIT'] as const
+/** Errors that concern just one session. That session is not adopted, so that its user's requests still work. */
+const UNSTORABLE_CODES = ['SESSION_TOO_LARGE', 'INVALID_DATA', 'SUBJECT_LIMIT'] as const
 
+/** Adopts sessions from the previous store on demand, and counts the results. */
 export class Adoption {
   /** @internal */
   readonly from: LegacyStore | undefined
@@ -73,11 +74,11 @@ export class Adoption {
    * @throws UNAVAILABLE if that store fails. A request that continued anonymously would replace the user's cookie
    */
   take(sid: string, adopter: Adopter): MaybePromise<Session | undefined> {
-    const known = this.#inProgress.get(sid)
-    if (known || !this.from) return known
-    const taken = this.#take(sid, this.from, adopter).finally(() => this.#inProgress.delete(sid))
-    this.#inProgress.set(sid, taken)
-    return taken
+    const running = this.#inProgress.get(sid)
+    if (running || !this.from) return running
+    const adopting = this.#adopt(sid, this.from, adopter).finally(() => this.#inProgress.delete(sid))
+    this.#inProgress.set(sid, adopting)
+    return adopting
   }
 
   /**
@@ -97,20 +98,20 @@ export class Adoption {
     await endTracked(sessions, sid, 'logout')
   }
 
-  async #take(sid: string, from: LegacyStore, adopter: Adopter): Promise<Session | undefined> {
-    const legacy = await this.#read(sid, from, adopter.clock).catch((error: unknown) => this.#onReadError(error))
+  async #adopt(sid: string, from: LegacyStore, adopter: Adopter): Promise<Session | undefined> {
+    const legacy = await this.#readLegacy(sid, from, adopter.clock).catch((error: unknown) => this.#onReadError(error))
     if (!legacy) return undefined
     try {
       // Another region may have adopted or ended it a moment ago.
-      const known = await findInAllRegions(sid, adopter.sessions)
-      if (known) return known
-      const session = await create(sid, legacy, adopter)
+      const existing = await findInAllRegions(sid, adopter.sessions)
+      if (existing) return existing
+      const session = await storeAdopted(sid, legacy, adopter)
       if (session) this.adopted++
       return session
     } catch (error) {
       // Another process has just adopted it, or it has ended since.
       if (isSojournError(error, 'SESSION_EXISTS')) return error.state === 'live' ? adopter.sessions.get(sid) : undefined
-      if (UNSTORABLE.some((code) => isSojournError(error, code))) return this.#leaveBehind(error)
+      if (UNSTORABLE_CODES.some((code) => isSojournError(error, code))) return this.#skipSession(error)
       throw error
     }
   }
@@ -119,7 +120,7 @@ export class Adoption {
     const reason = reasonOf(cause)
     // express-session treats ENOENT as a missing session, and file-based stores rely on that.
     if (reason === 'ENOENT') return
-    if (reason === 'SyntaxError') return this.#leaveBehind(cause)
+    if (reason === 'SyntaxError') return this.#skipSession(cause)
     this.failed++
     throw new SojournError(
       'UNAVAILABLE',
@@ -128,7 +129,7 @@ export class Adoption {
     )
   }
 
-  #leaveBehind(error: unknown): undefined {
+  #skipSession(error: unknown): undefined {
     this.failed++
     warnOnce(
       'SOJOURN_NOT_ADOPTED',
@@ -136,7 +137,7 @@ export class Adoption {
     )
   }
 
-  #read(sid: string, from: LegacyStore, clock: Clock): Promise<object | null | undefined> {
+  #readLegacy(sid: string, from: LegacyStore, clock: Clock): Promise<object | null | undefined> {
     return new Promise((resolve, reject) => {
       let hasResolvedEmpty = false
       const timer = clock.after(this.timeoutMs, () => {
@@ -144,21 +145,21 @@ export class Adoption {
         else reject(new SojournError('TIMEOUT', `the previous store did not answer within ${this.timeoutMs} ms`))
       })
       timer.hold()
-      const answer = (error: unknown, session?: unknown) => {
+      const onResult = (error: unknown, session?: unknown) => {
         timer.cancel()
         if (error) reject(error)
         else resolve(session as object | null | undefined)
       }
       try {
-        const promised = from.get(sid, answer)
-        if (!types.isPromise(promised)) return
-        promised.then((session) => {
+        const returned = from.get(sid, onResult)
+        if (!types.isPromise(returned)) return
+        returned.then((session) => {
           // An async `get` that takes a callback may resolve to undefined, and call back later.
-          if (session !== undefined || from.get.length === 1) answer(null, session)
+          if (session !== undefined || from.get.length === 1) onResult(null, session)
           else hasResolvedEmpty = true
-        }, answer)
+        }, onResult)
       } catch (error) {
-        answer(error)
+        onResult(error)
       }
     })
   }
@@ -178,10 +179,10 @@ const findInAllRegions = (id: string, sessions: SessionApi): Promise<Session | u
   })
 
 /** Stores an adopted session, unless it has expired. @throws SESSION_EXISTS, SESSION_TOO_LARGE, INVALID_DATA */
-const create = async (
+const storeAdopted = async (
   id: string,
   legacy: object,
-  { sessions, clock, dataOf, ...logins }: Adopter,
+  { sessions, clock, dataOf, ...loginOptions }: Adopter,
 ): Promise<Session | undefined> => {
   const idleTimeout = idleTimeoutOf(legacy, clock.now())
   if (idleTimeout !== undefined && idleTimeout <= 0) return undefined
@@ -189,7 +190,7 @@ const create = async (
   return sessions.create(data, {
     id,
     idleTimeout,
-    ...loginIn(data, logins),
+    ...loginIn(data, loginOptions),
     // The login time is unknown, so it counts as earlier than any logout of this user that Sojourn has recorded.
     loggedInAt: 0,
     // No other region has to confirm the write, because the previous store still has the session.
@@ -199,13 +200,13 @@ const create = async (
 
 /**
  * Returns the idle timeout of an adopted session. The previous store extended its own deadline on each use, but not the
- * stored cookie's. This request is a use too, so the session gets its full idle timeout. Only a cookie without one has
- * a fixed end.
+ * stored cookie's. This request is a use too, so the session gets its full idle timeout. Only a cookie without a
+ * `maxAge` has a fixed end.
  */
 export const idleTimeoutOf = (legacy: object, now: number): number | undefined => {
   const { cookie, _maxAge } = legacy as { cookie?: { originalMaxAge?: unknown; expires?: unknown }; _maxAge?: unknown }
   const idleMs = cookie?.originalMaxAge ?? _maxAge
   if (typeof idleMs === 'number') return Math.ceil(idleMs)
-  const end = cookie?.expires ? new Date(cookie.expires as string | Date).getTime() : Number.NaN
-  return Number.isNaN(end) ? undefined : end - now
+  const expiresAt = cookie?.expires ? new Date(cookie.expires as string | Date).getTime() : Number.NaN
+  return Number.isNaN(expiresAt) ? undefined : expiresAt - now
 }

@@ -4,7 +4,7 @@
  */
 import type { Duration, SessionKey } from '@sojourn/core'
 import { type AnyData, type Data, SojournError, warnOnce } from '@sojourn/core/internal'
-import { addFlash, type FlashMessages, flashKinds, isMessages, methodWithFields, takeFlash } from './flash.js'
+import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
 import type { Lockable } from './lockable.js'
 import type { MiddlewareSettings } from './options.js'
 
@@ -68,10 +68,10 @@ export interface SessionOwner {
 }
 
 /** Reports a result by callback or promise. If nobody awaits a failure, the save before the response handles it. */
-export const answer = (work: Promise<void>, callback: Callback | undefined): Promise<void> => {
-  if (typeof callback === 'function') return work.then(() => callback(), callback)
-  work.catch(() => {})
-  return work
+export const answer = (operation: Promise<void>, callback: Callback | undefined): Promise<void> => {
+  if (typeof callback === 'function') return operation.then(() => callback(), callback)
+  operation.catch(() => {})
+  return operation
 }
 
 type Fields = Record<string, unknown>
@@ -94,7 +94,7 @@ export class BaseSession {
     return data
   }
 
-  /** True if a stored field `flash` may come from connect-flash, which the app may have replaced with the method. */
+  /** True if a stored field `flash` may hold messages of connect-flash, which `session.flash()` then takes over. */
   static readonly adoptsFlash: boolean = false
 
   /** Returns true if this request uses a library that keeps its messages in the field `flash`. */
@@ -111,7 +111,7 @@ export class BaseSession {
   }
 
   get flash() {
-    return flashOf(this, undefined)
+    return createFlashMember(this, undefined)
   }
 
   save(callback?: Callback) {
@@ -143,34 +143,39 @@ const setField = (session: object, key: string, value: unknown): void => {
   Object.defineProperty(session, key, { value, configurable: true, enumerable: true, writable: true })
 }
 
-/** Maps each value of `session.flash`, which is both a function and an object, to the plain object behind it. */
+/**
+ * Maps each value of `session.flash`, which is both a function and an object, to the plain object that holds its
+ * fields.
+ */
 const flashFields = new WeakMap<object, Fields>()
 
 /**
  * Returns the value of `session.flash`. @param stored the field `flash`, if it has messages in connect-flash's format
  */
-const flashOf = (session: object, stored: FlashMessages | undefined): unknown => {
+const createFlashMember = (session: object, stored: FlashMessages | undefined): unknown => {
   if (hasFlashField(session)) return stored
   const fields = stored ?? {}
-  const flash = (kind?: string, ...given: unknown[]) => {
+  const flash = (kind?: string, ...args: unknown[]) => {
     const { settings, session: current } = ownerOf(session)
-    const add = (to: string, values: unknown[]) => addFlash(current, to, values, settings.clock.now(), settings.random)
+    const addMessages = (targetKind: string, values: unknown[]) =>
+      addFlash(current, targetKind, values, settings.clock.now(), settings.random)
     if (stored && Object.hasOwn(session, 'flash')) {
       // An app that calls the method no longer uses connect-flash, so convert the stored messages.
       delete (session as Fields).flash
-      for (const [to, messages] of Object.entries(stored)) if (messages.length > 0) add(to, [messages])
+      for (const [targetKind, messages] of Object.entries(stored))
+        if (messages.length > 0) addMessages(targetKind, [messages])
     }
-    if (kind !== undefined) return (given[0] ?? null) === null ? takeFlash(current, kind) : add(kind, given)
-    const all = flashKinds(current).map((each) => [each, takeFlash(current, each)] as const)
-    return Object.fromEntries(all.filter(([, messages]) => messages.length > 0))
+    if (kind !== undefined) return (args[0] ?? null) === null ? takeFlash(current, kind) : addMessages(kind, args)
+    const messagesByKind = flashKinds(current).map((each) => [each, takeFlash(current, each)] as const)
+    return Object.fromEntries(messagesByKind.filter(([, messages]) => messages.length > 0))
   }
-  const member = methodWithFields(flash, fields, () => assign(session, 'flash', fields))
+  const member = methodWithFields(flash, fields, () => overrideMember(session, 'flash', fields))
   flashFields.set(member, fields)
   return member
 }
 
 /** Sets a field that has the name of a member. The app's data wins, with a warning. */
-const assign = (session: object, key: string, value: unknown): void => {
+const overrideMember = (session: object, key: string, value: unknown): void => {
   const field = flashFields.get(value as object) ?? value
   setField(session, key, field)
   if (typeof field === 'function' || (key === 'flash' && hasFlashField(session))) return
@@ -181,11 +186,11 @@ const assign = (session: object, key: string, value: unknown): void => {
 }
 
 /** Makes assignments to a method's properties throw. In code without "use strict", they would be lost silently. */
-const refusingFields = (method: object, key: string): object =>
+const rejectPropertyWrites = (method: object, key: string): object =>
   new Proxy(method, {
     set() {
-      const why = `session.${key} is a method, and cannot hold data. Give the middleware the option fields: ['${key}']`
-      throw new SojournError('INVALID_DATA', why, { path: `/${key}` })
+      const message = `session.${key} is a method, and cannot hold data. Give the middleware the option fields: ['${key}']`
+      throw new SojournError('INVALID_DATA', message, { path: `/${key}` })
     },
   })
 
@@ -193,14 +198,14 @@ const refusingFields = (method: object, key: string): object =>
  * Returns a subclass whose members the app can overwrite with data of the same name.
  * @param fields the names of members to leave out
  */
-export const withFields = (Base: SessionClass, fields: readonly string[]): SessionClass => {
+export const withOverridableMembers = (Base: SessionClass, fields: readonly string[]): SessionClass => {
   class Session extends Base {}
-  for (let from = Base.prototype; from !== Object.prototype; from = Object.getPrototypeOf(from))
-    for (const [key, { get, value }] of Object.entries(Object.getOwnPropertyDescriptors(from))) {
+  for (let prototype = Base.prototype; prototype !== Object.prototype; prototype = Object.getPrototypeOf(prototype))
+    for (const [key, { get, value }] of Object.entries(Object.getOwnPropertyDescriptors(prototype))) {
       if (Object.hasOwn(Session.prototype, key)) continue
-      const method = value && refusingFields(value, key)
+      const method = value && rejectPropertyWrites(value, key)
       const set = function (this: object, field: unknown) {
-        assign(this, key, field)
+        overrideMember(this, key, field)
       }
       const member = fields.includes(key) ? { value: undefined, writable: true } : { get: get ?? (() => method), set }
       Object.defineProperty(Session.prototype, key, { ...member, configurable: true })
@@ -213,28 +218,34 @@ export const withFields = (Base: SessionClass, fields: readonly string[]): Sessi
  * @param data becomes part of the session, and is not copied
  * @param reused an object to empty and fill, instead of a new one
  */
-export const appSession = (Session: SessionClass, owner: SessionOwner, data: Fields, reused?: object): AppSession => {
+export const createAppSession = (
+  Session: SessionClass,
+  owner: SessionOwner,
+  data: Fields,
+  reused?: object,
+): AppSession => {
   const session = (reused ?? new Session(owner)) as Fields
   if (reused) for (const key of Object.keys(reused)) delete session[key]
   for (const key of Object.keys(data)) {
     const value = data[key]
     if (!(key in session)) session[key] = value
-    else if (key === 'flash' && Session.adoptsFlash && isMessages(value) && !owner.settings.fields.includes(key))
-      keepMessages(session, value)
+    else if (key === 'flash' && Session.adoptsFlash && isFlashMessages(value) && !owner.settings.fields.includes(key))
+      defineFlashAccessor(session, value)
     else if (key in Object.prototype || owner.settings.fields.includes(key)) setField(session, key, value)
-    else assign(session, key, value)
+    else overrideMember(session, key, value)
   }
   return session as unknown as AppSession
 }
 
 /**
- * Keeps connect-flash's stored messages behind an accessor. Only its use shows whether the app still has that library.
+ * Keeps connect-flash's stored messages behind an accessor. Whether the app still uses that library is known only when
+ * it reads the field.
  */
-const keepMessages = (session: object, messages: FlashMessages): void => {
+const defineFlashAccessor = (session: object, messages: FlashMessages): void => {
   Object.defineProperty(session, 'flash', {
     configurable: true,
     enumerable: true,
-    get: () => flashOf(session, messages),
-    set: (value) => assign(session, 'flash', value),
+    get: () => createFlashMember(session, messages),
+    set: (value) => overrideMember(session, 'flash', value),
   })
 }

@@ -2,8 +2,8 @@
  * Tracks which session cookies a request's browser has, and decides which ones the response must set.
  *
  * A request may arrive without the browser's current session: a login has just replaced its id, or `SameSite` withheld
- * the cookie. If such a request stores data, setting the usual cookie would log the user out. So its anonymous session
- * goes into a spare cookie, which is used only while the usual one opens no session (ADR 36).
+ * the cookie. If such a request stores data, setting the main session cookie would log the user out. So its anonymous
+ * session goes into a spare cookie, which is used only while the main one opens no session (ADR 36).
  */
 import type { Session } from '@sojourn/core/internal'
 import type { CookieValue } from '@sojourn/identity'
@@ -17,16 +17,19 @@ const MAX_COOKIE_MS = 34_560_000_000
 
 export const NO_COOKIES: readonly string[] = []
 
-/** The cookie lists that only renew a session. True if it was in use for half its idle timeout without a new cookie. */
-const renewals = new WeakMap<readonly string[], boolean>()
+/**
+ * The cookie lists that only renew a session. The value is true if the renewal is overdue: the session was in use for
+ * half its idle timeout without a new cookie.
+ */
+const renewalCookies = new WeakMap<readonly string[], boolean>()
 
 /** Returns true for cookies that only extend the expiry, which a later response can do just as well. */
-export const isRenewal = (cookies: readonly string[]): boolean => renewals.has(cookies)
+export const isRenewal = (cookies: readonly string[]): boolean => renewalCookies.has(cookies)
 
 /** Returns true for a renewal that earlier responses should already have sent. */
-export const isOverdue = (cookies: readonly string[]): boolean => renewals.get(cookies) === true
+export const isOverdueRenewal = (cookies: readonly string[]): boolean => renewalCookies.get(cookies) === true
 
-/** The fields of a session from which its cookie is made. */
+/** The fields of a session from which its cookie is made. `written` is the position of its last write. */
 export type CookieFields = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'>
 
 /** What a request has done with its session. */
@@ -36,6 +39,7 @@ export interface SessionUse {
   readonly hasWritten: boolean
 }
 
+/** A request, and the session cookies that it carries. */
 export interface SentCookies {
   readonly request: IncomingRequest
   readonly values: readonly CookieValue[]
@@ -44,9 +48,9 @@ export interface SentCookies {
 export class BrowserCookies {
   readonly #settings: MiddlewareSettings
   /** Set for a request without session cookies, until it is clear whether the browser withheld any. */
-  #cookieless: IncomingRequest | undefined
-  #hasUsual: boolean
-  #hasSpare: boolean
+  #cookielessRequest: IncomingRequest | undefined
+  #hasMainCookie: boolean
+  #hasSpareCookie: boolean
   /** True if the browser may have another session, so an anonymous one must go into the spare cookie. */
   #needsSpare: boolean
   /** The session that the browser's cookie reflects: as the request read it, or as its cookie was last set. */
@@ -54,88 +58,94 @@ export class BrowserCookies {
   /** The last renewal that the cookie reflects, in ms since the epoch. Sockets and jobs renew without a cookie. */
   #renewedAt: number
   /** With the option `follow`, the position of the last write. */
-  #written: string | undefined
+  #lastWritePosition: string | undefined
 
   /** @param found the request's session, even if it was found through the cookie of a previous store */
   constructor(settings: MiddlewareSettings, { request, values }: SentCookies, found: Session | undefined) {
     const matching = found && values.find(({ id }) => id === found.id)
     this.#settings = settings
-    this.#cookieless = found || values.length > 0 ? undefined : request
-    this.#hasUsual = values.length > 0 && !values[0]!.isSpare
-    this.#hasSpare = values.length > 0 && values[values.length - 1]!.isSpare === true
+    this.#cookielessRequest = found || values.length > 0 ? undefined : request
+    this.#hasMainCookie = values.length > 0 && !values[0]!.isSpare
+    this.#hasSpareCookie = values.length > 0 && values[values.length - 1]!.isSpare === true
     this.#needsSpare = found ? matching?.isSpare === true : values.length > 0
     this.#lastSent = matching && found
     this.#renewedAt = matching?.issuedAt ?? Number.POSITIVE_INFINITY
-    this.#written = settings.follow ? this.#lastSent?.written : undefined
+    this.#lastWritePosition = settings.follow ? this.#lastSent?.written : undefined
   }
 
-  /** True if the browser has a spare cookie that the usual cookie overrides. */
-  get #hidesSpare(): boolean {
-    return this.#hasSpare && !this.#needsSpare
+  /** True if the browser has a spare cookie that the main cookie overrides. */
+  get #hasStaleSpare(): boolean {
+    return this.#hasSpareCookie && !this.#needsSpare
   }
 
   /** Returns the cookie for a session that is not saved yet. The next response corrects its estimated lifetime. */
-  issueAhead(id: string, lifeMs: number | undefined, use: SessionUse): readonly string[] {
-    const livesForMs = lifeMs || MAX_COOKIE_MS
-    this.forget()
+  issueBeforeSave(id: string, lifetimeMs: number | undefined, use: SessionUse): readonly string[] {
+    const livesForMs = lifetimeMs || MAX_COOKIE_MS
+    this.forceResend()
     return this.issue({ id, expiresAt: this.#settings.clock.now() + livesForMs, livesForMs, lastUsedAt: 0 }, use)
   }
 
-  get #isOverdue(): boolean {
+  get #isRenewalOverdue(): boolean {
     const { lastUsedAt, expiresAt } = this.#lastSent!
     return lastUsedAt - this.#renewedAt > (expiresAt - lastUsedAt) / 2
   }
 
   /** Returns true if the browser lacks this session's cookie, would expire it too early, or has a stale spare one. */
-  isBehind({ id, expiresAt, lastUsedAt }: CookieFields): boolean {
+  needsUpdate({ id, expiresAt, lastUsedAt }: CookieFields): boolean {
     const lastSent = this.#lastSent
-    return id !== lastSent?.id || expiresAt !== lastSent.expiresAt || lastUsedAt > this.#renewedAt || this.#hidesSpare
+    return (
+      id !== lastSent?.id || expiresAt !== lastSent.expiresAt || lastUsedAt > this.#renewedAt || this.#hasStaleSpare
+    )
   }
 
   /** Forces the next {@link issue} to return the cookie. */
-  forget(): void {
+  forceResend(): void {
     this.#lastSent = undefined
   }
 
   /** After a logout, the browser has no session left to protect, unless it withheld a cookie. */
-  loggedOut(): void {
+  onLogout(): void {
     this.#needsSpare = false
   }
 
   /** Returns the `Set-Cookie` headers that bring the browser up to date with the request's session. */
-  due(state: RequestSessionState, use: SessionUse): readonly string[] {
+  headersFor(state: RequestSessionState, use: SessionUse): readonly string[] {
     if (state.name === 'live') return this.issue(state.stored, use)
     if (state.name !== 'ended') return NO_COOKIES
-    const cookies = [...this.#clearSpare(), ...(this.#hasUsual ? this.#settings.cookie.clearAll() : [])]
-    this.#hasUsual = false
+    const cookies = [...this.#clearSpare(), ...(this.#hasMainCookie ? this.#settings.cookie.clearAll() : [])]
+    this.#hasMainCookie = false
     return cookies
   }
 
   /** Returns the headers that set this session's cookie, or none if the browser's cookie is already current. */
   issue(session: CookieFields, { isLogin, hasWritten }: SessionUse): readonly string[] {
     const { cookie, follow } = this.#settings
-    const after = follow ? session.written : undefined
-    const hasChanged = session.id !== this.#lastSent?.id || (hasWritten && after !== this.#written)
-    if (!hasChanged && !this.isBehind(session)) return NO_COOKIES
-    if (!hasChanged && this.#hidesSpare) reportDrop('displaced', this.#settings.onDropped)
+    const writePosition = follow ? session.written : undefined
+    const hasChanged = session.id !== this.#lastSent?.id || (hasWritten && writePosition !== this.#lastWritePosition)
+    if (!hasChanged && !this.needsUpdate(session)) return NO_COOKIES
+    if (!hasChanged && this.#hasStaleSpare) reportDrop('displaced', this.#settings.onDropped)
     if (isLogin) this.#needsSpare = false
-    else if (this.#cookieless) this.#needsSpare = isCookieWithheld(this.#cookieless, this.#settings)
-    if (!this.#needsSpare) this.#cookieless = undefined
+    else if (this.#cookielessRequest) this.#needsSpare = isCookieWithheld(this.#cookielessRequest, this.#settings)
+    if (!this.#needsSpare) this.#cookielessRequest = undefined
     const spare = this.#needsSpare
-    const issued = cookie.serializeAll(session, { after, issuedAt: Math.floor(session.lastUsedAt), spare })
+    const issued = cookie.serializeAll(session, {
+      after: writePosition,
+      issuedAt: Math.floor(session.lastUsedAt),
+      spare,
+    })
     const cookies = spare ? issued : [...this.#clearSpare(), ...issued]
-    if (!hasChanged) renewals.set(cookies, this.#isOverdue)
-    if (spare) this.#hasSpare = true
-    else this.#hasUsual = true
+    if (!hasChanged) renewalCookies.set(cookies, this.#isRenewalOverdue)
+    if (spare) this.#hasSpareCookie = true
+    else this.#hasMainCookie = true
     this.#lastSent = session
     this.#renewedAt = session.lastUsedAt
-    this.#written = after
+    this.#lastWritePosition = writePosition
     return cookies
   }
 
   #clearSpare(): readonly string[] {
-    if (!this.#hasSpare) return NO_COOKIES
-    this.#hasSpare = false
+    if (!this.#hasSpareCookie) return NO_COOKIES
+    this.#hasSpareCookie = false
     return [this.#settings.cookie.serialize({ id: 'none', expiresAt: 0 }, { spare: true })]
   }
 }

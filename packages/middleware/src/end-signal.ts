@@ -18,12 +18,12 @@ export interface Watchable {
 class EndController extends AbortController {
   readonly handle: SessionKey
   /** The previous controller of the same socket or request, which watches another session. */
-  readonly earlier: EndController | undefined
+  readonly previous: EndController | undefined
 
   constructor(handle: SessionKey, earlier: EndController | undefined) {
     super()
     this.handle = handle
-    this.earlier = earlier
+    this.previous = earlier
   }
 }
 
@@ -40,15 +40,15 @@ export const signalOf = (session: Watchable | undefined, socket?: object): Abort
   if (session?.handle === undefined)
     return AbortSignal.abort(new SojournError('SESSION_NOT_FOUND', 'the session has ended, or has not been saved yet'))
   const { sessions, clock, handle, request } = session
-  const opened = sessions()
-  const watch = watches.get(opened) ?? new EndWatch(sessions, clock)
-  watches.set(opened, watch)
+  const openedSessions = sessions()
+  const watch = watches.get(openedSessions) ?? new EndWatch(sessions, clock)
+  watches.set(openedSessions, watch)
   const connection = socket ?? (request as { readonly socket?: object } | undefined)?.socket
   if (!connection) return watch.sharedSignal(handle)
   // Socket.IO keeps the request after its connection closes, and `ws` keeps only the connection, so use both as keys.
   const anchor = socket ?? request!
-  for (let known = controllers.get(anchor); known; known = known.earlier)
-    if (known.handle === handle) return known.signal
+  for (let existing = controllers.get(anchor); existing; existing = existing.previous)
+    if (existing.handle === handle) return existing.signal
   const controller = new EndController(handle, controllers.get(anchor))
   controllers.set(anchor, controller).set(connection, controller)
   watch.add(handle, controller)

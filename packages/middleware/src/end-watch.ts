@@ -14,31 +14,34 @@ import {
 } from '@sojourn/core/internal'
 import type { ResilientSessions } from './sessions.js'
 
-/** Signals are promised to abort within a second. This leaves more than half of it for replication between regions. */
-const PAUSE_MS = 400
+/**
+ * Signals are promised to abort within a second. This interval leaves more than half of that second for replication
+ * between regions.
+ */
+const POLL_INTERVAL_MS = 400
 /** Without `recentEnds`, each session is polled, so the pause grows by this much per session to bound the load. */
 const PAUSE_PER_SESSION_MS = 1
 /** Limits concurrent `isLive` calls, to leave capacity for the app's own calls. */
 const MAX_CONCURRENT_CHECKS = 128
 
-type Open = () => MaybePromise<ResilientSessions>
+type OpenSessions = () => MaybePromise<ResilientSessions>
 
 export class EndWatch {
-  readonly #open: Open
+  readonly #openSessions: OpenSessions
   readonly #clock: Clock
   readonly #controllers = new Map<SessionKey, readonly WeakRef<AbortController>[]>()
-  readonly #lasting = new Map<SessionKey, AbortController>()
+  readonly #sharedControllers = new Map<SessionKey, AbortController>()
   /** Watched sessions that may have ended, and that `isLive` still has to confirm. */
   readonly #unchecked = new Set<SessionKey>()
-  readonly #released = new FinalizationRegistry<SessionKey>((handle) => {
+  readonly #finalizer = new FinalizationRegistry<SessionKey>((handle) => {
     const remaining = this.#controllers.get(handle)?.filter((each) => each.deref())
     if (remaining?.length) this.#controllers.set(handle, remaining)
-    else this.#forget(handle)
+    else this.#unwatch(handle)
   })
   #isRunning = false
 
-  constructor(open: Open, clock: Clock) {
-    this.#open = open
+  constructor(open: OpenSessions, clock: Clock) {
+    this.#openSessions = open
     this.#clock = clock
   }
 
@@ -46,36 +49,36 @@ export class EndWatch {
   add(handle: SessionKey, controller: AbortController): void {
     // Unlike `push`, `concat` allocates no spare capacity.
     this.#controllers.set(handle, (this.#controllers.get(handle) ?? []).concat(new WeakRef(controller)))
-    this.#released.register(controller, handle)
+    this.#finalizer.register(controller, handle)
     this.#unchecked.add(handle)
-    if (!this.#isRunning) void this.#run()
+    if (!this.#isRunning) void this.#pollLoop()
   }
 
   /** Returns the signal that all callers without a socket share. It is kept until the session ends. */
   sharedSignal(handle: SessionKey): AbortSignal {
-    const controller = this.#lasting.get(handle) ?? new AbortController()
-    if (!this.#lasting.has(handle)) this.add(handle, controller)
-    this.#lasting.set(handle, controller)
+    const controller = this.#sharedControllers.get(handle) ?? new AbortController()
+    if (!this.#sharedControllers.has(handle)) this.add(handle, controller)
+    this.#sharedControllers.set(handle, controller)
     return controller.signal
   }
 
-  #forget(handle: SessionKey): void {
-    this.#lasting.delete(handle)
+  #unwatch(handle: SessionKey): void {
+    this.#sharedControllers.delete(handle)
     this.#controllers.delete(handle)
     this.#unchecked.delete(handle)
   }
 
-  async #run(): Promise<void> {
+  async #pollLoop(): Promise<void> {
     this.#isRunning = true
     for (let since: readonly string[] = []; this.#controllers.size > 0; ) {
-      let pauseMs = PAUSE_MS
+      let pauseMs = POLL_INTERVAL_MS
       try {
-        const sessions = await this.#open()
-        const ends = await recentEnds(sessions, since)
+        const sessions = await this.#openSessions()
+        const ends = await fetchRecentEnds(sessions, since)
         since = ends?.positions ?? []
         for (const handle of ends?.handles ?? this.#controllers.keys())
           if (this.#controllers.has(handle)) this.#unchecked.add(handle)
-        if (!ends) pauseMs = Math.max(PAUSE_MS, this.#controllers.size * PAUSE_PER_SESSION_MS)
+        if (!ends) pauseMs = Math.max(POLL_INTERVAL_MS, this.#controllers.size * PAUSE_PER_SESSION_MS)
         await this.#checkAll(sessions)
       } catch {
         // An outage must not look like a logout. The next round resumes from the same positions.
@@ -88,23 +91,26 @@ export class EndWatch {
   /** A session whose check fails is retried in the next round, and does not stop the others. */
   async #checkAll(sessions: ResilientSessions): Promise<void> {
     const handles = [...this.#unchecked]
-    for (let at = 0; at < handles.length; at += MAX_CONCURRENT_CHECKS)
+    for (let start = 0; start < handles.length; start += MAX_CONCURRENT_CHECKS)
       await Promise.allSettled(
-        handles.slice(at, at + MAX_CONCURRENT_CHECKS).map((handle) => this.#check(sessions, handle)),
+        handles.slice(start, start + MAX_CONCURRENT_CHECKS).map((handle) => this.#check(sessions, handle)),
       )
   }
 
   async #check(sessions: ResilientSessions, handle: SessionKey): Promise<void> {
     if (await sessions.isLive(handle)) return void this.#unchecked.delete(handle)
     const controllers = this.#controllers.get(handle)?.map((each) => each.deref()) ?? []
-    this.#forget(handle)
+    this.#unwatch(handle)
     const reason = new SojournError('SESSION_NOT_FOUND', 'the session has ended or expired')
     for (const controller of controllers) controller?.abort(reason)
   }
 }
 
 /** Returns undefined if the store is too old to support the call. */
-const recentEnds = async (sessions: ResilientSessions, since: readonly string[]): Promise<RecentEnds | undefined> =>
+const fetchRecentEnds = async (
+  sessions: ResilientSessions,
+  since: readonly string[],
+): Promise<RecentEnds | undefined> =>
   sessions.recentEnds?.({ since }).catch((error: unknown) => {
     if (!isSojournError(error, 'LINK_VERSION')) throw error
     warnOnce(

@@ -5,7 +5,7 @@
 import { format } from 'node:util'
 import { isPlainObject, type Random } from '@sojourn/core/internal'
 
-const FIELD = '_flash'
+const FLASH_FIELD = '_flash'
 /** A message's key is its time in base 36 plus a random suffix, so keys sort by time. */
 const TIME_CHARS = 9
 const RANDOM_BYTES = 6
@@ -15,32 +15,26 @@ type Fields = Record<string, unknown>
 /** Messages by kind, in the format of connect-flash. */
 export type FlashMessages = Record<string, unknown[]>
 
-export const isMessages = (value: unknown): value is FlashMessages =>
+export const isFlashMessages = (value: unknown): value is FlashMessages =>
   isPlainObject(value) && Object.values(value).every(Array.isArray)
 
-const objectIn = (fields: Fields | undefined, key: string): Fields | undefined =>
+const objectFieldOf = (fields: Fields | undefined, key: string): Fields | undefined =>
   fields && Object.hasOwn(fields, key) && isPlainObject(fields[key]) ? fields[key] : undefined
 
 /**
  * Adds a message, a list of messages, or a format string with its values.
  * @returns the number of messages of that kind
  */
-export const addFlash = (
-  data: Fields,
-  kind: string,
-  given: readonly unknown[],
-  now: number,
-  random: Random,
-): number => {
-  const kinds = objectIn(data, FIELD) ?? {}
-  const messages = objectIn(kinds, kind) ?? {}
-  const latest = Object.keys(messages).sort().at(-1)
+export const addFlash = (data: Fields, kind: string, args: readonly unknown[], now: number, random: Random): number => {
+  const kinds = objectFieldOf(data, FLASH_FIELD) ?? {}
+  const messages = objectFieldOf(kinds, kind) ?? {}
+  const latestKey = Object.keys(messages).sort().at(-1)
   // Go past the latest key, so that order holds within one millisecond, and on a process whose clock is behind.
-  let time = Math.max(Math.floor(now), Number.parseInt(latest?.slice(0, TIME_CHARS) ?? '0', 36) + 1 || 0)
+  let time = Math.max(Math.floor(now), Number.parseInt(latestKey?.slice(0, TIME_CHARS) ?? '0', 36) + 1 || 0)
   const suffix = Buffer.from(random.bytes(RANDOM_BYTES)).toString('hex')
-  for (const message of given.length > 1 ? [format(...given)] : given.flat())
+  for (const message of args.length > 1 ? [format(...args)] : args.flat())
     messages[(time++).toString(36).padStart(TIME_CHARS, '0') + suffix] = message
-  data[FIELD] = Object.defineProperty(kinds, kind, {
+  data[FLASH_FIELD] = Object.defineProperty(kinds, kind, {
     value: messages,
     configurable: true,
     enumerable: true,
@@ -49,9 +43,12 @@ export const addFlash = (
   return Object.keys(messages).length
 }
 
-/** Removes and returns the messages of a kind, oldest first. Their object stays, since others may be adding to it. */
+/**
+ * Removes and returns the messages of a kind, oldest first. The emptied object of that kind is kept, because concurrent
+ * requests may be adding messages to it.
+ */
 export const takeFlash = (data: Fields, kind: string): unknown[] => {
-  const messages = objectIn(objectIn(data, FIELD), kind) ?? {}
+  const messages = objectFieldOf(objectFieldOf(data, FLASH_FIELD), kind) ?? {}
   return Object.keys(messages)
     .sort()
     .map((key) => {
@@ -62,22 +59,22 @@ export const takeFlash = (data: Fields, kind: string): unknown[] => {
 }
 
 /** Returns the kinds that have or have had messages. */
-export const flashKinds = (data: Fields): string[] => Object.keys(objectIn(data, FIELD) ?? {})
+export const flashKinds = (data: Fields): string[] => Object.keys(objectFieldOf(data, FLASH_FIELD) ?? {})
 
 const FUNCTION_METHODS = new Set<unknown>(['call', 'apply', 'bind'])
 
 /**
  * Returns a proxy that acts as both a function and an object. Some apps call `session.flash` as a method, while others
  * keep their messages in it, after `session.flash ||= {}`.
- * @param changed called before a field of the object is set
+ * @param onChange called before a field of the object is set
  */
 export const methodWithFields = (
   method: (...args: never[]) => unknown,
   fields: Fields,
-  changed: () => void,
+  onChange: () => void,
 ): object => {
   const setField = (key: string | symbol, descriptor: PropertyDescriptor) => {
-    changed()
+    onChange()
     return Reflect.defineProperty(fields, key, descriptor)
   }
   return new Proxy(method, {

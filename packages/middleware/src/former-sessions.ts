@@ -17,26 +17,26 @@ import type { FormerSessionsOptions } from './options.generated.js'
 import { FORMER_OPTIONS } from './options.js'
 import { getSession } from './sessions.js'
 
-const read = settingsReader(FORMER_OPTIONS, 'formerSessions')
+const readFormerOptions = settingsReader(FORMER_OPTIONS, 'formerSessions')
 
 class SignedSessions extends Adoption implements FormerSessions {
-  readonly #cookie: string
+  readonly #cookieName: string
   readonly #secrets: readonly (string | Uint8Array)[]
 
   constructor(options: FormerSessionsOptions) {
-    const { store, secret, cookie, timeout } = read(options)
+    const { store, secret, cookie, timeout } = readFormerOptions(options)
     super(store, timeout)
-    this.#cookie = cookie
+    this.#cookieName = cookie
     this.#secrets = [secret].flat()
   }
 
   idIn(headers: RequestHeaders): string | undefined {
-    return signedIdIn(headers, this.#cookie, this.#secrets)
+    return signedIdIn(headers, this.#cookieName, this.#secrets)
   }
 
   find(id: string, adopter: Adopter): MaybePromise<Session | undefined> {
     return andThen(getSession(adopter.sessions, id), (found) =>
-      found ? withoutFormerCookie(found, adopter) : this.take(id, adopter),
+      found ? completeMigration(found, adopter) : this.take(id, adopter),
     )
   }
 }
@@ -45,7 +45,7 @@ class SignedSessions extends Adoption implements FormerSessions {
  * Completes the migration of a session that `sojourn import` or a `SojournStore` created. Its data still contains the
  * previous middleware's cookie and, after an import, its idle timeout is only the time that it had left.
  */
-const withoutFormerCookie = async (found: Session, { sessions, clock }: Adopter): Promise<Session | undefined> => {
+const completeMigration = async (found: Session, { sessions, clock }: Adopter): Promise<Session | undefined> => {
   const { cookie, ...data } = found.data
   if (!isPlainObject(cookie) || !('originalMaxAge' in cookie)) return found
   const idleTimeout = idleTimeoutOf(found.data, clock.now()) ?? sessions.lifetimes().idleTimeoutMs

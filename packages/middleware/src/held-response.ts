@@ -9,10 +9,10 @@ import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
 import { attempt, type MaybePromise, systemClock } from '@sojourn/core/internal'
 import { withStatus } from './middleware.js'
-import { makePrivate, type ResponseHeaders, skipsCookies } from './shared-caches.js'
+import { makePrivate, type ResponseHeaders, shouldSkipCookies } from './shared-caches.js'
 
 /** The methods that send the headers, directly or implicitly. */
-const SENDING = ['writeHead', 'flushHeaders', 'write', 'end'] as const
+const SENDING_METHODS = ['writeHead', 'flushHeaders', 'write', 'end'] as const
 
 /** Headers that describe the app's body, and must not be sent with an error response. */
 const BODY_HEADERS = ['content-encoding', 'content-length', 'content-disposition']
@@ -20,33 +20,33 @@ const BODY_HEADERS = ['content-encoding', 'content-length', 'content-disposition
 const HOLD = Symbol('sojourn.hold')
 
 type Send = (...args: unknown[]) => unknown
-type Sending = Record<(typeof SENDING)[number], Send>
+type SendingMethods = Record<(typeof SENDING_METHODS)[number], Send>
 /** `flush` is added by the compression middleware. */
-type HeldResponse = ServerResponse & { [HOLD]: Hold; flush?: Send }
+type HeldResponse = ServerResponse & { [HOLD]: ResponseHold; flush?: Send }
 
 /** All responses share these functions. Closures would give each its own hidden class, which slows frameworks down. */
 const INTERCEPTORS = Object.fromEntries(
-  SENDING.map((name) => [
+  SENDING_METHODS.map((name) => [
     name,
     function (this: HeldResponse, ...args: unknown[]) {
-      return this[HOLD].call(name, args)
+      return this[HOLD].intercept(name, args)
     },
   ]),
-) as unknown as Sending
+) as unknown as SendingMethods
 
-type Call = [name: keyof Sending | 'flush', args: unknown[]]
+type QueuedCall = [name: keyof SendingMethods | 'flush', args: unknown[]]
 
 function flush(this: HeldResponse, ...args: unknown[]) {
-  this[HOLD].call('flush', args)
+  this[HOLD].intercept('flush', args)
 }
 
 /** Mimics Node.js's own error, which apps recognize by its code. */
-class HeadersSent extends Error {
+class HeadersSentError extends Error {
   readonly code = 'ERR_HTTP_HEADERS_SENT'
 }
 
-const refuseHeaders = (): never => {
-  throw new HeadersSent('Cannot set headers after they are sent to the client')
+const throwHeadersSent = (): never => {
+  throw new HeadersSentError('Cannot set headers after they are sent to the client')
 }
 
 const HEADERS_SENT: PropertyDescriptor & ThisType<HeldResponse> = {
@@ -60,13 +60,14 @@ const HEADERS_SENT: PropertyDescriptor & ThisType<HeldResponse> = {
  * Makes a held response look as if its headers were sent, so that the app does not respond a second time.
  * @returns a function that undoes this
  */
-const showAsBegun = (response: HeldResponse): (() => void) => {
-  const { setHeader, removeHeader, flush: inner } = response
+const simulateHeadersSent = (response: HeldResponse): (() => void) => {
+  const { setHeader, removeHeader, flush: originalFlush } = response
   if (!Object.hasOwn(response, 'headersSent')) Object.defineProperty(response, 'headersSent', HEADERS_SENT)
-  Object.assign(response, { setHeader: refuseHeaders, removeHeader: refuseHeaders }, inner && { flush })
-  return () => Object.assign(response, { setHeader, removeHeader }, inner && { flush: inner })
+  Object.assign(response, { setHeader: throwHeadersSent, removeHeader: throwHeadersSent }, originalFlush && { flush })
+  return () => Object.assign(response, { setHeader, removeHeader }, originalFlush && { flush: originalFlush })
 }
 
+/** See the parameters of {@link holdResponse}. */
 interface HoldOptions {
   readonly save: (isLate: boolean) => MaybePromise<readonly string[]>
   readonly failed: (error: unknown) => void
@@ -78,7 +79,7 @@ type State =
   /** The app has sent nothing yet. `saved` is the result of an early save, if there was one. */
   | { readonly name: 'open'; readonly saved?: MaybePromise<readonly string[]> }
   /** The app's calls are queued until a save finishes. */
-  | { readonly name: 'held'; readonly status: number; readonly calls: Call[]; bytes: number }
+  | { readonly name: 'held'; readonly status: number; readonly calls: QueuedCall[]; bytes: number }
   /** The headers and cookies are sent, and `end` will save again. */
   | { readonly name: 'streaming' }
   /** Calls pass through. The replaced methods stay in place, because later middleware may have wrapped them. */
@@ -92,11 +93,11 @@ const OPEN: State = { name: 'open' }
 const STREAMING: State = { name: 'streaming' }
 const RELEASED: State = { name: 'released' }
 
-class Hold {
+class ResponseHold {
   readonly #response: HeldResponse
   readonly #options: HoldOptions
   /** The response's original methods. */
-  readonly #original: Sending
+  readonly #original: SendingMethods
   #state = OPEN
   /** The error of a failed save. No further save is attempted. */
   #failure: unknown
@@ -104,7 +105,7 @@ class Hold {
   constructor(response: ServerResponse, options: HoldOptions) {
     this.#response = response as HeldResponse
     this.#options = options
-    const sending = response as unknown as Sending & { [HOLD]: Hold }
+    const sending = response as unknown as SendingMethods & { [HOLD]: ResponseHold }
     const { writeHead, flushHeaders, write, end } = sending
     this.#original = { writeHead, flushHeaders, write, end }
     sending[HOLD] = this
@@ -119,7 +120,7 @@ class Hold {
   }
 
   /** Handles an intercepted call of the app according to the current state. */
-  call(name: Call[0], args: unknown[]): unknown {
+  intercept(name: QueuedCall[0], args: unknown[]): unknown {
     const response = this.#response
     // Call writeHead now, as Node.js would, because later middleware decides there how to treat the next call.
     if (this.#state.name === 'open' && (name === 'write' || name === 'flushHeaders') && !response.headersSent)
@@ -127,17 +128,19 @@ class Hold {
     const state = this.#state
     switch (state.name) {
       case 'released':
-        return this.#pass(name, args)
+        return this.#callOriginal(name, args)
       case 'open': {
         const next = this.#failure || (name === 'end' && !state.saved) ? RELEASED : STREAMING
-        return this.#after(state.saved ?? this.#save(false), next, name, args)
+        return this.#callAfterSave(state.saved ?? this.#save(false), next, name, args)
       }
       case 'streaming':
-        return name === 'end' ? this.#after(this.#save(true), RELEASED, name, args) : this.#pass(name, args)
+        return name === 'end'
+          ? this.#callAfterSave(this.#save(true), RELEASED, name, args)
+          : this.#callOriginal(name, args)
       case 'held':
         // Before version 1.8, compression repeats this call on each write until Node.js has created the headers.
         if (name === 'writeHead' && state.calls.length > 0)
-          return args.length === 1 && args[0] === state.status ? response : refuseHeaders()
+          return args.length === 1 && args[0] === state.status ? response : throwHeadersSent()
         state.calls.push([name, args])
         if (name !== 'write') return response
         state.bytes += Buffer.byteLength(args[0] as string)
@@ -147,13 +150,13 @@ class Hold {
         if (!state.isAppWriting || response.statusCode !== state.status || response.hasHeader('content-length'))
           return this.#release({ name: 'answering' }, this.#options.cookies(), name, args)
         state.isAppWriting = name !== 'end'
-        return this.#drop(name, args)
+        return this.#discardCall(name, args)
       case 'answering':
-        return response.writableEnded ? this.#drop(name, args) : this.#pass(name, args)
+        return response.writableEnded ? this.#discardCall(name, args) : this.#callOriginal(name, args)
     }
   }
 
-  #pass(name: Call[0], args: unknown[]): unknown {
+  #callOriginal(name: QueuedCall[0], args: unknown[]): unknown {
     return (name === 'flush' ? this.#response.flush! : this.#original[name]).apply(this.#response, args)
   }
 
@@ -162,30 +165,34 @@ class Hold {
   }
 
   /** Makes a call once a save has finished, and holds the response until then. */
-  #after(cookies: MaybePromise<readonly string[]>, next: State, name: Call[0], args: unknown[]): unknown {
+  #callAfterSave(cookies: MaybePromise<readonly string[]>, next: State, name: QueuedCall[0], args: unknown[]): unknown {
     if (!types.isPromise(cookies)) return this.#release(next, cookies, name, args)
     if (name === 'writeHead') this.#response.statusCode = args[0] as number
     const held: State = { name: 'held', status: this.#response.statusCode, calls: [], bytes: 0 }
     this.#state = held
     // This also catches errors that the app's own call would have thrown, such as for an invalid header.
-    this.#releaseAfter(cookies, held, next).catch((error: unknown) => this.#fail(error, held.calls))
-    return this.call(name, args)
+    this.#replayAfterSave(cookies, held, next).catch((error: unknown) => this.#fail(error, held.calls))
+    return this.intercept(name, args)
   }
 
   /** Enters the next state, adds the cookies if the headers have not been sent, and makes the call. */
-  #release(state: State, cookies: readonly string[], name: Call[0], args: unknown[]): unknown {
+  #release(state: State, cookies: readonly string[], name: QueuedCall[0], args: unknown[]): unknown {
     this.#state = state
     const response = this.#response
-    if (cookies.length === 0 || response.headersSent) return this.call(name, args)
-    const rest = name === 'writeHead' ? setHeaders(response, args) : args
+    if (cookies.length === 0 || response.headersSent) return this.intercept(name, args)
+    const remainingArgs = name === 'writeHead' ? applyWriteHeadHeaders(response, args) : args
     addCookies(response, cookies)
-    return this.call(name, rest)
+    return this.intercept(name, remainingArgs)
   }
 
   /** Waits for the save, and then replays the queued calls. */
-  async #releaseAfter(saving: Promise<readonly string[]>, held: State & { name: 'held' }, next: State): Promise<void> {
+  async #replayAfterSave(
+    saving: Promise<readonly string[]>,
+    held: State & { name: 'held' },
+    next: State,
+  ): Promise<void> {
     const response = this.#response
-    const restore = showAsBegun(response)
+    const restore = simulateHeadersSent(response)
     let cookies: readonly string[]
     try {
       cookies = await saving
@@ -200,12 +207,12 @@ class Hold {
     }
     response.statusCode = held.status
     this.#release(this.#failure ? RELEASED : next, cookies, ...held.calls[0]!)
-    for (const [name, args] of held.calls.slice(1)) this.call(name, args)
+    for (const [name, args] of held.calls.slice(1)) this.intercept(name, args)
     if (held.bytes >= response.writableHighWaterMark) response.emit('drain')
   }
 
   /** The error response bypasses later middleware, such as a compression stream that has already ended. */
-  #fail(error: unknown, calls: readonly Call[]): void {
+  #fail(error: unknown, calls: readonly QueuedCall[]): void {
     const response = Object.assign(this.#response, INTERCEPTORS)
     const state: State = { name: 'failed', status: response.statusCode, isAppWriting: false }
     this.#state = state
@@ -221,19 +228,19 @@ class Hold {
       // Once the headers are sent, aborting the body is the only way to signal the failure.
       if (headersSent) response.destroy()
       state.isAppWriting = calls.every(([name]) => name !== 'end')
-      for (const [name, args] of calls) this.#drop(name, args)
+      for (const [name, args] of calls) this.#discardCall(name, args)
     }
   }
 
   /** Discards a call, as a response with a closed connection would. */
-  #drop(name: Call[0], args: unknown[]): unknown {
+  #discardCall(name: QueuedCall[0], args: unknown[]): unknown {
     const callback = args.at(-1)
     if (typeof callback === 'function') systemClock.endOfTurn(() => callback(this.#failure))
     return name === 'write' ? false : this.#response
   }
 
   /** Saves before the app has sent anything, so that a framework can handle a failure itself. */
-  save(): MaybePromise<void> {
+  saveEarly(): MaybePromise<void> {
     if (this.#state !== OPEN || this.#response.headersSent) return
     const saved = this.#save(false)
     this.#state = { name: 'open', saved }
@@ -254,8 +261,8 @@ class Hold {
 /**
  * Runs `save` before the response begins, and again before a streamed one ends. The app's output waits meanwhile.
  * @param save returns `Set-Cookie` headers
- * @param failed called if it fails. Usually, nothing has been sent by then, so that the app can still respond. Errors
- * have the HTTP status as `status`
+ * @param failed called if a save fails. Usually, nothing has been sent by then, so that the app can still respond.
+ * Errors have the HTTP status as `status`
  * @param cookies returns the `Set-Cookie` headers that an error response needs
  * @param report called instead of `failed` if the response reports a server error itself
  * @returns a function that saves earlier, so that a framework can handle a failure before it responds
@@ -267,8 +274,8 @@ export const holdResponse = (
   cookies: HoldOptions['cookies'] = () => [],
   report: HoldOptions['report'] = console.error,
 ): (() => MaybePromise<void>) => {
-  const hold = new Hold(response, { save, failed, cookies, report })
-  return () => hold.save()
+  const hold = new ResponseHold(response, { save, failed, cookies, report })
+  return () => hold.saveEarly()
 }
 
 const headersOf = (response: ServerResponse): ResponseHeaders => ({
@@ -281,11 +288,11 @@ const headersOf = (response: ServerResponse): ResponseHeaders => ({
 /** Adds session cookies to a response, and makes it private so that no shared cache keeps them. */
 export const addCookies = (response: ServerResponse, cookies: readonly string[]): void => {
   const headers = headersOf(response)
-  if (skipsCookies(headers, cookies)) return
+  if (shouldSkipCookies(headers, cookies)) return
   makePrivate(headers)
-  const rest = response.getHeader('set-cookie')
+  const existing = response.getHeader('set-cookie')
   // `appendHeader` would modify an array that the app may have passed in.
-  response.setHeader('set-cookie', rest === undefined ? [...cookies] : ([rest, cookies].flat(2) as string[]))
+  response.setHeader('set-cookie', existing === undefined ? [...cookies] : ([existing, cookies].flat(2) as string[]))
 }
 
 /** Responds with the status of a failed save, where no framework handles errors. */
@@ -295,13 +302,13 @@ export const answerFailure = (response: ServerResponse, error: unknown): void =>
 }
 
 /** Applies the headers passed to `writeHead`, which would overwrite the cookies. Returns the remaining arguments. */
-const setHeaders = (response: ServerResponse, args: unknown[]): unknown[] => {
+const applyWriteHeadHeaders = (response: ServerResponse, args: unknown[]): unknown[] => {
   const headers = args.find((arg) => typeof arg === 'object' && arg !== null)
   if (headers === undefined) return args
   const list = Array.isArray(headers) ? headers : Object.entries(headers)
   const flat = Array.isArray(list[0]) ? list.flat(1) : list
-  const at = flat.map((_, index) => index).filter((index) => index % 2 === 0)
-  for (const index of at) response.removeHeader(flat[index])
-  for (const index of at) response.appendHeader(flat[index], flat[index + 1])
+  const nameIndexes = flat.map((_, index) => index).filter((index) => index % 2 === 0)
+  for (const index of nameIndexes) response.removeHeader(flat[index])
+  for (const index of nameIndexes) response.appendHeader(flat[index], flat[index + 1])
   return args.filter((arg) => arg !== headers)
 }

@@ -5,14 +5,14 @@
 import { type Data, isPlainObject, isSojournError, SojournError } from '@sojourn/core/internal'
 import { openOnce } from './opening.js'
 import { type KeyValueOptions, readKeyValueOptions } from './options.js'
-import { timeOf, type ValueSession, type ValueSessionData, ValueSessions } from './value-sessions.js'
+import { currentTime, type ValueSession, type ValueSessionData, ValueSessions } from './value-sessions.js'
 
-const MAX_LISTED = 10_000
+const MAX_LISTED_KEYS = 10_000
 
 /** Numbers by name, such as the expiry time of each of a user's logins. */
 export type Entries = ReadonlyMap<string, number>
 
-const valueIn = (text: string): ValueSessionData => {
+const encodeValue = (text: string): ValueSessionData => {
   try {
     const fields: unknown = JSON.parse(text)
     if (isPlainObject(fields)) return { fields: fields as Data }
@@ -20,16 +20,16 @@ const valueIn = (text: string): ValueSessionData => {
   return { text }
 }
 
-const textOf = ({ data }: ValueSession): string | null =>
+const decodeValue = ({ data }: ValueSession): string | null =>
   data.fields ? JSON.stringify(data.fields) : (data.text ?? null)
 
 /**
- * Concurrent writers that find no value each create a session for it. The newest one holds the value, and each write
- * ends the others, so that an older value never reappears.
+ * Stores each key's value in a session. Concurrent writers that find no value each create such a session. The newest
+ * one holds the value, and each write ends the others, so that an older value never reappears.
  */
 export class KeyValues {
   readonly #settings
-  readonly #open
+  readonly #openSessions
 
   /**
    * @param base the default prefix of all keys
@@ -38,7 +38,7 @@ export class KeyValues {
   constructor(options: KeyValueOptions, base: string) {
     const settings = readKeyValueOptions(options)
     this.#settings = { ...settings, base: settings.base ?? base }
-    this.#open = openOnce(this.#settings.sessions)
+    this.#openSessions = openOnce(this.#settings.sessions)
   }
 
   #subjectOf(key: string): string {
@@ -46,16 +46,16 @@ export class KeyValues {
   }
 
   async #sessionsOf(key: string): Promise<ValueSessions> {
-    return new ValueSessions(await this.#open(), this.#subjectOf(key))
+    return new ValueSessions(await this.#openSessions(), this.#subjectOf(key))
   }
 
   async get(key: string): Promise<string | null> {
     const valueSessions = await this.#sessionsOf(key)
     const { values, isDeleted } = await valueSessions.read()
-    const found = values.at(-1)
-    if (found === undefined || isDeleted) return null
-    if (!found.data.isTimed) await valueSessions.sessions.touch(found.id)
-    return textOf(found)
+    const newest = values.at(-1)
+    if (newest === undefined || isDeleted) return null
+    if (!newest.data.isTimed) await valueSessions.sessions.touch(newest.id)
+    return decodeValue(newest)
   }
 
   /**
@@ -66,13 +66,13 @@ export class KeyValues {
     const valueSessions = await this.#sessionsOf(key)
     const { values, isDeleted } = await valueSessions.read()
     if (isDeleted) return
-    const name = this.#settings.listed && { key: this.#subjectOf(key) }
-    const next: ValueSessionData = { ...valueIn(value), ...name, ...(ttl !== undefined && { isTimed: true }) }
-    const found = values.at(-1)
-    if (found && (await valueSessions.replace(found, next, ttl))) return valueSessions.end(values.slice(0, -1))
+    const keyField = this.#settings.listed && { key: this.#subjectOf(key) }
+    const next: ValueSessionData = { ...encodeValue(value), ...keyField, ...(ttl !== undefined && { isTimed: true }) }
+    const newest = values.at(-1)
+    if (newest && (await valueSessions.replace(newest, next, ttl))) return valueSessions.end(values.slice(0, -1))
     await valueSessions.create(next, ttl)
     await valueSessions.end(values)
-    await valueSessions.settle()
+    await valueSessions.endSuperseded()
   }
 
   /** @param deletedFor how long the key rejects new values, in milliseconds */
@@ -81,8 +81,8 @@ export class KeyValues {
     const { values } = await valueSessions.read()
     await valueSessions.end(values)
     if (deletedFor === 0 || values.length === 0) return
-    await valueSessions.create({ deletedUntil: timeOf(valueSessions.sessions) + deletedFor }, deletedFor / 1_000)
-    await valueSessions.settle()
+    await valueSessions.create({ deletedUntil: currentTime(valueSessions.sessions) + deletedFor }, deletedFor / 1_000)
+    await valueSessions.endSuperseded()
   }
 
   /** Returns true while a deleted key rejects new values. */
@@ -94,10 +94,10 @@ export class KeyValues {
   async take(key: string): Promise<string | null> {
     const valueSessions = await this.#sessionsOf(key)
     const { values, isDeleted } = await valueSessions.read()
-    const found = values.at(-1)
-    if (found === undefined || isDeleted) return null
+    const newest = values.at(-1)
+    if (newest === undefined || isDeleted) return null
     await valueSessions.end(values.slice(0, -1))
-    return (await valueSessions.sessions.end(found.id)) ? textOf(found) : null
+    return (await valueSessions.sessions.end(newest.id)) ? decodeValue(newest) : null
   }
 
   /** Reads a key that holds entries instead of a value. If a name was added twice, the larger number wins. */
@@ -126,7 +126,7 @@ export class KeyValues {
       const entries = Object.entries(session.data.fields ?? {}) as [string, number][]
       const kept = entries.filter((entry) => !isRemoved(...entry))
       if (kept.length === 0) await valueSessions.end([session])
-      else if (kept.length < entries.length) await valueSessions.reduce(session, Object.fromEntries(kept))
+      else if (kept.length < entries.length) await valueSessions.keepFields(session, Object.fromEntries(kept))
     }
   }
 
@@ -135,19 +135,20 @@ export class KeyValues {
    * @param ttl the length of the window, in seconds
    */
   async increment(key: string, ttl: number): Promise<number> {
-    const sessions = await this.#open()
-    const now = timeOf(sessions)
+    const sessions = await this.#openSessions()
+    const now = currentTime(sessions)
     const id = `${this.#subjectOf(key)}:${Math.floor(now / (ttl * 1_000))}`
-    const add = async () => (await sessions.increment<{ count: number }>(id, '/count', 1, { touch: false })).data.count
+    const incrementCount = async () =>
+      (await sessions.increment<{ count: number }>(id, '/count', 1, { touch: false })).data.count
     try {
-      return await add()
+      return await incrementCount()
     } catch (error) {
       if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
     }
     await sessions.create({}, { id, idleTimeout: ttl * 1_000 }).catch((error: unknown) => {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
     })
-    return add()
+    return incrementCount()
   }
 
   /** Lists keys by prefix. @throws INVALID_OPTION if key names are not stored, OVERLOADED if there are over 10,000 */
@@ -155,11 +156,11 @@ export class KeyValues {
     if (!this.#settings.listed)
       throw new SojournError('INVALID_OPTION', 'listed: names of keys are not stored; set it to list them')
     const keys = new Set<string>()
-    for await (const { data } of (await this.#open()).sessions()) {
+    for await (const { data } of (await this.#openSessions()).sessions()) {
       const { key } = data as ValueSessionData
       if (key?.startsWith(this.#subjectOf(base))) keys.add(key.slice(this.#subjectOf('').length))
-      if (keys.size > MAX_LISTED)
-        throw new SojournError('OVERLOADED', `there are more than ${MAX_LISTED} keys; list those of a longer base`)
+      if (keys.size > MAX_LISTED_KEYS)
+        throw new SojournError('OVERLOADED', `there are more than ${MAX_LISTED_KEYS} keys; list those of a longer base`)
     }
     return [...keys]
   }

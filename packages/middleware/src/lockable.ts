@@ -14,7 +14,7 @@ export interface Lockable {
   readonly heldLock: RequestLock | undefined
   /** Creates a lock that neither an abort nor the response releases. Undefined if the session is not stored yet. */
   newLock(): MaybePromise<RequestLock | undefined>
-  /** Makes the request's saves run under this lock, or as before if it is undefined. */
+  /** Makes the request's saves run under this lock, or, if it is undefined, under `heldLock` again. */
   saveIn(lock: RequestLock | undefined): void
   save(): Promise<void>
   /** Returns true if another request has ended the session, so the last save may have been dropped. */
@@ -27,43 +27,43 @@ export const sessionEnded = (): SojournError =>
   new SojournError('SESSION_NOT_FOUND', 'withLock: the session has ended, or a login has changed its id')
 
 /** One running function that the app passed to `withLock`. */
-interface Section {
+interface CriticalSection {
   readonly request: object
-  readonly outer: Section | undefined
+  readonly outer: CriticalSection | undefined
   isOver: boolean
 }
 
 /** Distinguishes a nested call, which must not wait for the outer one, from a parallel call, which must. */
-const sections = new AsyncLocalStorage<Section>()
+const currentSection = new AsyncLocalStorage<CriticalSection>()
 
-/** The latest call of each request, and within each section, behind which the next one queues. */
+/** The latest `withLock` call of each request or section. The next call there waits for it. */
 const lastCalls = new WeakMap<object, Promise<unknown>>()
 
-const sectionOf = (request: object, section: Section | undefined): Section | undefined =>
-  !section || (section.request === request && !section.isOver) ? section : sectionOf(request, section.outer)
+const findOpenSection = (request: object, section: CriticalSection | undefined): CriticalSection | undefined =>
+  !section || (section.request === request && !section.isOver) ? section : findOpenSection(request, section.outer)
 
 /** @throws LOCK_TIMEOUT, LOCK_LOST, SESSION_NOT_FOUND */
 export const runLocked = <T>(session: Lockable, work: () => T | PromiseLike<T>): Promise<T> => {
-  const [{ request }, outer] = [session, sections.getStore()]
-  const section: Section = { request, outer, isOver: false }
+  const [{ request }, outer] = [session, currentSection.getStore()]
+  const section: CriticalSection = { request, outer, isOver: false }
   const run = async () => {
     try {
-      return await sections.run(section, work)
+      return await currentSection.run(section, work)
     } finally {
       section.isOver = true
       // A nested call still needs the lock, even if nobody awaits it.
       await Promise.allSettled([lastCalls.get(section)])
     }
   }
-  const enclosing = sectionOf(request, outer)
-  const locked = () => underLock(session, run)
-  const start = enclosing ? run : () => session.heldLock?.during(locked) ?? locked()
+  const enclosing = findOpenSection(request, outer)
+  const runWithLock = () => lockAndRun(session, run)
+  const start = enclosing ? run : () => session.heldLock?.during(runWithLock) ?? runWithLock()
   const call = Promise.resolve(lastCalls.get(enclosing ?? request)).then(start, start)
   lastCalls.set(enclosing ?? request, call)
   return call
 }
 
-const underLock = async <T>(session: Lockable, work: () => Promise<T>): Promise<T> => {
+const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>): Promise<T> => {
   // Save earlier changes first, so that they merge as usual. A login among them may change the handle.
   await session.save()
   const lock = await session.newLock()

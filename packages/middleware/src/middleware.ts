@@ -18,10 +18,10 @@ import {
   SojournError,
 } from '@sojourn/core/internal'
 import type { CookieValue } from '@sojourn/identity'
-import { BaseSession, type SessionClass, withFields } from './app-session.js'
+import { BaseSession, type SessionClass, withOverridableMembers } from './app-session.js'
 import { openOnce } from './opening.js'
 import { checkOptions, type MiddlewareOptions, type MiddlewareSettings } from './options.js'
-import { checkWrite, type IncomingRequest } from './other-sites.js'
+import { type IncomingRequest, rejectCrossSiteWrite } from './other-sites.js'
 import { plainFields } from './plain.js'
 import { RequestLock } from './request-lock.js'
 import { type ExposeSession, RequestSession, type SendCookies } from './request-session.js'
@@ -49,7 +49,7 @@ export class SessionMiddleware {
   constructor(options: MiddlewareOptions, Session: SessionClass = BaseSession) {
     this.#settings = checkOptions(options)
     this.sessions = openOnce(this.#settings.sessions)
-    this.#Session = withFields(Session, this.#settings.fields)
+    this.#Session = withOverridableMembers(Session, this.#settings.fields)
     // If the sessions are already open, the app is fully set up, and no more unsafe settings can be reported.
     if (typeof options.sessions !== 'function' && !isThenable(options.sessions)) printUnsafe()
   }
@@ -69,14 +69,14 @@ export class SessionMiddleware {
    */
   tagOnce(request: object): boolean {
     const tagged = request as { [COOKIE_NAME]?: string }
-    const [first, name] = [tagged[COOKIE_NAME], this.cookieName]
-    if (first === undefined) tagged[COOKIE_NAME] = name
-    else if (first !== name)
+    const [existingName, name] = [tagged[COOKIE_NAME], this.cookieName]
+    if (existingName === undefined) tagged[COOKIE_NAME] = name
+    else if (existingName !== name)
       refuseOption(
         'cookie',
-        `is named ${name}, but the request has a session by ${first}. Mount only one of the two on each path`,
+        `is named ${name}, but the request has a session by ${existingName}. Mount only one of the two on each path`,
       )
-    return first === undefined
+    return existingName === undefined
   }
 
   /**
@@ -93,58 +93,64 @@ export class SessionMiddleware {
     isExempt = false,
   ): MaybePromise<RequestSession> {
     const settings = this.#settings
-    const values = settings.cookie.readAll(request)
+    const cookieValues = settings.cookie.readAll(request)
     const formerId = settings.adoptFrom?.idIn(request.headers)
-    const open = (state: RequestSessionState, lock?: RequestLock) =>
+    const createSession = (state: RequestSessionState, lock?: RequestLock) =>
       new RequestSession({
         sessions: this.sessions,
         settings,
         Session: this.#Session,
         request,
-        values,
+        values: cookieValues,
         state,
         expose,
         send,
         lock,
       })
-    if (values.length === 0 && formerId === undefined) return open(VISITOR)
-    const find = () =>
-      andThen(this.#find(values), (session) => (session || formerId === undefined ? session : this.#adopt(formerId)))
-    const failed = (error: unknown, isAway: boolean) => {
-      if (settings.guestsWhenAway && isAway) return open({ name: 'away', find })
+    if (cookieValues.length === 0 && formerId === undefined) return createSession(VISITOR)
+    const findSession = () =>
+      andThen(this.#findFirstLive(cookieValues), (session) =>
+        session || formerId === undefined ? session : this.#adopt(formerId),
+      )
+    const onReadError = (error: unknown, isStoreDown: boolean) => {
+      // `away` means that the store is unreachable. With this option, the user continues as an anonymous visitor.
+      if (settings.guestsWhenAway && isStoreDown) return createSession({ name: 'away', find: findSession })
       throw withStatus(error)
     }
-    const openWith = (stored: Session | undefined) => {
-      if (stored === undefined) return open(VISITOR)
+    const lockAndCreate = (stored: Session | undefined) => {
+      if (stored === undefined) return createSession(VISITOR)
       const { lock } = settings
-      const isLocked = lock !== false && !isExempt && !isUpgrade(request) && (lock === true || lock(request))
-      if (!isLocked) return open({ name: 'live', stored })
+      const needsLock = lock !== false && !isExempt && !isUpgrade(request) && (lock === true || lock(request))
+      if (!needsLock) return createSession({ name: 'live', stored })
       return this.#readLocked(request, stored).then(
-        (locked) => open(locked.state, locked.lock),
-        (error: unknown) => failed(error, isOutage(error)),
+        (locked) => createSession(locked.state, locked.lock),
+        (error: unknown) => onReadError(error, isOutage(error)),
       )
     }
     const found = attempt(() => {
-      if (request.method !== 'GET') checkWrite(request, settings.cookie.origin, settings.origins)
-      return find()
+      if (request.method !== 'GET') rejectCrossSiteWrite(request, settings.cookie.origin, settings.origins)
+      return findSession()
     })
-    if (!types.isPromise(found)) return openWith(found)
-    return found.then(openWith, (error: unknown) => failed(error, !isSojournError(error, 'CSRF_REFUSED')))
+    if (!types.isPromise(found)) return lockAndCreate(found)
+    return found.then(lockAndCreate, (error: unknown) => onReadError(error, !isSojournError(error, 'CSRF_REFUSED')))
   }
 
-  /** Takes the lock and reads the session again. Only a request that has already read the session may wait for it. */
-  async #readLocked(request: object, first: Session): Promise<{ state: RequestSessionState; lock: RequestLock }> {
+  /** Takes the lock and reads the session again. Only a request whose first read succeeded may queue for the lock. */
+  async #readLocked(request: object, firstRead: Session): Promise<{ state: RequestSessionState; lock: RequestLock }> {
     const sessions = await this.sessions()
-    const lock = new RequestLock(sessions, first.handle, this.#settings, request)
-    const stored = await lock.take(() => getSession(sessions, first.id))
+    const lock = new RequestLock(sessions, firstRead.handle, this.#settings, request)
+    const stored = await lock.take(() => getSession(sessions, firstRead.id))
     if (stored) return { state: { name: 'live', stored }, lock }
-    return { state: { name: 'displaced', id: first.id, ...((await lock.mayUseFirstRead()) && { last: first }) }, lock }
+    return {
+      state: { name: 'displaced', id: firstRead.id, ...((await lock.mayUseFirstRead()) && { last: firstRead }) },
+      lock,
+    }
   }
 
   /** Returns the first live session. A browser may send several cookies: see `readAll`. */
-  #find([value, ...others]: readonly CookieValue[]): MaybePromise<Session | undefined> {
+  #findFirstLive([value, ...others]: readonly CookieValue[]): MaybePromise<Session | undefined> {
     if (value === undefined) return undefined
-    return andThen(this.#get(value), (session) => session ?? this.#find(others))
+    return andThen(this.#readSession(value), (session) => session ?? this.#findFirstLive(others))
   }
 
   /** Imports the session of the previous session library (`adoptFrom`) at its first request. */
@@ -155,7 +161,7 @@ export class SessionMiddleware {
     return andThen(this.sessions(), (sessions) => adoptFrom!.find(id, { sessions, clock, subject, auth, dataOf }))
   }
 
-  #get({ id, after }: CookieValue): MaybePromise<Session | undefined> {
+  #readSession({ id, after }: CookieValue): MaybePromise<Session | undefined> {
     return andThen(this.sessions(), (sessions) => {
       if (!this.#settings.follow || after === undefined || !isWritten(after)) return getSession(sessions, id)
       return sessions.get(id, { after }).catch((error: unknown) => {

@@ -22,14 +22,15 @@ export type SessionsOption = SessionApi | PromiseLike<SessionApi> | (() => Maybe
 
 type Opener = () => MaybePromise<ResilientSessions>
 
-const OPENED = {
+const OPEN_SESSIONS_RULE = {
   ...portRule('create', 'get', 'replace', 'touch', 'end'),
   allowed: 'an open region or a client, a promise of one, or a function that opens one',
 }
 
 export const SESSIONS_RULE = typedOption<SessionsOption>('SessionsOption', {
-  allowed: OPENED.allowed,
-  takes: (value, name, owner) => typeof value === 'function' || isThenable(value) || OPENED.takes(value, name, owner),
+  allowed: OPEN_SESSIONS_RULE.allowed,
+  takes: (value, name, owner) =>
+    typeof value === 'function' || isThenable(value) || OPEN_SESSIONS_RULE.takes(value, name, owner),
 })
 
 /** The results of `openOnce`, which adapters may pass as `sessions` again. */
@@ -38,39 +39,40 @@ const openers = new WeakSet<object>()
 /** Returns a function that opens the sessions on its first call. After a failure, the next call tries again. */
 export const openOnce = (option: SessionsOption): Opener => {
   if (openers.has(option)) return option as Opener
-  const open = openerOf(option)
+  const open = createOpener(option)
   openers.add(open)
   return open
 }
 
-const openerOf = (option: SessionsOption): Opener => {
-  if (typeof option === 'function') return calledOnce(option)
+const createOpener = (option: SessionsOption): Opener => {
+  if (typeof option === 'function') return memoizeOpener(option)
   if (!isThenable(option)) return () => option
   const promised = Promise.resolve(option)
   promised.catch((error: unknown) =>
     warnOnce('SOJOURN_NOT_OPENED', `the promise in \`sessions\` was rejected, so requests fail: ${error}`),
   )
-  return calledOnce(() => promised, false)
+  return memoizeOpener(() => promised, false)
 }
 
-interface Opened {
+/** A mutable reference to open sessions, which a hot reload points at the new ones. */
+interface SessionsRef {
   sessions: ResilientSessions & { readonly member?: Member; readonly roster?: Roster; close?(): Promise<void> }
 }
 
-/** @param isOurs false if the app also holds the sessions, in which case a hot reload must not close them */
-const calledOnce = (open: () => MaybePromise<SessionApi>, isOurs = true): Opener => {
-  let opened: Opened | undefined
+/** @param ownsSessions false if the app also holds the sessions, in which case a hot reload must not close them */
+const memoizeOpener = (open: () => MaybePromise<SessionApi>, ownsSessions = true): Opener => {
+  let opened: SessionsRef | undefined
   let opening: Promise<ResilientSessions> | undefined
-  const keep = async (sessions: SessionApi) => {
-    if (!OPENED.takes(sessions, 'sessions', 'session'))
+  const validateAndCache = async (sessions: SessionApi) => {
+    if (!OPEN_SESSIONS_RULE.takes(sessions, 'sessions', 'session'))
       refuseOption('sessions', 'gave neither a region nor a client. Return the result of openRegion or connect')
-    opened = isOurs ? await replaceAfterReload(open, sessions) : { sessions }
+    opened = ownsSessions ? await replaceAfterReload(open, sessions) : { sessions }
     return opened.sessions
   }
   return () => {
     if (opened) return opened.sessions
     opening ??= Promise.resolve(attempt(open))
-      .then(keep)
+      .then(validateAndCache)
       .finally(() => {
         opening = undefined
       })
@@ -78,29 +80,32 @@ const calledOnce = (open: () => MaybePromise<SessionApi>, isOurs = true): Opener
   }
 }
 
-/** This many regions or clients from one function are considered a mistake, and cause a warning. */
-const MANY_OPENINGS = 10
+/** A function that has reopened the same sessions this often is probably a mistake, and causes a warning. */
+const REOPEN_WARNING_THRESHOLD = 10
 
 /** For each function's source text: its latest result, and how often it has reopened the same sessions. */
-const latest = new Map<string, { readonly opened: Opened; readonly repeats: number }>()
+const lastOpenBySource = new Map<string, { readonly opened: SessionsRef; readonly repeats: number }>()
 
 /**
  * A hot reload evaluates the app's module again, and its function joins the same region a second time. In development,
  * the new member replaces the previous one, even for requests that still run in the previous module.
  */
-const replaceAfterReload = async (open: { readonly name: string }, sessions: Opened['sessions']): Promise<Opened> => {
+const replaceAfterReload = async (
+  open: { readonly name: string },
+  sessions: SessionsRef['sessions'],
+): Promise<SessionsRef> => {
   const source = String(open)
-  const known = latest.get(source)
-  const previous = known?.opened.sessions
+  const lastOpen = lastOpenBySource.get(source)
+  const previous = lastOpen?.opened.sessions
   const isSameRegion = sessions.roster?.members.some(({ id }) => id === previous?.member?.id)
-  const isReload = known && isSameRegion && node?.env.NODE_ENV === 'development'
-  const opened = isReload ? Object.assign(known.opened, { sessions }) : { sessions }
+  const isReload = lastOpen && isSameRegion && node?.env.NODE_ENV === 'development'
+  const opened = isReload ? Object.assign(lastOpen.opened, { sessions }) : { sessions }
   // A client has no roster, so it is assumed to connect to the same region.
-  const isRepeat = known && previous !== sessions && isSameRegion !== false
-  const repeats = (known?.repeats ?? 0) + (isRepeat ? 1 : 0)
-  latest.set(source, { opened, repeats })
+  const isRepeat = lastOpen && previous !== sessions && isSameRegion !== false
+  const repeats = (lastOpen?.repeats ?? 0) + (isRepeat ? 1 : 0)
+  lastOpenBySource.set(source, { opened, repeats })
   if (isReload && isRepeat) await previous?.close?.()
-  else if (repeats >= MANY_OPENINGS)
+  else if (repeats >= REOPEN_WARNING_THRESHOLD)
     warnOnce(
       `SOJOURN_OPENED_AGAIN: ${open.name}`,
       'each middleware or store calls the function in `sessions`, and one function has now opened many regions or clients. If you make a middleware for each request or tenant, open the sessions once, and give all of them that result',

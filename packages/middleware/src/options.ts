@@ -74,7 +74,7 @@ export const LOCK_TIMEOUT = option(
   'How long a request waits for the lock before it fails with status 503',
 )
 
-const METHODS = ['serializeAll', 'clearAll', 'readAll'] as const
+const COOKIE_METHODS = ['serializeAll', 'clearAll', 'readAll'] as const
 
 export const MIDDLEWARE_OPTIONS = {
   sessions: required(
@@ -166,14 +166,14 @@ export const FORMER_OPTIONS = {
   timeout: option(DURATION_RULE, '2s', 'How long a request waits for the store before it fails'),
 }
 
-const OF_COOKIE = 'It is an option of `cookie`'
+const COOKIE_OPTION_HINT = 'It is an option of `cookie`'
 
-const read = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
+const readMiddlewareOptions = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
   secret: 'Give secrets that sign the cookie as cookie: { keys: [secret] }, or use the cookieKeys of the region',
-  keys: OF_COOKIE,
-  acceptUnsigned: OF_COOKIE,
-  name: OF_COOKIE,
-  url: OF_COOKIE,
+  keys: COOKIE_OPTION_HINT,
+  acceptUnsigned: COOKIE_OPTION_HINT,
+  name: COOKIE_OPTION_HINT,
+  url: COOKIE_OPTION_HINT,
   store: 'Give the open region as `sessions`',
   maxAge: 'The cookie lives as long as the session: set session.idleTimeout of the region',
   rolling: 'Sessions are renewed by each use',
@@ -183,20 +183,20 @@ const read = settingsReader(MIDDLEWARE_OPTIONS, 'session', {
 
 /** Validates the options, and returns them with their defaults. @throws INVALID_OPTION */
 export const checkOptions = (given: GivenOf<typeof MIDDLEWARE_OPTIONS>) => {
-  const { cookie, clock = systemClock, random = systemRandom, ...settings } = read(given)
+  const { cookie, clock = systemClock, random = systemRandom, ...settings } = readMiddlewareOptions(given)
   checkLogins(settings)
-  const isMade = !isPlainObject(cookie) || METHODS.every((name) => typeof cookie[name] === 'function')
+  const isSessionCookie = !isPlainObject(cookie) || COOKIE_METHODS.every((name) => typeof cookie[name] === 'function')
   return {
     ...settings,
     clock,
     random,
-    cookie: isMade ? (cookie as SessionCookie) : sessionCookie(cookie as SessionCookieOptions),
+    cookie: isSessionCookie ? (cookie as SessionCookie) : sessionCookie(cookie as SessionCookieOptions),
   }
 }
 
 export type MiddlewareSettings = ReturnType<typeof checkOptions>
 
-const isLanguage = (tag: string): boolean => {
+const isSupportedLanguage = (tag: string): boolean => {
   try {
     return Intl.RelativeTimeFormat.supportedLocalesOf(tag).length > 0
   } catch {
@@ -221,7 +221,7 @@ export const DEVICES_OPTIONS = {
     'The texts of the page, to translate it',
   ),
   language: option(
-    textRule('a language tag, such as de', isLanguage),
+    textRule('a language tag, such as de', isSupportedLanguage),
     'en',
     'The language of the texts, which also formats times',
   ),

@@ -11,13 +11,17 @@ export interface IncomingRequest {
 
 /**
  * Rejects a write that a page of another site has sent.
- * @param own the app's origin as browsers see it, which a proxy may have removed from `Host`
+ * @param appOrigin the app's origin as browsers see it, which a proxy may have removed from `Host`
  * @throws CSRF_REFUSED if a page of another site writes
  */
-export const checkWrite = (request: IncomingRequest, own: string | undefined, origins?: readonly string[]): void => {
+export const rejectCrossSiteWrite = (
+  request: IncomingRequest,
+  appOrigin: string | undefined,
+  origins?: readonly string[],
+): void => {
   // A shortcut for most writes. `checkOrigin` would first parse all `origins`.
   if (headerOf(request.headers, 'sec-fetch-site') === 'same-origin') return
-  if (own === undefined || headerOf(request.headers, 'origin') !== own)
+  if (appOrigin === undefined || headerOf(request.headers, 'origin') !== appOrigin)
     checkOrigin(request, { origins, withoutOrigin: 'allow' })
 }
 
@@ -31,12 +35,12 @@ export const isCookieWithheld = (request: IncomingRequest, { cookie, subject }: 
   const isRead = method === undefined ? !headerOf(headers, 'origin') : method === 'GET' || method === 'HEAD'
   const site = headerOf(headers, 'sec-fetch-site')
   if (site !== undefined) {
-    const isLink = isRead && (headerOf(headers, 'sec-fetch-dest') ?? 'document') === 'document'
-    return site === 'cross-site' && (cookie.sameSite === 'strict' || !isLink)
+    const isNavigation = isRead && (headerOf(headers, 'sec-fetch-dest') ?? 'document') === 'document'
+    return site === 'cross-site' && (cookie.sameSite === 'strict' || !isNavigation)
   }
   // Over plain HTTP, browsers send no Sec-Fetch-Site, and send Origin only with writes.
   try {
-    if (!isRead) checkWrite(request, cookie.origin)
+    if (!isRead) rejectCrossSiteWrite(request, cookie.origin)
     return false
   } catch {
     return true

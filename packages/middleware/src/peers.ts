@@ -5,7 +5,7 @@
 import { node, warnOnce } from '@sojourn/core/internal'
 
 /** The oldest supported version of each framework, as major and minor. Fastify checks plugin versions itself. */
-const OLDEST = {
+const MIN_VERSIONS = {
   '@nestjs/core': [10, 0],
   hono: [4, 5],
   koa: [2, 0],
@@ -14,7 +14,7 @@ const OLDEST = {
 } as const
 
 /** Searches the module paths, because not every package exports its package.json. Undefined in bundles and on edge. */
-const versionOf = (name: string): string | undefined => {
+const installedVersion = (name: string): string | undefined => {
   try {
     const load = node!.getBuiltinModule('node:module').createRequire(import.meta.url)
     for (const folder of load.resolve.paths(name) ?? [])
@@ -26,8 +26,8 @@ const versionOf = (name: string): string | undefined => {
 }
 
 /** Only warns, because the app may use a different copy of the framework than the one installed beside Sojourn. */
-export const checkPeer = (name: keyof typeof OLDEST, version = versionOf(name)): void => {
-  const [major, minor] = OLDEST[name]
+export const checkPeer = (name: keyof typeof MIN_VERSIONS, version = installedVersion(name)): void => {
+  const [major, minor] = MIN_VERSIONS[name]
   const [foundMajor = major, foundMinor = minor] = version?.split('.').map(Number) ?? []
   if (foundMajor < major || (foundMajor === major && foundMinor < minor))
     warnOnce(

@@ -6,10 +6,10 @@ import { types } from 'node:util'
 import { type Copied, warnOnce } from '@sojourn/core/internal'
 
 /** Copying an own key with this name would replace the copy's prototype. */
-const LEFT_OUT = '__proto__'
+const PROTO_KEY = '__proto__'
 
 /** The previous copy of a value. The next copy reuses the array items that have not changed. */
-export interface Previous {
+export interface PreviousCopy {
   readonly value: unknown
   /** Maps each object and array in that copy to its original. */
   readonly sources: ReadonlyMap<object, object>
@@ -24,47 +24,49 @@ export interface Previous {
  * Cycles are copied as they are: the store refuses them and names the path.
  *
  * @example toPlain({ a: NaN, b: () => 1, c: [, 1n] }) // { a: null, c: [null, '1'] }
- * @param copied called with each object and array of the copy and its original
+ * @param onCopy called with each object and array of the copy and its original
  * @param key passed to `toJSON`
  * @param ancestors the objects that contain this one
  * @returns undefined for a value that is left out
  */
 export const toPlain = (
   value: unknown,
-  copied?: Copied,
+  onCopy?: Copied,
   key: string | number = '',
   ancestors: readonly object[] = [],
-  previous?: Previous,
+  previous?: PreviousCopy,
 ): unknown => {
   // Fast path for most values of most sessions, which have no `toJSON`.
-  if (value === null || (!isObject(value) && typeof value !== 'bigint')) return withoutToJson(value, ancestors, copied)
-  if (isBare(value))
-    return ancestors.includes(value) ? value : plainContainer(value, [...ancestors, value], copied, previous)
+  if (value === null || (!isObject(value) && typeof value !== 'bigint'))
+    return copyIgnoringToJson(value, ancestors, onCopy)
+  if (isOrdinary(value))
+    return ancestors.includes(value) ? value : copyContainer(value, [...ancestors, value], onCopy, previous)
   if (types.isDate(value)) return Number.isNaN(Date.prototype.getTime.call(value)) ? null : new Date(value)
   if (types.isUint8Array(value)) {
-    if (Buffer.isBuffer(value)) warnOfType('Buffer', 'a Uint8Array. Read it with Buffer.from(bytes), or store a text')
+    if (Buffer.isBuffer(value))
+      warnOfLossyType('Buffer', 'a Uint8Array. Read it with Buffer.from(bytes), or store a text')
     return new Uint8Array(value)
   }
   if (isObject(value) && ancestors.includes(value)) return value
   const path = isObject(value) ? [...ancestors, value] : ancestors
-  const own = (value as { toJSON?: unknown } | null | undefined)?.toJSON
-  if (typeof own === 'function' && (isObject(value) || typeof value === 'bigint'))
+  const toJSON = (value as { toJSON?: unknown } | null | undefined)?.toJSON
+  if (typeof toJSON === 'function' && (isObject(value) || typeof value === 'bigint'))
     // As in JSON, the result's own `toJSON` is not called.
-    return withoutToJson(own.call(value, String(key)), path, copied)
-  return withoutToJson(value, path, copied)
+    return copyIgnoringToJson(toJSON.call(value, String(key)), path, onCopy)
+  return copyIgnoringToJson(value, path, onCopy)
 }
 
-const warnOfType = (type: string, result: string): void =>
+const warnOfLossyType = (type: string, result: string): void =>
   warnOnce(`SOJOURN_${type.toUpperCase()}`, `a ${type} in a session comes back as ${result}`)
 
 const isObject = (value: unknown): value is object =>
   typeof value === 'function' || (typeof value === 'object' && value !== null)
 
 /** Returns true for ordinary objects and arrays, which can skip the `types` checks, each a call into C++. */
-const isBare = (value: object | bigint): value is object =>
+const isOrdinary = (value: object | bigint): value is object =>
   (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) && !('toJSON' in (value as object))
 
-const withoutToJson = (value: unknown, path: readonly object[], copied: Copied | undefined): unknown => {
+const copyIgnoringToJson = (value: unknown, path: readonly object[], onCopy: Copied | undefined): unknown => {
   switch (typeof value) {
     case 'string':
       return value.toWellFormed()
@@ -73,7 +75,7 @@ const withoutToJson = (value: unknown, path: readonly object[], copied: Copied |
     case 'bigint':
       return value.toString()
     case 'object':
-      return value === null ? null : plainObject(value, path, copied)
+      return value === null ? null : copyObject(value, path, onCopy)
     case 'boolean':
       return value
     default:
@@ -81,61 +83,63 @@ const withoutToJson = (value: unknown, path: readonly object[], copied: Copied |
   }
 }
 
-const plainObject = (value: object, path: readonly object[], copied: Copied | undefined): unknown => {
+const copyObject = (value: object, path: readonly object[], onCopy: Copied | undefined): unknown => {
   // A `toJSON` may have returned one of these.
   if (types.isDate(value) || types.isUint8Array(value)) return toPlain(value)
   if (types.isBoxedPrimitive(value)) {
-    if (types.isNumberObject(value)) return withoutToJson(Number(value), path, copied)
-    if (types.isStringObject(value)) return withoutToJson(String(value), path, copied)
+    if (types.isNumberObject(value)) return copyIgnoringToJson(Number(value), path, onCopy)
+    if (types.isStringObject(value)) return copyIgnoringToJson(String(value), path, onCopy)
     if (types.isBooleanObject(value)) return Boolean.prototype.valueOf.call(value)
-    if (types.isBigIntObject(value)) return withoutToJson(BigInt.prototype.valueOf.call(value), path, copied)
+    if (types.isBigIntObject(value)) return copyIgnoringToJson(BigInt.prototype.valueOf.call(value), path, onCopy)
   }
-  if (types.isMap(value)) warnOfType('Map', 'an empty object, as in JSON. Store Object.fromEntries(map)')
-  if (types.isSet(value)) warnOfType('Set', 'an empty object, as in JSON. Store [...set]')
-  return plainContainer(value, path, copied)
+  if (types.isMap(value)) warnOfLossyType('Map', 'an empty object, as in JSON. Store Object.fromEntries(map)')
+  if (types.isSet(value)) warnOfLossyType('Set', 'an empty object, as in JSON. Store [...set]')
+  return copyContainer(value, path, onCopy)
 }
 
-const plainContainer = (value: object, path: readonly object[], copied?: Copied, previous?: Previous): object => {
-  const out = Array.isArray(value)
-    ? plainItems(value, copied, path, previous)
-    : plainFields(value, copied, path, LEFT_OUT, previous)
-  copied?.(out, value)
-  return out
+const copyContainer = (value: object, path: readonly object[], onCopy?: Copied, previous?: PreviousCopy): object => {
+  const copy = Array.isArray(value)
+    ? copyItems(value, onCopy, path, previous)
+    : plainFields(value, onCopy, path, PROTO_KEY, previous)
+  onCopy?.(copy, value)
+  return copy
 }
 
-const plainItems = (
+const copyItems = (
   array: readonly unknown[],
-  copied: Copied | undefined,
+  onCopy: Copied | undefined,
   path: readonly object[],
-  previous: Previous | undefined,
+  previous: PreviousCopy | undefined,
 ): unknown[] => {
   const items: unknown[] = []
-  const before: readonly unknown[] = Array.isArray(previous?.value) ? previous.value : []
+  const previousItems: readonly unknown[] = Array.isArray(previous?.value) ? previous.value : []
   // Items before an edit keep their index, and items after it keep their distance from the end.
-  const shift = before.length - array.length
+  const shift = previousItems.length - array.length
   // A plain loop, because `map` would keep holes.
   for (let index = 0; index < array.length; index++) {
     const item = array[index]
-    if (previous && isUnchanged(before[index], item, previous.sources)) items.push(before[index])
-    else if (previous && isUnchanged(before[index + shift], item, previous.sources)) items.push(before[index + shift])
-    else items.push(toPlain(item, copied, index, path) ?? null)
+    if (previous && isUnchanged(previousItems[index], item, previous.sources)) items.push(previousItems[index])
+    else if (previous && isUnchanged(previousItems[index + shift], item, previous.sources))
+      items.push(previousItems[index + shift])
+    else items.push(toPlain(item, onCopy, index, path) ?? null)
   }
   return items
 }
 
-/** Returns true if `own` is the original of `copy`, and still has the same values and the same nested objects. */
-const isUnchanged = (copy: unknown, own: unknown, sources: Previous['sources']): boolean => {
-  if (!isObject(own) || sources.get(copy as object) !== own || 'toJSON' in own) return false
-  const was = copy as Record<string, unknown>
-  const is = own as Record<string, unknown>
-  const keys = Object.keys(is)
-  let at = 0
-  for (const key in was) {
-    if (key !== keys[at++]) return false
-    const value = was[key]
-    if (isObject(value) ? !isUnchanged(value, is[key], sources) : !Object.is(value, is[key])) return false
+/** Returns true if `copy` was made from `original`, which still has the same values and the same nested objects. */
+const isUnchanged = (copy: unknown, original: unknown, sources: PreviousCopy['sources']): boolean => {
+  if (!isObject(original) || sources.get(copy as object) !== original || 'toJSON' in original) return false
+  const copyFields = copy as Record<string, unknown>
+  const originalFields = original as Record<string, unknown>
+  const keys = Object.keys(originalFields)
+  let keyCount = 0
+  for (const key in copyFields) {
+    if (key !== keys[keyCount++]) return false
+    const value = copyFields[key]
+    if (isObject(value) ? !isUnchanged(value, originalFields[key], sources) : !Object.is(value, originalFields[key]))
+      return false
   }
-  return at === keys.length && (!Array.isArray(own) || own.length === at)
+  return keyCount === keys.length && (!Array.isArray(original) || original.length === keyCount)
 }
 
 /**
@@ -144,18 +148,18 @@ const isUnchanged = (copy: unknown, own: unknown, sources: Previous['sources']):
  */
 export const plainFields = (
   object: object,
-  copied?: Copied,
+  onCopy?: Copied,
   ancestors: readonly object[] = [],
-  leftOut = LEFT_OUT,
-  previous?: Previous,
+  omittedKey = PROTO_KEY,
+  previous?: PreviousCopy,
 ): Record<string, unknown> => {
-  const out: Record<string, unknown> = {}
+  const copy: Record<string, unknown> = {}
   for (const key of Object.keys(object)) {
-    if (key === LEFT_OUT || key === leftOut) continue
-    const was = (previous?.value as Record<string, unknown> | undefined)?.[key]
-    const inner = isObject(was) ? { value: was, sources: previous!.sources } : undefined
-    const item = toPlain((object as Record<string, unknown>)[key], copied, key, ancestors, inner)
-    if (item !== undefined) out[key.toWellFormed()] = item
+    if (key === PROTO_KEY || key === omittedKey) continue
+    const previousValue = (previous?.value as Record<string, unknown> | undefined)?.[key]
+    const previousField = isObject(previousValue) ? { value: previousValue, sources: previous!.sources } : undefined
+    const item = toPlain((object as Record<string, unknown>)[key], onCopy, key, ancestors, previousField)
+    if (item !== undefined) copy[key.toWellFormed()] = item
   }
-  return out
+  return copy
 }

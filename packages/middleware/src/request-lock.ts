@@ -29,7 +29,7 @@ import { type Waiter, WaitingLine } from './waiting-line.js'
 /** The interval between renewals, and the longest wait of one poll. Several fit into {@link LOCK_GRACE_MS}. */
 const RENEW_MS = 250
 /** For this long after a confirmation, no other request can hold the lock, even if the shard has moved. */
-const CERTAIN_MS = LOCK_GRACE_MS / 2
+const CONFIRMATION_VALID_MS = LOCK_GRACE_MS / 2
 const TICKET_BYTES = 16
 
 export interface RequestLockSettings {
@@ -65,19 +65,20 @@ export class RequestLock {
   readonly #sessions: ResilientSessions
   readonly #settings: RequestLockSettings
   readonly #request: AbortableRequest
-  readonly #hasAnswered: () => boolean
+  readonly #hasSentHeaders: () => boolean
   readonly #writes = new OpenWork()
-  readonly #sections = new OpenWork()
-  #held: Acquisition | undefined
-  #leaving: Promise<void> | undefined
+  readonly #withLockCalls = new OpenWork()
+  #acquisition: Acquisition | undefined
+  #releasing: Promise<void> | undefined
   /** True if another request may have held the lock since this one first acquired it. */
-  #hasGap = false
+  #wasInterrupted = false
+  /** True once writes bypass the lock and merge with those of other requests. */
   #mergesWrites = false
-  #hasRefused = false
+  #wasWriteRejected = false
   #isDestroyed = false
 
   /**
-   * @param hasAnswered returns true once the headers have been sent, if that can happen before the save
+   * @param hasSentHeaders returns true once the headers have been sent, if that can happen before the save
    * @throws INVALID_OPTION
    */
   constructor(
@@ -85,14 +86,14 @@ export class RequestLock {
     handle: SessionKey,
     settings: RequestLockSettings,
     request: object,
-    hasAnswered = () => false,
+    hasSentHeaders = () => false,
   ) {
     if (sessions.turn === undefined) refuseOption('lock', 'needs a region or a client of this version as `sessions`')
     this.handle = handle
     this.#sessions = sessions
     this.#settings = settings
     this.#request = request
-    this.#hasAnswered = hasAnswered
+    this.#hasSentHeaders = hasSentHeaders
   }
 
   /**
@@ -115,8 +116,8 @@ export class RequestLock {
    * then log out" must not pay again.
    */
   async mayUseFirstRead(): Promise<boolean> {
-    if (!this.#held) return false
-    await this.#confirm(this.#held).catch(() => this.destroyed())
+    if (!this.#acquisition) return false
+    await this.#confirm(this.#acquisition).catch(() => this.destroyed())
     return !this.#isDestroyed
   }
 
@@ -129,30 +130,31 @@ export class RequestLock {
   async #acquire(shouldGiveUp = () => false): Promise<void> {
     const { clock, random, lockTimeout } = this.#settings
     const ticket = Buffer.from(random.bytes(TICKET_BYTES)).toString('hex')
-    const until = clock.monotonic() + lockTimeout
-    const longestMs = Math.min(RENEW_MS, (this.#sessions.answersWithinMs ?? Number.POSITIVE_INFINITY) / 2)
+    const deadline = clock.monotonic() + lockTimeout
+    const maxPollMs = Math.min(RENEW_MS, (this.#sessions.answersWithinMs ?? Number.POSITIVE_INFINITY) / 2)
     const waiter: Waiter = {}
-    const line = WaitingLine.join(this.#sessions, this.handle, waiter)
+    const localQueue = WaitingLine.join(this.#sessions, this.handle, waiter)
     try {
       for (;;) {
         const sentAt = clock.monotonic()
-        if (sentAt >= until) throw timedOut(lockTimeout)
+        if (sentAt >= deadline) throw lockTimeoutError(lockTimeout)
         // The first call returns at once with a queue position, which can then be restored after a takeover.
-        const pollMs = line.first === waiter ? Math.ceil(Math.min(longestMs, until - sentAt)) : 0
+        const pollMs = localQueue.first === waiter ? Math.ceil(Math.min(maxPollMs, deadline - sentAt)) : 0
         const position = await this.#callOwner({ step: 'take', ticket, place: waiter.position, pollMs })
         if (shouldGiveUp()) throw new SojournError('LOCK_LOST', 'the request was aborted before its body was read')
-        if (position === GRANTED) return this.#hold(ticket, sentAt)
+        if (position === GRANTED) return this.#onAcquired(ticket, sentAt)
         waiter.position = position
-        if (line.first !== waiter) await line.rest(waiter, clock, RENEW_MS)
+        if (localQueue.first !== waiter) await localQueue.sleepUntilFirst(waiter, clock, RENEW_MS)
       }
     } catch (error) {
       void this.#returnTicket(ticket)
       throw error
     } finally {
-      line.leave(waiter)
+      localQueue.leave(waiter)
     }
   }
 
+  /** Calls the shard's owner. On the wire, the lock call is named `turn`, and a queue position `place`. */
   async #callOwner(options: TurnOptions): Promise<number> {
     return this.#sessions.turn!(this.handle, options)
   }
@@ -162,22 +164,22 @@ export class RequestLock {
     await this.#callOwner({ step: 'leave', ticket, place: this.#isDestroyed ? DESTROYED : undefined }).catch(() => {})
   }
 
-  #hold(ticket: string, confirmedAt: number): void {
+  #onAcquired(ticket: string, confirmedAt: number): void {
     const { clock } = this.#settings
     const renewsUntil = clock.monotonic() + LOCK_MAX_MS - LOCK_TICKET_TTL_MS
-    this.#held = { ticket, renewals: new Task(clock), confirmedAt, renewsUntil }
-    this.#renew(this.#held)
+    this.#acquisition = { ticket, renewals: new Task(clock), confirmedAt, renewsUntil }
+    this.#startRenewals(this.#acquisition)
   }
 
   /**
    * Renews the lock while the browser waits for the headers. The handler of an aborted request keeps running, as after
-   * a double click, and has until the lock expires to finish.
+   * a double click, and may finish until the lock expires.
    */
-  #renew(held: Acquisition): void {
+  #startRenewals(held: Acquisition): void {
     const { renewals, renewsUntil } = held
     renewals.every(RENEW_MS, () => {
-      const isAwaited = this.#sections.isBusy || (!isAborted(this.#request) && !this.#hasAnswered())
-      if (!this.#writes.isBusy && !(isAwaited && this.#settings.clock.monotonic() < renewsUntil)) renewals.cancel()
+      const isStillNeeded = this.#withLockCalls.isBusy || (!isAborted(this.#request) && !this.#hasSentHeaders())
+      if (!this.#writes.isBusy && !(isStillNeeded && this.#settings.clock.monotonic() < renewsUntil)) renewals.cancel()
       // A failure is ignored here. The next renewal, or the write, finds out whether the lock was lost.
       else if (!renewals.isBusy) renewals.track(this.#confirm(held)).catch(() => {})
     })
@@ -187,19 +189,19 @@ export class RequestLock {
   async #confirm(held: Acquisition): Promise<void> {
     const { clock } = this.#settings
     const sentAt = clock.monotonic()
-    const answer = await this.#callOwner({ step: 'keep', ticket: held.ticket, place: REASSERTED })
-    if (held !== this.#held) return
-    if (answer === DESTROYED) this.#isDestroyed = true
-    else if (answer !== GRANTED && answer !== REASSERTED) return this.#forget(held)
+    const reply = await this.#callOwner({ step: 'keep', ticket: held.ticket, place: REASSERTED })
+    if (held !== this.#acquisition) return
+    if (reply === DESTROYED) this.#isDestroyed = true
+    else if (reply !== GRANTED && reply !== REASSERTED) return this.#dropAcquisition(held)
     // The shard may have had another owner in between, which could have granted the lock to another request.
-    if (answer === REASSERTED && clock.monotonic() - held.confirmedAt >= LOCK_GRACE_MS) this.#hasGap = true
+    if (reply === REASSERTED && clock.monotonic() - held.confirmedAt >= LOCK_GRACE_MS) this.#wasInterrupted = true
     held.confirmedAt = Math.max(held.confirmedAt, sentAt)
   }
 
-  #forget({ renewals }: Acquisition): void {
+  #dropAcquisition({ renewals }: Acquisition): void {
     void renewals.close()
-    this.#held = undefined
-    this.#hasGap = true
+    this.#acquisition = undefined
+    this.#wasInterrupted = true
   }
 
   /**
@@ -215,8 +217,8 @@ export class RequestLock {
     const wasLost = !(await this.isHeld())
     if (wasLost) await this.#acquire()
     try {
-      this.#hasRefused = this.#hasGap && !(await isUnchanged())
-      if (this.#hasRefused) throw lockLost()
+      this.#wasWriteRejected = this.#wasInterrupted && !(await isUnchanged())
+      if (this.#wasWriteRejected) throw lockLostError()
       await write()
     } finally {
       if (wasLost) await this.#release()
@@ -225,28 +227,28 @@ export class RequestLock {
 
   /** Confirms that the lock is still held, and resumes its renewals. */
   async isHeld(): Promise<boolean> {
-    const held = this.#held
-    if (held && !held.renewals.timer) this.#renew(held)
-    if (held && this.#settings.clock.monotonic() - held.confirmedAt >= CERTAIN_MS) await this.#confirm(held)
-    return this.#held !== undefined
+    const held = this.#acquisition
+    if (held && !held.renewals.timer) this.#startRenewals(held)
+    if (held && this.#settings.clock.monotonic() - held.confirmedAt >= CONFIRMATION_VALID_MS) await this.#confirm(held)
+    return this.#acquisition !== undefined
   }
 
   /** Runs a `withLock` call, during which no abort, save or response releases the lock. */
   during<T>(section: () => Promise<T>): Promise<T> {
-    this.#sections.enter()
-    return section().finally(() => this.#sections.leave())
+    this.#withLockCalls.enter()
+    return section().finally(() => this.#withLockCalls.leave())
   }
 
   /** Releases the lock, after any running write or `withLock` call. Never fails. */
   async leave(): Promise<void> {
-    while (this.#writes.isBusy || this.#sections.isBusy) await (this.#writes.idle() ?? this.#sections.idle())
+    while (this.#writes.isBusy || this.#withLockCalls.isBusy) await (this.#writes.idle() ?? this.#withLockCalls.idle())
     await this.#release()
   }
 
   /** Releases the lock because the app called `save`. Later writes merge, like those of a request without a lock. */
   pass(): void {
-    if (this.#sections.isBusy) return
-    this.#mergesWrites ||= this.#held !== undefined
+    if (this.#withLockCalls.isBusy) return
+    this.#mergesWrites ||= this.#acquisition !== undefined
     void this.leave()
   }
 
@@ -255,27 +257,27 @@ export class RequestLock {
    * that was already rejected stays rejected.
    */
   allowLateMerge(): void {
-    this.#mergesWrites ||= !this.#hasRefused && !this.#sections.isBusy
+    this.#mergesWrites ||= !this.#wasWriteRejected && !this.#withLockCalls.isBusy
   }
 
   #release(): MaybePromise<void> {
-    const held = this.#held
+    const held = this.#acquisition
     if (held) {
-      this.#forget(held)
-      this.#leaving = this.#returnTicket(held.ticket)
+      this.#dropAcquisition(held)
+      this.#releasing = this.#returnTicket(held.ticket)
     }
-    return this.#leaving
+    return this.#releasing
   }
 }
 
-const timedOut = (limit: number): SojournError =>
+const lockTimeoutError = (limit: number): SojournError =>
   new SojournError(
     'LOCK_TIMEOUT',
     `earlier requests of this session kept its lock for ${limit} ms. Exempt slow requests from the lock, and those that the app sends to itself, or raise the lock's timeout`,
     { limit },
   )
 
-const lockLost = (): SojournError =>
+const lockLostError = (): SojournError =>
   new SojournError(
     'LOCK_LOST',
     'this request had lost its lock, and the session has changed since it was read. Nothing was saved',

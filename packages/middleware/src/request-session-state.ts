@@ -5,11 +5,14 @@
 import type { MaybePromise, Session } from '@sojourn/core/internal'
 
 export type RequestSessionState =
-  /** Nothing is stored, because none of the request's cookies opens a session. */
+  /** An anonymous visitor: nothing is stored, because none of the request's cookies opens a session. */
   | { readonly name: 'guest' }
   /** The session exists. `stored` is the last state that the store reported. */
   | { readonly name: 'live'; readonly stored: Session }
-  /** The session has ended since it was read. It must not be revived, and a login may have replaced its cookie. */
+  /**
+   * The session has ended since it was read. It must not be revived, and a login may have replaced its cookie. `last`
+   * is the data that the request may still read.
+   */
   | { readonly name: 'displaced'; readonly id: string; readonly last?: Session }
   /** The store could not be read. A logout or a login must first `find` the session in order to end it. */
   | { readonly name: 'away'; readonly find: () => MaybePromise<Session | undefined> }
@@ -48,14 +51,14 @@ export type SessionWrite =
   /** Ends the session, and keeps the remaining data in an anonymous one. */
   | 'log out'
 
-export const writeFor = (state: RequestSessionState, change: RequestChange): SessionWrite => {
-  const write = timelyWrite(state, change)
+export const chooseWrite = (state: RequestSessionState, change: RequestChange): SessionWrite => {
+  const write = chooseWriteBeforeHeaders(state, change)
   if (!change.isLate || (write !== 'create' && write !== 'elevate' && write !== 'succeed')) return write
   // The previous user is still logged out, although the next one cannot be logged in.
   return state.name === 'live' && change.previousUser !== undefined ? 'log out' : 'too late'
 }
 
-const timelyWrite = (state: RequestSessionState, change: RequestChange): SessionWrite => {
+const chooseWriteBeforeHeaders = (state: RequestSessionState, change: RequestChange): SessionWrite => {
   const { user, previousUser, isEmpty, needsNewSession } = change
   const isLogin = user !== undefined && user !== previousUser
   switch (state.name) {

@@ -19,7 +19,7 @@ import {
   sameValue,
   thaw,
 } from '@sojourn/core/internal'
-import { type AppSession, appSession, type SessionClass, type SessionOwner } from './app-session.js'
+import { type AppSession, createAppSession, type SessionClass, type SessionOwner } from './app-session.js'
 import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type SessionUse } from './browser-cookies.js'
 import { type Lockable, sessionEnded } from './lockable.js'
 import type { MiddlewareSettings } from './options.js'
@@ -27,14 +27,22 @@ import type { IncomingRequest } from './other-sites.js'
 import { ReplacedSession } from './replaced-session.js'
 import { RequestLock } from './request-lock.js'
 import { ENDED, type RequestSessionState } from './request-session-state.js'
-import { type RequestEnd, Saver, type SaverContext } from './saver.js'
+import { Saver, type SaverContext, type SessionToEnd } from './saver.js'
 import { getSession, type ResilientSessions } from './sessions.js'
-import { deviceNamed } from './subject.js'
-import { endTracked, isSame, refreshed, reportDrop, type SaveOrder, saveInOrder, snapshotOf } from './tracking.js'
+import { decodeUserAgent } from './subject.js'
+import {
+  endTracked,
+  hasSameData,
+  refreshFields,
+  reportDrop,
+  type SaveOrder,
+  saveInOrder,
+  snapshotOf,
+} from './tracking.js'
 
-const NO_ENDS: readonly RequestEnd[] = []
+const NO_ENDS: readonly SessionToEnd[] = []
 
-/** Bounds the old session objects that a long-lived socket accumulates. Older ones still forward assignments. */
+/** Bounds the old session objects that a long-lived socket accumulates. Evicted ones still forward assignments. */
 const MAX_REPLACED = 8
 
 /**
@@ -63,20 +71,23 @@ export class RequestSession implements SessionOwner, SaverContext {
   readonly settings: MiddlewareSettings
   readonly request: IncomingRequest
   readonly #options: RequestSessionOptions
-  readonly #browser: BrowserCookies
-  readonly #order: SaveOrder = { saving: undefined }
+  readonly #browserCookies: BrowserCookies
+  readonly #saveOrder: SaveOrder = { saving: undefined }
   #saver: Saver
   #session: AppSession
   /** The session objects that `regenerate` and `destroy` have replaced. */
-  #replaced: readonly ReplacedSession[] | undefined
+  #replacedSessions: readonly ReplacedSession[] | undefined
   /** True after `regenerate`, which apps call to log in. */
   #isRegenerated = false
   /** The id that the session had before `destroy`. */
   #endedId: string | undefined
-  /** Ends that failed, which the next save retries. There is at most one for each logout and login of the request. */
+  /**
+   * The sessions that could not be ended. The next save retries them. There is at most one for each logout and login of
+   * the request.
+   */
   #failedEnds = NO_ENDS
   /** True if each save generates its id beforehand, which {@link closeAhead} needs. */
-  #isAhead = false
+  #assignsIdsEarly = false
   /** True once the response's cookies are final. */
   #isClosed = false
   /** The lock of a running `withLock` call. */
@@ -89,18 +100,18 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.settings = settings
     this.request = request
     this.#options = options
-    this.#browser = new BrowserCookies(settings, options, found)
+    this.#browserCookies = new BrowserCookies(settings, options, found)
     this.#saver = new Saver(this, state)
     const initial = state.name === 'displaced' ? state.last : found
-    this.#session = appSession(options.Session, this, initial ? this.#read(initial) : {})
+    this.#session = createAppSession(options.Session, this, initial ? this.#takeAsBase(initial) : {})
     expose?.(this.#session)
     // Renew now, so that the session outlasts a slow request. The save before the response retries a failure.
-    const renewed = found && attempt(() => saveInOrder(this.#order, () => this.#saver.renew(false)))
+    const renewed = found && attempt(() => saveInOrder(this.#saveOrder, () => this.#saver.renew(false)))
     if (types.isPromise(renewed)) renewed.catch(() => {})
   }
 
   /** Returns the request's own copy of the data, on which its next save builds. */
-  #read(found: Session): Record<string, unknown> {
+  #takeAsBase(found: Session): Record<string, unknown> {
     const data = this.#options.Session.visible(found.data)
     const sources = new Map<object, object>()
     this.#saver.base = { data, sources }
@@ -108,25 +119,25 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Starts a new session with some fields of the previous one. */
-  #restart(keep: readonly string[]): void {
+  #replaceSessionObject(keep: readonly string[]): void {
     const [{ Session, expose }, previous] = [this.#options, this.#session]
     const kept = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
-    this.#session = appSession(Session, this, kept, expose ? undefined : previous)
+    this.#session = createAppSession(Session, this, kept, expose ? undefined : previous)
     if (!expose) return
     const saver = this.#saver
     const user = saver.userIn(saver.base.data)
     const replaced = new ReplacedSession(previous, {
       session: () => (this.#isRegenerated ? this.#session : undefined),
-      isHarmless: (fields) => this.settings.subject !== undefined && (!user || saver.userIn(fields) !== user),
-      dropped: () => reportDrop('ended', this.settings.onDropped),
+      isSafeToForward: (fields) => this.settings.subject !== undefined && (!user || saver.userIn(fields) !== user),
+      onDropped: () => reportDrop('ended', this.settings.onDropped),
     })
-    this.#replaced = [...(this.#replaced ?? []), replaced].slice(-MAX_REPLACED)
+    this.#replacedSessions = [...(this.#replacedSessions ?? []), replaced].slice(-MAX_REPLACED)
     expose(this.#session)
   }
 
   /** Forwards pending changes from replaced session objects to the current one. */
-  #settle(): void {
-    if (this.#replaced) for (const replaced of this.#replaced) replaced.settle()
+  #forwardReplacedChanges(): void {
+    if (this.#replacedSessions) for (const replaced of this.#replacedSessions) replaced.forwardChanges()
   }
 
   get session(): AppSession {
@@ -147,18 +158,19 @@ export class RequestSession implements SessionOwner, SaverContext {
     return this.#stored?.handle
   }
 
+  /** Returns the id that the browser will have after this request. */
   lastingId(): string {
-    this.#settle()
+    this.#forwardReplacedChanges()
     const saver = this.#saver
     const { data } = saver.base
-    const isUnchanged = isSame(this.#session, data)
+    const isUnchanged = hasSameData(this.#session, data)
     // A logger that reads the id after a logout must not cause a new session to be stored.
-    if (this.#endedId && saver.state === ENDED && !saver.hasPromisedId && isUnchanged) return this.#endedId
+    if (this.#endedId && saver.state === ENDED && !saver.hasReservedId && isUnchanged) return this.#endedId
     return saver.idFor(isUnchanged ? data : snapshotOf(this.#session).data)
   }
 
   device(): string | undefined {
-    return deviceNamed(headerOf(this.request.headers, 'user-agent'))
+    return decodeUserAgent(headerOf(this.request.headers, 'user-agent'))
   }
 
   /** Undefined while the sessions are being opened. */
@@ -173,8 +185,9 @@ export class RequestSession implements SessionOwner, SaverContext {
   get idleTimeoutMs(): number | undefined {
     const [{ idleTimeout }, stored] = [this.#saver, this.#stored]
     if (typeof idleTimeout === 'number') return idleTimeout
-    const own = idleTimeout === undefined && stored instanceof LazySession ? stored.idleTimeoutMs : undefined
-    return own ?? this.#lifetimes?.idleTimeoutMs
+    const storedTimeoutMs =
+      idleTimeout === undefined && stored instanceof LazySession ? stored.idleTimeoutMs : undefined
+    return storedTimeoutMs ?? this.#lifetimes?.idleTimeoutMs
   }
 
   remember(duration: Duration | 'default'): void {
@@ -183,7 +196,7 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** Waits for the renewal at the start of the request, for frameworks that may never call {@link close}. */
   async renew(): Promise<void> {
-    await this.#order.saving
+    await this.#saveOrder.saving
   }
 
   async save(): Promise<void> {
@@ -194,18 +207,18 @@ export class RequestSession implements SessionOwner, SaverContext {
       throw error
     }
     this.#options.lock?.pass()
-    this.#options.send?.(this.#cookies())
+    this.#options.send?.(this.#responseCookies())
   }
 
   async reload(): Promise<void> {
-    await this.#order.saving
+    await this.#saveOrder.saving
     const [saver, { id }] = [this.#saver, this]
     const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
     if (found === undefined || saver !== this.#saver)
       throw new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet')
     saver.stored(found)
     // Refill the same object, because the app may hold it, as the handler of a socket does.
-    appSession(this.#options.Session, this, this.#read(found), this.#session)
+    createAppSession(this.#options.Session, this, this.#takeAsBase(found), this.#session)
     this.#options.expose?.(this.#session)
   }
 
@@ -228,40 +241,43 @@ export class RequestSession implements SessionOwner, SaverContext {
         const { id } = this
         await this.#save(this.#session, this.#isClosed)
         // Send cookies only for a new id: a Next.js server component may refresh a token, but cannot set a cookie.
-        if (id !== this.id) send?.(this.#cookies())
+        if (id !== this.id) send?.(this.#responseCookies())
       },
       hasEnded: () => this.#saver.state.name === 'displaced',
       refresh: () =>
-        saveInOrder(this.#order, async () => {
+        saveInOrder(this.#saveOrder, async () => {
           const [saver, { id }] = [this.#saver, this]
           const found = id === undefined ? undefined : await getSession(await this.sessions(), id)
           if (found === undefined || saver !== this.#saver) throw sessionEnded()
           saver.stored(found)
-          saver.base = refreshed(this.#session, saver.base, Session.visible(found.data))
+          saver.base = refreshFields(this.#session, saver.base, Session.visible(found.data))
         }),
     }
   }
 
   /** Replaces the session synchronously, because apps often respond without awaiting this. */
   async destroy(keep?: readonly string[]): Promise<void> {
-    const ended = this.#saver
+    const previousSaver = this.#saver
     if (!keep) this.#options.lock?.destroyed()
-    this.#endedId = keep ? undefined : (this.id ?? this.#endedId ?? ended.idFor(ended.base.data))
-    this.#settle()
+    this.#endedId = keep ? undefined : (this.id ?? this.#endedId ?? previousSaver.idFor(previousSaver.base.data))
+    this.#forwardReplacedChanges()
     this.#isRegenerated = keep !== undefined
-    this.#restart(keep ?? [])
+    this.#replaceSessionObject(keep ?? [])
     this.#saver = new Saver(this, ENDED)
-    if (keep) this.#saver.idleTimeout = ended.idleTimeout
-    this.#browser.loggedOut()
-    const ending = saveInOrder(this.#order, () => this.#endAll({ state: ended.state, reason: 'logout' }))
+    if (keep) this.#saver.idleTimeout = previousSaver.idleTimeout
+    this.#browserCookies.onLogout()
+    const ending = saveInOrder(this.#saveOrder, () =>
+      this.#endPending({ state: previousSaver.state, reason: 'logout' }),
+    )
     try {
-      this.#options.send?.(this.#cookies())
+      this.#options.send?.(this.#responseCookies())
     } finally {
       await ending
     }
   }
 
-  async end(end: RequestEnd): Promise<void> {
+  /** Ends a stored session. If that fails, the next save retries it. */
+  async end(end: SessionToEnd): Promise<void> {
     const { state, reason } = end
     try {
       const found = state.name === 'away' ? await state.find() : state.name === 'live' ? state.stored : undefined
@@ -273,8 +289,8 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Retries the ends that have failed, together with the given ones. */
-  #endAll(...more: RequestEnd[]): MaybePromise<void> {
-    const ends = [...this.#failedEnds, ...more]
+  #endPending(...newEnds: SessionToEnd[]): MaybePromise<void> {
+    const ends = [...this.#failedEnds, ...newEnds]
     if (ends.length === 0) return
     this.#failedEnds = NO_ENDS
     return Promise.all(ends.map((end) => this.end(end))).then(() => {})
@@ -282,23 +298,24 @@ export class RequestSession implements SessionOwner, SaverContext {
 
   /** @param isLate true if no further cookie can reach the browser */
   #save(current: object, isLate: boolean): MaybePromise<void> {
-    this.#settle()
+    this.#forwardReplacedChanges()
     const saver = this.#saver
-    const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewed(saver))
-    const isIdle = this.#order.saving === undefined && this.#failedEnds.length === 0
-    if (isIdle && !saver.hasPromisedId && isSame(current, saver.base.data)) return saveInOrder(this.#order, renew)
+    const renew = () => (isLate && saver.idleTimeout === undefined ? undefined : this.#renewBeforeResponse(saver))
+    const isIdle = this.#saveOrder.saving === undefined && this.#failedEnds.length === 0
+    if (isIdle && !saver.hasReservedId && hasSameData(current, saver.base.data))
+      return saveInOrder(this.#saveOrder, renew)
     const next = snapshotOf(current, undefined, saver.base)
-    if (this.#isAhead && Object.keys(next.data).length > 0) saver.idFor(next.data)
-    const id = saver.takeId(next.data)
+    if (this.#assignsIdsEarly && Object.keys(next.data).length > 0) saver.idFor(next.data)
+    const id = saver.useReservedId(next.data)
     const write = () =>
-      !id && (isLate || !isIdle) && isSame(next.data, saver.base.data)
+      !id && (isLate || !isIdle) && hasSameData(next.data, saver.base.data)
         ? renew()
-        : this.#underLock(saver, () => saver.write(next, id, isLate))
-    return saveInOrder(this.#order, () => andThen(this.#endAll(), write))
+        : this.#writeUnderLock(saver, () => saver.write(next, id, isLate))
+    return saveInOrder(this.#saveOrder, () => andThen(this.#endPending(), write))
   }
 
   /** Runs a write under the request's lock, if it has one for this session. */
-  #underLock(saver: Saver, write: () => MaybePromise<void>): MaybePromise<void> {
+  #writeUnderLock(saver: Saver, write: () => MaybePromise<void>): MaybePromise<void> {
     const [{ Session }, { state }, lock] = [this.#options, saver, this.#sectionLock ?? this.#options.lock]
     if (!lock || state.name !== 'live' || state.stored.handle !== lock.handle) return write()
     const isUnchanged = async () => {
@@ -314,10 +331,10 @@ export class RequestSession implements SessionOwner, SaverContext {
   }
 
   /** Makes the save before the response, and then releases the lock. */
-  #finish(current: object | null, isLate = false): MaybePromise<void> {
+  #saveAndUnlock(current: object | null, isLate = false): MaybePromise<void> {
     if (isLate) this.#options.lock?.allowLateMerge()
     const saved = attempt(() => (current === null ? this.destroy() : this.#save(current, isLate)))
-    const finished = (isClosed: boolean) => {
+    const onFinished = (isClosed: boolean) => {
       this.#isClosed = isClosed
       void this.leave()
     }
@@ -325,17 +342,17 @@ export class RequestSession implements SessionOwner, SaverContext {
     // After a failure, the cookies are not final yet, because an error handler may save again.
     if (types.isPromise(saved))
       saved.then(
-        () => finished(true),
-        () => finished(isLate),
+        () => onFinished(true),
+        () => onFinished(isLate),
       )
-    else finished(true)
+    else onFinished(true)
     return saved
   }
 
   /** Checks that the id is still live before its cookie is resent, or that could overwrite the cookie of a login. */
-  #renewed(saver: Saver): MaybePromise<void> {
+  #renewBeforeResponse(saver: Saver): MaybePromise<void> {
     const { state } = saver
-    return saver.renew(state.name === 'live' && this.#browser.isBehind(state.stored))
+    return saver.renew(state.name === 'live' && this.#browserCookies.needsUpdate(state.stored))
   }
 
   /**
@@ -345,60 +362,60 @@ export class RequestSession implements SessionOwner, SaverContext {
    * @returns the `Set-Cookie` headers of the response
    */
   close(current: object | null = this.#session, isLate = false): MaybePromise<readonly string[]> {
-    return andThen(this.#finish(current, isLate), () => (isLate ? NO_COOKIES : this.#cookies()))
+    return andThen(this.#saveAndUnlock(current, isLate), () => (isLate ? NO_COOKIES : this.#responseCookies()))
   }
 
   /**
    * Returns the cookies of a logout or a new id after a failed save. A renewal is omitted, as its id may have ended.
    */
   failureCookies(): readonly string[] {
-    const cookies = this.#cookies()
+    const cookies = this.#responseCookies()
     return isRenewal(cookies) ? NO_COOKIES : cookies
   }
 
-  #cookies(): readonly string[] {
+  #responseCookies(): readonly string[] {
     const { state, base, hasWritten } = this.#saver
     // A shortcut for most responses, which set no cookie.
-    if (state.name === 'live' && !hasWritten && !this.#browser.isBehind(state.stored)) return NO_COOKIES
-    return this.#browser.due(state, this.#useOf(base.data))
+    if (state.name === 'live' && !hasWritten && !this.#browserCookies.needsUpdate(state.stored)) return NO_COOKIES
+    return this.#browserCookies.headersFor(state, this.#sessionUseFor(base.data))
   }
 
-  #useOf(data: Data): SessionUse {
+  #sessionUseFor(data: Data): SessionUse {
     const saver = this.#saver
     return { isLogin: this.#isRegenerated || saver.userIn(data) !== undefined, hasWritten: saver.hasWritten }
   }
 
   /** Makes `close` return the cookie even if the session is unchanged. */
   resendCookie(): void {
-    this.#browser.forget()
+    this.#browserCookies.forceResend()
   }
 
   /** Returns cookies that last for the session's maximum lifetime, for when later responses cannot renew them. */
   lastingCookies(): readonly string[] {
     const stored = this.#stored
-    return stored ? this.#issueAhead(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : NO_COOKIES
+    return stored ? this.#issueBeforeSave(stored.id, this.#lifetimes?.maxLifetimeMs, this.#saver.base.data) : NO_COOKIES
   }
 
   /** Prepares the request for {@link closeAhead}. */
   openAhead(): Promise<void> {
-    this.#isAhead = true
+    this.#assignsIdsEarly = true
     return this.renew()
   }
 
   /** Returns the cookies immediately, for a response that cannot wait for its save. */
   closeAhead(current: object | null): { readonly cookies: readonly string[]; readonly saved: MaybePromise<void> } {
-    const saved = this.#finish(current)
-    if (!types.isPromise(saved) || current === null) return { cookies: this.#cookies(), saved }
+    const saved = this.#saveAndUnlock(current)
+    if (!types.isPromise(saved) || current === null) return { cookies: this.#responseCookies(), saved }
     const [saver, { data }] = [this.#saver, snapshotOf(current)]
-    const isStored = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
-    if (saver.hasPromisedId && (isStored || this.#stored))
-      return { cookies: this.#issueAhead(saver.idFor(data), this.idleTimeoutMs, data), saved }
+    const willCreate = saver.state.name === 'guest' || saver.state.name === 'ended' || saver.userIn(data) !== undefined
+    if (saver.hasReservedId && (willCreate || this.#stored))
+      return { cookies: this.#issueBeforeSave(saver.idFor(data), this.idleTimeoutMs, data), saved }
     if (this.#stored && saver.idleTimeout !== undefined)
-      return { cookies: this.#issueAhead(this.#stored.id, this.idleTimeoutMs, data), saved }
-    return { cookies: this.#cookies(), saved }
+      return { cookies: this.#issueBeforeSave(this.#stored.id, this.idleTimeoutMs, data), saved }
+    return { cookies: this.#responseCookies(), saved }
   }
 
-  #issueAhead(id: string, lifeMs: number | undefined, data: Data): readonly string[] {
-    return this.#browser.issueAhead(id, lifeMs, this.#useOf(data))
+  #issueBeforeSave(id: string, lifetimeMs: number | undefined, data: Data): readonly string[] {
+    return this.#browserCookies.issueBeforeSave(id, lifetimeMs, this.#sessionUseFor(data))
   }
 }

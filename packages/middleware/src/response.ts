@@ -3,11 +3,11 @@ import { httpStatusOf, isSojournError, type MaybePromise } from '@sojourn/core/i
 import { type AppSession, BaseSession } from './app-session.js'
 import type { SessionMiddleware } from './middleware.js'
 import type { RequestSession } from './request-session.js'
-import { makePrivate, skipsCookies } from './shared-caches.js'
+import { makePrivate, shouldSkipCookies } from './shared-caches.js'
 
 /** Adds the cookies to a copy, because the app may return the same response object to all users. */
 const withCookies = (response: Response, cookies: readonly string[]): Response => {
-  if (skipsCookies(response.headers, cookies)) return response
+  if (shouldSkipCookies(response.headers, cookies)) return response
   const copy = withBody(response, response.body)
   makePrivate(copy.headers)
   for (const cookie of cookies) copy.headers.append('set-cookie', cookie)
@@ -18,7 +18,7 @@ const withBody = ({ status, statusText, headers }: Response, body: ReadableStrea
   new Response(body, { status, statusText, headers: new Headers(headers) })
 
 /** Guesses from the headers. Reading `body` would turn a string or file into a stream, which is slower to send. */
-const isStream = ({ headers }: Response, mayStream: boolean): boolean => {
+const isLikelyStream = ({ headers }: Response, mayStream: boolean): boolean => {
   if (headers.has('content-length')) return false
   const type = headers.get('content-type')
   return mayStream || type === null || headers.has('transfer-encoding') || /event-stream|ndjson|jsonl/i.test(type)
@@ -52,27 +52,27 @@ const openSessions = new WeakMap<object, readonly RequestSession[]>()
 export const respond = async (
   middleware: SessionMiddleware,
   request: Request,
-  handle: (session: AppSession) => MaybePromise<Response | undefined>,
+  handler: (session: AppSession) => MaybePromise<Response | undefined>,
   { context = request, held, refused = (response) => response, isExempt, mayStream = false }: FrameworkBinding = {},
 ): Promise<Response> => {
-  const outer = openSessions.get(context) ?? []
-  const same = outer.find(({ settings }) => settings.cookie.name === middleware.cookieName)
-  if (same) return (await handle(same.session)) as Response
+  const outerSessions = openSessions.get(context) ?? []
+  const alreadyOpen = outerSessions.find(({ settings }) => settings.cookie.name === middleware.cookieName)
+  if (alreadyOpen) return (await handler(alreadyOpen.session)) as Response
   let requestSession: RequestSession | undefined
   try {
     requestSession = await middleware.open(request, undefined, undefined, isExempt)
-    openSessions.set(context, [...outer, requestSession])
-    const response = await handle(requestSession.session)
+    openSessions.set(context, [...outerSessions, requestSession])
+    const response = await handler(requestSession.session)
     const opened = requestSession
     const close = (isLate: boolean) => {
-      const left = held ? ((held() ?? null) as object | null) : opened.session
+      const finalSession = held ? ((held() ?? null) as object | null) : opened.session
       // Middleware with another cookie name may have put its own session there, which is not ours to save.
-      return opened.close((BaseSession.ownerOf(left) ?? opened) === opened ? left : undefined, isLate)
+      return opened.close((BaseSession.ownerOf(finalSession) ?? opened) === opened ? finalSession : undefined, isLate)
     }
     const cookies = await close(false)
     // After a WebSocket upgrade, Deno returns a response that cannot be copied, and Bun returns none.
     if (!response?.headers || response.status < 200) return response as Response
-    const body = isStream(response, mayStream) && response.body
+    const body = isLikelyStream(response, mayStream) && response.body
     return withCookies(
       body
         ? withBody(
@@ -85,7 +85,7 @@ export const respond = async (
   } catch (error) {
     return refused(withCookies(refusal(error), requestSession?.failureCookies() ?? []), error as Error)
   } finally {
-    openSessions.set(context, outer)
+    openSessions.set(context, outerSessions)
     // Wait for the lock's release, because edge runtimes cancel calls that outlast the response.
     const left = requestSession?.leave()
     if (left) await left

@@ -1,6 +1,6 @@
 /**
  * Saves one request's data to one session, and follows that session through logins (ADR 37). It carries out the write
- * that `writeFor` chooses. After `destroy` or `regenerate`, the request continues with a new saver.
+ * that `chooseWrite` chooses. After `destroy` or `regenerate`, the request continues with a new saver.
  */
 import {
   andThen,
@@ -12,7 +12,7 @@ import {
   type Session,
 } from '@sojourn/core/internal'
 import type { MiddlewareSettings } from './options.js'
-import { ENDED, type RequestSessionState, writeFor } from './request-session-state.js'
+import { chooseWrite, ENDED, type RequestSessionState } from './request-session-state.js'
 import { type ResilientSessions, retryIfResponseLost, touchSession } from './sessions.js'
 import { isReauthenticated, loginIn, subjectIn } from './subject.js'
 import {
@@ -27,7 +27,7 @@ import {
   writeTracked,
 } from './tracking.js'
 
-/** Data within these bounds fits the limits of any usually configured store. */
+/** Data within these bounds fits the store's limits, unless those were set unusually low. */
 const SMALL_BYTES = 8_192
 const SMALL_DEPTH = 8
 const FIELD_BYTES = 16
@@ -35,10 +35,10 @@ const FIELD_BYTES = 16
 /** A request that has renewed its session does not renew it again within this time. */
 const JUST_RENEWED_MS = 1_000
 
-const LOCAL = { read: 'local' } as const
+const LOCAL_READ = { read: 'local' } as const
 
 /** A session to end, given as the state that the request had for it. */
-export interface RequestEnd {
+export interface SessionToEnd {
   readonly state: RequestSessionState
   readonly reason: 'logout' | 'rotated'
 }
@@ -51,15 +51,15 @@ export interface SaverContext {
   /** Returns the browser's `User-Agent`, which a login records. */
   device(): string | undefined
   /** Ends a session. If that fails, the request tries again before its response. */
-  end(end: RequestEnd): Promise<void>
+  end(end: SessionToEnd): Promise<void>
 }
 
 /** An id that the app has read before its session was stored, and that the save must therefore use. */
-interface PromisedId {
+interface ReservedId {
   readonly id: string
   user: string | undefined
   /** True once a save has used the id. A later login needs a new one. */
-  isTaken: boolean
+  isUsed: boolean
 }
 
 export class Saver implements Tracked {
@@ -69,7 +69,7 @@ export class Saver implements Tracked {
   /** The idle timeout that the app has requested, in milliseconds, or 'default' to restore the store's. */
   idleTimeout: number | 'default' | undefined
   hasWritten = false
-  #promised: PromisedId | undefined
+  #reservedId: ReservedId | undefined
   #renewedAt = Number.NEGATIVE_INFINITY
 
   constructor(context: SaverContext, state: RequestSessionState) {
@@ -77,13 +77,14 @@ export class Saver implements Tracked {
     this.state = state
   }
 
+  /** Records the result of a read or write as the session's current state. */
   stored(stored: Session): void {
     this.state = { name: 'live', stored }
-    if (stored.id === this.#promised?.id) this.#promised = undefined
+    if (stored.id === this.#reservedId?.id) this.#reservedId = undefined
   }
 
-  get hasPromisedId(): boolean {
-    return this.#promised !== undefined
+  get hasReservedId(): boolean {
+    return this.#reservedId !== undefined
   }
 
   userIn(data: Data): string | undefined {
@@ -92,30 +93,30 @@ export class Saver implements Tracked {
 
   /** Returns the id that the session will have once this data is saved. A new id is stored even without data. */
   idFor(data: Data): string {
-    const [{ state }, promised] = [this, this.#promised]
+    const [{ state }, reserved] = [this, this.#reservedId]
     const user = this.userIn(data)
-    if (!promised?.isTaken && (data === this.base.data || user === this.userIn(this.base.data))) {
+    if (!reserved?.isUsed && (data === this.base.data || user === this.userIn(this.base.data))) {
       if (state.name === 'live' && !isReauthenticated(data, this.base.data, this.#context.settings))
         return state.stored.id
       if (state.name === 'displaced') return state.id
     }
-    if (promised && !promised.isTaken) promised.user = user
-    if (!promised || promised.user !== user)
-      this.#promised = { id: newSessionId(this.#context.settings.random), user, isTaken: false }
-    return this.#promised!.id
+    if (reserved && !reserved.isUsed) reserved.user = user
+    if (!reserved || reserved.user !== user)
+      this.#reservedId = { id: newSessionId(this.#context.settings.random), user, isUsed: false }
+    return this.#reservedId!.id
   }
 
   /** Returns the id that a save of this data must use, if the app has read one. */
-  takeId(data: Data): string | undefined {
-    if (this.#promised === undefined) return undefined
+  useReservedId(data: Data): string | undefined {
+    if (this.#reservedId === undefined) return undefined
     const id = this.idFor(data)
-    if (id === this.#promised.id) this.#promised.isTaken = true
-    else this.#promised = undefined
-    return this.#promised?.id
+    if (id === this.#reservedId.id) this.#reservedId.isUsed = true
+    else this.#reservedId = undefined
+    return this.#reservedId?.id
   }
 
-  /** Renews the session if that is due. @param isChecked true to confirm that it is live even if no renewal is due */
-  renew(isChecked: boolean): MaybePromise<void> {
+  /** Renews the session if that is due. @param mustConfirm true to confirm that it is live even if no renewal is due */
+  renew(mustConfirm: boolean): MaybePromise<void> {
     const { state, idleTimeout } = this
     if (state.name !== 'live') return
     const { stored } = state
@@ -124,27 +125,27 @@ export class Saver implements Tracked {
     const isRenewed =
       (idleTimeout !== 'default' && stored instanceof LazySession && stored.isRenewed(idleTimeout)) ||
       (idleTimeout === undefined && clock.now() - this.#renewedAt < JUST_RENEWED_MS)
-    if (isRenewed && !isChecked) return
+    if (isRenewed && !mustConfirm) return
     // A region's cached copy is current, and saves a trip to the shard's owner. A client's near cache may be stale.
-    const check = (sessions: ResilientSessions) =>
+    const confirmOrTouch = (sessions: ResilientSessions) =>
       isRenewed && sessions.getNow
-        ? sessions.getNow<Data>(stored.id, LOCAL)
-        : touchSession(sessions, stored.id, this.#lifetime(sessions))
-    return andThen(andThen(this.#context.sessions(), check), (renewed) => {
+        ? sessions.getNow<Data>(stored.id, LOCAL_READ)
+        : touchSession(sessions, stored.id, this.#idleTimeoutOption(sessions))
+    return andThen(andThen(this.#context.sessions(), confirmOrTouch), (renewed) => {
       this.#renewedAt = clock.now()
       this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
     })
   }
 
-  /** Writes the data, as a change, a new session, a login or a logout. @param id the result of {@link takeId} */
+  /** Writes the data, as a change, a new session, a login or a logout. @param id the result of {@link useReservedId} */
   write(next: Snapshot, id: string | undefined, isLate: boolean): MaybePromise<void> {
     const { state } = this
     const [user, previousUser] = [this.userIn(next.data), this.userIn(this.base.data)]
     const isEmpty = id === undefined && Object.keys(next.data).length === 0
     const isRelogin = isReauthenticated(next.data, this.base.data, this.#context.settings)
     const needsNewSession =
-      (user !== previousUser || isRelogin) && (id !== undefined || bytesLeft(next.data, SMALL_BYTES) < 0)
-    const write = writeFor(state, {
+      (user !== previousUser || isRelogin) && (id !== undefined || remainingBytes(next.data, SMALL_BYTES) < 0)
+    const write = chooseWrite(state, {
       user,
       previousUser,
       isReauthenticated: isRelogin,
@@ -154,46 +155,46 @@ export class Saver implements Tracked {
     })
     if (write === 'nothing') return
     this.hasWritten = true
-    if (write === 'drop') return this.#drop(next)
+    if (write === 'drop') return this.#dropChanges(next)
     if (write === 'too late') {
       // Detach from the anonymous session, so that no later write can put the user into it.
       if (state.name === 'live') this.state = { name: 'displaced', id: state.stored.id }
-      return this.#drop(next, 'late')
+      return this.#dropChanges(next, 'late')
     }
     if (write === 'succeed') return this.#replaceSession(next, id)
     if (write === 'create' || state.name !== 'live') return this.#create(next, id)
     const { stored } = state
-    if (write === 'change') return this.#change(stored.id, next)
+    if (write === 'change') return this.#writeChanges(stored.id, next)
     if (write === 'elevate') return this.#elevate(stored, next)
     this.state = ENDED
     this.base = NO_DATA
     return this.#context.end({ state, reason: 'logout' }).then(() => this.write(next, id, isLate))
   }
 
-  #lifetime(sessions: ResilientSessions): { readonly idleTimeout?: number } {
+  #idleTimeoutOption(sessions: ResilientSessions): { readonly idleTimeout?: number } {
     const { idleTimeout } = this
     if (idleTimeout === undefined) return {}
     return { idleTimeout: idleTimeout === 'default' ? sessions.lifetimes().idleTimeoutMs : idleTimeout }
   }
 
   /** Discards the changes, and reports that unless they leave the session empty. */
-  #drop(next: Snapshot, reason: DropReason = this.state.name === 'away' ? 'away' : 'ended'): void {
+  #dropChanges(next: Snapshot, reason: DropReason = this.state.name === 'away' ? 'away' : 'ended'): void {
     this.base = next
     if (Object.keys(next.data).length > 0) reportDrop(reason, this.#context.settings.onDropped)
   }
 
-  #loginIn({ data }: Snapshot) {
+  #loginOptionsFor({ data }: Snapshot) {
     const login = loginIn(data, this.#context.settings)
     return login && { ...login, device: this.#context.device() ?? null }
   }
 
-  async #create(next: Snapshot, promisedId: string | undefined): Promise<void> {
+  async #create(next: Snapshot, reservedId: string | undefined): Promise<void> {
     const { atomic, random } = this.#context.settings
-    const login = this.#loginIn(next)
+    const login = this.#loginOptionsFor(next)
     // Choose the id here, so that retrying a login whose response was lost creates no second device.
-    const id = promisedId ?? (login && newSessionId(random))
+    const id = reservedId ?? (login && newSessionId(random))
     const sessions = await this.#context.sessions()
-    const options = { ...this.#lifetime(sessions), atomic }
+    const options = { ...this.#idleTimeoutOption(sessions), atomic }
     await createTracked(sessions, this, next, { ...options, ...login, id }).catch((error: unknown) => {
       if (id === undefined || !isSojournError(error, 'SESSION_EXISTS') || error.state !== 'live') throw error
       // An earlier save of this request created the session, but timed out.
@@ -201,22 +202,22 @@ export class Saver implements Tracked {
     })
   }
 
-  #change(id: string, next: Snapshot): MaybePromise<void> {
+  #writeChanges(id: string, next: Snapshot): MaybePromise<void> {
     const { counters, atomic, merge } = this.#context.settings
     const changed = andThen(this.#context.sessions(), (sessions) =>
-      changeTracked(sessions, this, id, next, { counters, atomic, merge, ...this.#lifetime(sessions) }),
+      changeTracked(sessions, this, id, next, { counters, atomic, merge, ...this.#idleTimeoutOption(sessions) }),
     )
     return andThen(changed, (isWritten) => {
       if (isWritten) return
       this.state = { name: 'displaced', id }
-      this.#drop(next)
+      this.#dropChanges(next)
     })
   }
 
   /** Logs in. The data is written only after the id has changed, so that the previous id can never read it. */
   async #elevate({ id, handle }: Session, next: Snapshot): Promise<void> {
     const sessions = await this.#context.sessions()
-    const options = { ...this.#loginIn(next)!, ...this.#lifetime(sessions) }
+    const options = { ...this.#loginOptionsFor(next)!, ...this.#idleTimeoutOption(sessions) }
     try {
       await writeTracked(this, this.base, () => retryIfResponseLost(() => sessions.elevate(id, options)))
     } catch (error) {
@@ -227,7 +228,7 @@ export class Saver implements Tracked {
     const { stored } = this.state as RequestSessionState & { name: 'live' }
     if (stored.handle !== handle) this.base = withoutIdentities(this.base)
     try {
-      await this.#change(stored.id, next)
+      await this.#writeChanges(stored.id, next)
     } catch (error) {
       // The store's limits are unusually small. Undo the login: the visitor keeps the old data, under a new id.
       if (isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA'))
@@ -252,13 +253,13 @@ export class Saver implements Tracked {
 }
 
 /** Estimates conservatively how many bytes remain after a value. Negative if it is too large, too deep or cyclic. */
-const bytesLeft = (value: unknown, budget: number, depth = 0): number => {
+const remainingBytes = (value: unknown, budget: number, depth = 0): number => {
   if (typeof value === 'string') return budget - Buffer.byteLength(value)
   if (typeof value !== 'object' || value === null) return budget
   if (ArrayBuffer.isView(value)) return budget - 2 * value.byteLength
   if (depth > SMALL_DEPTH) return -1
-  let left = budget
+  let remaining = budget
   for (const [key, item] of Object.entries(value))
-    if (left >= 0) left = bytesLeft(item, bytesLeft(key, left - FIELD_BYTES), depth + 1)
-  return left
+    if (remaining >= 0) remaining = remainingBytes(item, remainingBytes(key, remaining - FIELD_BYTES), depth + 1)
+  return remaining
 }

@@ -24,6 +24,9 @@ import {
   traceLineage,
 } from '@sojourn/core/internal'
 
+/**
+ * A region or a client, with the optional calls that not every version has: synchronous calls, locks and `recentEnds`.
+ */
 export type ResilientSessions = SessionApi & Partial<AtOnce & LockCalls & RecentEndsCall>
 
 export const getSession = (sessions: ResilientSessions, id: string): MaybePromise<Session | undefined> =>
@@ -47,13 +50,13 @@ export const retryIfResponseLost = <T>(call: () => Promise<T>): Promise<T> =>
   })
 
 /** The options of a write, and the rule that decides which objects and arrays were assigned as a whole. */
-interface Replacing {
+interface ReplaceRequest {
   readonly options: ReplaceOptions & { readonly base: Data }
   readonly isAssigned: IsAssigned
 }
 
 /** Returns the same write with each changed array treated as one value, which makes it safe to repeat. */
-export const writingArraysWhole = ({ options, isAssigned }: Replacing, next: Data): Replacing => ({
+export const withAtomicArrays = ({ options, isAssigned }: ReplaceRequest, next: Data): ReplaceRequest => ({
   options: { ...options, atomic: [...(options.atomic ?? []), ...changedArrays(options.base, next, '')] },
   isAssigned,
 })
@@ -75,9 +78,9 @@ export const replaceSession = (
   sessions: ResilientSessions,
   id: string,
   next: Data,
-  write: Replacing,
+  write: ReplaceRequest,
 ): MaybePromise<Session> => {
-  const replace = ({ options, isAssigned }: Replacing): MaybePromise<Session> => {
+  const replace = ({ options, isAssigned }: ReplaceRequest): MaybePromise<Session> => {
     if (sessions.replaceNow) return sessions.replaceNow(id, next, options, isAssigned)
     const { assigned, origins } = traceLineage(options.base, next, '', isAssigned, { assigned: [], origins: [] })
     return sessions.replace(id, next, { ...options, assigned, ...{ [ORIGINS]: new Map(origins) } })
@@ -86,11 +89,11 @@ export const replaceSession = (
   if (!types.isPromise(written)) return written
   return written.catch((error: unknown) => {
     if (!isSojournError(error, 'CONNECTION_LOST') || hasIncrement(next, write)) throw error
-    return replace(writingArraysWhole(write, next))
+    return replace(withAtomicArrays(write, next))
   })
 }
 
-const hasIncrement = (next: Data, { options: { base, counters } }: Replacing): boolean =>
+const hasIncrement = (next: Data, { options: { base, counters } }: ReplaceRequest): boolean =>
   diff(base, next, { maxDepth: Number.POSITIVE_INFINITY, counters: pointerSet(counters) }).some(
     ({ kind }) => kind === 'increment',
   )

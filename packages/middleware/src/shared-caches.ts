@@ -3,7 +3,7 @@
  * sets a cookie is made private, and a public response skips a cookie that would only renew the session.
  */
 import { warnOnce } from '@sojourn/core/internal'
-import { isOverdue, isRenewal } from './browser-cookies.js'
+import { isOverdueRenewal, isRenewal } from './browser-cookies.js'
 
 /** The headers of a response, of Node.js or of the Fetch standard. */
 export interface ResponseHeaders {
@@ -17,8 +17,8 @@ export interface ResponseHeaders {
 const PROXY_HEADER = /^(?:surrogate-control|x-accel-expires|(?:.+-)?cdn-cache-control)$/
 /** A directive of `Cache-Control`. Its argument may contain commas. */
 const DIRECTIVE = /[^\s,=]+(?:\s*=\s*(?:"[^"]*"|[^,]*))?/g
-const SHARING = /^(?:public$|s-maxage\b)/i
-const FORBIDDING = /^(?:private|no-store)$/i
+const SHARED_CACHE_DIRECTIVE = /^(?:public$|s-maxage\b)/i
+const PRIVATE_DIRECTIVE = /^(?:private|no-store)$/i
 const NO_SHARED_AGE = /^s-maxage\s*=\s*"?0+"?\s*$/i
 /** Directives that let a proxy cache the response. `X-Accel-Expires` is just seconds, or a time after `@`. */
 const CACHEABLE = /^(?:public$|(?:(?:max-age|s-maxage)\s*=\s*"?|@)?0*[1-9])/i
@@ -29,22 +29,27 @@ const directivesOf = (headers: ResponseHeaders, name: string): readonly string[]
 const proxyHeaders = (headers: ResponseHeaders): string[] =>
   [...headers.keys()].filter((name) => PROXY_HEADER.test(name))
 
-const forbids = (directives: readonly string[]): boolean =>
-  directives.some((each) => FORBIDDING.test(each) || NO_SHARED_AGE.test(each) || each === '0')
+const forbidsSharing = (directives: readonly string[]): boolean =>
+  directives.some(
+    (directive) => PRIVATE_DIRECTIVE.test(directive) || NO_SHARED_AGE.test(directive) || directive === '0',
+  )
 
 /** Returns true if the app allows some shared cache to store the response. */
 const isPublic = (headers: ResponseHeaders): boolean => {
-  const allows = (name: string, allowing: RegExp) => {
+  const allowsSharing = (name: string, pattern: RegExp) => {
     const directives = directivesOf(headers, name)
-    return !forbids(directives) && directives.some((each) => allowing.test(each))
+    return !forbidsSharing(directives) && directives.some((directive) => pattern.test(directive))
   }
-  return allows('cache-control', SHARING) || proxyHeaders(headers).some((name) => allows(name, CACHEABLE))
+  return (
+    allowsSharing('cache-control', SHARED_CACHE_DIRECTIVE) ||
+    proxyHeaders(headers).some((name) => allowsSharing(name, CACHEABLE))
+  )
 }
 
 /** Returns true if there are no cookies, or if the response should stay public instead of carrying them. */
-export const skipsCookies = (headers: ResponseHeaders, cookies: readonly string[]): boolean => {
+export const shouldSkipCookies = (headers: ResponseHeaders, cookies: readonly string[]): boolean => {
   if (!isRenewal(cookies) || !isPublic(headers)) return cookies.length === 0
-  if (isOverdue(cookies))
+  if (isOverdueRenewal(cookies))
     warnOnce(
       'SOJOURN_ONLY_PUBLIC',
       "an active user's cookie is about to expire, because all responses were public, and those cannot renew it. Send Cache-Control: private with pages that use the session",
@@ -54,10 +59,13 @@ export const skipsCookies = (headers: ResponseHeaders, cookies: readonly string[
 
 /** Allows only the user's own browser to cache the response. */
 export const makePrivate = (headers: ResponseHeaders): void => {
-  for (const name of proxyHeaders(headers)) if (!forbids(directivesOf(headers, name))) headers.delete(name)
+  for (const name of proxyHeaders(headers)) if (!forbidsSharing(directivesOf(headers, name))) headers.delete(name)
   // `private="name"` would still let shared caches store the rest of the response.
   const kept = directivesOf(headers, 'cache-control').filter(
-    (each) => !SHARING.test(each) && !/^private\s*=/i.test(each),
+    (directive) => !SHARED_CACHE_DIRECTIVE.test(directive) && !/^private\s*=/i.test(directive),
   )
-  headers.set('cache-control', (kept.some((each) => FORBIDDING.test(each)) ? kept : ['private', ...kept]).join(', '))
+  headers.set(
+    'cache-control',
+    (kept.some((directive) => PRIVATE_DIRECTIVE.test(directive)) ? kept : ['private', ...kept]).join(', '),
+  )
 }

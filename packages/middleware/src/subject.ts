@@ -18,8 +18,8 @@ export const subjectIn = (data: Data, subjectOf: SubjectOf | undefined): string 
   const subject: unknown = subjectOf?.(data)
   if (subject === undefined || subject === null || subject === '') return undefined
   if (typeof subject === 'string' || typeof subject === 'number') return String(subject)
-  const why = `subject: the function returned ${shownValue(subject)}; return the id of the user, as a string or a number`
-  throw new SojournError('INVALID_OPTION', why, { option: 'subject' })
+  const message = `subject: the function returned ${shownValue(subject)}; return the id of the user, as a string or a number`
+  throw new SojournError('INVALID_OPTION', message, { option: 'subject' })
 }
 
 /** Returns the ID token claims of the login at an identity provider. Only `sid`, `acr` and `amr` are used. */
@@ -56,10 +56,10 @@ const claimsIn = (data: Data, authOf: AuthOf) => {
 /** Returns the options of `create` and `elevate` for the user in the data, or undefined if nobody is logged in. */
 export const loginIn = (
   data: Data,
-  logins: LoginOptions,
+  options: LoginOptions,
 ): (Pick<CreateOptions, 'auth'> & { subject: string }) | undefined => {
-  const subject = subjectIn(data, logins.subject)
-  return subject === undefined ? undefined : { subject, ...(logins.auth && { auth: claimsIn(data, logins.auth) }) }
+  const subject = subjectIn(data, options.subject)
+  return subject === undefined ? undefined : { subject, ...(options.auth && { auth: claimsIn(data, options.auth) }) }
 }
 
 /**
@@ -70,13 +70,13 @@ export const isReauthenticated = (next: Data, base: Data, { subject, auth }: Log
   const user = auth && subjectIn(next, subject)
   if (!auth || user === undefined || user !== subjectIn(base, subject)) return false
   const [current, previous] = [claimsIn(next, auth), claimsIn(base, auth)]
-  const isNew = (name: keyof Claims) =>
+  const hasNewValue = (name: keyof Claims) =>
     [current[name] ?? []].flat().some((each) => ![previous[name]].flat().includes(each))
-  return isNew('sid') || isNew('acr') || isNew('amr')
+  return hasNewValue('sid') || hasNewValue('acr') || hasNewValue('amr')
 }
 
 /** Decodes a User-Agent header, which Node.js reads as Latin-1. */
-export const deviceNamed = (userAgent: string | undefined): string | undefined => {
+export const decodeUserAgent = (userAgent: string | undefined): string | undefined => {
   const bytes = Buffer.from(userAgent ?? '', 'latin1')
   return isUtf8(bytes) ? bytes.toString() : userAgent
 }

@@ -28,18 +28,24 @@ import {
   warnOnce,
 } from '@sojourn/core/internal'
 import { plainFields } from './plain.js'
-import { type ResilientSessions, replaceSession, retryIfResponseLost, writingArraysWhole } from './sessions.js'
+import { type ResilientSessions, replaceSession, retryIfResponseLost, withAtomicArrays } from './sessions.js'
 
 /** A copy of a session's data at one moment. */
 export interface Snapshot {
   readonly data: Data
-  /** Maps each object and array in the data to the request's own. An object that is missing was assigned since. */
+  /**
+   * Maps each object and array in the data to its original in the session object. An object without an entry here was
+   * assigned after the snapshot.
+   */
   readonly sources: ReadonlyMap<object, object>
   /** The sources of the previous snapshot, if this one reuses its unchanged array items. */
   readonly shared?: ReadonlyMap<object, object> | undefined
   /** True after a write with an unknown outcome. Writing its new array elements again could insert them twice. */
   readonly isInDoubt?: boolean
-  /** The base and the result of the write that stored this data, until another write builds on it. */
+  /**
+   * The base (`on`) and the result (`as`) of the write that stored this data. It is kept until another write builds on
+   * it.
+   */
   readonly written?: { readonly on: Data; readonly as: Session } | undefined
 }
 
@@ -49,11 +55,11 @@ export const NO_DATA: Snapshot = { data: {}, sources: new Map() }
  * Copies the fields of a session object, because the request may change them while a save is waiting.
  * @param base the previous snapshot, whose unchanged array items are reused
  */
-export const snapshotOf = (session: object, leftOut?: string, base?: Snapshot): Snapshot => {
+export const snapshotOf = (session: object, omittedKey?: string, base?: Snapshot): Snapshot => {
   const sources = new Map<object, object>()
-  // Do not share with a base that shares itself, or the saves of a long-lived socket would form a chain.
+  // Do not share with a base that already reuses items, or the saves of a long-lived socket would form a chain.
   const previous = base && !base.shared ? { value: base.data, sources: base.sources } : undefined
-  const data = plainFields(session, (copy, own) => sources.set(copy, own), [], leftOut, previous) as Data
+  const data = plainFields(session, (copy, original) => sources.set(copy, original), [], omittedKey, previous) as Data
   return { data, sources, shared: previous?.sources }
 }
 
@@ -61,14 +67,14 @@ const sourceIn = ({ sources, shared }: Snapshot, object: object): object | undef
   shared?.get(object) ?? sources.get(object)
 
 /** Returns a deep copy, whose objects and arrays have no stored identities and are shared with no other snapshot. */
-const unshared = (snapshot: Snapshot): Snapshot => {
+const deepCopy = (snapshot: Snapshot): Snapshot => {
   const sources = new Map<object, object>()
   const data = thaw(snapshot.data, (copy, original) => sources.set(copy, sourceIn(snapshot, original)!))
   return { ...snapshot, data, sources, shared: undefined }
 }
 
 /** Returns true if a session object has exactly the fields and values of `base`. */
-export const isSame = (sessionObject: object, base: Data): boolean => {
+export const hasSameData = (sessionObject: object, base: Data): boolean => {
   const keys = Object.keys(sessionObject)
   return (
     keys.length === Object.keys(base).length &&
@@ -77,24 +83,24 @@ export const isSame = (sessionObject: object, base: Data): boolean => {
 }
 
 /** Returns a base for data that has moved to another session, where its objects and arrays have other identities. */
-export const withoutIdentities = (snapshot: Snapshot): Snapshot => ({ ...unshared(snapshot), written: undefined })
+export const withoutIdentities = (snapshot: Snapshot): Snapshot => ({ ...deepCopy(snapshot), written: undefined })
 
 /**
  * Updates the fields of a session object that other requests have changed. The other fields keep their objects, because
  * the app may hold references to them.
  * @returns the new base
  */
-export const refreshed = (sessionObject: Record<string, unknown>, base: Snapshot, data: Data): Snapshot => {
+export const refreshFields = (sessionObject: Record<string, unknown>, base: Snapshot, data: Data): Snapshot => {
   const sources = new Map<object, object>()
-  const keep = (current: unknown, previous: unknown): void => {
-    const own = sourceIn(base, previous as object)
-    if (own === undefined) return
-    sources.set(current as object, own)
-    for (const [key, item] of Object.entries(current as object)) keep(item, (previous as Data)[key])
+  const carryOverSources = (current: unknown, previous: unknown): void => {
+    const original = sourceIn(base, previous as object)
+    if (original === undefined) return
+    sources.set(current as object, original)
+    for (const [key, item] of Object.entries(current as object)) carryOverSources(item, (previous as Data)[key])
   }
   for (const key of Object.keys(base.data)) if (!Object.hasOwn(data, key)) delete sessionObject[key]
   for (const [key, value] of Object.entries(data))
-    if (sameValue(value, base.data[key])) keep(value, base.data[key])
+    if (sameValue(value, base.data[key])) carryOverSources(value, base.data[key])
     else sessionObject[key] = thaw(value, (copy, original) => sources.set(original, copy))
   return { data, sources }
 }
@@ -130,14 +136,14 @@ export const writeTracked = (
   next: Snapshot,
   write: () => MaybePromise<Session>,
 ): MaybePromise<void> => {
-  const written = (session: Session | undefined) => {
+  const onWritten = (session: Session | undefined) => {
     tracked.base = { ...next, written: session && { on: tracked.base.data, as: session } }
     if (session) tracked.stored(session)
   }
   const result = attempt(write)
-  if (!types.isPromise(result)) return written(result)
-  return result.then(written, (error: unknown) => {
-    if (isSojournError(error, 'QUORUM_UNMET')) written(error.session as Session | undefined)
+  if (!types.isPromise(result)) return onWritten(result)
+  return result.then(onWritten, (error: unknown) => {
+    if (isSojournError(error, 'QUORUM_UNMET')) onWritten(error.session as Session | undefined)
     throw error
   })
 }
@@ -152,8 +158,8 @@ export const createTracked = async (
   let attempts = 0
   const create = () =>
     sessions.create(next.data, options).catch(async (error: unknown) => {
-      const isOwn = attempts++ > 0 && isSojournError(error, 'SESSION_EXISTS') && options.id !== undefined
-      const found = isOwn && (await sessions.get<Data>(options.id!))
+      const mayBeOwnAttempt = attempts++ > 0 && isSojournError(error, 'SESSION_EXISTS') && options.id !== undefined
+      const found = mayBeOwnAttempt && (await sessions.get<Data>(options.id!))
       if (found) return found
       throw error
     })
@@ -162,7 +168,7 @@ export const createTracked = async (
 
 /**
  * Writes the differences between the base and `next`.
- * @param unowned the pointer of an object that is new at each request, and so never counts as assigned
+ * @param ignoredPointer the pointer of an object that is new at each request, and so never counts as assigned
  * @returns false if the session has ended or expired, or has another id, so that nothing was written
  */
 export const changeTracked = (
@@ -171,65 +177,65 @@ export const changeTracked = (
   id: string,
   next: Snapshot,
   options: ReplaceOptions,
-  unowned?: string,
+  ignoredPointer?: string,
 ): MaybePromise<boolean> => {
   // Shared items keep the identities with which they were read, but the last write may have replaced those.
-  if (tracked.base.shared) tracked.base = unshared(tracked.base)
-  const before = tracked.base
-  const { data: base, sources, isInDoubt, written } = before
-  if (written) identifyWritten(base, written.on, written.as.data)
+  if (tracked.base.shared) tracked.base = deepCopy(tracked.base)
+  const baseSnapshot = tracked.base
+  const { data: base, sources, isInDoubt, written } = baseSnapshot
+  if (written) copyElementIds(base, written.on, written.as.data)
   const byReference = assignedBy(
     (current) => sourceIn(next, current),
     (previous) => sources.get(previous),
   )
-  const isAssigned = unowned === undefined ? byReference : except(byReference, unowned)
+  const isAssigned = ignoredPointer === undefined ? byReference : ignoringPointer(byReference, ignoredPointer)
   // Not a spread: one that gains fields would get a new hidden class on each write.
-  const based = Object.assign({}, options, { base, merge: options.merge?.length ? options.merge : undefined })
-  const replacing = { options: based, isAssigned }
+  const optionsWithBase = Object.assign({}, options, { base, merge: options.merge?.length ? options.merge : undefined })
+  const replacing = { options: optionsWithBase, isAssigned }
   const write = () =>
-    replaceSession(sessions, id, next.data, isInDoubt ? writingArraysWhole(replacing, next.data) : replacing)
+    replaceSession(sessions, id, next.data, isInDoubt ? withAtomicArrays(replacing, next.data) : replacing)
   const result = andThen(writeTracked(tracked, next, write), () => true)
   if (!types.isPromise(result)) return result
   return result.catch((error: unknown) => {
     if (isSojournError(error, 'SESSION_NOT_FOUND')) return false
     // A later save will write the fields again, but must not repeat increments that may have been applied.
-    if (isSojournError(error) && error.mayHaveApplied && tracked.base === before)
+    if (isSojournError(error) && error.mayHaveApplied && tracked.base === baseSnapshot)
       tracked.base = { ...withCounters(tracked.base, next.data, options.counters ?? []), isInDoubt: true }
     throw error
   })
 }
 
 /**
- * Gives the arrays that a request has written the identities of the stored ones, so that its next write finds their
+ * Copies the element ids of the stored arrays to those that a request has written, so that its next write finds their
  * elements, even those that other requests have changed.
  */
-const identifyWritten = (written: unknown, read: unknown, stored: unknown): void => {
+const copyElementIds = (written: unknown, read: unknown, stored: unknown): void => {
   if (written === read) return
   if (isPlainObject(written) && isPlainObject(stored))
     for (const key of Object.keys(written))
-      identifyWritten(written[key], isPlainObject(read) ? read[key] : undefined, stored[key])
+      copyElementIds(written[key], isPlainObject(read) ? read[key] : undefined, stored[key])
   if (!Array.isArray(written) || !Array.isArray(stored)) return
   const idsIn = (array: unknown[]) => {
     const ids = idsOf(array)
     return matchElements(array, written, [], false).map((at) => ids[at])
   }
-  const earlier = Array.isArray(read) && tokenFor(read) === tokenFor(stored) ? idsIn(read) : []
-  const ids = idsIn(stored).map((id, index) => earlier[index] ?? id)
+  const idsAsRead = Array.isArray(read) && tokenFor(read) === tokenFor(stored) ? idsIn(read) : []
+  const ids = idsIn(stored).map((id, index) => idsAsRead[index] ?? id)
   if (ids.includes(undefined) || new Set(ids).size < ids.length) return
   identifyAs(written, stored)
   identifyElements(written, ids as string[])
 }
 
 /** Returns the same rule, except that nothing at or below the pointer counts as assigned. */
-const except = (isAssigned: IsAssigned, pointer: string): IsAssigned =>
+const ignoringPointer = (isAssigned: IsAssigned, pointer: string): IsAssigned =>
   Object.assign(
     (current: object, previous: object, path: string) =>
       isAssigned(current, previous, path) && !`${path}/`.startsWith(`${pointer}/`),
     isAssigned,
   )
 
-/** Returns a copy of a snapshot whose counters have their values from `counted`. */
-const withCounters = (snapshot: Snapshot, counted: Data, counters: readonly string[]): Snapshot => {
+/** Returns a copy of a snapshot whose counters have their values from `source`. */
+const withCounters = (snapshot: Snapshot, source: Data, counters: readonly string[]): Snapshot => {
   const sources = new Map(snapshot.sources)
   const copy = (data: Data, other: Data, [key = '', ...rest]: readonly string[]): Data => {
     if (key !== '*') return copyField(data, other, key, rest)
@@ -243,14 +249,14 @@ const withCounters = (snapshot: Snapshot, counted: Data, counters: readonly stri
     if (sources.has(data)) sources.set(result, sources.get(data)!)
     return result
   }
-  return { data: counters.reduce((data, path) => copy(data, counted, keysOf(path)), snapshot.data), sources }
+  return { data: counters.reduce((data, path) => copy(data, source, keysOf(path)), snapshot.data), sources }
 }
 
 export const endTracked = async (sessions: ResilientSessions, id: string, reason: EndReason): Promise<void> => {
   await retryIfResponseLost(() => sessions.end(id, { reason }))
 }
 
-const DROPS = {
+const DROP_MESSAGES = {
   ended: 'a request changed a session that had expired, or that a logout or a login had ended since it was read',
   away: 'a request changed its session while the store was away (guestsWhenAway)',
   displaced:
@@ -259,12 +265,12 @@ const DROPS = {
 } as const
 
 /** The reason why the changes of a request were dropped although it got a response. */
-export type DropReason = keyof typeof DROPS
+export type DropReason = keyof typeof DROP_MESSAGES
 
 export const reportDrop = (reason: DropReason, onDropped: ((reason: DropReason) => void) | undefined): void => {
   warnOnce(
     `SOJOURN_DROPPED_${reason.toUpperCase()}`,
-    `changes were dropped: ${DROPS[reason]}. onDropped reports each case`,
+    `changes were dropped: ${DROP_MESSAGES[reason]}. onDropped reports each case`,
   )
   onDropped?.(reason)
 }

@@ -16,6 +16,7 @@ export interface ValueSessionData {
   readonly text?: string
   /** True if the value has a time to live, which reads do not extend. */
   readonly isTimed?: boolean
+  /** The key's name, which is stored only with the option `listed`. */
   readonly key?: string
   /** Set instead of a value: the key rejects new values until this time, in milliseconds since the epoch. */
   readonly deletedUntil?: number
@@ -30,7 +31,7 @@ interface KeyState {
 }
 
 /** Returns the time on the clock by which sessions expire. */
-export const timeOf = (sessions: ResilientSessions): number => sessions.now?.() ?? systemClock.now()
+export const currentTime = (sessions: ResilientSessions): number => sessions.now?.() ?? systemClock.now()
 
 const ignoreNotFound = (error: unknown): undefined => {
   if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
@@ -45,7 +46,7 @@ export class ValueSessions {
     this.#subject = subject
   }
 
-  async read(reads = 1): Promise<KeyState> {
+  async read(attempt = 1): Promise<KeyState> {
     const ids: string[] = []
     for await (const { device } of this.sessions.sessionsOf(this.#subject)) ids.push(`${this.#subject}:${device}`)
     const values: ValueSession[] = []
@@ -53,9 +54,9 @@ export class ValueSessions {
     for (const id of ids) {
       const session = await this.sessions.get<ValueSessionData>(id)
       // This session has ended, and its successor may be missing from the list, so start over.
-      if (session === undefined && reads < MAX_READS) return this.read(reads + 1)
+      if (session === undefined && attempt < MAX_READS) return this.read(attempt + 1)
       const { deletedUntil } = session?.data ?? {}
-      if (deletedUntil !== undefined) isDeleted ||= timeOf(this.sessions) < deletedUntil
+      if (deletedUntil !== undefined) isDeleted ||= currentTime(this.sessions) < deletedUntil
       else if (session) values.push(session)
     }
     return { values, isDeleted }
@@ -69,14 +70,15 @@ export class ValueSessions {
   /** @param ttl in seconds */
   async create(value: ValueSessionData, ttl: number | undefined): Promise<void> {
     const subject = this.#subject
+    // The random part of the id is stored as `device`, because `sessionsOf` lists devices but no ids.
     const device = Buffer.from(systemRandom.bytes(ID_BYTES)).toString('base64url')
     const idleTimeout = this.#idleTimeoutMs(ttl)
     await this.sessions.create(value, { id: `${subject}:${device}`, subject, device, idleTimeout })
   }
 
   /**
-   * Writes a value to an existing session. Returns false if that session cannot live long enough for the value. One
-   * that was deleted meanwhile stays deleted.
+   * Writes a value to an existing session. Returns false if that session cannot live long enough for the value. A
+   * session that was deleted meanwhile stays deleted.
    * @param ttl in seconds
    */
   async replace(
@@ -86,13 +88,13 @@ export class ValueSessions {
   ): Promise<boolean> {
     const { sessions } = this
     const idleTimeout = this.#idleTimeoutMs(ttl)
-    if (timeOf(sessions) + idleTimeout > createdAt + sessions.lifetimes().maxLifetimeMs) return false
+    if (currentTime(sessions) + idleTimeout > createdAt + sessions.lifetimes().maxLifetimeMs) return false
     const written = await sessions.replace(id, value, { idleTimeout }).catch(ignoreNotFound)
-    return written !== undefined || timeOf(sessions) < expiresAt
+    return written !== undefined || currentTime(sessions) < expiresAt
   }
 
   /** Removes all but these fields, without renewing the session. */
-  async reduce({ id, data }: ValueSession, fields: Data): Promise<void> {
+  async keepFields({ id, data }: ValueSession, fields: Data): Promise<void> {
     await this.sessions.replace(id, { ...data, fields }, { base: data, touch: false }).catch(ignoreNotFound)
   }
 
@@ -102,7 +104,7 @@ export class ValueSessions {
   }
 
   /** Ends all but the newest session, or all if the key is deleted. Of two concurrent writers, the later sees both. */
-  async settle(): Promise<void> {
+  async endSuperseded(): Promise<void> {
     const { values, isDeleted } = await this.read()
     await this.end(isDeleted ? values : values.slice(0, -1))
   }

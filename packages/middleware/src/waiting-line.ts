@@ -15,17 +15,17 @@ export interface Waiter {
 
 export class WaitingLine {
   readonly #waiters = new Set<Waiter>()
-  readonly #forget: () => void
-  #rest: Promise<void> | undefined
+  readonly #onEmpty: () => void
+  #sharedSleep: Promise<void> | undefined
 
-  private constructor(forget: () => void) {
-    this.#forget = forget
+  private constructor(onEmpty: () => void) {
+    this.#onEmpty = onEmpty
   }
 
   static join(sessions: object, handle: SessionKey, waiter: Waiter): WaitingLine {
-    const all = lines.get(sessions) ?? new Map<SessionKey, WaitingLine>()
-    const line = all.get(handle) ?? new WaitingLine(() => all.delete(handle))
-    lines.set(sessions, all.set(handle, line))
+    const linesByHandle = lines.get(sessions) ?? new Map<SessionKey, WaitingLine>()
+    const line = linesByHandle.get(handle) ?? new WaitingLine(() => linesByHandle.delete(handle))
+    lines.set(sessions, linesByHandle.set(handle, line))
     line.#waiters.add(waiter)
     return line
   }
@@ -33,25 +33,25 @@ export class WaitingLine {
   /** Compares queue positions, because calls may overtake each other on their way to the owner. */
   get first(): Waiter | undefined {
     let first: Waiter | undefined
-    for (const each of this.#waiters)
-      if (each.position !== undefined && each.position < (first?.position ?? Infinity)) first = each
+    for (const waiter of this.#waiters)
+      if (waiter.position !== undefined && waiter.position < (first?.position ?? Infinity)) first = waiter
     return first
   }
 
   /** Sleeps for `ms`, or until the waiter is first. One timer wakes all, so that a client batches their calls. */
-  rest(waiter: Waiter, clock: Clock, ms: number): Promise<void> {
-    this.#rest ??= sleep(clock, ms).then(() => {
-      this.#rest = undefined
+  sleepUntilFirst(waiter: Waiter, clock: Clock, ms: number): Promise<void> {
+    this.#sharedSleep ??= sleep(clock, ms).then(() => {
+      this.#sharedSleep = undefined
     })
     return new Promise((resolve) => {
       waiter.wake = resolve
-      void this.#rest!.then(resolve)
+      void this.#sharedSleep!.then(resolve)
     })
   }
 
   leave(waiter: Waiter): void {
     this.#waiters.delete(waiter)
-    if (this.#waiters.size === 0) this.#forget()
+    if (this.#waiters.size === 0) this.#onEmpty()
     else this.first?.wake?.()
   }
 }

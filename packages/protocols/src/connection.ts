@@ -7,7 +7,7 @@
 import type { Socket } from 'node:net'
 import { attempt, isSojournError, SojournError } from '@sojourn/core/internal'
 import { allows, type TokenBook, type TokenScope } from '@sojourn/region/clients'
-import { answered, type Caller, type Dialogue, type Request } from './dialogue.js'
+import { type Caller, type Dialogue, type Request, requestWithReply } from './dialogue.js'
 import { Input } from './input.js'
 import { Keys } from './keyspace/keys.js'
 import type { Keyspace } from './keyspace/keyspace.js'
@@ -20,7 +20,10 @@ const MAX_UNAUTHENTICATED_BYTES = 4_096
 const REQUEST_BYTES = 1_024
 /** After this many commands in one tick, the connection yields to the others. */
 const MAX_COMMANDS_PER_TICK = 1_024
-/** Larger output is written before the round ends, because unwritten output counts toward no limit. */
+/**
+ * Larger output is written before the listener's round (one tick's batch of work) ends, because unwritten output counts
+ * toward no limit.
+ */
 const MAX_DEFERRED_BYTES = 4_096
 
 /** The services that the listener provides to its connections. */
@@ -30,13 +33,15 @@ export interface ProtocolHost {
   readonly limits: ProtocolLimits
   readonly rounds: Rounds
   readonly dialogue: new (caller: Caller) => Dialogue
+  /** Returns the listener's current statistics. */
   server(): Caller['server']
   /** Counts the socket as authenticated. @throws OVERLOADED if there are too many connections */
   admit(socket: Socket): void
   /** Reports a change in the memory that a connection holds. `bytes` is negative for a decrease. */
-  hold(bytes: number): void
+  addHeldBytes(bytes: number): void
   /** Records a finished command. @param error set if the command was accepted, and then failed */
   ran(command: string, ms: number, error?: unknown): void
+  /** Counts and reports an error. */
   failed(error: unknown): void
 }
 
@@ -52,7 +57,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
   readonly #pending: { reply: Bytes | undefined; bytes: number; readonly isBarrier: boolean }[] = []
   #pendingBytes = 0
   /** A parsed barrier that waits until the pending commands have finished. */
-  #barrier: Request | undefined
+  #waitingBarrier: Request | undefined
   #output = ''
   #heldBytes = 0
   #login: { readonly token: string; readonly scope: TokenScope } | undefined
@@ -66,7 +71,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
 
   constructor(id: number, socket: Socket, host: ProtocolHost) {
     this.id = id
-    this.keys = new Keys(host.keyspace, () => this.need('admin'))
+    this.keys = new Keys(host.keyspace, () => this.requireScope('admin'))
     this.limits = host.limits
     this.#host = host
     this.#socket = socket
@@ -76,12 +81,12 @@ export class ProtocolConnection implements Caller, RoundParticipant {
       if (this.#state !== 'open') return
       this.#input.push(chunk)
       // Reading all sockets before replying to any is faster. Large input is processed at once, to enforce limits.
-      if (this.#input.length > MAX_UNAUTHENTICATED_BYTES) this.#advance()
+      if (this.#input.length > MAX_UNAUTHENTICATED_BYTES) this.#processAndFlush()
       else this.#schedule()
     })
     socket.on('drain', () => this.#schedule())
     socket.on('end', () => this.drain())
-    socket.on('close', () => this.#advance())
+    socket.on('close', () => this.#processAndFlush())
   }
 
   get server(): Caller['server'] {
@@ -100,8 +105,8 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     return this.#login ? this.limits.maxCommandBytes : MAX_UNAUTHENTICATED_BYTES
   }
 
-  authenticate(presented: Bytes): void {
-    const token = textOf(presented)
+  authenticate(tokenBytes: Bytes): void {
+    const token = textOf(tokenBytes)
     const bearer = this.#host.tokens.check(token)
     if (bearer === undefined) throw new SojournError('TOKEN_REFUSED', 'the server does not know the token')
     if (this.#login === undefined) this.#host.admit(this.#socket)
@@ -109,7 +114,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     this.#waitingSince = undefined
   }
 
-  need(scope: TokenScope): void {
+  requireScope(scope: TokenScope): void {
     if (this.#login === undefined) throw new SojournError('TOKEN_REFUSED', 'no token was given', { reason: 'missing' })
     if (!allows(this.#login.scope, scope))
       throw new SojournError(
@@ -119,22 +124,22 @@ export class ProtocolConnection implements Caller, RoundParticipant {
   }
 
   /** Closes the connection if its token was removed or changed. */
-  recheck(): void {
+  recheckToken(): void {
     if (this.#login && this.#host.tokens.check(this.#login.token)?.scope !== this.#login.scope)
       this.abort(new SojournError('TOKEN_REFUSED', 'the token is no longer valid'))
   }
 
   /** Closes the connection if the client is overdue. An idle client may stay, because pools keep connections open. */
-  checkSilence(now: number): void {
+  closeIfOverdue(now: number): void {
     const { maxSilenceMs } = this.limits
     if (now - (this.#waitingSince ?? now) < maxSilenceMs) return
     const missing = this.#login ? 'complete command' : 'token'
     this.abort(new SojournError('TIMEOUT', `no ${missing} within ${maxSilenceMs} ms (limits.maxSilenceMs)`))
   }
 
-  failed(error: unknown): Bytes {
+  reportError(error: unknown): Bytes {
     this.#host.failed(error)
-    return this.#dialogue.printError(isSojournError(error) ? error : undefined)
+    return this.#dialogue.formatError(isSojournError(error) ? error : undefined)
   }
 
   quit(): void {
@@ -144,16 +149,16 @@ export class ProtocolConnection implements Caller, RoundParticipant {
   /** Replies to the commands that have already arrived, and then closes. */
   drain(): void {
     if (this.#state === 'open') this.#state = 'draining'
-    this.#advance()
+    this.#processAndFlush()
   }
 
   /** Closes at once. The error is sent only if the client cannot mistake it for the reply to a command that ran. */
   abort(error: unknown): void {
     if (this.#socket.destroyed) return
-    const reply = this.failed(error)
+    const reply = this.reportError(error)
     if (this.#socket.writable) this.#socket.write(this.#output + (this.#pending.length === 0 ? reply : ''), 'latin1')
     this.#socket.destroy()
-    this.#account()
+    this.#reportHeldBytes()
   }
 
   #schedule(): void {
@@ -162,19 +167,19 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     this.#host.rounds.add(this)
   }
 
-  work(): void {
+  runCommands(): void {
     this.#isScheduled = false
-    this.#collect()
+    this.#process()
     if (this.#output.length > MAX_DEFERRED_BYTES) this.flush()
   }
 
-  #advance(): void {
-    this.#collect()
+  #processAndFlush(): void {
+    this.#process()
     this.flush()
   }
 
   /** Moves finished replies to the output, in order, and runs further commands. */
-  #collect(): void {
+  #process(): void {
     while (this.#pending[0]?.reply !== undefined) {
       const { reply, bytes } = this.#pending.shift()!
       this.#output += reply
@@ -197,7 +202,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
       else socket.pause()
     }
     this.#output = ''
-    this.#account()
+    this.#reportHeldBytes()
   }
 
   /** Runs commands until a limit is reached. Returns true if it stopped because it needs more input. */
@@ -206,14 +211,14 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     const maxBytes = this.#login ? this.limits.maxBufferedBytes : MAX_UNAUTHENTICATED_BYTES
     const pending = this.#pending
     for (let count = 0; count < MAX_COMMANDS_PER_TICK && this.#output.length < maxBytes; count++) {
-      const isUnread = this.#socket.writableNeedDrain && this.#socket.writableLength >= maxBytes
+      const hasBackpressure = this.#socket.writableNeedDrain && this.#socket.writableLength >= maxBytes
       const isBusy = pending.length >= maxInFlight || this.#pendingBytes >= maxBytes || pending[0]?.isBarrier
-      if (isUnread || isBusy || this.#state === 'closing') return false
-      const request = this.#barrier ?? this.#parse()
+      if (hasBackpressure || isBusy || this.#state === 'closing') return false
+      const request = this.#waitingBarrier ?? this.#parse()
       if (request === undefined) return true
       if (this.#login) this.#waitingSince = undefined
-      this.#barrier = request.isBarrier && pending.length > 0 ? request : undefined
-      if (this.#barrier) return false
+      this.#waitingBarrier = request.isBarrier && pending.length > 0 ? request : undefined
+      if (this.#waitingBarrier) return false
       this.#run(request)
     }
     this.#schedule()
@@ -225,22 +230,22 @@ export class ProtocolConnection implements Caller, RoundParticipant {
       return this.#dialogue.next(this.#input)
     } catch (error) {
       this.quit()
-      return answered('unknown', this.failed(error))
+      return requestWithReply('unknown', this.reportError(error))
     }
   }
 
   /** Runs a request in its keys' order. A synchronous reply with nothing ahead of it skips the queue. */
   #run({ name, keys, bytes, isBarrier, run }: Request): void {
-    const { clock, order } = this.#host.keyspace
+    const { clock, keyOrder } = this.#host.keyspace
     const start = clock.monotonic()
-    const result = attempt(() => order.run(keys, run))
+    const result = attempt(() => keyOrder.run(keys, run))
     if (typeof result === 'string' && this.#pending.length === 0) {
       this.#host.ran(name, clock.monotonic() - start)
       this.#output += result
       return
     }
     const slot = { reply: undefined as Bytes | undefined, bytes: REQUEST_BYTES + bytes, isBarrier }
-    const settle = (reply: Bytes, error?: unknown) => {
+    const onReply = (reply: Bytes, error?: unknown) => {
       this.#host.ran(name, clock.monotonic() - start, error)
       slot.reply = reply
       slot.bytes += reply.length
@@ -249,15 +254,15 @@ export class ProtocolConnection implements Caller, RoundParticipant {
     }
     this.#pending.push(slot)
     this.#pendingBytes += slot.bytes
-    if (typeof result === 'string') settle(result)
-    else result.then(settle, (error: unknown) => settle(this.failed(error), error))
+    if (typeof result === 'string') onReply(result)
+    else result.then(onReply, (error: unknown) => onReply(this.reportError(error), error))
   }
 
   /** Reports the held memory to the listener. Pending commands count until they finish, even if the client is gone. */
-  #account(): void {
+  #reportHeldBytes(): void {
     const before = this.#heldBytes
-    const unparsed = this.#input.capacity + this.#dialogue.heldBytes + (this.#barrier?.bytes ?? 0)
+    const unparsed = this.#input.capacity + this.#dialogue.heldBytes + (this.#waitingBarrier?.bytes ?? 0)
     this.#heldBytes = this.#pendingBytes + (this.#socket.destroyed ? 0 : unparsed + this.#socket.writableLength)
-    if (this.#heldBytes !== before) this.#host.hold(this.#heldBytes - before)
+    if (this.#heldBytes !== before) this.#host.addHeldBytes(this.#heldBytes - before)
   }
 }

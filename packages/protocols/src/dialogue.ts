@@ -1,6 +1,6 @@
 /**
- * The interface between a `Connection` and its wire protocol. A `Dialogue` parses input into requests and formats
- * errors. The connection, which the dialogue sees as its `Caller`, schedules the requests and checks tokens.
+ * The interface between a `ProtocolConnection` and its wire protocol. A `Dialogue` parses input into requests and
+ * formats errors. The connection, which the dialogue sees as its `Caller`, schedules the requests and checks tokens.
  */
 import { type MaybePromise, SojournError } from '@sojourn/core/internal'
 import type { TokenScope } from '@sojourn/region/clients'
@@ -11,12 +11,14 @@ import type { Bytes } from './keyspace/values.js'
 import type { ProtocolLimits } from './options.js'
 
 /** The estimated memory overhead of one argument, or of one part of a reply. */
-export const PART_BYTES = 32
+export const PART_OVERHEAD_BYTES = 32
 
 export interface Request {
   /** A label for metrics, from a fixed list. */
   readonly name: string
+  /** The size of the command, for memory accounting. */
   readonly bytes: number
+  /** The keys that it uses. Requests that share a key run one at a time. */
   readonly keys: readonly Key[]
   /** If true, it runs after all earlier requests of the connection, and before all later ones. */
   readonly isBarrier: boolean
@@ -36,9 +38,9 @@ export interface Caller {
   /** @throws TOKEN_REFUSED, OVERLOADED */
   authenticate(token: Bytes): void
   /** Requires a token with this scope. @throws TOKEN_REFUSED, SCOPE_REFUSED */
-  need(scope: TokenScope): void
+  requireScope(scope: TokenScope): void
   /** Reports an error to the listener, and returns the error reply for the client. */
-  failed(error: unknown): Bytes
+  reportError(error: unknown): Bytes
   /** Closes the connection after the pending replies. */
   quit(): void
 }
@@ -51,11 +53,11 @@ export interface Dialogue {
   /** Parses the next command, if it is complete. @throws if the input is invalid, which closes the connection */
   next(input: Input): Request | undefined
   /** Formats an error reply. Undefined stands for an unexpected internal error. */
-  printError(error: SojournError | undefined): Bytes
+  formatError(error: SojournError | undefined): Bytes
 }
 
 /** Creates a request whose reply is already known. */
-export const answered = (name: string, reply: Bytes): Request => ({
+export const requestWithReply = (name: string, reply: Bytes): Request => ({
   name,
   bytes: 0,
   keys: [],
@@ -64,7 +66,7 @@ export const answered = (name: string, reply: Bytes): Request => ({
 })
 
 /** Replaces line breaks, so that text from a client cannot inject a reply. */
-export const oneLine = (text: Bytes): Bytes => text.replace(/[\r\n]/g, ' ')
+export const toSingleLine = (text: Bytes): Bytes => text.replace(/[\r\n]/g, ' ')
 
 /**
  * Rejects an HTTP request line, because a web page could make a browser send commands to a local port in a request
@@ -82,10 +84,10 @@ export const checkCommandSize = (bytes: number, { maxCommandBytes: limit, isAuth
 }
 
 /** Returns a function that adds up the parts of a reply, and throws FRAME_TOO_LARGE when they exceed the limit. */
-export const replyMeter = ({ limits: { maxReplyBytes: limit } }: Caller) => {
+export const createReplyLimiter = ({ limits: { maxReplyBytes: limit } }: Caller) => {
   let bytes = 0
   return <T extends Bytes | null>(part: T): T => {
-    bytes += PART_BYTES + (part?.length ?? 0)
+    bytes += PART_OVERHEAD_BYTES + (part?.length ?? 0)
     if (bytes <= limit) return part
     throw new SojournError('FRAME_TOO_LARGE', `a reply of more than ${limit} bytes (limits.maxReplyBytes)`, { limit })
   }
@@ -94,9 +96,9 @@ export const replyMeter = ({ limits: { maxReplyBytes: limit } }: Caller) => {
 /** Maps the items sequentially, not in parallel, because a command may name the same key twice. */
 export const mapSerially = async <T, R>(
   items: readonly T[],
-  each: (item: T, index: number) => MaybePromise<R>,
+  mapItem: (item: T, index: number) => MaybePromise<R>,
 ): Promise<R[]> => {
   const results: R[] = []
-  for (const item of items) results.push(await each(item, results.length))
+  for (const item of items) results.push(await mapItem(item, results.length))
   return results
 }

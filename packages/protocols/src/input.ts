@@ -13,7 +13,7 @@ export class Input {
   #start = 0
   #end = 0
   /** The number of bytes after `#start` that are known to contain no line feed. */
-  #searched = 0
+  #scannedBytes = 0
 
   get length(): number {
     return this.#end - this.#start
@@ -24,7 +24,7 @@ export class Input {
     return this.#buffer.length
   }
 
-  get first(): number | undefined {
+  get firstByte(): number | undefined {
     return this.length === 0 ? undefined : this.#buffer[this.#start]
   }
 
@@ -43,37 +43,39 @@ export class Input {
   }
 
   /** Consumes a line and returns it without its line ending, or undefined if incomplete. @throws FRAME_TOO_LARGE */
-  line(maxBytes: number): Bytes | undefined {
+  readLine(maxBytes: number): Bytes | undefined {
     const buffer = this.#buffer
-    let at = this.#start + this.#searched
+    let at = this.#start + this.#scannedBytes
     while (at < this.#end && buffer[at] !== LF) at++
     const count = at - this.#start
-    this.#searched = count
+    this.#scannedBytes = count
     if (count > maxBytes) throw new SojournError('FRAME_TOO_LARGE', `a line of more than ${maxBytes} bytes`)
-    return at === this.#end ? undefined : this.#take(count > 0 && buffer[at - 1] === CR ? count - 1 : count, count + 1)
+    return at === this.#end
+      ? undefined
+      : this.#consume(count > 0 && buffer[at - 1] === CR ? count - 1 : count, count + 1)
   }
 
   /** Consumes `count` bytes and the CR LF after them. Returns undefined if incomplete. @throws FRAME_INVALID */
-  block(count: number): Bytes | undefined {
+  readBlock(count: number): Bytes | undefined {
     if (this.length < count + 2) return undefined
     const end = this.#start + count
     if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF)
       throw new SojournError('FRAME_INVALID', 'a value does not have its declared length')
-    return this.#take(count, count + 2)
+    return this.#consume(count, count + 2)
   }
 
   /** Consumes `count` bytes. Returns undefined if they have not all arrived. */
-  bytes(count: number): Bytes | undefined {
-    return this.length < count ? undefined : this.#take(count, count)
+  readBytes(count: number): Bytes | undefined {
+    return this.length < count ? undefined : this.#consume(count, count)
   }
 
-  #take(count: number, consumed: number): Bytes {
+  #consume(count: number, consumed: number): Bytes {
     let bytes = ''
     // For the short names and lengths in commands, a loop is faster than a native call.
     if (count > 8) bytes = this.#buffer.toString('latin1', this.#start, this.#start + count)
     else for (let at = 0; at < count; at++) bytes += String.fromCharCode(this.#buffer[this.#start + at]!)
     this.#start += consumed
-    this.#searched = 0
+    this.#scannedBytes = 0
     if (this.length === 0) {
       this.#buffer = EMPTY
       this.#start = this.#end = 0
@@ -83,4 +85,4 @@ export class Input {
 }
 
 /** Copies a substring. V8 would otherwise keep the whole line in memory for as long as the substring is stored. */
-export const detached = (part: Bytes): Bytes => Buffer.from(part, 'latin1').toString('latin1')
+export const copyString = (part: Bytes): Bytes => Buffer.from(part, 'latin1').toString('latin1')

@@ -32,15 +32,15 @@ export class ProtocolListener {
   readonly #name: string
   readonly #host: ProtocolHost
   readonly #server: Server
-  readonly #budget: ConnectionBudget
+  readonly #handshakeBudget: ConnectionBudget
   /** All open sockets, including those still in the TLS handshake. */
   readonly #sockets = new Set<Socket>()
   readonly #connections = new Set<ProtocolConnection>()
-  readonly #commands = new Map<string, number>()
-  readonly #errors = new Map<string, number>()
+  readonly #commandCounts = new Map<string, number>()
+  readonly #errorCounts = new Map<string, number>()
   #address: { readonly host: string; readonly port: number } | undefined
-  #accepted = 0
-  #admitted = 0
+  #acceptedCount = 0
+  #authenticatedCount = 0
   #heldBytes = 0
   #timer: Timer | undefined
 
@@ -54,35 +54,38 @@ export class ProtocolListener {
       limits,
       rounds: new Rounds(clock),
       server: () => ({
-        connections: this.#admitted,
-        accepted: this.#accepted,
-        commands: [...this.#commands.values()].reduce((sum, each) => sum + each, 0),
+        connections: this.#authenticatedCount,
+        accepted: this.#acceptedCount,
+        commands: [...this.#commandCounts.values()].reduce((sum, each) => sum + each, 0),
         uptimeSeconds: Math.floor((clock.monotonic() - startedAt) / 1_000),
       }),
       admit: (socket) => this.#admit(socket),
-      hold: (bytes) => this.#hold(bytes),
+      addHeldBytes: (bytes) => this.#addHeldBytes(bytes),
       ran: (command, ms, error) => {
-        count(this.#commands, command)
+        count(this.#commandCounts, command)
         ran?.(command, ms, error)
       },
       failed: (error) => {
-        count(this.#errors, isSojournError(error) ? error.code : 'BUG')
+        count(this.#errorCounts, isSojournError(error) ? error.code : 'BUG')
         failed?.(error)
       },
     }
-    const files = tls ?? new TlsFiles(`${name}.tls`, { requireClientCertificate: false })
-    this.#server = files.createStreamServer(limits.maxSilenceMs)
-    this.#budget = new ConnectionBudget({ max: limits.maxHandshakes, maxPerAddress: limits.maxHandshakesPerAddress })
-    this.#budget.watch(this.#server)
+    const tlsFiles = tls ?? new TlsFiles(`${name}.tls`, { requireClientCertificate: false })
+    this.#server = tlsFiles.createStreamServer(limits.maxSilenceMs)
+    this.#handshakeBudget = new ConnectionBudget({
+      max: limits.maxHandshakes,
+      maxPerAddress: limits.maxHandshakesPerAddress,
+    })
+    this.#handshakeBudget.watch(this.#server)
     this.#server.on('connection', (socket) => {
       this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)))
       // During a TLS handshake, the reason cannot be sent to the client, so it is only logged.
-      this.#budget.refuseWith(socket, () => {
-        this.#host.failed(this.#tooManyHandshakes())
+      this.#handshakeBudget.refuseWith(socket, () => {
+        this.#host.failed(this.#handshakeLimitError())
         socket.destroy()
       })
     })
-    this.#server.on(files.credentials.cert ? 'secureConnection' : 'connection', (socket) => this.#accept(socket))
+    this.#server.on(tlsFiles.credentials.cert ? 'secureConnection' : 'connection', (socket) => this.#accept(socket))
   }
 
   /** The bound address. Undefined before `listen`. */
@@ -97,22 +100,23 @@ export class ProtocolListener {
     this.#sweep()
   }
 
+  /** Statistics of the connections that have not sent a token yet. */
   get unauthenticated() {
-    return this.#budget.status
+    return this.#handshakeBudget.status
   }
 
   status() {
     return {
-      connections: this.#admitted,
+      connections: this.#authenticatedCount,
       heldBytes: this.#heldBytes,
-      commands: Object.fromEntries(this.#commands),
-      errors: Object.fromEntries(this.#errors),
+      commands: Object.fromEntries(this.#commandCounts),
+      errors: Object.fromEntries(this.#errorCounts),
     }
   }
 
   /** Closes the connections whose token is no longer valid. */
   recheck(): void {
-    for (const connection of this.#connections) connection.recheck()
+    for (const connection of this.#connections) connection.recheckToken()
   }
 
   /** Stops listening, and gives the commands that have already arrived up to `drainMs` to finish. */
@@ -128,9 +132,9 @@ export class ProtocolListener {
   }
 
   #accept(socket: Socket): void {
-    const connection = new ProtocolConnection(++this.#accepted, socket, this.#host)
+    const connection = new ProtocolConnection(++this.#acceptedCount, socket, this.#host)
     this.#connections.add(connection)
-    this.#budget.refuseWith(socket, () => connection.abort(this.#tooManyHandshakes()))
+    this.#handshakeBudget.refuseWith(socket, () => connection.abort(this.#handshakeLimitError()))
     // Resets are normal when a client process exits, and `close` follows anyway.
     socket.on('error', () => {}).once('close', () => this.#connections.delete(connection))
     try {
@@ -140,9 +144,9 @@ export class ProtocolListener {
     }
   }
 
-  #tooManyHandshakes(): SojournError {
+  #handshakeLimitError(): SojournError {
     const { maxHandshakes, maxHandshakesPerAddress } = this.#host.limits
-    const isFull = this.#budget.status.connections >= maxHandshakes
+    const isFull = this.#handshakeBudget.status.connections >= maxHandshakes
     const [limit, name, from] = isFull
       ? [maxHandshakes, 'maxHandshakes', '']
       : [maxHandshakesPerAddress, 'maxHandshakesPerAddress', ' from this address']
@@ -155,17 +159,17 @@ export class ProtocolListener {
 
   #admit(socket: Socket): void {
     const limit = this.#host.limits.maxConnections
-    if (this.#admitted >= limit)
+    if (this.#authenticatedCount >= limit)
       throw new SojournError('OVERLOADED', `${limit} clients are connected (${this.#name}.limits.maxConnections)`, {
         limit,
       })
-    this.#admitted++
-    socket.once('close', () => this.#admitted--)
-    this.#budget.authenticated(socket)
+    this.#authenticatedCount++
+    socket.once('close', () => this.#authenticatedCount--)
+    this.#handshakeBudget.authenticated(socket)
   }
 
   /** Updates the total memory of all connections. Beyond the limit, closes the connection that holds the most. */
-  #hold(bytes: number): void {
+  #addHeldBytes(bytes: number): void {
     const limit = this.#host.limits.maxBytesInAll
     this.#heldBytes += bytes
     if (bytes < 0 || this.#heldBytes <= limit || this.#connections.size === 0) return
@@ -181,7 +185,7 @@ export class ProtocolListener {
   #sweep(): void {
     const { clock, reads } = this.#host.keyspace
     const now = clock.monotonic()
-    for (const connection of this.#connections) connection.checkSilence(now)
+    for (const connection of this.#connections) connection.closeIfOverdue(now)
     reads.sweep()
     this.#timer = clock.after(Math.min(SWEEP_MS, this.#host.limits.maxSilenceMs), () => this.#sweep())
   }

@@ -3,7 +3,7 @@ import type { Clock } from '@sojourn/core/internal'
 
 export interface RoundParticipant {
   /** Runs the commands that have arrived. */
-  work(): void
+  runCommands(): void
   /** Writes their replies. */
   flush(): void
 }
@@ -14,20 +14,20 @@ export interface RoundParticipant {
  */
 export class Rounds {
   readonly #clock: Pick<Clock, 'soon'>
-  #next: RoundParticipant[] = []
+  #nextRound: RoundParticipant[] = []
 
   constructor(clock: Pick<Clock, 'soon'>) {
     this.#clock = clock
   }
 
   add(connection: RoundParticipant): void {
-    if (this.#next.push(connection) === 1) this.#clock.soon(this.#run)
+    if (this.#nextRound.push(connection) === 1) this.#clock.soon(this.#runRound)
   }
 
-  readonly #run = (): void => {
-    const round = this.#next
-    this.#next = []
-    for (const connection of round) connection.work()
+  readonly #runRound = (): void => {
+    const round = this.#nextRound
+    this.#nextRound = []
+    for (const connection of round) connection.runCommands()
     for (const connection of round) connection.flush()
   }
 }

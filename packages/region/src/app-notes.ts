@@ -3,7 +3,7 @@ import { type Limits, type SharedStorage, warnOnce } from '@sojourn/core/interna
 import { jsonIn } from '@sojourn/net'
 import type { RegionOptions } from './options.generated.js'
 import type { RegionSettings } from './options.js'
-import { changedIn, fingerprintsOf } from './shards/fingerprints.js'
+import { fingerprintsOf, nonDefaultOptions } from './shards/fingerprints.js'
 
 type Notes = SharedStorage['notes']
 
@@ -22,7 +22,7 @@ export interface AppNotes {
   }
 }
 
-const KEY_CHANGED =
+const KEY_CHANGED_WARNING =
   'subjectKey has changed since the last start, so sessionsOf and endSubject miss the sessions from before. ' +
   'If that is a mistake, set subjectKey to the previous key. Its default is the secret'
 
@@ -33,10 +33,10 @@ export const writeAppNotes = async (notes: Notes, settings: RegionSettings): Pro
   const stored = await readAppNotes(notes)
   const previous = stored.app?.subjectKey
   const { subjectKey = previous } = fingerprintsOf(shared, false)
-  if (previous !== undefined && subjectKey !== previous) warnOnce('SOJOURN_SUBJECT_KEY_CHANGED', KEY_CHANGED)
+  if (previous !== undefined && subjectKey !== previous) warnOnce('SOJOURN_SUBJECT_KEY_CHANGED', KEY_CHANGED_WARNING)
   const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
   const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData, limits }
-  for (const [name, note] of Object.entries({ session: changedIn(shared.session), app })) {
+  for (const [name, note] of Object.entries({ session: nonDefaultOptions(shared.session), app })) {
     const text = JSON.stringify(note)
     if (text !== JSON.stringify(stored[name as keyof AppNotes])) await notes?.write(name, text)
   }

@@ -20,7 +20,7 @@ const MAY_HAVE_PASSWORD = /:.*@|password=/i
 
 const PORTS = { clock: systemClock, random: systemRandom }
 /** The options of a connection that only reads notes. */
-const READER = { ...PORTS, member: { id: 'command', address: '' }, shards: undefined, leaseMs: 60_000 }
+const READ_NOTES_OPTIONS = { ...PORTS, member: { id: 'command', address: '' }, shards: undefined, leaseMs: 60_000 }
 
 /** These two keep a command from erasing files and shortening the journal, which the app's sinks may still need. */
 const NEVER_MS = 1e12
@@ -39,7 +39,7 @@ export const regionAt = async (location: Location): Promise<string | undefined> 
 }
 
 /** Follows the region's splits, and returns the app's notes from the latest location that has any. */
-const notesAt = async (root: Location, region: string | undefined): Promise<AppNotes> => {
+const latestAppNotes = async (root: Location, region: string | undefined): Promise<AppNotes> => {
   const database = await databaseEngine(root)
   if (database && region === undefined) return {}
   const split = database ? database.splitLocation : splitDirectory
@@ -47,14 +47,14 @@ const notesAt = async (root: Location, region: string | undefined): Promise<AppN
     notes: await readAppNotes(storage.notes),
     departure: await readDeparture(storage),
   })
-  const follow = async (location: string, shards: number): Promise<AppNotes> => {
-    const storage = await database?.connect(location, { ...READER, region: region! })
+  const followSplits = async (location: string, shards: number): Promise<AppNotes> => {
+    const storage = await database?.connect(location, { ...READ_NOTES_OPTIONS, region: region! })
     const { notes, departure } = await read(storage ?? { notes: notesIn(location) }).finally(() => storage?.close())
     if (!split || !departure?.isSplit || departure.shards <= shards) return notes
-    const later = await follow(split(String(root), departure.shards), departure.shards)
+    const later = await followSplits(split(String(root), departure.shards), departure.shards)
     return later.session ? later : notes
   }
-  return follow(String(root), 0)
+  return followSplits(String(root), 0)
 }
 
 /**
@@ -62,7 +62,8 @@ const notesAt = async (root: Location, region: string | undefined): Promise<AppN
  * @example (await notedOptions('./data/eu')).session?.maxLifetime
  * @throws STORE_FAILED
  */
-export const notedOptions = async (location: Location): Promise<AppNotes> => notesAt(location, await regionAt(location))
+export const notedOptions = async (location: Location): Promise<AppNotes> =>
+  latestAppNotes(location, await regionAt(location))
 
 /**
  * @internal @deprecated Use `notedOptions`.
@@ -70,8 +71,10 @@ export const notedOptions = async (location: Location): Promise<AppNotes> => not
  */
 export const notedSession = async (location: Location) => (await notedOptions(location)).session
 
-/** Returns options that make the shards behave like the app's, as far as its notes tell. */
-const optionsLike = ({ session, app }: AppNotes, secret: string | undefined): Partial<RegionOptions> => ({
+/**
+ * Returns options that make the shards behave like the app's, as far as its notes (its stored settings) describe them.
+ */
+const optionsFromNotes = ({ session, app }: AppNotes, secret: string | undefined): Partial<RegionOptions> => ({
   session,
   erasureInterval: NEVER_MS,
   limits: { ...app?.limits, maxHeldJournalBytes: ALL_BYTES },
@@ -94,19 +97,22 @@ export const visitRegion = async (
 ): Promise<Region> => {
   const { location, secret, subjectKey = secret } = options
   const isDatabase = (await databaseEngine(location)) !== undefined
-  const found = await regionAt(location)
-  const shown = MAY_HAVE_PASSWORD.test(`${location}`) ? 'it is taken for a directory, and' : JSON.stringify(location)
-  const place = isDatabase ? 'the database, with its schema and prefix,' : shown
-  const region = options.region ?? found ?? refuseOption('location', `${place} holds no region`)
+  const storedRegion = await regionAt(location)
+  const printableLocation = MAY_HAVE_PASSWORD.test(`${location}`)
+    ? 'it is taken for a directory, and'
+    : JSON.stringify(location)
+  const description = isDatabase ? 'the database, with its schema and prefix,' : printableLocation
+  const region = options.region ?? storedRegion ?? refuseOption('location', `${description} holds no region`)
   if (isDatabase && secret === undefined)
     refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
-  const notes = await notesAt(location, found)
-  const noted = notes.app?.subjectKey
-  const knowsSubjects = subjectKey !== undefined && (noted === undefined || noted === fingerprintOf(subjectKey))
+  const notes = await latestAppNotes(location, storedRegion)
+  const storedFingerprint = notes.app?.subjectKey
+  const knowsSubjects =
+    subjectKey !== undefined && (storedFingerprint === undefined || storedFingerprint === fingerprintOf(subjectKey))
   const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
   const processes = { timeout: CALL_TIMEOUT_MS, ...options.processes }
   return hostRegion(
-    { ...optionsLike(notes, secret), ...given, location, region, processes },
+    { ...optionsFromNotes(notes, secret), ...given, location, region, processes },
     { ...host, isCommand: true, visit: { knowsSubjects } },
   )
 }

@@ -4,94 +4,101 @@ import { checkPeer, checkRekey, checkRemoval, type Encryption } from '@sojourn/r
 import type { Membership } from './membership.js'
 import type { RegionSettings } from './options.js'
 import type { OwnShard } from './shards/own-shard.js'
-import { statusesIn } from './status.js'
+import { collectShardStatuses } from './status.js'
 
 /** How often a rekey polls shards that are changing their owner, or that other processes rekey. */
 const POLL_MS = 100
 
-export class Desired {
+export class DesiredSettings {
   /** The replica options for the next shard that opens. */
-  replica: RegionSettings['replica']
+  replicaOptions: RegionSettings['replica']
   readonly #settings: RegionSettings
   /** The rekey of each shard since the last call of `Region.rekey`. Undefined before the first call. */
   #rekeys: WeakMap<OwnShard, Promise<boolean>> | undefined
 
   constructor(settings: RegionSettings) {
     this.#settings = settings
-    this.replica = settings.replica
+    this.replicaOptions = settings.replica
   }
 
   /** @throws INVALID_OPTION */
   addPeer(region: string, url: string | null): void {
     const { secret = '', certificates } = this.#settings.links
     checkPeer({ region: this.#settings.region, secret, certificates }, region, url)
-    this.replica = { ...this.replica, peers: { ...this.replica.peers, [region]: url } }
+    this.replicaOptions = { ...this.replicaOptions, peers: { ...this.replicaOptions.peers, [region]: url } }
   }
 
   /** Returns false if the region was not a peer. @throws INVALID_OPTION */
   removePeer(region: string): boolean {
-    const { peers: known = {} } = this.replica
-    if (!Object.hasOwn(known, region)) return false
-    checkRemoval({ ...this.#settings.levels, members: Object.keys(known).length + 1 })
-    const { [region]: _, ...peers } = known
-    this.replica = { ...this.replica, peers }
+    const { peers: currentPeers = {} } = this.replicaOptions
+    if (!Object.hasOwn(currentPeers, region)) return false
+    checkRemoval({ ...this.#settings.levels, members: Object.keys(currentPeers).length + 1 })
+    const { [region]: _, ...peers } = currentPeers
+    this.replicaOptions = { ...this.replicaOptions, peers }
     return true
   }
 
-  /** Gives a shard the desired peers and keys. @param failed receives the error of a rekey that this call starts */
-  apply(own: OwnShard, failed: (error: unknown) => void): void {
-    const { replica } = own
-    const { peers = {} } = this.replica
+  /** Gives a shard the desired peers and keys. @param onError receives the error of a rekey that this call starts */
+  apply(ownShard: OwnShard, onError: (error: unknown) => void): void {
+    const { replica } = ownShard
+    const { peers = {} } = this.replicaOptions
     const { links, encryption } = replica.status()
     for (const [region, url] of Object.entries(peers)) replica.addPeer(region, url)
-    for (const known of Object.keys(links)) if (!Object.hasOwn(peers, known)) replica.removePeer(known)
+    for (const peer of Object.keys(links)) if (!Object.hasOwn(peers, peer)) replica.removePeer(peer)
     // The shard's previous owner has not finished a rekey, or never started one.
     const hasOldKeys = encryption && (encryption.dataKeys > 1 || encryption.ringKeys[0] !== encryption.active)
-    if (hasOldKeys && this.#rekeys && !this.#rekeys.has(own)) this.#rekey(own).catch(failed)
+    if (hasOldKeys && this.#rekeys && !this.#rekeys.has(ownShard)) this.#rekey(ownShard).catch(onError)
   }
 
   /** @throws INVALID_OPTION */
   setKeys(encryption: Encryption | undefined): void {
-    checkRekey(this.replica.encryption !== undefined, encryption)
-    if (encryption !== undefined) this.replica = { ...this.replica, encryption }
+    checkRekey(this.replicaOptions.encryption !== undefined, encryption)
+    if (encryption !== undefined) this.replicaOptions = { ...this.replicaOptions, encryption }
     this.#rekeys = new WeakMap()
   }
 
   /**
-   * Resolves to false if the shard stopped taking calls meanwhile. This process or the next owner then starts again.
+   * Resolves to false if the shard stopped taking calls meanwhile. This process or the next owner then repeats the
+   * rekey.
    */
-  #rekey(own: OwnShard): Promise<boolean> {
+  #rekey(ownShard: OwnShard): Promise<boolean> {
     const rekeys = this.#rekeys!
-    const interrupted = (error: unknown) => {
-      if (own.isOpen) throw error
-      return !rekeys.delete(own)
+    const onInterrupted = (error: unknown) => {
+      if (ownShard.isOpen) throw error
+      return !rekeys.delete(ownShard)
     }
-    if (!rekeys.has(own))
+    if (!rekeys.has(ownShard))
       rekeys.set(
-        own,
-        own.replica.rekey(this.replica.encryption).then(() => true, interrupted),
+        ownShard,
+        ownShard.replica.rekey(this.replicaOptions.encryption).then(() => true, onInterrupted),
       )
-    return rekeys.get(own)!
+    return rekeys.get(ownShard)!
   }
 
   /**
    * Resolves when every shard has an owner, this process's shards are rekeyed, and no other rekey is running. So when
    * the call of the last process resolves, every shard is done, even one that changed its owner meanwhile.
-   * @param current returns the current membership, or throws if the process has left the region
+   * @param currentMembership returns the current membership, or throws if the process has left the region
    */
-  async rekeyed(current: () => Membership): Promise<void> {
+  async waitForRekey(currentMembership: () => Membership): Promise<void> {
     const { clock, timeoutMs } = this.#settings
     for (; ; await sleep(clock, POLL_MS, true)) {
-      const membership = current()
+      const membership = currentMembership()
       const owned = membership.shards.all
-      if ((await Promise.all(owned.map((own) => !own.isLeaving && this.#rekey(own)))).includes(false)) continue
-      const statuses = await statusesIn(membership, timeoutMs).catch((error: unknown) => {
-        if (!isSojournError(error, 'SHARD_MOVED')) throw incomplete(error)
+      if ((await Promise.all(owned.map((ownShard) => !ownShard.isLeaving && this.#rekey(ownShard)))).includes(false))
+        continue
+      const statuses = await collectShardStatuses(membership, timeoutMs).catch((error: unknown) => {
+        if (!isSojournError(error, 'SHARD_MOVED')) throw incompleteRekeyError(error)
       })
-      if (!statuses || membership !== current() || membership.shards.all.some((own) => !owned.includes(own))) continue
+      if (
+        !statuses ||
+        membership !== currentMembership() ||
+        membership.shards.all.some((ownShard) => !owned.includes(ownShard))
+      )
+        continue
       for (const [shard, { encryption }] of statuses)
         if (encryption?.failure !== undefined && !membership.shards.own(shard))
-          throw incomplete(
+          throw incompleteRekeyError(
             new SojournError('STORE_FAILED', `the owner of shard ${shard} reports: ${encryption.failure}`),
           )
       if (![...statuses.values()].some(({ encryption }) => encryption?.isRekeying)) return
@@ -99,7 +106,7 @@ export class Desired {
   }
 }
 
-const incomplete = (cause: unknown): unknown =>
+const incompleteRekeyError = (cause: unknown): unknown =>
   isSojournError(cause)
     ? new SojournError(
         cause.code,

@@ -37,22 +37,22 @@ import {
   syncDirectory,
   writeWhole,
 } from '@sojourn/store'
-import { RESTORED } from './restored-region.js'
+import { RESTORED_NOTE } from './restored-region.js'
 import { STAMP_FILE, stampFilesIn } from './stamp-files.js'
 
 /** This folder has each process's socket, address and version stamps, and a file that names each shard's owner. */
-const PROCESSES = 'processes'
+const PROCESSES_FOLDER = 'processes'
 const ADDRESS = /^([0-9a-f]+)\.address$/
 const SOCKET = /^([0-9a-f]+)\.sock$/
 
 /** Opening or closing a shard takes less time. If a lock is held longer, its holder is no process of the region. */
-const LOCKED_MS = 10_000
+const MAX_LOCKED_MS = 10_000
 /** A new socket refuses connections until its process listens, so only older sockets are removed. */
 const NEW_SOCKET_MS = 10_000
 /** A process that has no address file after this time runs an earlier version. */
 const STARTING_MS = 3_000
 
-export const processesIn = (location: string): string => join(location, PROCESSES)
+export const processesIn = (location: string): string => join(location, PROCESSES_FOLDER)
 
 /** Returns the folder in which a region continues after a split. */
 export const splitDirectory = (location: string, shards: number): string => join(location, `shards-${shards}`)
@@ -75,32 +75,32 @@ export const directoryEngine = (
     makePrivateDirectory(processesIn(location))
     // Load LevelDB now, because a deployment may have replaced its files by the time of a takeover.
     await loadLevel()
-    return new SharedDirectory(location, shardsIn(location, options), { ...options, engine, restoreSocket })
+    return new SharedDirectory(location, ensureShardCount(location, options), { ...options, engine, restoreSocket })
   },
 })
 
 /** Stores a region's notes as files. @param writer a name for temporary files that no other process uses */
 export const notesIn = (location: string, writer?: string): NonNullable<SharedStorage['notes']> => {
-  const pathOf = (name: string) => (name === RESTORED ? restoredNoteOf(location) : join(location, `${name}.note`))
+  const pathOf = (name: string) => (name === RESTORED_NOTE ? restoredNoteOf(location) : join(location, `${name}.note`))
   return {
     read: async (name) => readIfExists(pathOf(name)),
     write: async (name, text) =>
       text === undefined ? rmSync(pathOf(name), { force: true }) : writeWhole(pathOf(name), text, writer),
-    claim: async (name, text) => writeOnce(pathOf(name), text, writer),
+    claim: async (name, text) => writeIfAbsent(pathOf(name), text, writer),
   }
 }
 
 /** Writes a file unless it exists, and returns the stored text. A hard link makes this atomic. @throws STORE_FAILED */
-const writeOnce = (file: string, text: string, writer = 'new'): string => {
+const writeIfAbsent = (file: string, text: string, writer = 'new'): string => {
   if (!existsSync(file)) {
-    const draft = `${file}.${writer}`
-    writeWhole(draft, text)
+    const tempFile = `${file}.${writer}`
+    writeWhole(tempFile, text)
     try {
-      linkSync(draft, file)
+      linkSync(tempFile, file)
     } catch {
       // Another process was faster.
     }
-    rmSync(draft, { force: true })
+    rmSync(tempFile, { force: true })
   }
   // If another process created the file, it may not have synced the directory yet.
   syncDirectory(dirname(file))
@@ -136,6 +136,7 @@ class SharedDirectory implements SharedStorage {
   readonly shards: number
   readonly leaseMs = undefined
   readonly notes: SharedStorage['notes']
+  /** The files of version stamps, which the storage port calls `marks`. */
   readonly marks: MarkFiles
   readonly #location: string
   /** Changes if the directory is deleted or replaced. */
@@ -145,9 +146,9 @@ class SharedDirectory implements SharedStorage {
   /** For each shard that is locked without an owner in the region: the time at which this was first seen. */
   readonly #lockedSince = new Map<number, number>()
   /** Caches the addresses of other processes, because a closing process removes its address before its socket. */
-  readonly #known = new Map<string, Member>()
+  readonly #knownMembers = new Map<string, Member>()
   /** The shards that this process has open. */
-  readonly #own = new Set<number>()
+  readonly #openShards = new Set<number>()
 
   constructor(location: string, shards: number, options: DirectoryOptions) {
     this.shards = shards
@@ -159,27 +160,29 @@ class SharedDirectory implements SharedStorage {
     this.#identity = identityOf(location)
     refuseForeign(this.#directoryOf(0), options.region)
     if (shards > 1) markAsSharded(location, options.region, this.#member.id)
-    this.#announce()
+    this.#restoreOwnFiles()
   }
 
   /** Writes this process's files if they are missing: at the start, or after another program has deleted them. */
-  #announce(): void {
+  #restoreOwnFiles(): void {
     const { id, address } = this.#member
-    if (address !== '' && !existsSync(this.#fileOf(id, 'address'))) this.#publish(this.#fileOf(id, 'address'), address)
-    for (const shard of this.#own) if (!existsSync(this.#ownerFile(shard))) this.#publish(this.#ownerFile(shard), id)
+    if (address !== '' && !existsSync(this.#fileOf(id, 'address')))
+      this.#writeFile(this.#fileOf(id, 'address'), address)
+    for (const shard of this.#openShards)
+      if (!existsSync(this.#ownerFile(shard))) this.#writeFile(this.#ownerFile(shard), id)
   }
 
-  #publish(file: string, text: string): void {
+  #writeFile(file: string, text: string): void {
     writeWhole(file, text, this.#member.id, false)
   }
 
-  get #isGone(): boolean {
+  get #isDirectoryGone(): boolean {
     return identityOf(this.#location) !== this.#identity
   }
 
   /** Keeps this process out of a new directory of the same name. @throws STORE_FAILED */
   #checkPresent(): void {
-    if (!this.#isGone) return
+    if (!this.#isDirectoryGone) return
     const text = `${this.#location} was deleted or replaced while this process had it open. Its sessions are lost when the process ends, and processes that start now do not share them. Restart all processes of the region`
     warnOnce('SOJOURN_DIRECTORY_GONE', text)
     throw new SojournError('STORE_FAILED', text)
@@ -192,26 +195,26 @@ class SharedDirectory implements SharedStorage {
   async renew(): Promise<Roster> {
     this.#checkPresent()
     try {
-      return await this.#renew()
+      return await this.#readRoster()
     } catch (cause) {
       throw fileError(`the processes of ${this.#location} cannot be listed`, cause)
     }
   }
 
-  async #renew(): Promise<Roster> {
+  async #readRoster(): Promise<Roster> {
     const folder = processesIn(this.#location)
     if (!existsSync(folder)) makePrivateDirectory(folder)
     await this.#options.restoreSocket?.(this.#member.id)
-    this.#announce()
+    this.#restoreOwnFiles()
     const files = readdirSync(folder)
     const names = files.flatMap((name) => SOCKET.exec(name)?.[1] ?? [])
-    for (const id of this.#known.keys()) if (!names.includes(id)) this.#known.delete(id)
-    const members = await Promise.all(names.sort().map((name) => this.#live(name)))
+    for (const id of this.#knownMembers.keys()) if (!names.includes(id)) this.#knownMembers.delete(id)
+    const members = await Promise.all(names.sort().map((name) => this.#memberIfAlive(name)))
     const byId = new Map(members.flatMap((member) => (member ? [[member.id, member] as const] : [])))
-    const named = Array.from({ length: this.shards }, (_, shard) => readIfExists(this.#ownerFile(shard)) ?? '')
-    const owners = named.map((id) => byId.get(id))
+    const ownerIds = Array.from({ length: this.shards }, (_, shard) => readIfExists(this.#ownerFile(shard)) ?? '')
+    const owners = ownerIds.map((id) => byId.get(id))
     // From another machine, every socket looks dead. A process there never gets a shard, so it removes nothing.
-    if (this.#own.size > 0) this.#removeDead(files, byId, named)
+    if (this.#openShards.size > 0) this.#removeDead(files, byId, ownerIds)
     for (const [shard, owner] of owners.entries()) if (owner) this.#lockedSince.delete(shard)
     return { members: [...byId.values()].filter((each) => owners.includes(each) || !this.#isStarting(each)), owners }
   }
@@ -228,7 +231,7 @@ class SharedDirectory implements SharedStorage {
 
   /** True until a new process has published its settings. It may be a non-owner, for which no shard should move. */
   #isStarting({ id }: Member): boolean {
-    return id !== this.#member.id && !this.#known.has(id) && this.#ageOfSocket(id) < STARTING_MS
+    return id !== this.#member.id && !this.#knownMembers.has(id) && this.#ageOfSocket(id) < STARTING_MS
   }
 
   #ageOfSocket(id: string): number {
@@ -236,16 +239,18 @@ class SharedDirectory implements SharedStorage {
     return Math.abs(this.#options.clock.now() - madeAt)
   }
 
-  async #live(id: string): Promise<Member | undefined> {
+  async #memberIfAlive(id: string): Promise<Member | undefined> {
     if (id === this.#member.id) return this.#member
-    return (await isListening(this.#fileOf(id, 'sock'))) ? (this.#known.get(id) ?? this.#read(id)) : undefined
+    return (await isListening(this.#fileOf(id, 'sock')))
+      ? (this.#knownMembers.get(id) ?? this.#readMember(id))
+      : undefined
   }
 
   /** A process has no address file while it starts, or if it runs an earlier version. */
-  #read(id: string): Member {
+  #readMember(id: string): Member {
     const address = readIfExists(this.#fileOf(id, 'address'))
     if (address === undefined) return { id, address: `ws://${id}:0` }
-    this.#known.set(id, { id, address })
+    this.#knownMembers.set(id, { id, address })
     return { id, address }
   }
 
@@ -265,7 +270,7 @@ class SharedDirectory implements SharedStorage {
     } catch (error) {
       const now = this.#options.clock.monotonic()
       const since = this.#lockedSince.get(shard) ?? now
-      if (!isSojournError(error, 'STORE_LOCKED') || now - since > LOCKED_MS) throw error
+      if (!isSojournError(error, 'STORE_LOCKED') || now - since > MAX_LOCKED_MS) throw error
       this.#lockedSince.set(shard, since)
       return undefined
     }
@@ -274,20 +279,20 @@ class SharedDirectory implements SharedStorage {
     let formerOwner: string | undefined
     try {
       formerOwner = readIfExists(file)
-      this.#publish(file, this.#member.id)
+      this.#writeFile(file, this.#member.id)
     } catch (error) {
       await storage.close()
       throw error
     }
-    this.#own.add(shard)
+    this.#openShards.add(shard)
     const close = async () => {
-      this.#own.delete(shard)
+      this.#openShards.delete(shard)
       // Remove the file while the store is still locked. Later, it could be the next owner's.
-      if (!this.#isGone) rmSync(file, { force: true })
+      if (!this.#isDirectoryGone) rmSync(file, { force: true })
       await storage.close()
     }
-    const { journal, rows, place: files, isEmptied } = storage
-    return { journal, rows, place: files, isEmptied, isReleased: formerOwner === undefined, formerOwner, close }
+    const { journal, rows, place, isEmptied } = storage
+    return { journal, rows, place, isEmptied, isReleased: formerOwner === undefined, formerOwner, close }
   }
 
   async freeBytes(): Promise<number | undefined> {
@@ -308,8 +313,8 @@ export const identityOf = (location: string): string | undefined => {
 }
 
 /** Returns the number of shards of a directory, and records it at the first opening. */
-const shardsIn = (location: string, { shards: given, member }: SharedStorageOptions): number => {
+const ensureShardCount = (location: string, { shards: given, member }: SharedStorageOptions): number => {
   const file = shardsFileOf(location)
-  if (!existsSync(file)) writeOnce(file, String(shardsAt(location) ?? given ?? 1), member.id)
+  if (!existsSync(file)) writeIfAbsent(file, String(shardsAt(location) ?? given ?? 1), member.id)
   return shardsAt(location)!
 }

@@ -14,7 +14,7 @@ const DAY_MS = 86_400_000
 /** Another process writes the note, so it may be missing for this long after a start. */
 const NOTE_DELAY_MS = 5_000
 /** An app that adopts an id, or reads before it creates a session, has created the session after this time. */
-const CREATED_MS = 1_000
+const CREATE_DELAY_MS = 1_000
 
 /** Matches the ids that Sojourn generates. */
 const SOJOURN_ID = /^[\w-]{22}\.[\w-]{22}$/
@@ -24,7 +24,7 @@ const FOREIGN_ID = /^[\w-]{20,64}$/
 const ADVICE = 'If its location has changed, open an empty one with movedFrom set to the previous location'
 
 /** True if an empty region is no surprise, as in tests. */
-export const isExpected = (options: RegionOptions): boolean =>
+export const isEmptyStartExpected = (options: RegionOptions): boolean =>
   options.expectEmpty === true || options.movedFrom !== undefined || process.env.NODE_ENV === 'test'
 
 export class EmptyStart {
@@ -35,7 +35,7 @@ export class EmptyStart {
   #region: Region | undefined
   #isChecking = false
   /** True if the app has created a session under an id that it did not find, so that such misses are normal. */
-  #createsMissed = false
+  #appCreatesMissingIds = false
 
   constructor(settings: RegionSettings, notice = (text: string) => console.error(`sojourn: ${text}`)) {
     this.#settings = settings
@@ -44,26 +44,26 @@ export class EmptyStart {
   }
 
   /** Announces the new region. Called in the process that creates the first shard. */
-  async begin({ notes, leaseMs }: SharedStorage): Promise<void> {
-    const { region, place, replica, clock } = this.#settings
+  async announce({ notes, leaseMs }: SharedStorage): Promise<void> {
+    const { region, location, replica, clock } = this.#settings
     if (Object.keys(replica.peers ?? {}).length > 0) return
     // A database's address is not printed, because it contains a password.
     this.#notice(
-      `the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : place.location}`,
+      `the region ${quoted(region)} is new, and starts empty in ${leaseMs ? 'its database' : location.pathOrUrl}`,
     )
     await notes?.write(NOTE.createdEmpty, String(clock.now()))
   }
 
   watch(region: Region): void {
     this.#region = region
-    region.on('expired', this.#expired)
+    region.on('expired', this.#onExpired)
   }
 
-  readonly #expired = (): void => void this.#end().catch(() => {})
+  readonly #onExpired = (): void => void this.#stopWatching().catch(() => {})
 
   /** Stops the watch in all processes. Returns false if another process was faster. */
-  async #end(): Promise<boolean> {
-    const notes = this.#region?.off('expired', this.#expired).storage.notes
+  async #stopWatching(): Promise<boolean> {
+    const notes = this.#region?.off('expired', this.#onExpired).storage.notes
     this.#region = undefined
     if ((await notes?.read(NOTE.createdEmpty)) === undefined) return false
     await notes!.write(NOTE.createdEmpty, undefined)
@@ -71,11 +71,11 @@ export class EmptyStart {
   }
 
   /** Called when a read finds no record. Checks one id at a time. */
-  missed(id: string): void {
+  onMiss(id: string): void {
     const region = this.#region
     if (region === undefined || this.#isChecking) return
     const isSojournId = SOJOURN_ID.test(id)
-    if (!isSojournId && (this.#createsMissed || !FOREIGN_ID.test(id))) return
+    if (!isSojournId && (this.#appCreatesMissingIds || !FOREIGN_ID.test(id))) return
     this.#isChecking = true
     this.#check(region, isSojournId ? undefined : sessionKey(id))
       // If the storage fails, the app's own calls report it.
@@ -91,13 +91,13 @@ export class EmptyStart {
     const note = await region.storage.notes?.read(NOTE.createdEmpty)
     if (note === undefined && clock.monotonic() < this.#openedAt + NOTE_DELAY_MS) return
     const isYoung = clock.now() - Number(note) < Math.min(lifetimes.idleTimeoutMs, DAY_MS)
-    const isAlone = Object.keys(region.peers).length === 0
-    if (isYoung && isAlone && handle !== undefined) {
-      await sleep(clock, CREATED_MS)
-      this.#createsMissed = await region.isLive(handle)
-      if (this.#createsMissed) return
+    const hasNoPeers = Object.keys(region.peers).length === 0
+    if (isYoung && hasNoPeers && handle !== undefined) {
+      await sleep(clock, CREATE_DELAY_MS)
+      this.#appCreatesMissingIds = await region.isLive(handle)
+      if (this.#appCreatesMissingIds) return
     }
-    if (!(await this.#end()) || !isYoung || !isAlone) return
+    if (!(await this.#stopWatching()) || !isYoung || !hasNoPeers) return
     const text = `users arrive with cookies that the new region ${quoted(region.region)} does not know, and are logged out`
     process.emitWarning(`${text}. ${ADVICE}`, { type: 'SojournWarning', code: 'SOJOURN_UNKNOWN_COOKIES' })
   }

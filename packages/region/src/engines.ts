@@ -27,18 +27,18 @@ const schemeOf = (location: string | readonly string[]): string | undefined =>
   SCHEME.exec(typeof location === 'string' ? location : location[0]!)?.[1]?.toLowerCase()
 
 /** Matches an address in which the password cannot be mistaken for the database's name or a parameter. */
-const CLEAR_ADDRESS = /^[^/]+\/\/[^/?#]*(?:\/([\w.-]{0,64}))?(?:\?([^#@]*))?$/
-const NAME = /^[\w.:{}-]{1,64}$/
+const UNAMBIGUOUS_ADDRESS = /^[^/]+\/\/[^/?#]*(?:\/([\w.-]{0,64}))?(?:\?([^#@]*))?$/
+const SAFE_NAME = /^[\w.:{}-]{1,64}$/
 
 /** Names a database for messages, without its user, password or hosts. Undefined for a directory. */
 export const databaseNameOf = (location: string | readonly string[]): string | undefined => {
   const scheme = schemeOf(location)
   if (scheme === undefined) return undefined
-  const [, name, query] = CLEAR_ADDRESS.exec(typeof location === 'string' ? location : location[0]!) ?? []
+  const [, name, query] = UNAMBIGUOUS_ADDRESS.exec(typeof location === 'string' ? location : location[0]!) ?? []
   const parameters = new URLSearchParams(query)
   const parts = ['schema', 'prefix'].flatMap((key) => {
     const value = parameters.get(key) ?? ''
-    return NAME.test(value) ? [`${key} ${value}`] : []
+    return SAFE_NAME.test(value) ? [`${key} ${value}`] : []
   })
   return `the ${scheme} database${name ? ` ${name}` : ''}${parts.length > 0 ? ` (${parts.join(', ')})` : ''}`
 }

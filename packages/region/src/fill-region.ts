@@ -16,7 +16,7 @@ import { databaseEngine } from './engines.js'
 import { keepLeases } from './moving/locate.js'
 import { readArrival } from './moving/move-notes.js'
 import { forgetRestored, isRestored, noteRestored } from './restored-region.js'
-import { refuseMistyped } from './storage-location.js'
+import { refuseMistypedAddress } from './storage-location.js'
 
 export interface FillRegionOptions extends FillOptions {
   readonly region: string
@@ -45,30 +45,30 @@ const hasData = async ({ journal, rows }: Storage): Promise<boolean> => {
 }
 
 /** Refuses a location that holds a region, before anything is written. @throws INVALID_OPTION, STORE_CORRUPT */
-const refuseUsed = async (storage: SharedStorage): Promise<void> => {
+const refuseUsedLocation = async (storage: SharedStorage): Promise<void> => {
   const { members, owners } = await storage.renew()
-  const first = members.length > 1 || owners.some(Boolean) ? undefined : await storage.open(0)
-  if (first === undefined)
+  const firstShard = members.length > 1 || owners.some(Boolean) ? undefined : await storage.open(0)
+  if (firstShard === undefined)
     return refuseOption('location', 'the region is running, or has crashed. Stop it, and give an empty location')
-  const isUsed = await hasData(first).finally(() => first.close())
+  const isUsed = await hasData(firstShard).finally(() => firstShard.close())
   if ((await isRestored(storage)) || isUsed || (await readArrival(storage)))
     refuseOption('location', 'the database contains a region already')
 }
 
-const fillEach = async (
+const fillShards = async (
   rows: AsyncIterable<readonly Row[]>,
   shards: number,
   engineOf: (shard: number) => Promise<StorageEngine>,
   name: string,
   options: FillOptions,
 ): Promise<number> => {
-  let [count, shard] = [0, 0]
+  let [rowCount, shard] = [0, 0]
   for await (const copy of copiesIn(rows)) {
     if (shard++ === shards) break
-    count += await fillStore(await engineOf(shard - 1), name, copy, options)
+    rowCount += await fillStore(await engineOf(shard - 1), name, copy, options)
   }
   if (shard !== shards) throw new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${shards}`)
-  return count
+  return rowCount
 }
 
 /**
@@ -84,7 +84,7 @@ export const fillRegion = async (
   { shards, newShards = shards, around, takenAt, isNoted, servesAtOnce, ...options }: FillRegionOptions,
 ): Promise<number> => {
   const database = await databaseEngine(location)
-  if (database === undefined) refuseMistyped(`${location}`)
+  if (database === undefined) refuseMistypedAddress(`${location}`)
   const hasNote = database !== undefined || isNoted === true
   if (!hasNote && shards === 1 && newShards === 1) return fillStore(around(levelEngine), `${location}`, rows, options)
   // A database's address is not printed, because it contains a password.
@@ -100,25 +100,25 @@ export const fillRegion = async (
   const renewal = keepLeases(storage, { clock: systemClock })
   try {
     if (hasNote) {
-      await refuseUsed(storage)
+      await refuseUsedLocation(storage)
       await noteRestored(storage)
     }
     if (storage.shards !== newShards)
       refuseOption('location', `${name} was created with ${storage.shards} shards. Give an empty location`)
     const engineOf = async (shard: number): Promise<StorageEngine> => {
-      const opening = await storage.open(shard)
-      return opening ? around({ open: async () => opening }) : refuseOption('location', `${name} is in use`)
+      const shardStorage = await storage.open(shard)
+      return shardStorage ? around({ open: async () => shardStorage }) : refuseOption('location', `${name} is in use`)
     }
-    const count =
+    const rowCount =
       newShards === shards
-        ? await fillEach(rows, shards, engineOf, name, options)
+        ? await fillShards(rows, shards, engineOf, name, options)
         : await reshard(rows, {
             ...{ from: shards, to: newShards, name, isForeign: options.isForeign === true },
             shardOf: (key) => shardOf(key, newShards),
             open: async (shard) => (await engineOf(shard)).open(name, options.region),
           })
     if (hasNote) await (servesAtOnce ? forgetRestored(storage) : noteRestored(storage, takenAt))
-    return count
+    return rowCount
   } finally {
     await renewal.close()
     await storage.close()

@@ -1,5 +1,5 @@
 /**
- * Wires up a process as a member of a region in one storage location: its listener for the other processes, its shards,
+ * Connects a process as a member of a region in one storage location: its listener for the other processes, its shards,
  * its links to other regions, and the router for its calls. During a move, a process has two memberships.
  */
 import {
@@ -16,12 +16,12 @@ import type { RegionHost } from './host.js'
 import type { PortRequest } from './links/link-port.js'
 import { type LinkHooks, RegionLinks } from './links/region-links.js'
 import type { FoundLocation } from './moving/locate.js'
-import { type Departure, decide, movedAway, noteDeparture, randomId } from './moving/move-notes.js'
+import { type Departure, decideOutcome, movedAwayError, noteDeparture, randomId } from './moving/move-notes.js'
 import type { RegionSettings } from './options.js'
 import { advertisedUrl } from './own-address.js'
 import { AllShards } from './routing/all-shards.js'
 import { Grants } from './routing/grants.js'
-import { forSuccessor, idOfShard } from './routing/open-writes.js'
+import { adaptToSplit, idOfShard } from './routing/open-writes.js'
 import type { AnswerRequest } from './routing/process-requests.js'
 import { Processes } from './routing/processes.js'
 import { Router } from './routing/router.js'
@@ -30,30 +30,30 @@ import { SubjectLimit } from './routing/subject-limit.js'
 import { withFingerprints } from './shards/fingerprints.js'
 import { NonOwners } from './shards/non-owners.js'
 import type { OwnShard } from './shards/own-shard.js'
-import type { Reserved } from './shards/shard-state.js'
+import type { ReservedShard } from './shards/shard-state.js'
 import { Shards } from './shards/shards.js'
 import { limitsOfShard, successorsOf } from './shards/shares.js'
 
 export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard' | 'checkFilled'> {
   /** Returns the current options for a shard that opens. */
   readonly replicaOptions: () => RegionSettings['replica']
-  readonly opened: (own: OwnShard) => void
-  /** Called when the roster was read, or a shard was opened or closed. */
-  readonly changed: () => void
-  /** True while a move needs frequent calls of `changed`. */
+  readonly onShardOpened: (own: OwnShard) => void
+  /** Called when the roster (the list of live processes and shard owners) was read, or a shard was opened or closed. */
+  readonly onChange: () => void
+  /** True while a move needs frequent calls of `onChange`. */
   readonly isMoving: () => boolean
   /** Answers requests of the other processes that are not session calls. */
   readonly answer: AnswerRequest
   /** Called if a shard's move marker shows that the region has moved. */
-  readonly left: (departure: Departure) => void
+  readonly onDeparture: (departure: Departure) => void
   readonly failed: (error: unknown) => void
 }
 
 /** A crashed process stays in a database's roster for up to this many lease periods. */
-const LISTED_LEASES = 2
+const CRASH_LISTED_LEASES = 2
 
 export class Membership {
-  readonly where: FoundLocation
+  readonly located: FoundLocation
   /** This field and the next four are set by {@link connect}. */
   shards!: Shards
   router!: Router
@@ -66,37 +66,42 @@ export class Membership {
   readonly #host: RegionHost
   readonly #hooks: MemberHooks
   /** Undefined for a region of one shard. */
-  #all: AllShards | undefined
+  #allShards: AllShards | undefined
   /** Undefined without `session.maxPerSubject`, or if the only replica enforces it. */
-  #limit: SubjectLimit | undefined
+  #subjectLimit: SubjectLimit | undefined
   #closing: Promise<void> | undefined
 
-  constructor(settings: RegionSettings, where: FoundLocation, host: RegionHost, hooks: MemberHooks) {
-    this.where = where
+  constructor(settings: RegionSettings, located: FoundLocation, host: RegionHost, hooks: MemberHooks) {
+    this.located = located
     this.#settings = settings
     this.#host = host
     this.#hooks = hooks
     this.served = new ServedShards(settings, () => this.shards)
-    this.nonOwners = new NonOwners(settings, host, where.place.secret !== '', hooks.failed)
+    this.nonOwners = new NonOwners(settings, host, located.location.secret !== '', hooks.failed)
   }
 
-  /** Listens for the other members, and connects to the storage. Shards are opened later, by {@link ready}. */
+  /** Listens for the other members, and connects to the storage. Shards are opened later, by {@link waitUntilReady}. */
   async connect(): Promise<void> {
     const [settings, hooks, served] = [this.#settings, this.#hooks, this.served]
-    const { place, arrival, target } = this.where
+    const { location, arrival, target } = this.located
     const { failed } = hooks
     // The id is the host name of a local socket's URL, where digits alone would be parsed as an IP address.
     const id = randomId(settings.random).replace(/^\d(?=\d*$)/, 'a')
-    const path = (place.sockets?.hasPaths && arrival?.id) || ''
-    const here = { ...settings, ...place, sockets: place.sockets?.at(path), hasMoved: arrival !== undefined }
-    this.links = new RegionLinks(here, () => this.shards, hooks)
+    const path = (location.sockets?.hasPaths && arrival?.id) || ''
+    const memberSettings = {
+      ...settings,
+      ...location,
+      sockets: location.sockets?.at(path),
+      hasMoved: arrival !== undefined,
+    }
+    this.links = new RegionLinks(memberSettings, () => this.shards, hooks)
     this.processes = new Processes({
-      ...here,
+      ...memberSettings,
       sockets: this.links.sockets,
-      host: place.host(id),
+      host: location.host(id),
       async *answer(request) {
         if (Object(request).linkPort === undefined) yield* hooks.answer(request)
-        else yield Buffer.from(JSON.stringify(hooks.port.has(request as PortRequest)))
+        else yield Buffer.from(JSON.stringify(hooks.port.ownsPort(request as PortRequest)))
       },
       changed: () => this.shards?.requestStep(),
       failed,
@@ -104,23 +109,24 @@ export class Membership {
     this.#grants = new Grants(id, settings.clock, settings.processes.maxGrants, (key) => served.runs(key))
     const { watches, versionStamps } = this.#grants
     // A shard's next owner does not know which copies were granted, so they must expire before the lease does.
-    const mayGrant = () => this.shards?.isHeld(GRANT_MS) === true && this.shards.all.every(({ isOpen }) => isOpen)
+    const mayGrant = () =>
+      this.shards?.areLeasesValid(GRANT_MS) === true && this.shards.all.every(({ isOpen }) => isOpen)
     const listening = await this.processes.listen(served, { watches, versionStamps, mayGrant })
-    const member = { id, address: advertisedUrl(listening, place.advertise) + (path && `/${path}`) }
+    const member = { id, address: advertisedUrl(listening, location.advertise) + (path && `/${path}`) }
     // A region of one process has one shard, whatever its options say.
-    const mayMove = !this.#host.isCommand && place.sockets !== undefined
+    const mayMove = !this.#host.isCommand && location.sockets !== undefined
     const layout = { shards: (mayMove && settings.shards) || 0, isLeaving: mayMove && target !== undefined }
-    const listed = withFingerprints(member, this.nonOwners.fingerprints, settings.maxFormat, layout)
-    const storage = await place.engine
-      .connect(String(place.location), { ...here, member: listed, lost: failed })
+    const publishedMember = withFingerprints(member, this.nonOwners.fingerprints, settings.maxFormat, layout)
+    const storage = await location.engine
+      .connect(String(location.pathOrUrl), { ...memberSettings, member: publishedMember, lost: failed })
       .catch((error: unknown) => this.processes.close().then(() => Promise.reject(error)))
     versionStamps.use(storage.marks)
     this.shards = this.#makeShards(storage, member)
     this.router = new Router(settings, this.shards, this.processes)
     if (storage.shards === 1) return
     if (settings.maxPerSubject !== undefined)
-      this.#limit = new SubjectLimit(settings, (call) => this.perform(call), failed)
-    this.#all = new AllShards(this.shards, this.router, this.#limit)
+      this.#subjectLimit = new SubjectLimit(settings, (call) => this.perform(call), failed)
+    this.#allShards = new AllShards(this.shards, this.router, this.#subjectLimit)
   }
 
   #makeShards(storage: SharedStorage, member: Member): Shards {
@@ -132,33 +138,33 @@ export class Membership {
       grants: this.#grants,
       isMoving: hooks.isMoving,
       rolesIn: (roster) => this.nonOwners.rolesIn(roster),
-      openReplica: (...opening) => this.#openReplica(...opening),
-      opened: (own) => {
-        own.replica.on('committed', (keys) => this.served.changed('committed', keys))
-        own.replica.on('refused', (keys) => this.served.changed('refused', keys))
-        hooks.opened(own)
-        this.#limit?.watch(own.replica)
+      openReplica: (...shardStorage) => this.#openReplica(...shardStorage),
+      onOpened: (own) => {
+        own.replica.on('committed', (keys) => this.served.emitChange('committed', keys))
+        own.replica.on('refused', (keys) => this.served.emitChange('refused', keys))
+        hooks.onShardOpened(own)
+        this.#subjectLimit?.watch(own.replica)
       },
-      leaving: () => this.router.isForwarding || this.#host.leaving?.(),
-      changed: ({ members }) => {
-        this.processes.keep(this.router.isForwarding ? [] : members)
-        hooks.changed()
+      onLeaving: () => this.router.isForwarding || this.#host.leaving?.(),
+      onChange: ({ members }) => {
+        this.processes.retainClients(this.router.isForwarding ? [] : members)
+        hooks.onChange()
       },
-      failed: (error) => isSojournError(error, 'STORE_MOVED') || hooks.failed(error),
+      onError: (error) => isSojournError(error, 'STORE_MOVED') || hooks.failed(error),
     })
   }
 
-  #openReplica(shard: number, opening: Storage, isOwner: () => boolean, index: Reserved['index']) {
+  #openReplica(shard: number, shardStorage: Storage, isOwner: () => boolean, index: ReservedShard['index']) {
     const [settings, host, hooks] = [this.#settings, this.#host, this.#hooks]
-    const { where, links, nonOwners } = this
+    const { located, links, nonOwners } = this
     const { around = (engine) => engine } = host
     const { count, fairShare, storage } = this.shards
     const checkStayed = async (attempt: string) => {
-      const departure = await decide(storage, attempt)
+      const departure = await decideOutcome(storage, attempt)
       if (departure === undefined) return
       await noteDeparture(storage, departure).catch(() => {})
-      hooks.left(departure)
-      throw movedAway(departure)
+      hooks.onDeparture(departure)
+      throw movedAwayError(departure)
     }
     const { isSplitting, heard, checkFilled } = hooks
     const others = this.shards.all.filter(({ isOpen }) => isOpen)
@@ -167,52 +173,55 @@ export class Membership {
         ...hooks.replicaOptions(),
         ...links.optionsOf(shard),
         region: settings.region,
-        location: `${where.place.location}`,
+        location: `${located.location.pathOrUrl}`,
         limits: limitsOfShard(settings.limits, fairShare),
         ports: {
           ...settings.replica.ports,
-          storage: around({ open: async () => opening }),
+          storage: around({ open: async () => shardStorage }),
           transport: links.transportOf(shard),
         },
       },
       {
         ...{ shard, shards: count, isOwner, archive: settings.archive, formatHost: nonOwners },
         isCutOff: others.length > 0 && others.every(({ replica }) => replica.states.catchUp.isCutOff),
-        copiesEnded: () => this.#grants.ended(),
+        copiesEnded: () => this.#grants.allRevoked(),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, hooks.failed),
-        move: { moves: where.arrival?.moves ?? 0, index, checkStayed, checkFilled, isSplitting, heard },
+        move: { moves: located.arrival?.moves ?? 0, index, checkStayed, checkFilled, isSplitting, heard },
       },
     )
   }
 
   /** Resolves when all shards have owners. @throws INVALID_OPTION if the settings conflict with a live process */
-  async ready(untilMs: number): Promise<void> {
+  async waitUntilReady(untilMs: number): Promise<void> {
     const { shards, nonOwners } = this
     const { clock } = this.#settings
-    const waitMs = LISTED_LEASES * (shards.storage.leaseMs ?? 0)
+    const waitMs = CRASH_LISTED_LEASES * (shards.storage.leaseMs ?? 0)
     const refuseAt = clock.monotonic() + waitMs
-    await shards.ready(untilMs)
+    await shards.waitUntilServed(untilMs)
     if (!nonOwners.refusal) return
     while (nonOwners.refusal) {
       if (clock.monotonic() >= refuseAt) throw nonOwners.refusal
-      await shards.changed()
+      await shards.nextChange()
     }
-    await shards.ready(untilMs + waitMs)
+    await shards.waitUntilServed(untilMs + waitMs)
   }
 
   /** May return a value or throw synchronously. */
   perform(call: Call): unknown {
-    return this.#all ? this.#all.perform(call) : this.router.perform(0, call)
+    return this.#allShards ? this.#allShards.perform(call) : this.router.perform(0, call)
   }
 
-  /** Forwards all waiting and later calls after a move. @param next an error if this process cannot follow the region */
+  /**
+   * Forwards all waiting and later calls after a move.
+   * @param next an error if this process cannot follow the region
+   */
   forwardTo(next: Membership | SojournError): void {
     const { count } = this.shards
     this.router.forward((shard, call) => {
       if (next instanceof SojournError) throw next
       const { shards, router } = next
-      if (call.declaration.about === 'one') return next.perform(forSuccessor(call, shards.count, this.#settings.random))
+      if (call.declaration.about === 'one') return next.perform(adaptToSplit(call, shards.count, this.#settings.random))
       if (count === 1) return next.perform(call)
       return new AllShards(shards, router, undefined, successorsOf(shard, count, shards.count)).perform(call)
     })
@@ -221,11 +230,11 @@ export class Membership {
 
   /** True while calls wait for earlier ones. */
   get hasWaitingCalls(): boolean {
-    return this.router.hasWaitingCalls || this.#all?.hasWaitingLogins === true
+    return this.router.hasWaitingCalls || this.#allShards?.hasWaitingLogins === true
   }
 
   answerOpenCalls(): Promise<void> {
-    this.#limit?.close()
+    this.#subjectLimit?.close()
     return this.router.close()
   }
 

@@ -2,7 +2,7 @@
 import { SojournError } from '@sojourn/core/internal'
 import { WholeRegion } from './admin/whole-region.js'
 import { writeAppNotes } from './app-notes.js'
-import { EmptyStart, isExpected } from './empty-start.js'
+import { EmptyStart, isEmptyStartExpected } from './empty-start.js'
 import type { RegionHost } from './host.js'
 import type { RegionOptions } from './options.generated.js'
 import { resolveRegion } from './options.js'
@@ -17,11 +17,12 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
   const settings = await resolveRegion(options, host)
   const hasOwnPorts = options.ports?.storage !== undefined || options.ports?.processes !== undefined
   // Commands need the stored settings only where they can attach: not in memory, and not behind custom ports.
-  const storesSettings = !host.isCommand && !hasOwnPorts && settings.place.sockets !== undefined
-  const emptyStart = storesSettings && !isExpected(options) ? new EmptyStart(settings, host.notice) : undefined
+  const storesSettings = !host.isCommand && !hasOwnPorts && settings.location.sockets !== undefined
+  const emptyStart =
+    storesSettings && !isEmptyStartExpected(options) ? new EmptyStart(settings, host.notice) : undefined
   let region: Region | undefined
   region = await Region.open(settings, {
-    around: (engine) => (hasOwnPorts ? engine : timedEngine(engine, settings.clock, () => region?.probes.wrote)),
+    around: (engine) => (hasOwnPorts ? engine : timedEngine(engine, settings.clock, () => region?.probes.onWrite)),
     async *answer(request) {
       if (region === undefined) throw new SojournError('SHARD_MOVED', 'the process is starting')
       if (!('server' in (request as object))) return yield* new WholeRegion(region, {}).answer(request)
@@ -33,9 +34,9 @@ export const hostRegion = async (options: RegionOptions, host: RegionHost): Prom
       visit: host.visit,
       opened(isNew) {
         if (shard === 0 && storesSettings) writeAppNotes(storage.notes, settings).catch(failed)
-        if (shard === 0 && isNew) emptyStart?.begin(storage).catch(failed)
+        if (shard === 0 && isNew) emptyStart?.announce(storage).catch(failed)
       },
-      missed: (id) => emptyStart?.missed(id),
+      missed: (id) => emptyStart?.onMiss(id),
     }),
     ...host,
   })

@@ -17,20 +17,22 @@ import {
 } from '@sojourn/core/internal'
 import { PORTS, REPLICA_OPTIONS } from '@sojourn/replica/options'
 import { MAX_SHARDS } from '@sojourn/wire'
-import { isAdvertised } from './own-address.js'
+import { isValidAdvertise } from './own-address.js'
 import type { ProcessSockets } from './process-sockets.js'
 
 const MB = 1024 * 1024
 
-const PLACE = textRule("the path of a directory, ':memory:', or the address of a database such as 'postgres://…'")
+const ADDRESS_RULE = textRule(
+  "the path of a directory, ':memory:', or the address of a database such as 'postgres://…'",
+)
 
 const LOCATION_RULE: OptionRule<string | readonly string[], string | readonly string[]> = {
-  allowed: `${PLACE.allowed}; or an array of addresses`,
+  allowed: `${ADDRESS_RULE.allowed}; or an array of addresses`,
   type: 'string | readonly string[]',
   takes: (value, at, owner) =>
     Array.isArray(value)
-      ? value.length > 0 && value.every((each) => PLACE.takes(each, at, owner))
-      : PLACE.takes(value, at, owner),
+      ? value.length > 0 && value.every((each) => ADDRESS_RULE.takes(each, at, owner))
+      : ADDRESS_RULE.takes(value, at, owner),
 }
 
 const SHARDS_RULE: OptionRule<number, number> = {
@@ -67,7 +69,7 @@ export const REGION_OPTIONS = {
         'the one from which it reaches the database, unless that is loopback or link-local',
       ),
       advertise: optional(
-        textRule('host, host:port or [IPv6 address]:port', isAdvertised),
+        textRule('host, host:port or [IPv6 address]:port', isValidAdvertise),
         'The address that the other processes dial, for example behind NAT',
         '`host` and `port`',
       ),

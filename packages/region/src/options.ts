@@ -31,15 +31,15 @@ import { REGION_OPTIONS } from './option-table.js'
 import type { RegionOptions } from './options.generated.js'
 import { networkSockets, type SharedSockets } from './process-sockets.js'
 import type { SharedSettings } from './shards/fingerprints.js'
-import { sharing } from './shared-listener.js'
-import { aboutMovedFrom, absolute, type StorageLocation, storageLocationOf } from './storage-location.js'
+import { shareListeners } from './shared-listener.js'
+import { absolutePath, rethrowForMovedFrom, type StorageLocation, storageLocationOf } from './storage-location.js'
 
-type Options = ReturnType<typeof read>
+type Options = ReturnType<typeof readRegionOptions>
 
 export interface RegionSettings {
   readonly region: string
   /** The storage that the option `location` names. */
-  readonly place: StorageLocation
+  readonly location: StorageLocation
   /** Resolved on demand, because the old location may be gone. */
   readonly movedFrom: (() => Promise<StorageLocation>) | undefined
   /** How long the old location keeps its sessions after a switch to a database. */
@@ -70,11 +70,11 @@ export interface RegionSettings {
 
 const MAX_KEEP_MS = 3_600_000
 
-const read = settingsReader(REGION_OPTIONS, 'openRegion')
+const readRegionOptions = settingsReader(REGION_OPTIONS, 'openRegion')
 
 /** @throws INVALID_OPTION, which names the option */
 export const resolveRegion = async (given: RegionOptions, host: RegionHost = {}): Promise<RegionSettings> => {
-  const settings = read(given)
+  const settings = readRegionOptions(given)
   const { to, keep, data } = settings.archive ?? {}
   const archive = to === undefined ? undefined : archiveSink({ to, keep, data })
   // A replica checks these, too, but this process may get its first shard much later.
@@ -82,21 +82,21 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
-  const ownPorts = without(given.ports ?? {}, 'shared', 'movedFrom', 'processes', 'storage') as Partial<Ports>
-  const replica = without(given, 'location', 'movedFrom', 'region', 'shards', 'processes', 'expectEmpty')
+  const ownPorts = omit(given.ports ?? {}, 'shared', 'movedFrom', 'processes', 'storage') as Partial<Ports>
+  const replica = omit(given, 'location', 'movedFrom', 'region', 'shards', 'processes', 'expectEmpty')
   const links = linkSettings(settings, clock)
   const sockets = ports.processes ?? networkSockets(clock, host.tls ?? links.certificates?.files)
   return {
     region,
     shards,
-    ...(await locationsOf(settings, sharing(sockets), host)),
+    ...(await locationsOf(settings, shareListeners(sockets), host)),
     keepMs: Math.min(MAX_KEEP_MS, settings.erasureInterval),
     processes,
     leaseMs: processes.lease,
     timeoutMs: processes.timeout,
     links,
     archive,
-    eventData: events.isOn ? dataOf([events, ...events.sinks]) : undefined,
+    eventData: events.isOn ? combinedEventData([events, ...events.sinks]) : undefined,
     shared: { ...settings, session, sinks: events.isOn ? events.sinks.map(({ name }) => name) : undefined },
     maxFormat: settings.links.maxVersion < LINK_DIALECT.capabilities.format ? FORMATS.first : settings.maxFormat,
     lifetimes: {
@@ -114,10 +114,10 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
   }
 }
 
-const without = <T extends object, K extends keyof T>(options: T, ...names: K[]) =>
+const omit = <T extends object, K extends keyof T>(options: T, ...names: K[]) =>
   Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name as K))) as Omit<T, K>
 
-const dataOf = (readers: readonly Pick<EventSink, 'data'>[]): 'all' | string[] =>
+const combinedEventData = (readers: readonly Pick<EventSink, 'data'>[]): 'all' | string[] =>
   readers.some(({ data }) => data === 'all')
     ? 'all'
     : [...new Set(readers.flatMap(({ data }) => (Array.isArray(data) ? data : [])))]
@@ -127,20 +127,22 @@ const locationsOf = async (
   settings: Options,
   sockets: SharedSockets,
   { engine, currentLocation }: RegionHost,
-): Promise<Pick<RegionSettings, 'place' | 'movedFrom'>> => {
-  const { location, movedFrom, ports } = settings
+): Promise<Pick<RegionSettings, 'location' | 'movedFrom'>> => {
+  const { location: givenLocation, movedFrom, ports } = settings
   const options = { ...settings, sockets, engine }
-  const directory = movedFrom === undefined ? undefined : absolute(movedFrom)
-  const place = await storageLocationOf(location, { ...options, shared: ports.shared, currentLocation })
-  if (movedFrom === undefined) return { place, movedFrom }
-  if (movedFrom === IN_MEMORY || place.sockets === undefined)
+  const directory = movedFrom === undefined ? undefined : absolutePath(movedFrom)
+  const location = await storageLocationOf(givenLocation, { ...options, shared: ports.shared, currentLocation })
+  if (movedFrom === undefined) return { location, movedFrom }
+  if (movedFrom === IN_MEMORY || location.sockets === undefined)
     refuseOption('movedFrom', 'only regions in a directory or a database can move, and only to one of these')
   let origin: Promise<StorageLocation> | undefined
   const resolve = () => {
-    origin ??= storageLocationOf(movedFrom, { ...options, shared: ports.movedFrom }, directory).catch(aboutMovedFrom)
+    origin ??= storageLocationOf(movedFrom, { ...options, shared: ports.movedFrom }, directory).catch(
+      rethrowForMovedFrom,
+    )
     return origin
   }
-  return { place, movedFrom: resolve }
+  return { location, movedFrom: resolve }
 }
 
 interface LinkSettings {

@@ -10,15 +10,15 @@ const ADVERTISED = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i
  * @param source the local address of its route to the shared database
  */
 export const ownAddress = (source?: string, interfaces = networkInterfaces()): string => {
-  const ofInterfaces = Object.values(interfaces)
+  const interfaceAddresses = Object.values(interfaces)
     .flatMap((addresses) => addresses ?? [])
     .flatMap(({ internal, family, address }) => (!internal && family === 'IPv4' ? address : []))
-  const candidates = source === undefined ? ofInterfaces : [source, ...ofInterfaces]
-  return candidates.find((address) => !isLocalAddress(address)) ?? ofInterfaces[0] ?? '127.0.0.1'
+  const candidates = source === undefined ? interfaceAddresses : [source, ...interfaceAddresses]
+  return candidates.find((address) => !isLocalAddress(address)) ?? interfaceAddresses[0] ?? '127.0.0.1'
 }
 
 /** True for `host`, `host:port` and `[IPv6 address]:port`. */
-export const isAdvertised = (text: string): boolean => {
+export const isValidAdvertise = (text: string): boolean => {
   const [, host, port] = ADVERTISED.exec(text) ?? []
   return host !== undefined && (port === undefined || (Number(port) >= 1 && Number(port) <= 65_535))
 }
@@ -35,7 +35,10 @@ export const advertisedUrl = (listening: string, advertise: string | undefined):
   return `ws://${host}:${ownPort}`
 }
 
-/** Warns of unencrypted calls at a public address. A private network already carries the ids, from the balancer. */
+/**
+ * Warns of unencrypted calls at a public address. On a private network, the load balancer's requests expose the same
+ * ids anyway.
+ */
 export const reportPublicCalls = (url: string): void => {
   const [, ipv6, host = ipv6 ?? ''] = /^ws:\/\/(?:\[(.*)\]|([^:/]*))/.exec(url) ?? []
   if (isPublicAddress(host))

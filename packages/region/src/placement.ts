@@ -22,36 +22,36 @@ import { type Departure, readArrival, readDeparture } from './moving/move-notes.
 import { OldLocation } from './moving/old-location.js'
 import type { RegionSettings } from './options.js'
 import { checkRestored } from './restored-region.js'
-import type { Reserved } from './shards/shard-state.js'
+import type { ReservedShard } from './shards/shard-state.js'
 
 /** How long the shards may take to open at the start, and how long closing keeps the process alive. */
 export const OPEN_TIMEOUT_MS = 60_000
 /** A lone process moves a region up to this size before `openRegion` resolves. That takes about a second. */
-const SMALL_RECORDS = 10_000
+const SMALL_REGION_RECORDS = 10_000
 /** A start fails if the region moves this often meanwhile. */
-const MAX_JOINS = 4
+const MAX_START_ATTEMPTS = 4
 /** For this long after a split, linked regions may still have the previous number of shards. */
 const SPLIT_MS = 10_000
 const MIN_ERASE_RETRY_MS = 250
 const MAX_ERASE_RETRY_MS = 10_000
 
-export interface PlacementHooks extends Pick<MemberHooks, 'replicaOptions' | 'opened' | 'failed'> {
+export interface PlacementHooks extends Pick<MemberHooks, 'replicaOptions' | 'onShardOpened' | 'failed'> {
   /** Called when the status of a move may have changed. */
-  readonly moving: (status: MoveStatus | undefined) => void
+  readonly onMoveStatus: (status: MoveStatus | undefined) => void
 }
 
 export class Placement {
-  readonly port: LinkPort
+  readonly linkPort: LinkPort
   /** Set by {@link open}. */
   current!: Membership
   /** Set if the region has moved to a location that this process cannot follow it to. */
-  gone: SojournError | undefined
+  movedAwayError: SojournError | undefined
   /** The move away from the current location, which is idle while no process wants one. */
-  outgoing: Move | undefined
+  outgoingMove: Move | undefined
   readonly #settings: RegionSettings
   readonly #host: RegionHost
   readonly #hooks: PlacementHooks
-  #former: Membership | undefined
+  #previousMembership: Membership | undefined
   #oldLocation: OldLocation | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
   readonly #retiring = new OpenWork()
@@ -65,52 +65,54 @@ export class Placement {
     this.#host = host
     this.#hooks = hooks
     this.#task = new Task(settings.clock)
-    this.port = new LinkPort(settings, (connection) => this.current.links.take(connection), hooks.failed)
+    this.linkPort = new LinkPort(settings, (connection) => this.current.links.acceptLink(connection), hooks.failed)
   }
 
   /** Call {@link close} even if this fails. @throws the errors of `openRegion` */
   async open(): Promise<void> {
     const settings = this.#settings
-    let where: FoundLocation = settings.movedFrom ? await locate(settings) : { place: settings.place }
-    for (let joins = 1; !(await this.#enter(where)); joins++) {
-      await this.outgoing?.close()
+    let located: FoundLocation = settings.movedFrom ? await locate(settings) : { location: settings.location }
+    for (let attempts = 1; !(await this.#tryStartIn(located)); attempts++) {
+      await this.outgoingMove?.close()
       await this.current.close()
-      if (joins === MAX_JOINS) throw new SojournError('UNAVAILABLE', 'the region moved while this process started')
-      where = await locate(settings)
+      if (attempts === MAX_START_ATTEMPTS)
+        throw new SojournError('UNAVAILABLE', 'the region moved while this process started')
+      located = await locate(settings)
     }
     const { shards, processes } = this.current
     const others = () => shards.roster.members.filter(({ id }) => id !== shards.member.id)
-    await this.port.check(others, processes)
-    this.#arrive()
-    this.outgoing!.start()
-    if (others().length > 0 || shards.all.reduce((sum, { records }) => sum + records, 0) > SMALL_RECORDS) return
-    const until = settings.clock.monotonic() + OPEN_TIMEOUT_MS
-    while (this.#isUnderWay && settings.clock.monotonic() < until)
-      await this.#task.sleep(until - settings.clock.monotonic(), true)
+    await this.linkPort.checkPortOwner(others, processes)
+    this.#startErasure()
+    this.outgoingMove!.start()
+    if (others().length > 0 || shards.all.reduce((sum, { recordCount }) => sum + recordCount, 0) > SMALL_REGION_RECORDS)
+      return
+    const deadline = settings.clock.monotonic() + OPEN_TIMEOUT_MS
+    while (this.#isMoveProgressing && settings.clock.monotonic() < deadline)
+      await this.#task.sleep(deadline - settings.clock.monotonic(), true)
   }
 
   /** Joins a location, and waits for its shards. Returns false if the region turns out to be elsewhere. */
-  async #enter(where: FoundLocation): Promise<boolean> {
+  async #tryStartIn(located: FoundLocation): Promise<boolean> {
     const { shards: wanted, clock } = this.#settings
     // The switch may have happened just before this start.
-    if (where.arrival) this.#switchedAt = clock.monotonic()
-    const membership = await this.#join(where)
+    if (located.arrival) this.#switchedAt = clock.monotonic()
+    const membership = await this.#connectMembership(located)
     const { storage, count } = membership.shards
     this.current = membership
-    this.#oldLocation = new OldLocation(this.#settings, membership, this.#host, where)
+    this.#oldLocation = new OldLocation(this.#settings, membership, this.#host, located)
     const [departure, arrival] = await Promise.all([readDeparture(storage), readArrival(storage)])
-    if (departure || (arrival && !where.arrival)) return false
-    await checkRestored(storage, String(where.place.location), this.#host.awaitsRestored)
+    if (departure || (arrival && !located.arrival)) return false
+    await checkRestored(storage, String(located.location.pathOrUrl), this.#host.awaitsRestored)
     if (wanted !== undefined && wanted < count && !this.#host.isCommand)
       refuseOption(
         'shards',
         `is ${wanted}, but the region has ${count}, and shards can only be split. Set ${count}, or take a backup and run \`sojourn restore --shards ${wanted}\` in every region, for an app with --location`,
       )
-    this.outgoing = this.#moveFrom(membership)
-    await this.outgoing.prepare()
-    await this.port.listen()
+    this.outgoingMove = this.#createMove(membership)
+    await this.outgoingMove.prepare()
+    await this.linkPort.listen()
     try {
-      await membership.ready(clock.monotonic() + OPEN_TIMEOUT_MS)
+      await membership.waitUntilReady(clock.monotonic() + OPEN_TIMEOUT_MS)
       return true
     } catch (error) {
       if (isSojournError(error, 'STORE_MOVED')) return false
@@ -118,114 +120,117 @@ export class Placement {
     }
   }
 
-  async #join(where: FoundLocation): Promise<Membership> {
+  async #connectMembership(located: FoundLocation): Promise<Membership> {
     const { clock } = this.#settings
     const host = this.#host
-    const move = () => (joined === this.current ? this.outgoing : undefined)
-    const joined: Membership = new Membership(this.#settings, where, host, {
+    const currentMove = () => (joined === this.current ? this.outgoingMove : undefined)
+    const joined: Membership = new Membership(this.#settings, located, host, {
       ...this.#hooks,
       checkFilled: (marker) => this.#oldLocation!.checkFilled(marker),
-      isMoving: () => move()?.isActive === true || this.#isUnderWay,
-      port: this.port,
-      changed: () => {
-        if (move() === undefined) return
-        void move()!.step()
-        this.#erase()
+      isMoving: () => currentMove()?.isActive === true || this.#isMoveProgressing,
+      port: this.linkPort,
+      onChange: () => {
+        if (currentMove() === undefined) return
+        void currentMove()!.step()
+        this.#eraseIfDue()
         host.changed?.()
       },
       async *answer(request) {
-        if (move() === undefined) throw new SojournError('SHARD_MOVED', 'the process is starting, or has moved on')
+        if (currentMove() === undefined)
+          throw new SojournError('SHARD_MOVED', 'the process is starting, or has moved on')
         const isMove = typeof (request as Partial<MoveRequest> | undefined)?.move === 'string'
-        if (isMove) yield Buffer.from(JSON.stringify(await move()!.answer(request as MoveRequest)))
+        if (isMove) yield Buffer.from(JSON.stringify(await currentMove()!.answer(request as MoveRequest)))
         else if (host.answer) yield* host.answer(request)
         else throw new SojournError('UNAVAILABLE', 'this process of the region answers no requests')
       },
-      left: (departure) => move()?.left(departure),
-      onOtherShardCount: (shards) => move()?.onOtherShardCount(shards),
-      heard: () => move()?.requestStep(),
-      isSplitting: () => this.outgoing?.isSplitting === true || clock.monotonic() < this.#switchedAt + SPLIT_MS,
+      onDeparture: (departure) => currentMove()?.onDeparture(departure),
+      onOtherShardCount: (shards) => currentMove()?.onOtherShardCount(shards),
+      heard: () => currentMove()?.requestStep(),
+      isSplitting: () => this.outgoingMove?.isSplitting === true || clock.monotonic() < this.#switchedAt + SPLIT_MS,
     })
     await joined.connect()
     return joined
   }
 
-  #moveFrom(from: Membership): Move {
+  #createMove(from: Membership): Move {
     return new Move({
       settings: this.#settings,
-      from,
-      join: (where) => this.#join(where),
+      current: from,
+      join: (located) => this.#connectMembership(located),
       host: this.#host,
       encryption: () => this.#hooks.replicaOptions().encryption,
-      changed: () => this.#report(),
-      switched: (...result) => this.#switch(...result),
-      failed: this.#hooks.failed,
+      onStatusChange: () => this.#reportMove(),
+      onSwitched: (...result) => this.#switch(...result),
+      onError: this.#hooks.failed,
     })
   }
 
   /** False once a move is done, is blocked, or only waits for the release of its old location. */
-  get #isUnderWay(): boolean {
+  get #isMoveProgressing(): boolean {
     const { move } = this
     return move !== undefined && move.state !== 'done' && !move.keptUntil && move.reasons.length === 0
   }
 
   /** Performs a call. After a switch, it queues behind the calls that still wait in the previous membership. */
   perform(call: Call): unknown {
-    if (this.#former?.hasWaitingCalls === false) this.#former = undefined
-    return (this.#former ?? this.current).perform(call)
+    if (this.#previousMembership?.hasWaitingCalls === false) this.#previousMembership = undefined
+    return (this.#previousMembership ?? this.current).perform(call)
   }
 
   /** The status of a move. Undefined if no process wants to move, and this process has seen no move. */
   get move(): MoveStatus | undefined {
-    return this.outgoing?.status ?? this.#oldLocation?.status
+    return this.outgoingMove?.status ?? this.#oldLocation?.status
   }
 
-  #report(): void {
-    this.#hooks.moving(this.move)
+  #reportMove(): void {
+    this.#hooks.onMoveStatus(this.move)
     this.#task.wake()
   }
 
-  #switch(next: Membership | SojournError, reserved: Map<number, Reserved>, arrived: Departure): void {
-    const [old, move, last] = [this.current, this.outgoing, this.move]
+  #switch(next: Membership | SojournError, reserved: Map<number, ReservedShard>, arrived: Departure): void {
+    const [old, move, lastStatus] = [this.current, this.outgoingMove, this.move]
     old.forwardTo(next)
     this.#host.leaving?.()
-    this.outgoing = undefined
+    this.outgoingMove = undefined
     const retiring = Promise.all([move?.close(), old.close()]).catch(this.#hooks.failed)
-    void this.#retiring.track(retiring).then(() => this.#erase())
+    void this.#retiring.track(retiring).then(() => this.#eraseIfDue())
     if (next instanceof SojournError) {
-      this.gone = next
+      this.movedAwayError = next
       this.#hooks.failed(next)
-      this.#report()
+      this.#reportMove()
       return
     }
-    this.#former = old
+    this.#previousMembership = old
     this.current = next
     this.#switchedAt = this.#settings.clock.monotonic()
     this.#oldLocation = new OldLocation(this.#settings, next, this.#host, {
       arrived,
       mustErase: true,
-      total: last?.total,
+      total: lastStatus?.total,
     })
     next.shards.start(reserved)
     if (this.#task.isClosed) return
-    this.outgoing = this.#moveFrom(next)
-    this.outgoing.start()
-    this.#arrive()
+    this.outgoingMove = this.#createMove(next)
+    this.outgoingMove.start()
+    this.#startErasure()
   }
 
-  #arrive(): void {
+  #startErasure(): void {
     this.#erasure = { count: 0, at: 0 }
-    this.#report()
-    this.#erase()
+    this.#reportMove()
+    this.#eraseIfDue()
   }
 
   /** Tries to erase the old location, if an attempt is due and this process has closed its shards there. */
-  #erase(): void {
+  #eraseIfDue(): void {
     const [task, oldLocation, erasure] = [this.#task, this.#oldLocation!, this.#erasure]
     const now = this.#settings.clock.monotonic()
-    const isBusy = task.isBusy || task.isClosed || this.#retiring.isBusy || this.gone
-    if (!oldLocation.isPending || isBusy || now < erasure.at || this.current.shards.missing >= 0) return
+    const isBusy = task.isBusy || task.isClosed || this.#retiring.isBusy || this.movedAwayError
+    if (!oldLocation.isPending || isBusy || now < erasure.at || this.current.shards.firstUnserved >= 0) return
     erasure.at = now + backoffMs(++erasure.count, MIN_ERASE_RETRY_MS, MAX_ERASE_RETRY_MS)
-    void task.track(oldLocation.step(task.signal).catch(this.#hooks.failed)).then(() => task.isClosed || this.#report())
+    void task
+      .track(oldLocation.step(task.signal).catch(this.#hooks.failed))
+      .then(() => task.isClosed || this.#reportMove())
   }
 
   /** Answers the open calls, which may still follow a move, and leaves the region. */
@@ -233,8 +238,8 @@ export class Placement {
     const joined = this.current as Membership | undefined
     await joined?.answerOpenCalls()
     const erasing = this.#task.close()
-    await this.outgoing?.close()
-    await (this.current as Membership | undefined)?.close(() => this.port.close())
-    await Promise.all([this.port.close(), erasing, this.#retiring.idle()])
+    await this.outgoingMove?.close()
+    await (this.current as Membership | undefined)?.close(() => this.linkPort.close())
+    await Promise.all([this.linkPort.close(), erasing, this.#retiring.idle()])
   }
 }

@@ -8,25 +8,25 @@ export interface Probes {
   /** Performs and times each call of the session API. */
   meter: { time(call: Call, perform: (call: Call) => unknown): unknown } | undefined
   /** Called after each journal append, sync and batch of rows. */
-  wrote: ((what: DiskWork, seconds: number, ok: boolean) => void) | undefined
+  onWrite: ((what: DiskWork, seconds: number, ok: boolean) => void) | undefined
   /** Called when the region has closed. */
-  readonly closed: (() => void)[]
+  readonly onClose: (() => void)[]
 }
 
 /** Wraps an engine to time its writes. @param probe returns undefined while no meter is attached */
-export const timedEngine = (engine: StorageEngine, clock: Clock, probe: () => Probes['wrote']): StorageEngine => {
+export const timedEngine = (engine: StorageEngine, clock: Clock, probe: () => Probes['onWrite']): StorageEngine => {
   const timed = <T extends Promise<void> | undefined>(kind: DiskWork, write: () => T): T => {
     const report = probe()
     if (report === undefined) return write()
     const start = clock.monotonic()
-    const ended = (ok: boolean) => () => report(kind, (clock.monotonic() - start) / 1_000, ok)
+    const reporter = (ok: boolean) => () => report(kind, (clock.monotonic() - start) / 1_000, ok)
     try {
       const writing = write()
-      if (writing) writing.then(ended(true), ended(false))
-      else ended(true)()
+      if (writing) writing.then(reporter(true), reporter(false))
+      else reporter(true)()
       return writing
     } catch (error) {
-      ended(false)()
+      reporter(false)()
       throw error
     }
   }

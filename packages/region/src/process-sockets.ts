@@ -30,8 +30,8 @@ export interface SharedSockets {
 /** The figures of a listener that has no unauthenticated connections. */
 export const NO_CONNECTIONS = { connections: 0, evicted: 0 }
 
-/** `URL` would refuse the id of an earlier version's process, if it has only digits. */
-const hostIn = (url: string): string => /^ws:\/\/(\w*)/.exec(url)?.[1] ?? ''
+/** Avoids `URL`, which rejects an all-digit host, such as a process id of an earlier version. */
+const hostOf = (url: string): string => /^ws:\/\/(\w*)/.exec(url)?.[1] ?? ''
 
 /** @param directory holds the sockets. Its permissions keep other users out */
 export const localSockets = (directory: string) => {
@@ -45,7 +45,7 @@ export const localSockets = (directory: string) => {
       const close = () => listener.close().finally(() => listeners.delete(host))
       return { stop: listener.stop, close, address: { host, port: 0 }, unauthenticated: NO_CONNECTIONS }
     },
-    dial: (url, handler, { maxFrameBytes }) => dialLocally(pathOf(hostIn(url)), handler, maxFrameBytes),
+    dial: (url, handler, { maxFrameBytes }) => dialLocally(pathOf(hostOf(url)), handler, maxFrameBytes),
   }
   // Lets a member listen again if its socket was deleted.
   const restore = async (member: string) => listeners.get(member)?.restore()

@@ -43,8 +43,8 @@ export class RegionEvents {
 
   off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
     checkOption(name, 'event', NAME_RULE)
-    const at = this.#listeners.findIndex(([known, each]) => known === name && each === listener)
-    if (at >= 0) this.#listeners.splice(at, 1)
+    const index = this.#listeners.findIndex(([eventName, each]) => eventName === name && each === listener)
+    if (index >= 0) this.#listeners.splice(index, 1)
     if (name !== 'move') for (const replica of this.#replicas()) replica.off(name as never, listener as never)
   }
 
@@ -52,14 +52,14 @@ export class RegionEvents {
     for (const [name, listener] of this.#listeners) if (name !== 'move') replica.on(name, listener as never)
   }
 
-  readonly failed = (error: unknown): void => {
+  readonly emitFault = (error: unknown): void => {
     const code = isSojournError(error) ? error.code : 'STORE_FAILED'
     this.#emit('fault', { code, message: error instanceof Error ? error.message : String(error) })
   }
 
   /** Calls the listeners asynchronously, and rethrows their errors outside the region's code, as a replica does. */
   #emit<K extends keyof RegionEventMap>(name: K, event: RegionEventMap[K][0]): boolean {
-    const listeners = this.#listeners.flatMap(([known, listener]) => (known === name ? listener : []))
+    const listeners = this.#listeners.flatMap(([eventName, listener]) => (eventName === name ? listener : []))
     const rethrow = (error: unknown) =>
       this.#clock.soon(() => {
         throw error
@@ -72,15 +72,15 @@ export class RegionEvents {
   }
 
   /** @param isPrinted true to print one line for each state, unless the app listens to `move` */
-  moving(region: string, status: MoveStatus | undefined, isPrinted: boolean): void {
+  emitMove(region: string, status: MoveStatus | undefined, isPrinted: boolean): void {
     if (status === undefined) return
     const { state, shards, copied, total, reasons } = status
     const summary = `${state} ${shards} ${reasons} ${state === 'copying' && Math.floor((TENTHS * copied) / (total || 1))}`
     if (summary === this.#lastMove) return
     this.#lastMove = summary
     const hasListeners = this.#emit('move', status)
-    const isWorthALine = reasons.length > 0 || state === 'copying' || state === 'done' || status.keptUntil
-    if (isPrinted && isWorthALine && !hasListeners)
+    const isNotable = reasons.length > 0 || state === 'copying' || state === 'done' || status.keptUntil
+    if (isPrinted && isNotable && !hasListeners)
       warnOnce(`SOJOURN_MOVE: ${state} ${shards}`, `region ${quoted(region)}: ${moveText(status)}`, 'SojournNotice')
   }
 }

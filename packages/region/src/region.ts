@@ -22,7 +22,7 @@ import {
   traceCall,
 } from '@sojourn/core/internal'
 import { cookieKeysOf, type Encryption, type Replica, type ReplicaEvents } from '@sojourn/replica'
-import { Desired } from './desired.js'
+import { DesiredSettings } from './desired.js'
 import type { RegionHost } from './host.js'
 import type { Membership } from './membership.js'
 import type { RegionSettings } from './options.js'
@@ -30,31 +30,31 @@ import { OPEN_TIMEOUT_MS, Placement } from './placement.js'
 import type { Probes } from './probes.js'
 import { type RegionEventMap, RegionEvents } from './region-events.js'
 import type { Shards } from './shards/shards.js'
-import { type RegionStatus, statusesIn } from './status.js'
+import { collectShardStatuses, type RegionStatus } from './status.js'
 
 export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** @internal */
-  readonly probes: Probes = { meter: undefined, wrote: undefined, closed: [] }
+  readonly probes: Probes = { meter: undefined, onWrite: undefined, onClose: [] }
   readonly #settings: RegionSettings
   readonly #placement: Placement
   readonly #events: RegionEvents
-  readonly #desired: Desired
+  readonly #desired: DesiredSettings
   #isCaughtUp = false
   #closing: Promise<void> | undefined
 
   private constructor(settings: RegionSettings, host: RegionHost) {
     super((call) => this.#perform(call))
     this.#settings = settings
-    this.#desired = new Desired(settings)
+    this.#desired = new DesiredSettings(settings)
     this.#events = new RegionEvents(settings.clock, () => this.replicas.values())
     this.#placement = new Placement(settings, host, {
-      replicaOptions: () => this.#desired.replica,
-      opened: (own) => {
+      replicaOptions: () => this.#desired.replicaOptions,
+      onShardOpened: (own) => {
         this.#events.watch(own.replica)
-        this.#desired.apply(own, this.#events.failed)
+        this.#desired.apply(own, this.#events.emitFault)
       },
-      moving: (status) => this.#events.moving(settings.region, status, !host.reportsMoves && !host.isCommand),
-      failed: this.#events.failed,
+      onMoveStatus: (status) => this.#events.emitMove(settings.region, status, !host.reportsMoves && !host.isCommand),
+      failed: this.#events.emitFault,
     })
   }
 
@@ -136,7 +136,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
       const replica = this.#shards.own(number)?.replica.status()
       return replica ? { number, process: member.id, replica } : { number, process: roster.owners[number]?.id }
     })
-    const { unauthenticated } = this.#placement.port
+    const { unauthenticated } = this.#placement.linkPort
     const certificateExpiresAt = this.#settings.links.certificates?.files.expiresAt
     return { region, processes: roster.members, shards, unauthenticated, certificateExpiresAt, ...(move && { move }) }
   }
@@ -147,7 +147,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
    */
   async isCaughtUp(): Promise<boolean> {
     try {
-      const statuses = this.#isCaughtUp ? [] : (await statusesIn(this.#placement.current, 0)).values()
+      const statuses = this.#isCaughtUp ? [] : (await collectShardStatuses(this.#placement.current, 0)).values()
       // Processes of earlier versions do not report this.
       this.#isCaughtUp ||= [...statuses].every(({ isCaughtUp }) => isCaughtUp !== false)
     } catch (error) {
@@ -185,13 +185,13 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   async #close(): Promise<void> {
     // This timer keeps the process alive during the handover, because its connections to the others do not.
-    const alive = this.#settings.clock.after(OPEN_TIMEOUT_MS, () => {})
-    alive.hold()
+    const keepAlive = this.#settings.clock.after(OPEN_TIMEOUT_MS, () => {})
+    keepAlive.hold()
     try {
       await this.#placement.close()
     } finally {
-      alive.cancel()
-      for (const closed of this.probes.closed) closed()
+      keepAlive.cancel()
+      for (const onClose of this.probes.onClose) onClose()
     }
   }
 
@@ -204,7 +204,10 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#settings.levels
   }
 
-  /** The keys for `session({ cookie: { keys } })`, derived from `secret` and `acceptedSecret`. Undefined without a secret. */
+  /**
+   * The keys for `session({ cookie: { keys } })`, derived from `secret` and `acceptedSecret`. Undefined without a
+   * secret.
+   */
   get cookieKeys(): Uint8Array[] | undefined {
     return cookieKeysOf(this.#settings.replica)
   }
@@ -215,7 +218,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** The address of the link listener; undefined without `listen`. */
   get address(): Replica['address'] {
-    return this.#placement.port.address
+    return this.#placement.linkPort.address
   }
 
   /** The replicas that this process runs, by the number of their shard. */
@@ -242,15 +245,15 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   async refresh(): Promise<void> {
     if (this.#closing) return
     this.#shards.requestStep()
-    if (!this.#placement.gone) await this.#shards.changed()
-    if (this.#placement.gone) throw this.#placement.gone
+    if (!this.#placement.movedAwayError) await this.#shards.nextChange()
+    if (this.#placement.movedAwayError) throw this.#placement.movedAwayError
   }
 
   /** @internal False while the storage does not answer, because others may then have taken this process's shards. */
   get isMember(): boolean {
     const { shards, router } = this.membership
     // Right after a switch, the new membership has not read a roster yet.
-    return !router.isForwarding && (shards.isHeld() || shards.changes === 0)
+    return !router.isForwarding && (shards.areLeasesValid() || shards.changeCount === 0)
   }
 
   /** @internal */
@@ -270,7 +273,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
 
   /** @internal The other regions, with their addresses. */
   get peers(): NonNullable<RegionSettings['replica']['peers']> {
-    return this.#desired.replica.peers ?? {}
+    return this.#desired.replicaOptions.peers ?? {}
   }
 
   /** This process. */
@@ -286,18 +289,21 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   /** Adds a region to this process, as `Replica.addPeer` does. Call it in every process. @throws INVALID_OPTION */
   addPeer(region: string, url: string | null): void {
     this.#desired.addPeer(region, url)
-    this.#configure()
+    this.#applyDesired()
   }
 
-  /** Removes a region from this process, as `Replica.removePeer` does. Call it in every process. @throws INVALID_OPTION */
+  /**
+   * Removes a region from this process, as `Replica.removePeer` does. Call it in every process.
+   * @throws INVALID_OPTION
+   */
   removePeer(region: string): boolean {
     const wasKnown = this.#desired.removePeer(region)
-    this.#configure()
+    this.#applyDesired()
     return wasKnown
   }
 
-  #configure(): void {
-    for (const own of this.#shards.all) if (!own.isLeaving) this.#desired.apply(own, this.#events.failed)
+  #applyDesired(): void {
+    for (const own of this.#shards.all) if (!own.isLeaving) this.#desired.apply(own, this.#events.emitFault)
   }
 
   /**
@@ -307,10 +313,10 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
    */
   async rekey(encryption?: Encryption): Promise<void> {
     this.#desired.setKeys(encryption)
-    await this.#placement.outgoing?.restartCopies()
-    await this.#desired.rekeyed(() => {
+    await this.#placement.outgoingMove?.restartCopies()
+    await this.#desired.waitForRekey(() => {
       this.#checkOpen()
-      if (this.#placement.gone) throw this.#placement.gone
+      if (this.#placement.movedAwayError) throw this.#placement.movedAwayError
       return this.#placement.current
     })
   }

@@ -2,19 +2,19 @@
 import { type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { refuseRestored } from '@sojourn/store'
 
-export const RESTORED = 'restored'
+export const RESTORED_NOTE = 'restored'
 const INCOMPLETE = 'incomplete'
 
 /** Records that a restore has begun or, given the time of the backup, that it is complete. */
 export const noteRestored = async ({ notes }: SharedStorage, takenAt?: number): Promise<void> => {
   if (notes === undefined)
     throw new SojournError('INVALID_OPTION', 'location: this database cannot take backups', { option: 'location' })
-  await notes.write(RESTORED, takenAt === undefined ? INCOMPLETE : `${takenAt}`)
+  await notes.write(RESTORED_NOTE, takenAt === undefined ? INCOMPLETE : `${takenAt}`)
 }
 
 /** True until {@link forgetRestored}. @throws STORE_CORRUPT if the restore has not finished */
 export const isRestored = async ({ notes }: SharedStorage): Promise<boolean> => {
-  const note = await notes?.read(RESTORED)
+  const note = await notes?.read(RESTORED_NOTE)
   if (note === INCOMPLETE)
     throw new SojournError(
       'STORE_CORRUPT',
@@ -23,15 +23,15 @@ export const isRestored = async ({ notes }: SharedStorage): Promise<boolean> => 
   return note !== undefined
 }
 
-export const forgetRestored = async ({ notes }: SharedStorage): Promise<void> => notes?.write(RESTORED, undefined)
+export const forgetRestored = async ({ notes }: SharedStorage): Promise<void> => notes?.write(RESTORED_NOTE, undefined)
 
 /**
  * Keeps a process from serving a restored region.
- * @param awaits true for a process that serves nobody until {@link forgetRestored}
+ * @param willWait true for a process that serves nobody until {@link forgetRestored}
  * @throws INVALID_OPTION, STORE_CORRUPT
  */
-export const checkRestored = async (storage: SharedStorage, location: string, awaits = false): Promise<void> => {
-  if (!(await isRestored(storage)) || awaits) return
+export const checkRestored = async (storage: SharedStorage, location: string, willWait = false): Promise<void> => {
+  if (!(await isRestored(storage)) || willWait) return
   // For a directory, this throws an error that names its paths.
   refuseRestored(location)
   throw new SojournError(

@@ -5,7 +5,7 @@
 import type { ListenForSockets } from '@sojourn/gateway'
 import type { SocketConnection, SocketHandler } from '@sojourn/net'
 import type { ProcessSockets, SharedSockets } from './process-sockets.js'
-import { IGNORED } from './routing/process-requests.js'
+import { NULL_HANDLER } from './routing/process-requests.js'
 
 type Listener = Awaited<ReturnType<ListenForSockets>>
 
@@ -15,7 +15,7 @@ interface Endpoint {
   isStopped: boolean
 }
 
-interface Shared {
+interface SharedListener {
   readonly listening: Promise<Listener>
   /** The endpoint of each URL path. */
   readonly endpoints: Map<string, Endpoint>
@@ -23,11 +23,11 @@ interface Shared {
 
 const PATH = /^\/?([^/?]*)/
 
-const accepted = (endpoints: Shared['endpoints'], connection: SocketConnection): SocketHandler => {
+const routeConnection = (endpoints: SharedListener['endpoints'], connection: SocketConnection): SocketHandler => {
   const endpoint = endpoints.get(PATH.exec(connection.url ?? '')![1]!) ?? onlyEndpoint(endpoints, connection)
   if (endpoint === undefined || endpoint.isStopped) {
     connection.close('SHARD_MOVED: the region has moved')
-    return IGNORED
+    return NULL_HANDLER
   }
   const handler = endpoint.accept(connection)
   endpoint.connections.add(connection)
@@ -43,11 +43,11 @@ const accepted = (endpoints: Shared['endpoints'], connection: SocketConnection):
 }
 
 /** Serves sockets that do not report the URL, as long as there is only one endpoint. */
-const onlyEndpoint = (endpoints: Shared['endpoints'], { url }: SocketConnection): Endpoint | undefined =>
+const onlyEndpoint = (endpoints: SharedListener['endpoints'], { url }: SocketConnection): Endpoint | undefined =>
   url === undefined && endpoints.size === 1 ? [...endpoints.values()][0] : undefined
 
-export const sharing = (sockets: ProcessSockets): SharedSockets => {
-  const listeners = new Map<string, Shared>()
+export const shareListeners = (sockets: ProcessSockets): SharedSockets => {
+  const listeners = new Map<string, SharedListener>()
   const listenAt =
     (path: string): ListenForSockets =>
     async (options, accept) => {
@@ -55,7 +55,8 @@ export const sharing = (sockets: ProcessSockets): SharedSockets => {
       const endpoints = listeners.get(name)?.endpoints ?? new Map<string, Endpoint>()
       const endpoint: Endpoint = { accept, connections: new Set(), isStopped: false }
       endpoints.set(path, endpoint)
-      const listening = listeners.get(name)?.listening ?? sockets.listen(options, (each) => accepted(endpoints, each))
+      const listening =
+        listeners.get(name)?.listening ?? sockets.listen(options, (each) => routeConnection(endpoints, each))
       listeners.set(name, { listening, endpoints })
       const listener = await listening.catch((error: unknown) => {
         listeners.delete(name)

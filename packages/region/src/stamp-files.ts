@@ -14,12 +14,15 @@ const { O_RDWR, O_CREAT, O_TRUNC, O_NOATIME = 0 } = constants
 /** Matches the name of a stamp file, and captures the id of its process. */
 export const STAMP_FILE = /^([0-9a-f]+)\.marks$/
 
-/** The files are never synced, because no cached copy survives a reboot. */
+/**
+ * Implements the port `MarkFiles` (*mark* is its name for a version stamp). The files are never synced, because no
+ * cached copy survives a reboot.
+ */
 export const stampFilesIn = (directory: string): MarkFiles => {
   const pathOf = (member: string) => join(directory, `${member}.marks`)
   const open = (member: string, flags: number): OpenStampFile | undefined => {
-    const openWith = (more: number) =>
-      tryOrUndefined(() => new OpenStampFile(openSync(pathOf(member), flags | more, 0o600)))
+    const openWith = (extraFlags: number) =>
+      tryOrUndefined(() => new OpenStampFile(openSync(pathOf(member), flags | extraFlags, 0o600)))
     // Without O_NOATIME, the first read after each write updates the inode. Only the file's owner may set it.
     return openWith(O_NOATIME) ?? openWith(0)
   }
@@ -43,7 +46,7 @@ export const stampFilesIn = (directory: string): MarkFiles => {
   }
 }
 
-const read = new Uint32Array(1)
+const readBuffer = new Uint32Array(1)
 
 class OpenStampFile implements MarkFile {
   readonly #fd: number
@@ -66,19 +69,19 @@ class OpenStampFile implements MarkFile {
 
   /** True if a tool has replaced the file with a copy, whose stamps never change. Earlier versions write no inode. */
   get isCopy(): boolean {
-    const written = this.read(STAMP_FILE_LENGTH)
-    return written !== undefined && written !== this.#inode
+    const storedInode = this.read(STAMP_FILE_LENGTH)
+    return storedInode !== undefined && storedInode !== this.#inode
   }
 
   read(index: number): number | undefined {
-    return tryOrUndefined(() => readSync(this.#fd, read, 0, STAMP_BYTES, index * STAMP_BYTES)) === STAMP_BYTES
-      ? read[0]
+    return tryOrUndefined(() => readSync(this.#fd, readBuffer, 0, STAMP_BYTES, index * STAMP_BYTES)) === STAMP_BYTES
+      ? readBuffer[0]
       : undefined
   }
 
   write(stamps: Uint32Array, index: number, count: number): boolean {
-    const [at, bytes] = [index * STAMP_BYTES, count * STAMP_BYTES]
-    return tryOrUndefined(() => writeSync(this.#fd, stamps, at, bytes, at)) === bytes
+    const [offset, bytes] = [index * STAMP_BYTES, count * STAMP_BYTES]
+    return tryOrUndefined(() => writeSync(this.#fd, stamps, offset, bytes, offset)) === bytes
   }
 
   truncate(count: number): boolean {

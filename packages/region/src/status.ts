@@ -25,7 +25,7 @@ export interface RegionStatus {
 }
 
 /** Returns the status of every shard, by its number. @throws the errors of `Router.askOwners` */
-export const statusesIn = ({ shards, router, processes }: Membership, timeoutMs: number) => {
+export const collectShardStatuses = ({ shards, router, processes }: Membership, timeoutMs: number) => {
   const { count } = shards
   const ask: AskOwner<ReplicaStatus> = async (owner, numbers) =>
     owner === undefined

@@ -22,14 +22,15 @@ import { localSockets, type SharedSockets } from './process-sockets.js'
 import { fingerprintOf } from './shards/fingerprints.js'
 
 export interface StorageLocation {
-  readonly location: string | readonly string[]
-  /** The name for messages and notes. It never contains a password. */
+  readonly pathOrUrl: string | readonly string[]
+  /** The location's name for messages and notes. It never contains a password. */
   readonly placeName: string
   readonly engine: SharedEngine
   /** Returns the database's address for each new connection, so that a rotated password is used. */
   readonly currentLocation?: (() => string) | undefined
   /** Undefined for a region of one process. */
   readonly sockets: SharedSockets | undefined
+  /** Returns the host on which the process with this id listens for the others. */
   readonly host: (id: string) => string
   /** The address that other processes dial. Undefined if it is that of the listener. */
   readonly advertise?: string | undefined
@@ -55,13 +56,13 @@ export interface StorageLocationOptions
 }
 
 /** Resolves a directory. Call it at once, because the app may change its working directory. */
-export const absolute = (location: StorageLocation['location']): string => resolve(String(location))
+export const absolutePath = (location: StorageLocation['pathOrUrl']): string => resolve(String(location))
 
 /** Matches a scheme, a login or a password: an address in quotes, say, or one that `path.join` has shortened. */
 const LIKE_ADDRESS = /:\/\/|[a-z]{2}:\/.*@|:[^/\\]*@|password\s*=/i
 
 /** Refuses a mistyped address, which would become a directory with the password in its name. @throws INVALID_OPTION */
-export const refuseMistyped = (location: string): void => {
+export const refuseMistypedAddress = (location: string): void => {
   if (LIKE_ADDRESS.test(location) && shardsAt(location) === undefined)
     refuseOption(
       'location',
@@ -71,30 +72,41 @@ export const refuseMistyped = (location: string): void => {
 
 /** @throws INVALID_OPTION */
 export const storageLocationOf = async (
-  location: StorageLocation['location'],
+  location: StorageLocation['pathOrUrl'],
   options: StorageLocationOptions,
-  directory = absolute(location),
+  directory = absolutePath(location),
 ): Promise<StorageLocation> => {
   const database = options.shared ?? (await databaseEngine(location))
-  if (database) return inDatabase(location, database, options)
+  if (database) return databaseLocation(location, database, options)
   if (typeof location !== 'string') refuseOption('location', 'is an array, and only databases can share a region')
   const { storage } = options.ports
-  if (!storage) refuseMistyped(location)
-  if (location !== IN_MEMORY && !storage) return inDirectory(directory, directory, options.engine)
-  const alone = { engine: singleProcessEngine(storage), sockets: undefined, host: (id: string) => id, secret: '' }
-  return { location, placeName: withoutPassword(location), ...alone, exists: async () => false, identity: () => '' }
+  if (!storage) refuseMistypedAddress(location)
+  if (location !== IN_MEMORY && !storage) return directoryLocation(directory, directory, options.engine)
+  const singleProcess = {
+    engine: singleProcessEngine(storage),
+    sockets: undefined,
+    host: (id: string) => id,
+    secret: '',
+  }
+  return {
+    pathOrUrl: location,
+    placeName: withoutPassword(location),
+    ...singleProcess,
+    exists: async () => false,
+    identity: () => '',
+  }
 }
 
 /** Rethrows an engine's error about `location` as one about `movedFrom`, which engines do not know. */
-export const aboutMovedFrom = (error: unknown): never => {
+export const rethrowForMovedFrom = (error: unknown): never => {
   if (!isSojournError(error, 'INVALID_OPTION') || error.option !== 'location') throw error
   throw new SojournError('INVALID_OPTION', messageOf(error).replace(/^location/, 'movedFrom'), { option: 'movedFrom' })
 }
 
-const inDirectory = (root: string, location: string, engine: StorageEngine | undefined): StorageLocation => {
+const directoryLocation = (root: string, location: string, engine: StorageEngine | undefined): StorageLocation => {
   const sockets = localSockets(processesIn(location))
   return {
-    location,
+    pathOrUrl: location,
     placeName: root,
     engine: directoryEngine(engine, sockets.restore),
     sockets,
@@ -105,16 +117,16 @@ const inDirectory = (root: string, location: string, engine: StorageEngine | und
       return shardsAt(location) !== undefined
     },
     identity: () => `${identityOf(location)}`,
-    split: (shards) => inDirectory(root, splitDirectory(root, shards), engine),
+    split: (shards) => directoryLocation(root, splitDirectory(root, shards), engine),
   }
 }
 
 /** Returns the hosts of an address, or any other text whole. Logins and parameters may change during a move. */
-const hostsIn = (address: string): string[] =>
+const hostsOf = (address: string): string[] =>
   (/:\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(address)?.[1]?.toLowerCase() ?? address).split(',')
 
-const inDatabase = async (
-  root: StorageLocation['location'],
+const databaseLocation = async (
+  root: StorageLocation['pathOrUrl'],
   engine: SharedEngine,
   options: StorageLocationOptions,
 ): Promise<StorageLocation> => {
@@ -124,16 +136,19 @@ const inDatabase = async (
     refuseOption('secret', 'is not set. The processes of a region in a database recognise each other by it')
   if (secret === undefined && ports.processes === undefined)
     warnOnce('SOJOURN_NO_SECRET', 'secret is not set, so anybody who can reach processes.port has all sessions. Set it')
-  const own = async () => ownAddress(await engine.sourceAddress?.(String(root), clock))
-  const host = processes.host ?? (await own())
-  const advertise = processes.advertise ?? (['0.0.0.0', '::'].includes(host) ? await own() : undefined)
+  const detectHost = async () => ownAddress(await engine.sourceAddress?.(String(root), clock))
+  const host = processes.host ?? (await detectHost())
+  const advertise = processes.advertise ?? (['0.0.0.0', '::'].includes(host) ? await detectHost() : undefined)
   const placeName = databaseNameOf(root) ?? 'the shared storage'
-  const at = (inside: (location: string) => string, location = inside(String(root))): StorageLocation => ({
-    ...{ location, placeName, engine, sockets, host: () => host, advertise, secret: secret ?? '' },
-    currentLocation: currentLocation && (() => inside(currentLocation())),
+  const locationAt = (
+    mapAddress: (location: string) => string,
+    location = mapAddress(String(root)),
+  ): StorageLocation => ({
+    ...{ pathOrUrl: location, placeName, engine, sockets, host: () => host, advertise, secret: secret ?? '' },
+    currentLocation: currentLocation && (() => mapAddress(currentLocation())),
     exists: async () => (await engine.regionAt?.(location, { clock, random })) !== undefined,
-    identity: () => fingerprintOf([placeName, ...[root].flat().flatMap(hostsIn).sort()].join()),
-    split: engine.splitLocation && ((shards) => at((each) => engine.splitLocation!(each, shards))),
+    identity: () => fingerprintOf([placeName, ...[root].flat().flatMap(hostsOf).sort()].join()),
+    split: engine.splitLocation && ((shards) => locationAt((each) => engine.splitLocation!(each, shards))),
   })
-  return { ...at(String), location: root }
+  return { ...locationAt(String), pathOrUrl: root }
 }

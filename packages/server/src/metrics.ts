@@ -2,7 +2,7 @@
  * The Prometheus registry of a server. It combines the metrics of the region, the listeners and the Node.js process.
  */
 import { isSojournError } from '@sojourn/core/internal'
-import { Instruments, type Meter, showMetrics } from '@sojourn/region/admin'
+import { exposeMetrics, Instruments, type Meter } from '@sojourn/region/admin'
 import type { ClientsStatus } from '@sojourn/wire'
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import { defineClientMetrics } from './metrics/clients.js'
@@ -55,6 +55,6 @@ export class Metrics {
 
   /** Registers all metrics. Call it once the region is open. */
   register({ region, instruments }: Meter): void {
-    showMetrics(this.registry, region.region, [...instruments.all, ...this.instruments.all])
+    exposeMetrics(this.registry, region.region, [...instruments.all, ...this.instruments.all])
   }
 }

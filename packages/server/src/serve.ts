@@ -229,7 +229,7 @@ class Server {
       uptimeSeconds: Math.round((this.#clock.monotonic() - this.#startedAt) / 1_000),
       calls: { ...meter.totals },
       members: this.#membership.members.list(),
-      replica: meter.own.status(),
+      replica: meter.ownShards.status(),
       move: region.move,
       clients: listener?.status(),
       protocols: this.#protocols.status(),
@@ -257,7 +257,7 @@ class Server {
       name: 'replica',
       start: async () => {
         this.#openState = await this.#openRegion()
-        this.#replicaLog = logReplica(this.#openState.meter.own, this.#log, this.#clock)
+        this.#replicaLog = logReplica(this.#openState.meter.ownShards, this.#log, this.#clock)
         this.#replicaLog.update()
         logMoves(this.#openState.region, this.#log)
         this.#metrics.register(this.#openState.meter)
@@ -307,7 +307,7 @@ class Server {
     this.#isRestored = allShards !== undefined
     const readiness = new Readiness({
       clock,
-      replica: () => opened.meter.own.snapshot(),
+      replica: () => opened.meter.ownShards.snapshot(),
       shards: allShards && (() => allShards.statuses),
       peerWaitMs: settings.readyPeerWait,
       awaitsAll: this.#isRestored && !settings.restoredDangerouslyServeAtOnce,

@@ -6,8 +6,8 @@ import { createHash } from 'node:crypto'
 import { headerOf, type SubjectSession, systemClock } from '@sojourn/core/internal'
 import type { DevicesOptions } from '../options.generated.js'
 import { readDevicesOptions } from '../options.js'
-import { checkWrite, type IncomingRequest } from '../other-sites.js'
-import { devicesPage, STYLE, TEXTS } from './page.js'
+import { type IncomingRequest, rejectCrossSiteWrite } from '../other-sites.js'
+import { renderDevicesPage, STYLE, TEXTS } from './page.js'
 
 export interface DevicesRequest extends IncomingRequest {
   readonly url: string
@@ -20,25 +20,29 @@ export interface DevicesAnswer {
   readonly body: string
 }
 
-const POLICY = [
+const CONTENT_SECURITY_POLICY = [
   "default-src 'none'",
   `style-src 'sha256-${createHash('sha256').update(STYLE).digest('base64')}'`,
   "form-action 'self'",
   "frame-ancestors 'none'",
 ].join('; ')
-const PRIVATE = { 'cache-control': 'no-store' }
-const HTML = { ...PRIVATE, 'content-type': 'text/html; charset=utf-8', 'content-security-policy': POLICY }
-const JSON_TYPE = { ...PRIVATE, 'content-type': 'application/json' }
+const NO_STORE_HEADERS = { 'cache-control': 'no-store' }
+const HTML_HEADERS = {
+  ...NO_STORE_HEADERS,
+  'content-type': 'text/html; charset=utf-8',
+  'content-security-policy': CONTENT_SECURITY_POLICY,
+}
+const JSON_HEADERS = { ...NO_STORE_HEADERS, 'content-type': 'application/json' }
 
-const json = (status: number, body: object): DevicesAnswer => ({
+const jsonResponse = (status: number, body: object): DevicesAnswer => ({
   status,
-  headers: JSON_TYPE,
+  headers: JSON_HEADERS,
   body: JSON.stringify(body),
 })
 
 /**
- * Returns a function that answers requests about the devices of the user who is logged in. `GET` lists them; `POST` with
- * `?end=<handle>` or `?end=others` logs them out.
+ * Returns a function that answers requests about the devices of the user who is logged in. `GET` lists them; `POST`
+ * with `?end=<handle>` or `?end=others` logs them out.
  * @throws INVALID_OPTION
  */
 export const devices = (options: DevicesOptions) => {
@@ -51,31 +55,33 @@ export const devices = (options: DevicesOptions) => {
    */
   return async (request: DevicesRequest, id: string | undefined, origin?: string): Promise<DevicesAnswer> => {
     const current = id === undefined ? undefined : await sessions.get(id)
-    if (current?.subject === undefined) return json(401, { error: 'Nobody is logged in' })
+    if (current?.subject === undefined) return jsonResponse(401, { error: 'Nobody is logged in' })
     const userSessions: SubjectSession[] = []
     for await (const session of sessions.sessionsOf(current.subject)) {
       userSessions.push(session)
       if (userSessions.length === maxSessions) break
     }
-    const isPage = headerOf(request.headers, 'accept')?.includes('text/html') ?? false
+    const wantsHtml = headerOf(request.headers, 'accept')?.includes('text/html') ?? false
     if (request.method === 'POST') {
       try {
-        checkWrite(request, origin)
+        rejectCrossSiteWrite(request, origin)
       } catch (error) {
-        return json(403, { error: (error as Error).message })
+        return jsonResponse(403, { error: (error as Error).message })
       }
-      const end = /[?&]end=(\w+)/.exec(request.url)?.[1] ?? ''
+      const target = /[?&]end=(\w+)/.exec(request.url)?.[1] ?? ''
       // Handles are not secret (they appear in logs), so only this user's own may be ended.
-      if (end !== 'others' && userSessions.every(({ handle }) => handle !== end))
-        return json(404, { error: 'No device of this user has that handle' })
-      const receipt = await (end === 'others'
+      if (target !== 'others' && userSessions.every(({ handle }) => handle !== target))
+        return jsonResponse(404, { error: 'No device of this user has that handle' })
+      const receipt = await (target === 'others'
         ? sessions.endOthers(current.id, { reason: 'revoked' })
-        : sessions.endHandle(end as SubjectSession['handle'], { reason: 'revoked' }))
-      return isPage ? { status: 303, headers: { ...PRIVATE, location: '?' }, body: '' } : json(200, receipt)
+        : sessions.endHandle(target as SubjectSession['handle'], { reason: 'revoked' }))
+      return wantsHtml
+        ? { status: 303, headers: { ...NO_STORE_HEADERS, location: '?' }, body: '' }
+        : jsonResponse(200, receipt)
     }
-    if (!isPage) return json(200, { current: current.handle, sessions: userSessions })
+    if (!wantsHtml) return jsonResponse(200, { current: current.handle, sessions: userSessions })
     const now = sessions.now?.() ?? clock.now()
     const page = { sessions: userSessions, current: current.handle, now, language, texts: { ...TEXTS, ...texts } }
-    return { status: 200, headers: HTML, body: devicesPage(page) }
+    return { status: 200, headers: HTML_HEADERS, body: renderDevicesPage(page) }
   }
 }

@@ -31,7 +31,7 @@ const ENTITIES: { readonly [character: string]: string } = {
   '"': '&quot;',
   "'": '&#39;',
 }
-const escaped = (text: string): string => text.replace(/[&<>"']/g, (character) => ENTITIES[character]!)
+const escapeHtml = (text: string): string => text.replace(/[&<>"']/g, (character) => ENTITIES[character]!)
 
 const UNITS = [
   ['day', 86_400_000],
@@ -40,26 +40,26 @@ const UNITS = [
 ] as const
 
 /** Formats a time relative to now, which avoids the need for the user's time zone. */
-const ago = (time: number, now: number, language: string): string => {
+const formatTimeAgo = (time: number, now: number, language: string): string => {
   const format = new Intl.RelativeTimeFormat(language, { numeric: 'auto' })
-  const past = Math.max(0, now - time)
-  const [unit, ms] = UNITS.find(([, size]) => past >= size) ?? ['second', 1_000]
-  return format.format(-Math.floor(past / ms), unit)
+  const elapsedMs = Math.max(0, now - time)
+  const [unit, unitMs] = UNITS.find(([, size]) => elapsedMs >= size) ?? ['second', 1_000]
+  return format.format(-Math.floor(elapsedMs / unitMs), unit)
 }
 
 /** @param label the accessible name, which lets a screen reader distinguish the buttons */
-const button = (query: string, text: string, label = text): string =>
-  `<form method="post" action="?${query}"><button aria-label="${escaped(label)}">${escaped(text)}</button></form>`
+const renderButton = (query: string, text: string, label = text): string =>
+  `<form method="post" action="?${query}"><button aria-label="${escapeHtml(label)}">${escapeHtml(text)}</button></form>`
 
-const row = (session: SubjectSession, { current, now, language, texts }: PageOptions): string => {
+const renderDevice = (session: SubjectSession, { current, now, language, texts }: PageOptions): string => {
   const { handle, device, lastUsedAt, region } = session
   const isCurrent = handle === current
   const name = device ? deviceName(device) : texts.unknownDevice
-  const used = `${escaped(texts.lastUsed)} <time datetime="${new Date(lastUsedAt).toISOString()}">${escaped(ago(lastUsedAt, now, language))}</time>`
+  const lastUsedHtml = `${escapeHtml(texts.lastUsed)} <time datetime="${new Date(lastUsedAt).toISOString()}">${escapeHtml(formatTimeAgo(lastUsedAt, now, language))}</time>`
   return `<li>
-<h2>${escaped(name)}</h2>
-<p>${isCurrent ? `<strong>${escaped(texts.thisDevice)}</strong> · ` : ''}${used}${region ? ` · ${escaped(region)}` : ''}</p>
-${button(`end=${handle}`, texts.end, `${texts.end}: ${name}`)}
+<h2>${escapeHtml(name)}</h2>
+<p>${isCurrent ? `<strong>${escapeHtml(texts.thisDevice)}</strong> · ` : ''}${lastUsedHtml}${region ? ` · ${escapeHtml(region)}` : ''}</p>
+${renderButton(`end=${handle}`, texts.end, `${texts.end}: ${name}`)}
 </li>`
 }
 
@@ -73,19 +73,19 @@ p{margin:0;grid-column:1}
 li form{grid-column:2;grid-row:1/3}
 button{font:inherit;padding:.4rem .8rem}`
 
-export const devicesPage = (options: PageOptions): string => {
+export const renderDevicesPage = (options: PageOptions): string => {
   const { sessions, language, texts } = options
   return `<!doctype html>
-<html lang="${escaped(language)}">
+<html lang="${escapeHtml(language)}">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
-<title>${escaped(texts.title)}</title>
+<title>${escapeHtml(texts.title)}</title>
 <style>${STYLE}</style>
-<h1>${escaped(texts.title)}</h1>
+<h1>${escapeHtml(texts.title)}</h1>
 <ul>
-${sessions.map((session) => row(session, options)).join('\n')}
+${sessions.map((session) => renderDevice(session, options)).join('\n')}
 </ul>
-${sessions.length > 1 ? button('end=others', texts.endOthers) : ''}
+${sessions.length > 1 ? renderButton('end=others', texts.endOthers) : ''}
 </html>
 `
 }

@@ -6,21 +6,27 @@ import { hash } from 'node:crypto'
 import { dataFromJson, SojournError } from '@sojourn/core/internal'
 import type { EntryStore } from './entry.js'
 import type { Keyspace } from './keyspace.js'
-import { handleIn } from './listing.js'
-import { type Stored, valueIn } from './values.js'
+import { handleInAlias } from './listing.js'
+import { decodeValue, type StoredKey } from './values.js'
 
 /**
- * @param needAdmin throws unless the client is an admin. Handles are public, so one alone must not reveal a session.
+ * @param requireAdmin throws unless the client is an admin. Handles are public, so one alone must not reveal a session.
  */
-export const aliasStore = (space: Keyspace, needAdmin: () => void): EntryStore => ({
+export const createAliasStore = (keyspace: Keyspace, requireAdmin: () => void): EntryStore => ({
   async find({ db, name }) {
-    needAdmin()
-    const handle = handleIn(name)!
-    const { data, expiresAt = 0 } = await space.ask({ call: 'inspect', handle, pointers: [''] })
-    const stored = data && (dataFromJson(data['']) as Stored)
+    requireAdmin()
+    const handle = handleInAlias(name)!
+    const { data, expiresAt = 0 } = await keyspace.askOwner({ call: 'inspect', handle, pointers: [''] })
+    const stored = data && (dataFromJson(data['']) as StoredKey)
     if (stored?.$db !== db) return undefined
-    const ttlMs = Math.max(1, Math.round(expiresAt - space.now()))
-    return { handle, value: valueIn(stored), flags: stored.flags, ttlMs, version: hash('sha256', JSON.stringify(data)) }
+    const ttlMs = Math.max(1, Math.round(expiresAt - keyspace.now()))
+    return {
+      handle,
+      value: decodeValue(stored),
+      flags: stored.flags,
+      ttlMs,
+      version: hash('sha256', JSON.stringify(data)),
+    }
   },
   apply() {
     throw new SojournError('INVALID_DATA', 'the key is an alias from SCAN, which can only be read, or deleted with DEL')

@@ -55,11 +55,11 @@ export type DecideKeyChange<R> = (entry: KeyEntry | undefined) => readonly [repl
 /**
  * Why a key is looked up. With `read`, the client receives the value. With `peek`, it learns only that the key exists.
  */
-export type Purpose = 'read' | 'peek' | 'change'
+export type LookupPurpose = 'read' | 'peek' | 'change'
 
 /** The storage behind a key: sessions, locks or aliases. */
 export interface EntryStore<E extends KeyEntry = KeyEntry> {
-  find(key: Key, purpose: Purpose): MaybePromise<E | undefined>
+  find(key: Key, purpose: LookupPurpose): MaybePromise<E | undefined>
   /** Applies a change. Returns false, and changes nothing, if `entry` is outdated. */
   apply(key: Key, entry: E | undefined, change: KeyChange): MaybePromise<boolean>
 }

@@ -19,10 +19,10 @@ import {
 import { DELETE, type EntryStore, type Key } from './entry.js'
 import type { Matcher } from './glob.js'
 import type { AskKeyOwner } from './owners.js'
-import type { Stored } from './values.js'
+import type { StoredKey } from './values.js'
 
 export type KeySessions = SessionApi & AtOnce
-export type KeySession = Session<Stored> & { readonly idleTimeoutMs?: number | undefined }
+export type KeySession = Session<StoredKey> & { readonly idleTimeoutMs?: number | undefined }
 
 const GENERATION_BYTES = 12
 const LOCK_TTL_MS = 10_000
@@ -31,7 +31,8 @@ const RETRY_MS = 50
 const subjectOf = ({ id }: Key): string => KEY_SUBJECT + sessionKey(id)
 
 interface GenerationsOptions {
-  readonly ask: AskKeyOwner
+  readonly askOwner: AskKeyOwner
+  /** Matches the keys that cannot be set again after they were deleted (`keyspace.final`). */
   readonly isFinal: Matcher
   readonly locks: EntryStore
   readonly random: Random
@@ -49,28 +50,31 @@ export class Generations {
 
   /** Returns the key's live session, if any. */
   find(key: Key): MaybePromise<KeySession | undefined> {
-    return andThen(this.#sessions.getNow<Stored>(key.id), (first) => first ?? this.#findLater(key))
+    return andThen(this.#sessions.getNow<StoredKey>(key.id), (first) => first ?? this.#findLaterGeneration(key))
   }
 
-  /** Returns the ids of the key's live later sessions, with the newest last. */
-  async #laterIds(key: Key): Promise<string[]> {
+  /**
+   * Returns the ids of the key's live later sessions, with the newest last. The random part of each id is stored as its
+   * `device`.
+   */
+  async #laterGenerationIds(key: Key): Promise<string[]> {
     const ids: string[] = []
     for await (const { device } of this.#sessions.sessionsOf(subjectOf(key))) ids.push(`${device}:${key.id}`)
     return ids
   }
 
-  async #findLater(key: Key): Promise<KeySession | undefined> {
-    const ids = await this.#laterIds(key)
+  async #findLaterGeneration(key: Key): Promise<KeySession | undefined> {
+    const ids = await this.#laterGenerationIds(key)
     const newest = ids.pop()
     // Several regions reused the key concurrently. End the older sessions, or they would reappear after the newest.
     for (const id of ids) await this.#sessions.end(id, { reason: 'displaced', write: 'local' })
-    return newest === undefined ? undefined : this.#sessions.getNow<Stored>(newest)
+    return newest === undefined ? undefined : this.#sessions.getNow<StoredKey>(newest)
   }
 
   /**
    * Returns `live` if another server has created a session or is about to, and `ended` if the key is deleted and final.
    */
-  async create(key: Key, data: Stored, idleTimeout: Duration): Promise<KeySession | 'live' | 'ended'> {
+  async create(key: Key, data: StoredKey, idleTimeout: Duration): Promise<KeySession | 'live' | 'ended'> {
     try {
       return await this.#sessions.create(data, { id: key.id, idleTimeout })
     } catch (error) {
@@ -78,11 +82,11 @@ export class Generations {
       if (error.state === 'live') return 'live'
       if (error.state === 'ended' && this.#options.isFinal(key.name)) return 'ended'
     }
-    return this.#createLater(key, data, idleTimeout)
+    return this.#createLaterGeneration(key, data, idleTimeout)
   }
 
   /** Takes a lock, because servers of one region that reuse a key concurrently would each create a session. */
-  async #createLater(key: Key, data: Stored, idleTimeout: Duration): Promise<KeySession | 'live'> {
+  async #createLaterGeneration(key: Key, data: StoredKey, idleTimeout: Duration): Promise<KeySession | 'live'> {
     const { locks, random, clock } = this.#options
     const subject = subjectOf(key)
     const lock = { ...key, id: subject }
@@ -90,7 +94,7 @@ export class Generations {
     if (!(await locks.apply(lock, undefined, { kind: 'swap', value: device, ttlMs: LOCK_TTL_MS })))
       return new Promise((resolve) => clock.after(RETRY_MS, () => resolve('live')))
     try {
-      if ((await this.#laterIds(key)).length > 0) return 'live'
+      if ((await this.#laterGenerationIds(key)).length > 0) return 'live'
       return await this.#sessions.create(data, { id: `${device}:${key.id}`, subject, device, idleTimeout })
     } finally {
       const held = await locks.find(lock, 'change')
@@ -100,14 +104,15 @@ export class Generations {
 
   /** Ends all sessions of a key, including those not yet replicated here. Returns true if one was live here. */
   async end(key: Key): Promise<boolean> {
-    const later = await this.#laterIds(key)
-    if (later.length > 0 && this.#options.isFinal(key.name)) await this.#restoreFirst(key)
+    const laterIds = await this.#laterGenerationIds(key)
+    if (laterIds.length > 0 && this.#options.isFinal(key.name)) await this.#restoreFirstGeneration(key)
     // Start all ends together, so that an unmet quorum for one does not prevent the others.
-    const ends = Promise.all([key.id, ...later].map((id) => this.#sessions.end(id)))
+    const ends = Promise.all([key.id, ...laterIds].map((id) => this.#sessions.end(id)))
     const [wasFirstLive] = await ends.catch(() => [])
     const mayBeReused =
-      later.length > 0 ||
-      (!wasFirstLive && (await this.#options.ask({ call: 'inspect', handle: sessionKey(key.id) })).state !== 'unknown')
+      laterIds.length > 0 ||
+      (!wasFirstLive &&
+        (await this.#options.askOwner({ call: 'inspect', handle: sessionKey(key.id) })).state !== 'unknown')
     if (mayBeReused) await this.#sessions.endSubject(subjectOf(key))
     return (await ends).includes(true)
   }
@@ -116,19 +121,19 @@ export class Generations {
    * Recreates the first session if it has expired and was purged. A key is final only through that session's end, so
    * there must be a session to end.
    */
-  async #restoreFirst({ id }: Key): Promise<void> {
+  async #restoreFirstGeneration({ id }: Key): Promise<void> {
     await this.#sessions.create({ value: '' }, { id, write: 'local' }).catch((error: unknown) => {
       if (!isSojournError(error, 'SESSION_EXISTS')) throw error
     })
   }
 
   async hasEnded(handle: string): Promise<boolean> {
-    return (await this.#options.ask({ call: 'inspect', handle })).state === 'ended'
+    return (await this.#options.askOwner({ call: 'inspect', handle })).state === 'ended'
   }
 
   /** Returns false if the session merely expired, or was displaced by another region's session for the same key. */
   async wasDeleted(handle: string): Promise<boolean> {
-    const { state, cause } = await this.#options.ask({ call: 'inspect', handle })
+    const { state, cause } = await this.#options.askOwner({ call: 'inspect', handle })
     return state === 'ended' && cause !== 'displaced'
   }
 }

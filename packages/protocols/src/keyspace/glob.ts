@@ -19,9 +19,10 @@ const matcherOf = (token: string): Matcher | undefined => {
 }
 
 /** Compiles a pattern. It backtracks only to the last `*`, whereas a regular expression could take exponential time. */
-export const glob = (pattern: Bytes): Matcher => {
-  const [isSimple, head = '', tail = ''] = /^([^*?[\\]*)\*([^*?[\\]*)$/.exec(pattern) ?? []
-  if (isSimple) return (key) => key.length >= head.length + tail.length && key.startsWith(head) && key.endsWith(tail)
+export const compileGlob = (pattern: Bytes): Matcher => {
+  const [singleStarMatch, head = '', tail = ''] = /^([^*?[\\]*)\*([^*?[\\]*)$/.exec(pattern) ?? []
+  if (singleStarMatch)
+    return (key) => key.length >= head.length + tail.length && key.startsWith(head) && key.endsWith(tail)
   const steps = (pattern.match(TOKENS) ?? []).map(matcherOf)
   return (key) => {
     let [step, at, afterStar, starAt] = [0, 0, -1, 0]
@@ -36,7 +37,7 @@ export const glob = (pattern: Bytes): Matcher => {
 }
 
 /** Matches keys that fit any of the patterns. These come from the settings, so they are text rather than bytes. */
-export const anyOf = (patterns: readonly string[]): Matcher => {
-  const matchers = patterns.map((pattern) => glob(bytesOf(pattern)))
+export const matchAnyOf = (patterns: readonly string[]): Matcher => {
+  const matchers = patterns.map((pattern) => compileGlob(bytesOf(pattern)))
   return (key) => matchers.some((matches) => matches(key))
 }

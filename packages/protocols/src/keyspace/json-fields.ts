@@ -13,8 +13,8 @@ const TOKENS = new RegExp(`${STRING}|[{}[\\],:]|[^\\s{}[\\],:"]+`, 'g')
 const STRINGS_AND_SPACES = new RegExp(`${STRING}|\\s+`, 'g')
 
 /** Escapes the name `__proto__`, which a session cannot have as a field, by adding an underscore. */
-export const toField = (name: string): string => name.replace(/^_*__proto__$/, '_$&')
-export const fromField = (field: string): string => field.replace(/^_(_*__proto__)$/, '$1')
+export const escapeFieldName = (name: string): string => name.replace(/^_*__proto__$/, '_$&')
+export const unescapeFieldName = (field: string): string => field.replace(/^_(_*__proto__)$/, '$1')
 
 /** A value with its source text. `before` includes its name, and `after` the whitespace up to the next comma. */
 interface SourceValue {
@@ -29,82 +29,81 @@ interface SourceValue {
 const parse = (json: string): SourceValue | undefined => {
   if (!/^\s*\{/.test(json) || jsonIn(json) === undefined) return undefined
   const tokens = [...json.matchAll(TOKENS)]
-  let at = 0
-  const endOfLast = () => tokens[at - 1]!.index + tokens[at - 1]![0].length
-  const takeMembers = (depth: number) => {
+  let tokenIndex = 0
+  const endOfLastToken = () => tokens[tokenIndex - 1]!.index + tokens[tokenIndex - 1]![0].length
+  const parseMembers = (depth: number) => {
     const members = new Map<string, SourceValue>()
-    while (tokens[at++]![0] !== '}') {
-      if (tokens[at]![0] === '}') continue
-      const [from, name] = [endOfLast(), JSON.parse(tokens[at]![0])]
-      at += 2
-      members.set(toField(name), take(from, depth))
+    while (tokens[tokenIndex++]![0] !== '}') {
+      if (tokens[tokenIndex]![0] === '}') continue
+      const [from, name] = [endOfLastToken(), JSON.parse(tokens[tokenIndex]![0])]
+      tokenIndex += 2
+      members.set(escapeFieldName(name), parseValue(from, depth))
     }
     return members
   }
-  const skip = (): undefined => {
-    let open = 0
+  const skipValue = (): undefined => {
+    let nesting = 0
     do {
-      const [token] = tokens[at++]!
-      if (token === '{' || token === '[') open++
-      else if (token === '}' || token === ']') open--
-    } while (open > 0)
+      const [token] = tokens[tokenIndex++]!
+      if (token === '{' || token === '[') nesting++
+      else if (token === '}' || token === ']') nesting--
+    } while (nesting > 0)
   }
-  const take = (from: number, depth: number): SourceValue => {
-    const { 0: first, index: start } = tokens[at]!
-    const members = first === '{' && depth < MAX_DEPTH ? takeMembers(depth + 1) : skip()
-    const end = endOfLast()
-    const after = json.slice(end, tokens[at]?.index)
+  const parseValue = (from: number, depth: number): SourceValue => {
+    const { 0: first, index: start } = tokens[tokenIndex]!
+    const members = first === '{' && depth < MAX_DEPTH ? parseMembers(depth + 1) : skipValue()
+    const end = endOfLastToken()
+    const after = json.slice(end, tokens[tokenIndex]?.index)
     return { before: json.slice(from, start), text: json.slice(start, end), after, members }
   }
-  return take(0, 0)
+  return parseValue(0, 0)
 }
 
 /** Normalizes whitespace and escapes, so that another serializer's output of the same value is not a change. */
-const normalized = (text: string): string =>
+const normalizeJson = (text: string): string =>
   text.replace(STRINGS_AND_SPACES, (part) => (part[0] === '"' ? JSON.stringify(JSON.parse(part)) : ''))
 
 const toData = ({ text, members }: SourceValue): Data | string =>
-  members ? Object.fromEntries([...members].map(([field, each]) => [field, toData(each)])) : normalized(text)
+  members ? Object.fromEntries([...members].map(([field, each]) => [field, toData(each)])) : normalizeJson(text)
 
 /** Returns nested objects whose leaves are JSON texts, or undefined unless the text is a JSON object. */
-export const fieldsIn = (json: string): Data | undefined => {
-  const written = parse(json)
-  return written && (toData(written) as Data)
+export const parseFields = (json: string): Data | undefined => {
+  const source = parse(json)
+  return source && (toData(source) as Data)
 }
 
 /** The storage format of leaves, which are all values other than objects. */
-interface Leaves {
+interface LeafFormat {
   isSame(text: string, stored: unknown): boolean
   print(stored: unknown): string
 }
 
-export const TEXT_LEAVES: Leaves = { isSame: (text, stored) => normalized(text) === stored, print: String }
+export const TEXT_LEAVES: LeafFormat = { isSame: (text, stored) => normalizeJson(text) === stored, print: String }
 /** Earlier versions stored leaves as parsed values. */
-export const PARSED_LEAVES: Leaves = {
+export const PARSED_LEAVES: LeafFormat = {
   isSame: (text, stored) => sameValue(JSON.parse(text), stored),
   print: JSON.stringify,
 }
 
 /** Returns the JSON text of `merged`, reusing the source text of every part that has not changed. */
-const patch = (written: SourceValue | undefined, merged: unknown, leaves: Leaves): string => {
-  if (!isPlainObject(merged))
-    return written && leaves.isSame(written.text, merged) ? written.text : leaves.print(merged)
-  if (written && !written.members && leaves.isSame(written.text, merged)) return written.text
-  const members = written?.members ?? new Map<string, SourceValue>()
+const patchText = (source: SourceValue | undefined, merged: unknown, leaves: LeafFormat): string => {
+  if (!isPlainObject(merged)) return source && leaves.isSame(source.text, merged) ? source.text : leaves.print(merged)
+  if (source && !source.members && leaves.isSame(source.text, merged)) return source.text
+  const members = source?.members ?? new Map<string, SourceValue>()
   const fields = new Set([...members.keys(), ...Object.keys(merged)])
-  let isChanged = !written?.members
+  let isChanged = !source?.members
   const parts = [...fields].flatMap((field) => {
     const old = members.get(field)
-    const text = Object.hasOwn(merged, field) ? patch(old, merged[field], leaves) : undefined
+    const text = Object.hasOwn(merged, field) ? patchText(old, merged[field], leaves) : undefined
     isChanged ||= text !== old?.text
     if (text === undefined) return []
-    return old ? old.before + text + old.after : `${JSON.stringify(fromField(field))}:${text}`
+    return old ? old.before + text + old.after : `${JSON.stringify(unescapeFieldName(field))}:${text}`
   })
-  return isChanged ? `{${parts.join(',')}}` : written!.text
+  return isChanged ? `{${parts.join(',')}}` : source!.text
 }
 
 /** Writes merged fields into the text of the last write. Unchanged parts keep their order, spacing and digits. */
-export const withFields = (json: string, merged: Data, leaves: Leaves): string => {
-  const written = parse(json)
-  return written ? written.before + patch(written, merged, leaves) + written.after : json
+export const applyFields = (json: string, merged: Data, leaves: LeafFormat): string => {
+  const source = parse(json)
+  return source ? source.before + patchText(source, merged, leaves) + source.after : json
 }

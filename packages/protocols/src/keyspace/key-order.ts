@@ -4,17 +4,17 @@ import type { Key } from './entry.js'
 
 export class KeyOrder {
   /** The last unfinished command of each key. A command queues for all its keys at once, so it cannot deadlock. */
-  readonly #last = new Map<string, Promise<void>>()
+  readonly #lastCommands = new Map<string, Promise<void>>()
 
   run<T>(keys: readonly Key[], command: () => MaybePromise<T>): MaybePromise<T> {
-    const isBusy = this.#last.size > 0 && keys.some(({ id }) => this.#last.has(id))
-    const result = isBusy ? Promise.all(keys.map(({ id }) => this.#last.get(id))).then(command) : command()
+    const isBusy = this.#lastCommands.size > 0 && keys.some(({ id }) => this.#lastCommands.has(id))
+    const result = isBusy ? Promise.all(keys.map(({ id }) => this.#lastCommands.get(id))).then(command) : command()
     if (!(result instanceof Promise)) return result
-    const leave = () => {
-      for (const { id } of keys) if (this.#last.get(id) === done) this.#last.delete(id)
+    const release = () => {
+      for (const { id } of keys) if (this.#lastCommands.get(id) === done) this.#lastCommands.delete(id)
     }
-    const done = result.then(leave, leave)
-    for (const { id } of keys) this.#last.set(id, done)
+    const done = result.then(release, release)
+    for (const { id } of keys) this.#lastCommands.set(id, done)
     return result
   }
 }

@@ -3,12 +3,12 @@
  * the store for each key (sessions, locks or aliases), and retries a change that lost a race with another server.
  */
 import { andThen, type MaybePromise, SojournError } from '@sojourn/core/internal'
-import { aliasStore } from './aliases.js'
+import { createAliasStore } from './aliases.js'
 import { DELETE, type DecideKeyChange, type EntryStore, type Key, type KeyEntry } from './entry.js'
 import type { Keyspace } from './keyspace.js'
-import { handleIn } from './listing.js'
+import { handleInAlias } from './listing.js'
 import { RecentWrites } from './recent-writes.js'
-import { Replacements } from './replacements.js'
+import { DeferredDeletions } from './replacements.js'
 import { SessionStore } from './session-store.js'
 
 const MAX_ATTEMPTS = 100
@@ -16,22 +16,22 @@ const MAX_ATTEMPTS = 100
 const DELETE_BATCH_SIZE = 128
 
 export class Keys {
-  readonly space: Keyspace
-  readonly writes: RecentWrites
+  readonly keyspace: Keyspace
+  readonly recentWrites: RecentWrites
   readonly #sessions: SessionStore
   readonly #aliases: EntryStore
-  #transaction: Replacements | undefined
+  #transaction: DeferredDeletions | undefined
 
-  constructor(space: Keyspace, needAdmin: () => void) {
-    this.#aliases = aliasStore(space, needAdmin)
-    this.space = space
-    this.writes = new RecentWrites(space)
-    this.#sessions = new SessionStore(space, this.writes)
+  constructor(keyspace: Keyspace, requireAdmin: () => void) {
+    this.#aliases = createAliasStore(keyspace, requireAdmin)
+    this.keyspace = keyspace
+    this.recentWrites = new RecentWrites(keyspace)
+    this.#sessions = new SessionStore(keyspace, this.recentWrites)
   }
 
   #storeOf({ name }: Key): EntryStore {
-    if (handleIn(name) !== undefined) return this.#aliases
-    return this.space.isLock(name) ? this.space.locks : (this.#transaction ?? this.#sessions)
+    if (handleInAlias(name) !== undefined) return this.#aliases
+    return this.keyspace.isLock(name) ? this.keyspace.locks : (this.#transaction ?? this.#sessions)
   }
 
   /** Reads a key for a command that returns the value to the client, which may later save a modified version. */
@@ -39,13 +39,14 @@ export class Keys {
     return andThen(this.#storeOf(key).find(key, 'read'), reply)
   }
 
+  /** Looks a key up for a command that does not return its value. */
   peek<R>(key: Key, reply: (entry: KeyEntry | undefined) => R): MaybePromise<R> {
     return andThen(this.#storeOf(key).find(key, 'peek'), reply)
   }
 
   /** Applies the change that `decide` returns, and retries on a conflict. An expiry in the past deletes the key. */
-  change<R>(key: Key, decide: DecideKeyChange<R>, attempts = MAX_ATTEMPTS): MaybePromise<R> {
-    if (attempts === 0)
+  change<R>(key: Key, decide: DecideKeyChange<R>, attemptsLeft = MAX_ATTEMPTS): MaybePromise<R> {
+    if (attemptsLeft === 0)
       throw new SojournError('OVERLOADED', `other servers changed the key ${MAX_ATTEMPTS} times in a row`)
     const store = this.#storeOf(key)
     return andThen(store.find(key, 'change'), (entry) => {
@@ -53,27 +54,30 @@ export class Keys {
       if (change === undefined) return reply
       const isExpired = change.kind !== 'delete' && change.ttlMs !== undefined && change.ttlMs <= 0
       return andThen(store.apply(key, entry, isExpired ? DELETE : change), (isApplied) =>
-        isApplied ? reply : this.change(key, decide, attempts - 1),
+        isApplied ? reply : this.change(key, decide, attemptsLeft - 1),
       )
     })
   }
 
-  /** Sets a key's expiry. This does not count as a read, so a late write after it is still dropped. */
+  /**
+   * Sets a key's expiry. This does not count as a read, so a write that is based on a deleted session is still dropped
+   * afterwards.
+   */
   touch(key: Key, ttlMs: number): MaybePromise<KeyEntry | undefined> {
     return this.change(key, (entry) => [entry, entry && { kind: 'expire', ttlMs }])
   }
 
   /** Sets a key's expiry, and reads the key. */
-  async renew(key: Key, ttlMs: number): Promise<KeyEntry | undefined> {
+  async touchAndRead(key: Key, ttlMs: number): Promise<KeyEntry | undefined> {
     const found = await this.touch(key, ttlMs)
     return ttlMs > 0 ? this.read(key, (entry) => entry) : found
   }
 
   /** Deletes a key, even if its session has not been replicated here yet. Returns true if the key existed. */
   async delete(key: Key): Promise<boolean> {
-    const handle = handleIn(key.name)
+    const handle = handleInAlias(key.name)
     if (handle === undefined) return this.change(key, (entry) => [entry !== undefined, DELETE])
-    return (await this.space.sessions.endHandle(handle, { reason: 'revoked' })).ended > 0
+    return (await this.keyspace.sessions.endHandle(handle, { reason: 'revoked' })).ended > 0
   }
 
   /**
@@ -81,7 +85,7 @@ export class Keys {
    * of this connection may run meanwhile.
    */
   async transact<R>(commands: () => Promise<R>): Promise<R> {
-    const transaction = new Replacements(this.#sessions)
+    const transaction = new DeferredDeletions(this.#sessions)
     this.#transaction = transaction
     const result = await commands().finally(() => {
       this.#transaction = undefined
@@ -92,10 +96,10 @@ export class Keys {
 
   /** Deletes the keys, and returns how many of them existed. */
   async deleteAll(keys: readonly Key[]): Promise<number> {
-    const left = [...new Map(keys.map((key) => [key.id, key])).values()]
+    const remaining = [...new Map(keys.map((key) => [key.id, key])).values()]
     let deleted = 0
-    while (left.length > 0) {
-      const existed = await Promise.all(left.splice(0, DELETE_BATCH_SIZE).map((key) => this.delete(key)))
+    while (remaining.length > 0) {
+      const existed = await Promise.all(remaining.splice(0, DELETE_BATCH_SIZE).map((key) => this.delete(key)))
       deleted += existed.filter(Boolean).length
     }
     return deleted
@@ -103,7 +107,7 @@ export class Keys {
 
   /** Deletes all keys of a database, or of all databases if `db` is undefined. */
   async flush(db: number | undefined): Promise<void> {
-    await this.space.listing.flush(db)
+    await this.keyspace.listing.flush(db)
     this.#sessions.forgetReads()
   }
 

@@ -6,10 +6,10 @@ import { type Clock, type Random, readOptions, systemClock, systemRandom } from 
 import { KEYSPACE_OPTIONS, type KeyspaceSettings } from '../options.js'
 import type { EntryStore } from './entry.js'
 import { Generations, type KeySessions } from './generations.js'
-import { anyOf, type Matcher } from './glob.js'
+import { type Matcher, matchAnyOf } from './glob.js'
 import { KeyOrder } from './key-order.js'
 import { Listing } from './listing.js'
-import { lockStore } from './locks.js'
+import { createLockStore } from './locks.js'
 import type { AskKeyOwner } from './owners.js'
 import { KeyReads } from './reads.js'
 
@@ -28,44 +28,52 @@ export interface KeyspaceOptions {
 /**
  * Stores keys and values as the sessions of a region.
  * @example
- * const keyspace = new Keyspace({ sessions: replica, ask: (request) => answerAsOwner(replica, request), peers: () => 0 })
+ * const keyspace = new Keyspace({ sessions: replica, ask: (request) => answerAsOwner(replica, request), peers: () => 0
+ * })
  */
 export class Keyspace {
   readonly sessions: KeyspaceOptions['sessions']
-  readonly ask: AskKeyOwner
+  readonly askOwner: AskKeyOwner
   readonly clock: Clock
-  readonly peers: () => number
-  readonly dropped: () => void
+  readonly peerCount: () => number
+  readonly onDropped: () => void
   readonly maxLifetimeMs: number
-  readonly order = new KeyOrder()
+  readonly keyOrder = new KeyOrder()
   readonly generations: Generations
   readonly reads: KeyReads
   readonly listing: Listing
   readonly locks: EntryStore
+  /** Matches the keys that are kept in memory as locks. */
   readonly isLock: Matcher
+  /** Matches the keys whose JSON values merge field by field. */
   readonly isMerged: Matcher
+  /** Matches the keys that apps save on the connection that read them, rather than through a pool. */
   readonly isUnpooled: Matcher
 
   constructor(options: KeyspaceOptions) {
     const { sessions, ask, settings = readOptions(KEYSPACE_OPTIONS, {}), clock = systemClock } = options
     this.sessions = sessions
-    this.ask = ask
+    this.askOwner = ask
     this.clock = clock
-    this.peers = options.peers
-    this.dropped = options.dropped ?? (() => {})
+    this.peerCount = options.peers
+    this.onDropped = options.dropped ?? (() => {})
     this.maxLifetimeMs = sessions.lifetimes().maxLifetimeMs
     this.reads = new KeyReads(settings, clock)
     this.listing = new Listing(sessions, settings)
-    this.locks = lockStore(ask, settings.maxLocks)
+    this.locks = createLockStore(ask, settings.maxLocks)
     this.generations = new Generations(sessions, {
-      ask,
+      askOwner: ask,
       clock,
       locks: this.locks,
-      isFinal: anyOf(settings.final),
+      isFinal: matchAnyOf(settings.final),
       random: options.random ?? systemRandom,
     })
-    this.isLock = anyOf(settings.locks)
-    const [merges, isWhole, isUnpooled] = [anyOf(settings.merge), anyOf(settings.whole), anyOf(settings.unpooled)]
+    this.isLock = matchAnyOf(settings.locks)
+    const [merges, isWhole, isUnpooled] = [
+      matchAnyOf(settings.merge),
+      matchAnyOf(settings.whole),
+      matchAnyOf(settings.unpooled),
+    ]
     this.isMerged = (name) => merges(name) && !isWhole(name)
     this.isUnpooled = (name) => isUnpooled(name) || this.isMerged(name)
   }

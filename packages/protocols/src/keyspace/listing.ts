@@ -5,10 +5,10 @@
 import { isHandle, type SessionApi, type StoredSession } from '@sojourn/core/internal'
 import type { KeyspaceSettings } from '../options.js'
 import type { Key } from './entry.js'
-import { type Bytes, bytesOf, type Label, type Stored } from './values.js'
+import { type Bytes, bytesOf, type ListingLabel, type StoredKey } from './values.js'
 
 /** The default prefixes of session libraries. Only known prefixes are stored, as any other part could be an id. */
-const PREFIXES = [
+const DEFAULT_PREFIXES = [
   'sess:',
   'session:',
   'scs:session:',
@@ -19,7 +19,7 @@ const PREFIXES = [
   ':1:django.contrib.sessions.cache',
 ]
 
-const ALIAS = 'sojourn-handle-'
+const ALIAS_MARKER = 'sojourn-handle-'
 const HANDLE_CHARS = 32
 /** A cursor is this many hex digits of the next handle, so any server can continue a scan. It fits into a double. */
 const CURSOR_CHARS = 12
@@ -27,12 +27,12 @@ const MAX_PAUSED_SCANS = 8
 const MAX_PAGE_SESSIONS = 1_000
 
 /** Returns the handle in an alias, or undefined if the name is not an alias. */
-export const handleIn = (name: Bytes): string | undefined =>
-  name.endsWith(ALIAS, name.length - HANDLE_CHARS) && isHandle(name.slice(-HANDLE_CHARS))
+export const handleInAlias = (name: Bytes): string | undefined =>
+  name.endsWith(ALIAS_MARKER, name.length - HANDLE_CHARS) && isHandle(name.slice(-HANDLE_CHARS))
     ? name.slice(-HANDLE_CHARS)
     : undefined
 
-export interface Listed {
+export interface ListedKey {
   readonly name: Bytes
   readonly handle: string
   readonly type: 'string' | 'hash'
@@ -47,15 +47,15 @@ export class Listing {
   readonly #sessions: SessionApi
   readonly #prefixes: readonly Bytes[]
   /** Unfinished scans by their cursor. Without them, each page would have to start over from the first session. */
-  readonly #paused = new Map<number, Scan>()
+  readonly #pausedScans = new Map<number, Scan>()
 
   constructor(sessions: SessionApi, { prefixes }: KeyspaceSettings) {
     this.#sessions = sessions
-    this.#prefixes = [...prefixes.map(bytesOf), ...PREFIXES].sort((a, b) => b.length - a.length)
+    this.#prefixes = [...prefixes.map(bytesOf), ...DEFAULT_PREFIXES].sort((a, b) => b.length - a.length)
   }
 
   /** Returns the fields to store in a key's session, so that the key can be listed. */
-  labelOf({ db, name }: Key): Label {
+  labelOf({ db, name }: Key): ListingLabel {
     const prefix = this.#prefixes.find((each) => name.startsWith(each))
     return prefix === undefined ? { $db: db } : { $db: db, prefix }
   }
@@ -64,26 +64,26 @@ export class Listing {
    * Lists the keys among the next `count` sessions. As in Redis, a scan starts and ends with the cursor 0.
    * @param db undefined for all databases
    */
-  async page(db: number | undefined, cursor: number, count: number): Promise<{ cursor: number; keys: Listed[] }> {
-    const scan = this.#paused.get(cursor) ?? (await this.#begin())
-    if (this.#paused.get(cursor) === scan) this.#paused.delete(cursor)
-    const keys: Listed[] = []
-    for (let left = Math.min(count, MAX_PAGE_SESSIONS); !scan.next.done; scan.next = await scan.sessions.next()) {
+  async page(db: number | undefined, cursor: number, count: number): Promise<{ cursor: number; keys: ListedKey[] }> {
+    const scan = this.#pausedScans.get(cursor) ?? (await this.#startScan())
+    if (this.#pausedScans.get(cursor) === scan) this.#pausedScans.delete(cursor)
+    const keys: ListedKey[] = []
+    for (let remaining = Math.min(count, MAX_PAGE_SESSIONS); !scan.next.done; scan.next = await scan.sessions.next()) {
       const { key: handle, data } = scan.next.value
       const position = Number.parseInt(handle.slice(0, CURSOR_CHARS), 16)
       if (position < cursor) continue
-      if (left-- <= 0 && position > cursor) {
+      if (remaining-- <= 0 && position > cursor) {
         this.#pause(position, scan)
         return { cursor: position, keys }
       }
-      const { $db, hash, prefix = '' }: Stored = data
+      const { $db, hash, prefix = '' }: StoredKey = data
       if ($db !== undefined && $db === (db ?? $db))
-        keys.push({ name: prefix + ALIAS + handle, handle, type: hash ? 'hash' : 'string' })
+        keys.push({ name: prefix + ALIAS_MARKER + handle, handle, type: hash ? 'hash' : 'string' })
     }
     return { cursor: 0, keys }
   }
 
-  async *pages(db: number | undefined): AsyncGenerator<readonly Listed[]> {
+  async *pages(db: number | undefined): AsyncGenerator<readonly ListedKey[]> {
     let cursor = 0
     do {
       const page = await this.page(db, cursor, MAX_PAGE_SESSIONS)
@@ -98,23 +98,23 @@ export class Listing {
       await Promise.all(keys.map(({ handle }) => this.#sessions.endHandle(handle, { reason: 'revoked' })))
   }
 
-  async #begin(): Promise<Scan> {
+  async #startScan(): Promise<Scan> {
     const sessions = this.#sessions.sessions()[Symbol.asyncIterator]()
     return { sessions, next: await sessions.next() }
   }
 
   #pause(cursor: number, scan: Scan): void {
     this.#abandon(cursor)
-    this.#paused.set(cursor, scan)
-    if (this.#paused.size > MAX_PAUSED_SCANS) this.#abandon(this.#paused.keys().next().value!)
+    this.#pausedScans.set(cursor, scan)
+    if (this.#pausedScans.size > MAX_PAUSED_SCANS) this.#abandon(this.#pausedScans.keys().next().value!)
   }
 
   #abandon(cursor: number): void {
     // Closing the iterator fails only if its shard is gone, and then there is nothing to release.
-    this.#paused
+    this.#pausedScans
       .get(cursor)
       ?.sessions.return?.()
       .catch(() => {})
-    this.#paused.delete(cursor)
+    this.#pausedScans.delete(cursor)
   }
 }

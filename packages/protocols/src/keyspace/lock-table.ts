@@ -13,7 +13,7 @@ export interface LockSwap {
 
 export class LockTable {
   readonly #locks = new Map<string, { readonly lock: Lock; readonly until: number }>()
-  #swaps = 0
+  #swapCount = 0
 
   get(handle: string, now: number): Lock | null {
     const held = this.#locks.get(handle)
@@ -27,7 +27,10 @@ export class LockTable {
     if (this.#locks.size >= maxLocks)
       for (const [each, { until }] of this.#locks) if (until <= now) this.#locks.delete(each)
     if (this.#locks.size >= maxLocks) return 'full'
-    this.#locks.set(handle, { lock: { ...next, handle, version: `${now}.${++this.#swaps}` }, until: now + next.ttlMs })
+    this.#locks.set(handle, {
+      lock: { ...next, handle, version: `${now}.${++this.#swapCount}` },
+      until: now + next.ttlMs,
+    })
     return 'swapped'
   }
 }

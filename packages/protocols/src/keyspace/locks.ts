@@ -21,11 +21,11 @@ const nextLock = (entry: KeyEntry | undefined, change: KeyChange) => {
   return { value, flags, ttlMs: Math.min(change.ttlMs ?? entry?.ttlMs ?? FOREVER, MAX_LOCK_MS) }
 }
 
-export const lockStore = (ask: AskKeyOwner, maxLocks: number): EntryStore => ({
-  find: async ({ id }) => (await ask({ call: 'lock', handle: sessionKey(id) })) ?? undefined,
+export const createLockStore = (askOwner: AskKeyOwner, maxLocks: number): EntryStore => ({
+  find: async ({ id }) => (await askOwner({ call: 'lock', handle: sessionKey(id) })) ?? undefined,
   async apply({ id }, entry, change) {
     const next = nextLock(entry, change)
-    const outcome = await ask({ call: 'swap', handle: sessionKey(id), expected: entry?.version, next, maxLocks })
+    const outcome = await askOwner({ call: 'swap', handle: sessionKey(id), expected: entry?.version, next, maxLocks })
     if (outcome !== 'full') return outcome === 'swapped'
     throw new SojournError('OVERLOADED', `${maxLocks} locks are held (keyspace.maxLocks)`, { limit: maxLocks })
   },

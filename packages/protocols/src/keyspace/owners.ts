@@ -13,14 +13,14 @@ export type OwnerRequest = { readonly handle: SessionKey } & (
   | ({ readonly call: 'swap' } & LockSwap)
 )
 
-interface Answers {
+interface ResponseByCall {
   readonly inspect: Inspection
   readonly lock: Lock | null
   readonly swap: ReturnType<LockTable['swap']>
 }
 
 /** Sends a request to the owner of the shard that contains its handle. */
-export type AskKeyOwner = <R extends OwnerRequest>(request: R) => Promise<Answers[R['call']]>
+export type AskKeyOwner = <R extends OwnerRequest>(request: R) => Promise<ResponseByCall[R['call']]>
 
 interface Shard {
   now(): number
@@ -28,18 +28,20 @@ interface Shard {
 }
 
 /** Locks are not transferred: a shard that moves to another server starts without any. */
-const tables = new WeakMap<Shard, LockTable>()
+const lockTables = new WeakMap<Shard, LockTable>()
 
 /**
  * Answers a request about a shard that this process runs.
  * @example await answerAsOwner(replica, { call: 'inspect', handle }) // { state: 'ended', … }
  */
-export const answerAsOwner = async <R extends OwnerRequest>(shard: Shard, request: R): Promise<Answers[R['call']]> =>
-  (await answer(shard, request)) as Answers[R['call']]
+export const answerAsOwner = async <R extends OwnerRequest>(
+  shard: Shard,
+  request: R,
+): Promise<ResponseByCall[R['call']]> => (await handleRequest(shard, request)) as ResponseByCall[R['call']]
 
-const answer = (shard: Shard, request: OwnerRequest) => {
-  const locks = tables.get(shard) ?? new LockTable()
-  tables.set(shard, locks)
+const handleRequest = (shard: Shard, request: OwnerRequest) => {
+  const locks = lockTables.get(shard) ?? new LockTable()
+  lockTables.set(shard, locks)
   switch (request.call) {
     case 'inspect':
       return shard.inspect(request.handle, request.pointers)

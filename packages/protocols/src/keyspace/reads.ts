@@ -11,20 +11,21 @@ export interface KeyRead {
   /** The fields as they were read, which are the base of a merge. The next write clears them. */
   fields: Data | undefined
   /** The monotonic time of the read. */
-  readonly at: number
+  readonly readAt: number
   readonly bytes: number
+  /** The id of the key. */
   readonly id: string
-  readonly reader: Reader
+  readonly reader: ConnectionReads
 }
 
 /** The reads of one connection, by key id. */
-export type Reader = Map<string, KeyRead>
+export type ConnectionReads = Map<string, KeyRead>
 
 /** Memory estimates: a fixed overhead for each read, and a multiple of the text size for its parsed fields. */
 const READ_BYTES = 384
 const FIELDS_FACTOR = 4
 /** Eviction shrinks the reads to this share of the limit. Doing it in bulk keeps the cost per read constant. */
-const KEPT_SHARE = 0.9
+const EVICTION_TARGET_RATIO = 0.9
 
 export class KeyReads {
   readonly #settings: KeyspaceSettings
@@ -32,7 +33,7 @@ export class KeyReads {
   /** The reads of all connections, oldest first. */
   readonly #all = new Set<KeyRead>()
   #bytes = 0
-  #evicted = 0
+  #evictedCount = 0
 
   constructor(settings: KeyspaceSettings, clock: Clock) {
     this.#settings = settings
@@ -40,43 +41,47 @@ export class KeyReads {
   }
 
   get status() {
-    return { readBytes: this.#bytes, evictedReads: this.#evicted }
+    return { readBytes: this.#bytes, evictedReads: this.#evictedCount }
   }
 
   /** Reads before this monotonic time have expired. */
-  get #since(): number {
+  get #expiryCutoff(): number {
     return this.#clock.monotonic() - this.#settings.readWindow
   }
 
-  add(reader: Reader, id: string, seen: Pick<KeyRead, 'handle' | 'fields'> & { readonly textBytes: number }): void {
+  add(
+    reader: ConnectionReads,
+    id: string,
+    seen: Pick<KeyRead, 'handle' | 'fields'> & { readonly textBytes: number },
+  ): void {
     const { handle, fields } = seen
     const bytes = READ_BYTES + id.length + (fields ? seen.textBytes * FIELDS_FACTOR : 0)
-    const read = { handle, fields, at: this.#clock.monotonic(), bytes, id, reader }
+    const read = { handle, fields, readAt: this.#clock.monotonic(), bytes, id, reader }
     this.forget(reader.get(id))
     reader.set(id, read)
     this.#all.add(read)
     this.#bytes += bytes
-    if (this.#bytes > this.#settings.maxReadBytes) this.sweep(this.#settings.maxReadBytes * KEPT_SHARE)
+    if (this.#bytes > this.#settings.maxReadBytes) this.sweep(this.#settings.maxReadBytes * EVICTION_TARGET_RATIO)
   }
 
-  last(reader: Reader, id: string): KeyRead | undefined {
+  lastRead(reader: ConnectionReads, id: string): KeyRead | undefined {
     const read = reader.get(id)
-    return read && read.at >= this.#since ? read : undefined
+    return read && read.readAt >= this.#expiryCutoff ? read : undefined
   }
 
   /** Records that the connection has seen the key's current session, if any. Forgets its read of another session. */
-  learn(reader: Reader, id: string, handle: string | undefined): void {
+  observeSession(reader: ConnectionReads, id: string, handle: string | undefined): void {
     const read = reader.get(id)
     if (read?.handle !== handle) this.forget(read)
   }
 
   /** Forgets expired reads, and then the oldest ones until the rest fits into `maxBytes`. */
   sweep(maxBytes = this.#settings.maxReadBytes): void {
-    const since = this.#since
+    const cutoff = this.#expiryCutoff
     for (const read of this.#all) {
-      if (read.at >= since) {
+      if (read.readAt >= cutoff) {
         if (this.#bytes <= maxBytes) return
-        this.#evicted++
+        this.#evictedCount++
       }
       this.forget(read)
     }

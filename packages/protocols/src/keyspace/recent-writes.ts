@@ -8,23 +8,23 @@ import type { Keyspace } from './keyspace.js'
 const MAX_WRITES = 128
 
 export class RecentWrites {
-  readonly #space: Keyspace
-  readonly #ring: string[] = []
+  readonly #keyspace: Keyspace
+  readonly #sessionIds: string[] = []
   #count = 0
 
-  constructor(space: Keyspace) {
-    this.#space = space
+  constructor(keyspace: Keyspace) {
+    this.#keyspace = keyspace
   }
 
   add(id: string): void {
-    this.#ring[this.#count++ % MAX_WRITES] = id
+    this.#sessionIds[this.#count++ % MAX_WRITES] = id
   }
 
-  /** Waits until `peers` other regions have the writes. Returns that number, or a lower one after the timeout. */
-  async confirm(peers: number, timeoutMs: number): Promise<number> {
-    const { sessions, generations } = this.#space
-    const options: WriteOptions = { write: peers + 1, timeout: `${timeoutMs}ms` }
-    const peerCounts = [...new Set(this.#ring)].map(async (id) => {
+  /** Waits until `peerCount` regions have the writes. Returns that number, or a lower one after the timeout. */
+  async waitForReplication(peerCount: number, timeoutMs: number): Promise<number> {
+    const { sessions, generations } = this.#keyspace
+    const options: WriteOptions = { write: peerCount + 1, timeout: `${timeoutMs}ms` }
+    const peerCounts = [...new Set(this.#sessionIds)].map(async (id) => {
       try {
         // A call that changes nothing still waits for the quorum of its session's last commit.
         if (await generations.hasEnded(sessionKey(id))) await sessions.end(id, options)
@@ -33,8 +33,8 @@ export class RecentWrites {
         if (isSojournError(error, 'QUORUM_UNMET')) return error.got! - 1
         if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
       }
-      return peers
+      return peerCount
     })
-    return Math.min(peers, ...(await Promise.all(peerCounts)))
+    return Math.min(peerCount, ...(await Promise.all(peerCounts)))
   }
 }

@@ -3,9 +3,9 @@
  * and keeps the session, instead of counting as a logout.
  */
 import { andThen, type MaybePromise } from '@sojourn/core/internal'
-import { type EntryStore, FOREVER, type Key, type KeyChange, type KeyEntry, type Purpose } from './entry.js'
+import { type EntryStore, FOREVER, type Key, type KeyChange, type KeyEntry, type LookupPurpose } from './entry.js'
 
-export class Replacements implements EntryStore {
+export class DeferredDeletions implements EntryStore {
   readonly #store: EntryStore
   readonly #deleted = new Map<string, Key>()
 
@@ -18,7 +18,7 @@ export class Replacements implements EntryStore {
     return [...this.#deleted.values()]
   }
 
-  find(key: Key, purpose: Purpose): MaybePromise<KeyEntry | undefined> {
+  find(key: Key, purpose: LookupPurpose): MaybePromise<KeyEntry | undefined> {
     return this.#deleted.has(key.id) ? undefined : this.#store.find(key, purpose)
   }
 
@@ -28,8 +28,8 @@ export class Replacements implements EntryStore {
       return true
     }
     if (!this.#deleted.has(key.id)) return this.#store.apply(key, entry, change)
-    const whole = { ...change, ttlMs: change.ttlMs ?? FOREVER, isWhole: true }
-    const applied = andThen(this.#store.find(key, 'change'), (old) => this.#store.apply(key, old, whole))
+    const replacement = { ...change, ttlMs: change.ttlMs ?? FOREVER, isWhole: true }
+    const applied = andThen(this.#store.find(key, 'change'), (old) => this.#store.apply(key, old, replacement))
     return andThen(applied, (isApplied) => isApplied && this.#deleted.delete(key.id))
   }
 }

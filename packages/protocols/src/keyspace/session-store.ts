@@ -22,13 +22,13 @@ import {
   type KeyChange,
   type KeyEntry,
   type KeyWrite,
-  type Purpose,
+  type LookupPurpose,
 } from './entry.js'
 import type { KeySession } from './generations.js'
 import type { Keyspace } from './keyspace.js'
-import type { Reader } from './reads.js'
+import type { ConnectionReads } from './reads.js'
 import type { RecentWrites } from './recent-writes.js'
-import { type Bytes, type Hash, type Stored, toStored, valueIn } from './values.js'
+import { type Bytes, decodeValue, type Hash, type StoredKey, toStored } from './values.js'
 
 /** Thrown to abort an update, and always caught within this file. */
 const OUTDATED = new Error('another server has changed the key')
@@ -38,7 +38,7 @@ const OUTDATED = new Error('another server has changed the key')
  * between regions the two must win or lose together. A field that really changed keeps its base, or the write would be
  * reported as a conflict.
  */
-const baseOfItem = (read: Stored, next: Stored) => ({
+const baseCouplingFlags = (read: StoredKey, next: StoredKey) => ({
   ...read,
   flags: read.flags === next.flags ? null : read.flags,
   value: sameValue(read.value, next.value) ? null : read.value,
@@ -57,7 +57,7 @@ class SessionEntry implements KeyEntry {
   }
 
   get value(): Bytes | Hash {
-    return valueIn(this.session.data)
+    return decodeValue(this.session.data)
   }
 
   get flags() {
@@ -86,21 +86,21 @@ const overwrite = (draft: Record<string, unknown>, next: Record<string, unknown>
 }
 
 export class SessionStore implements EntryStore<SessionEntry> {
-  readonly #space: Keyspace
+  readonly #keyspace: Keyspace
   readonly #writes: RecentWrites
-  readonly #reader: Reader = new Map()
+  readonly #connectionReads: ConnectionReads = new Map()
 
-  constructor(space: Keyspace, writes: RecentWrites) {
-    this.#space = space
+  constructor(keyspace: Keyspace, writes: RecentWrites) {
+    this.#keyspace = keyspace
     this.#writes = writes
   }
 
-  find(key: Key, purpose: Purpose): MaybePromise<SessionEntry | undefined> {
-    const { generations, reads, maxLifetimeMs } = this.#space
+  find(key: Key, purpose: LookupPurpose): MaybePromise<SessionEntry | undefined> {
+    const { generations, reads, maxLifetimeMs } = this.#keyspace
     return andThen(generations.find(key), (session) => {
       const entry = session && new SessionEntry(session, maxLifetimeMs)
-      if (entry && purpose === 'read') this.#remember(key, entry)
-      else if (purpose !== 'change') reads.learn(this.#reader, key.id, entry?.handle)
+      if (entry && purpose === 'read') this.#rememberRead(key, entry)
+      else if (purpose !== 'change') reads.observeSession(this.#connectionReads, key.id, entry?.handle)
       return entry
     })
   }
@@ -108,29 +108,29 @@ export class SessionStore implements EntryStore<SessionEntry> {
   apply(key: Key, entry: SessionEntry | undefined, change: KeyChange): MaybePromise<boolean> {
     if (change.kind === 'delete') return this.#delete(key, entry)
     if (change.kind === 'expire') return this.#renew(entry!, change.ttlMs)
-    const { reads, generations } = this.#space
-    const read = reads.last(this.#reader, key.id)
+    const { reads, generations } = this.#keyspace
+    const read = reads.lastRead(this.#connectionReads, key.id)
     if (read === undefined) return this.#set(key, entry, change, undefined)
     const { handle, fields } = read
     read.fields = undefined
     if (handle === entry?.handle) return this.#set(key, entry, change, change.isWhole ? undefined : fields)
     // The connection read a different session of this key. If that one was deleted, the write is late.
     return andThen(change.kind === 'save' && generations.wasDeleted(handle), (isLate) => {
-      if (isLate) return this.#drop()
-      reads.learn(this.#reader, key.id, undefined)
+      if (isLate) return this.#dropLateWrite()
+      reads.observeSession(this.#connectionReads, key.id, undefined)
       return this.#set(key, entry, change, undefined)
     })
   }
 
   forgetReads(): void {
-    for (const read of this.#reader.values()) this.#space.reads.forget(read)
+    for (const read of this.#connectionReads.values()) this.#keyspace.reads.forget(read)
   }
 
-  #remember({ id, name }: Key, entry: SessionEntry): void {
-    const { reads, isUnpooled } = this.#space
+  #rememberRead({ id, name }: Key, entry: SessionEntry): void {
+    const { reads, isUnpooled } = this.#keyspace
     if (!isUnpooled(name)) return
     const { handle, session, value } = entry
-    reads.add(this.#reader, id, {
+    reads.add(this.#connectionReads, id, {
       handle,
       fields: session.data.fields,
       textBytes: typeof value === 'string' ? value.length : 0,
@@ -143,30 +143,30 @@ export class SessionStore implements EntryStore<SessionEntry> {
     const isSame = write.kind === 'save' && entry?.value === write.value && (entry.flags ?? 0) === (write.flags ?? 0)
     if (isSame && write.ttlMs !== undefined)
       return andThen(this.#renew(entry, write.ttlMs), (isLive) => isLive || this.#dropIfDeleted(entry))
-    return this.#write(key, entry, write, base, this.#space.isMerged(key.name))
+    return this.#write(key, entry, write, base, this.#keyspace.isMerged(key.name))
   }
 
   #renew({ session }: SessionEntry, ttlMs: number): MaybePromise<boolean> {
-    const touched = this.#space.sessions.touchNow(session.id, { idleTimeout: this.#idleTimeout(ttlMs) })
+    const touched = this.#keyspace.sessions.touchNow(session.id, { idleTimeout: this.#toIdleTimeout(ttlMs) })
     return andThen(touched, (renewed) => renewed !== undefined && this.#recordWrite(renewed))
   }
 
   async #delete(key: Key, entry: SessionEntry | undefined): Promise<boolean> {
-    const wasLive = await this.#space.generations.end(key)
-    this.#space.reads.learn(this.#reader, key.id, undefined)
+    const wasLive = await this.#keyspace.generations.end(key)
+    this.#keyspace.reads.observeSession(this.#connectionReads, key.id, undefined)
     this.#writes.add(entry?.session.id ?? key.id)
     return wasLive || entry === undefined
   }
 
   /** Drops a late write. The client still sees success, as if the write had arrived just before the logout. */
-  #drop(): true {
-    this.#space.dropped()
+  #dropLateWrite(): true {
+    this.#keyspace.onDropped()
     return true
   }
 
   /** Handles a session that vanished during a write. If it merely expired, returns false so the write is retried. */
   async #dropIfDeleted({ handle }: KeyEntry): Promise<boolean> {
-    return (await this.#space.generations.wasDeleted(handle)) && this.#drop()
+    return (await this.#keyspace.generations.wasDeleted(handle)) && this.#dropLateWrite()
   }
 
   #recordWrite({ id }: KeySession): true {
@@ -182,57 +182,61 @@ export class SessionStore implements EntryStore<SessionEntry> {
     base: Data | undefined,
     isMerged: boolean,
   ): MaybePromise<boolean> {
-    const next = toStored(write, this.#space.listing.labelOf(key), isMerged)
+    const next = toStored(write, this.#keyspace.listing.labelOf(key), isMerged)
     const written = attempt<KeySession | boolean>(() =>
       entry === undefined ? this.#create(key, next, write) : this.#replace(entry.session, next, write, base),
     )
-    const done = (result: KeySession | boolean) => (typeof result === 'boolean' ? result : this.#recordWrite(result))
-    if (!(written instanceof Promise)) return done(written)
-    return written.then(done, async (error: unknown) => {
+    const onWritten = (result: KeySession | boolean) =>
+      typeof result === 'boolean' ? result : this.#recordWrite(result)
+    if (!(written instanceof Promise)) return onWritten(written)
+    return written.then(onWritten, async (error: unknown) => {
       if (error === OUTDATED) return false
       if (isSojournError(error, 'SESSION_NOT_FOUND')) return write.kind === 'save' && this.#dropIfDeleted(entry!)
-      const mayFitWhole = isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA')
-      if (next.fields && mayFitWhole) return this.#write(key, entry, write, base, false)
+      const mayFitUnsplit = isSojournError(error, 'SESSION_TOO_LARGE') || isSojournError(error, 'INVALID_DATA')
+      if (next.fields && mayFitUnsplit) return this.#write(key, entry, write, base, false)
       throw error
     })
   }
 
-  async #create(key: Key, next: Stored, { kind, ttlMs = FOREVER }: KeyWrite): Promise<boolean> {
-    const created = await this.#space.generations.create(key, next, this.#idleTimeout(ttlMs))
+  async #create(key: Key, next: StoredKey, { kind, ttlMs = FOREVER }: KeyWrite): Promise<boolean> {
+    const created = await this.#keyspace.generations.create(key, next, this.#toIdleTimeout(ttlMs))
     if (created === 'live') return false
     if (created !== 'ended') return this.#recordWrite(created)
-    if (kind === 'save') return this.#drop()
+    if (kind === 'save') return this.#dropLateWrite()
     throw new SojournError('SESSION_EXISTS', 'the key was deleted, and cannot be used again (keyspace.final)')
   }
 
   #replace(
     { id, data }: KeySession,
-    next: Stored,
+    next: StoredKey,
     { kind, ttlMs }: KeyWrite,
     base: Data | undefined,
   ): MaybePromise<KeySession> {
-    const { sessions } = this.#space
+    const { sessions } = this.#keyspace
     const touch = ttlMs !== undefined
-    const idleTimeout = touch ? this.#idleTimeout(ttlMs) : undefined
+    const idleTimeout = touch ? this.#toIdleTimeout(ttlMs) : undefined
     if (kind === 'save') {
       const fields = next.fields && data.fields && base
       const read = fields ? { ...data, fields } : data
       return sessions.replaceNow(id, next, {
         touch,
         idleTimeout,
-        base: next.flags === undefined ? read : baseOfItem(read, next),
+        base: next.flags === undefined ? read : baseCouplingFlags(read, next),
       })
     }
-    const swap = (draft: Stored) => {
+    const swap = (draft: StoredKey) => {
       if (!sameValue(draft, data)) throw OUTDATED
       overwrite(draft, next)
     }
     return sessions.update(id, swap, { touch, idleTimeout })
   }
 
-  /** The maximum lifetime stands for a key without expiry. Short timeouts get a unit, or the store would warn. */
-  #idleTimeout(ttlMs: number): Duration {
-    const { maxLifetimeMs } = this.#space
+  /**
+   * The maximum lifetime stands for a key without expiry. A short timeout is passed with its unit, because the store
+   * warns that a small number may have meant seconds.
+   */
+  #toIdleTimeout(ttlMs: number): Duration {
+    const { maxLifetimeMs } = this.#keyspace
     const ms = ttlMs === FOREVER ? maxLifetimeMs : Math.min(ttlMs, maxLifetimeMs - 1)
     return shortTimeout({ idleTimeout: ms }) === undefined ? ms : `${ms}ms`
   }

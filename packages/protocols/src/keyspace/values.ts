@@ -1,6 +1,13 @@
 /** Converts between the value of a Redis or Memcached key and the data of the session that stores it. */
 import type { Data, Value } from '@sojourn/core/internal'
-import { fieldsIn, fromField, PARSED_LEAVES, TEXT_LEAVES, toField, withFields } from './json-fields.js'
+import {
+  applyFields,
+  escapeFieldName,
+  PARSED_LEAVES,
+  parseFields,
+  TEXT_LEAVES,
+  unescapeFieldName,
+} from './json-fields.js'
 
 /**
  * A binary string with one character per byte (Latin-1). Unlike buffers, these compare by value and work as map keys.
@@ -15,7 +22,7 @@ export interface KeyItem {
 }
 
 /** The data of a key's session. SPEC.md specifies this format. */
-export type Stored = {
+export type StoredKey = {
   /** The database number. Its presence also distinguishes keys from the sessions of native clients. */
   readonly $db?: number
   readonly prefix?: Bytes
@@ -33,8 +40,8 @@ const isAscii = (text: string): boolean => Buffer.byteLength(text) === text.leng
 export const bytesOf = (text: string): Bytes => (isAscii(text) ? text : Buffer.from(text).toString('latin1'))
 export const textOf = (bytes: Bytes): string => (isAscii(bytes) ? bytes : Buffer.from(bytes, 'latin1').toString())
 
-const toRegister = (bytes: Bytes): Value => (isAscii(bytes) ? bytes : Buffer.from(bytes, 'latin1'))
-const fromRegister = (value: Value): Bytes =>
+const toStoredValue = (bytes: Bytes): Value => (isAscii(bytes) ? bytes : Buffer.from(bytes, 'latin1'))
+const fromStoredValue = (value: Value): Bytes =>
   value instanceof Uint8Array ? Buffer.from(value).toString('latin1') : bytesOf(String(value))
 
 /** Returns undefined unless the bytes are valid UTF-8, which JSON requires. */
@@ -44,37 +51,40 @@ const strictTextOf = (bytes: Bytes): string | undefined => {
 }
 
 /** The stored fields that `SCAN` needs to list a key. */
-export type Label = Pick<Stored, 'prefix'> & { readonly $db: number }
+export type ListingLabel = Pick<StoredKey, 'prefix'> & { readonly $db: number }
 
-export const toStored = ({ value, flags }: KeyItem, label: Label, isMerged: boolean): Stored => {
+export const toStored = ({ value, flags }: KeyItem, label: ListingLabel, isMerged: boolean): StoredKey => {
   const { $db, prefix } = label
   if (typeof value !== 'string')
-    return { ...label, hash: Object.fromEntries([...value].map(([name, each]) => [toField(name), toRegister(each)])) }
-  const fields = isMerged ? fieldsIn(strictTextOf(value) ?? '') : undefined
+    return {
+      ...label,
+      hash: Object.fromEntries([...value].map(([name, each]) => [escapeFieldName(name), toStoredValue(each)])),
+    }
+  const fields = isMerged ? parseFields(strictTextOf(value) ?? '') : undefined
   // Assigned field by field, because spreading objects is several times slower.
-  const stored: { -readonly [name in keyof Stored]: Stored[name] } = { value: toRegister(value), $db }
+  const stored: { -readonly [name in keyof StoredKey]: StoredKey[name] } = { value: toStoredValue(value), $db }
   if (prefix !== undefined) stored.prefix = prefix
   if (fields) stored.fields = fields
   if (flags !== undefined) stored.flags = flags
   return stored
 }
 
-const decode = ({ value, fields, json, hash }: Stored): Bytes | Hash => {
+const decodeUncached = ({ value, fields, json, hash }: StoredKey): Bytes | Hash => {
   const pairs = Object.entries(hash ?? {})
   if (pairs.length > 0 || value === undefined)
-    return new Map(pairs.map(([field, each]) => [fromField(field), fromRegister(each)]))
-  const bytes = fromRegister(value)
+    return new Map(pairs.map(([field, each]) => [unescapeFieldName(field), fromStoredValue(each)]))
+  const bytes = fromStoredValue(value)
   const merged = fields ?? json
   const text = merged && strictTextOf(bytes)
-  return text ? bytesOf(withFields(text, merged, fields ? TEXT_LEAVES : PARSED_LEAVES)) : bytes
+  return text ? bytesOf(applyFields(text, merged, fields ? TEXT_LEAVES : PARSED_LEAVES)) : bytes
 }
 
 /** Caches decoded values for as long as the store caches their data objects. */
-const decoded = new WeakMap<Stored, Bytes | Hash>()
+const decodedValues = new WeakMap<StoredKey, Bytes | Hash>()
 
 /** Returns a key's value: the bytes of the last write, with any merged fields applied. */
-export const valueIn = (stored: Stored): Bytes | Hash => {
+export const decodeValue = (stored: StoredKey): Bytes | Hash => {
   if (typeof stored.value === 'string' && !(stored.fields ?? stored.json ?? stored.hash)) return bytesOf(stored.value)
-  if (!decoded.has(stored)) decoded.set(stored, decode(stored))
-  return decoded.get(stored)!
+  if (!decodedValues.has(stored)) decodedValues.set(stored, decodeUncached(stored))
+  return decodedValues.get(stored)!
 }

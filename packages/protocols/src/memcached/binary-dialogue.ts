@@ -3,11 +3,11 @@
  * are in `binary.ts`.
  */
 import { messageOf, SojournError } from '@sojourn/core/internal'
-import { answered, type Caller, checkCommandSize, type Dialogue, type Request } from '../dialogue.js'
+import { type Caller, checkCommandSize, type Dialogue, type Request, requestWithReply } from '../dialogue.js'
 import type { Input } from '../input.js'
 import { type Bytes, bytesOf } from '../keyspace/values.js'
 import { type BinaryOperation, FAILURES, OPERATIONS, type Packet, type Response } from './binary.js'
-import { keyNamed, tokenRemover } from './key-names.js'
+import { createTokenStripper, parseKey } from './key-names.js'
 
 export const REQUEST_MAGIC = 0x80
 const RESPONSE_MAGIC = 0x81
@@ -30,7 +30,7 @@ interface BodyPrefix extends Pick<Packet, 'extras' | 'name'> {
 }
 
 /** @throws FRAME_INVALID */
-const headerIn = (bytes: Buffer): Header => {
+const parseHeader = (bytes: Buffer): Header => {
   const [keyBytes, extraBytes, bodyBytes] = [bytes.readUInt16BE(2), bytes[4]!, bytes.readUInt32BE(8)]
   if (bytes[0] !== REQUEST_MAGIC) throw new SojournError('FRAME_INVALID', 'a packet does not begin with 0x80')
   if (keyBytes + extraBytes > bodyBytes) throw new SojournError('FRAME_INVALID', 'a packet is shorter than its key')
@@ -44,16 +44,16 @@ const headerIn = (bytes: Buffer): Header => {
   }
 }
 
-const print = (to: Pick<Header, 'opcode' | 'opaque'>, response: Response): Bytes => {
+const encodeResponse = (request: Pick<Header, 'opcode' | 'opaque'>, response: Response): Bytes => {
   const { status = 0, extras = '', name = '', value = '', cas = 0n } = response
   const header = Buffer.alloc(HEADER_BYTES)
   header[0] = RESPONSE_MAGIC
-  header[1] = to.opcode
+  header[1] = request.opcode
   header.writeUInt16BE(name.length, 2)
   header[4] = extras.length
   header.writeUInt16BE(status, 6)
   header.writeUInt32BE(extras.length + name.length + value.length, 8)
-  header.writeUInt32BE(to.opaque, 12)
+  header.writeUInt32BE(request.opaque, 12)
   header.writeBigUInt64BE(cas, 16)
   return header.toString('latin1') + extras + name + value
 }
@@ -68,7 +68,7 @@ const STATUS_BY_CODE: { readonly [code: string]: Response } = {
   INVALID_DATA: FAILURES.INVALID,
 }
 
-const failureOf = (error: SojournError | undefined): Response => {
+const responseForError = (error: SojournError | undefined): Response => {
   if (error === undefined) return FAILURES.INTERNAL
   const value = bytesOf(error.code === 'COMMAND_REFUSED' ? messageOf(error) : error.message)
   return { ...(STATUS_BY_CODE[error.code] ?? FAILURES.INTERNAL), value }
@@ -81,16 +81,16 @@ const isWellFormed = ({ extraBytes, name, hasValue }: BinaryOperation, header: H
 
 export class BinaryDialogue implements Dialogue {
   readonly #caller: Caller
-  readonly #withoutToken: (name: Bytes) => Bytes
+  readonly #stripToken: (name: Bytes) => Bytes
   /** The header of the packet whose body has not fully arrived. */
   #header: Header | undefined
   #bodyPrefix: BodyPrefix | undefined
   /** The request that the next error response refers to. */
-  #failing = { opcode: 0, opaque: 0 }
+  #errorTarget = { opcode: 0, opaque: 0 }
 
   constructor(caller: Caller) {
     this.#caller = caller
-    this.#withoutToken = tokenRemover(caller)
+    this.#stripToken = createTokenStripper(caller)
   }
 
   get isPartial(): boolean {
@@ -101,30 +101,31 @@ export class BinaryDialogue implements Dialogue {
     return this.#bodyPrefix?.name.length ?? 0
   }
 
-  printError(error: SojournError | undefined): Bytes {
-    return print(this.#failing, failureOf(error))
+  formatError(error: SojournError | undefined): Bytes {
+    return encodeResponse(this.#errorTarget, responseForError(error))
   }
 
   next(input: Input): Request | undefined {
     if (this.#header === undefined) {
-      const bytes = input.bytes(HEADER_BYTES)
+      const bytes = input.readBytes(HEADER_BYTES)
       if (bytes === undefined) return undefined
-      this.#header = this.#failing = headerIn(Buffer.from(bytes, 'latin1'))
+      this.#header = this.#errorTarget = parseHeader(Buffer.from(bytes, 'latin1'))
       checkCommandSize(HEADER_BYTES + this.#header.extraBytes + this.#header.keyBytes, this.#caller)
     }
     const header = this.#header
     this.#bodyPrefix ??= this.#takeBodyPrefix(header, input)
     const prefix = this.#bodyPrefix
-    const value = prefix && input.bytes(header.bodyBytes - header.extraBytes - header.keyBytes)
+    const value = prefix && input.readBytes(header.bodyBytes - header.extraBytes - header.keyBytes)
     if (prefix === undefined || value === undefined) return undefined
     this.#header = this.#bodyPrefix = undefined
     const operation = OPERATIONS.get(header.opcode)
-    if (operation === undefined) return answered('unknown', print(header, FAILURES.UNKNOWN))
-    if (!isWellFormed(operation, header)) return answered(operation.label, print(header, FAILURES.INVALID))
+    if (operation === undefined) return requestWithReply('unknown', encodeResponse(header, FAILURES.UNKNOWN))
+    if (!isWellFormed(operation, header))
+      return requestWithReply(operation.label, encodeResponse(header, FAILURES.INVALID))
     try {
-      return this.#request(header, operation, prefix, value)
+      return this.#createRequest(header, operation, prefix, value)
     } catch (error) {
-      return answered(operation.label, this.#failed(header, error))
+      return requestWithReply(operation.label, this.#errorResponse(header, error))
     }
   }
 
@@ -133,17 +134,22 @@ export class BinaryDialogue implements Dialogue {
    */
   #takeBodyPrefix({ opcode, extraBytes, keyBytes, bodyBytes }: Header, input: Input): BodyPrefix | undefined {
     if (input.length < extraBytes + keyBytes) return undefined
-    const [extras, name] = [Buffer.from(input.bytes(extraBytes)!, 'latin1'), input.bytes(keyBytes)!]
-    const bareName = OPERATIONS.get(opcode)?.name === 'key' ? this.#withoutToken(name) : undefined
+    const [extras, name] = [Buffer.from(input.readBytes(extraBytes)!, 'latin1'), input.readBytes(keyBytes)!]
+    const bareName = OPERATIONS.get(opcode)?.name === 'key' ? this.#stripToken(name) : undefined
     checkCommandSize(HEADER_BYTES + bodyBytes, this.#caller)
     return { extras, name, bareName }
   }
 
-  #request(header: Header, operation: BinaryOperation, { extras, name, bareName }: BodyPrefix, value: Bytes): Request {
+  #createRequest(
+    header: Header,
+    operation: BinaryOperation,
+    { extras, name, bareName }: BodyPrefix,
+    value: Bytes,
+  ): Request {
     const { label, scope, quietStatus } = operation
     const caller = this.#caller
-    if (scope) caller.need(scope)
-    const keys = bareName === undefined ? [] : [keyNamed(bareName)]
+    if (scope) caller.requireScope(scope)
+    const keys = bareName === undefined ? [] : [parseKey(bareName)]
     const run = async () => {
       try {
         const responses = await operation.run({
@@ -155,17 +161,17 @@ export class BinaryDialogue implements Dialogue {
         })
         return [responses]
           .flat()
-          .map((each) => ((each.status ?? 0) === quietStatus ? '' : print(header, each)))
+          .map((each) => ((each.status ?? 0) === quietStatus ? '' : encodeResponse(header, each)))
           .join('')
       } catch (error) {
-        return this.#failed(header, error)
+        return this.#errorResponse(header, error)
       }
     }
     return { name: label, bytes: HEADER_BYTES + header.bodyBytes, keys, isBarrier: keys.length === 0, run }
   }
 
-  #failed(header: Header, error: unknown): Bytes {
-    this.#failing = header
-    return this.#caller.failed(error)
+  #errorResponse(header: Header, error: unknown): Bytes {
+    this.#errorTarget = header
+    return this.#caller.reportError(error)
   }
 }

@@ -4,18 +4,18 @@ import type { TokenScope } from '@sojourn/region/clients'
 import { DELETE } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
 import {
-  added,
   casOf,
+  decideStore,
   flush,
+  incrementChange,
   isCounter,
   MEMCACHED_VERSION,
   type MemcachedCall,
-  type Mode,
+  parseTtlMs,
   retrieve,
+  type StoreMode,
   statsOf,
-  store,
   stringOf,
-  ttlIn,
   writeItem,
 } from './items.js'
 
@@ -39,6 +39,7 @@ export interface BinaryOperation {
   readonly label: string
   /** Undefined if the command is allowed before authentication. */
   readonly scope: TokenScope | undefined
+  /** The allowed lengths of the packet's extras. */
   readonly extraBytes: readonly number[]
   /** What the packet's key field must contain: a key, nothing, or arbitrary bytes. */
   readonly name: 'key' | 'none' | 'any'
@@ -66,16 +67,17 @@ const NO_INITIAL = 0xffff_ffff
 const bigEndian = (number: number | bigint, bytes: number): Bytes =>
   Buffer.from(number.toString(16).padStart(2 * bytes, '0'), 'hex').toString('latin1')
 
-const expiryAt = ({ keys, extras }: Packet, at: number): number => ttlIn(keys, String(extras.readUInt32BE(at)))
+const readTtlMs = ({ keys, extras }: Packet, offset: number): number =>
+  parseTtlMs(keys, String(extras.readUInt32BE(offset)))
 
-const retrieval = (label: 'get' | 'gat' | 'touch', { hasName = false } = {}): BinaryOperation => ({
+const retrievalOperation = (label: 'get' | 'gat' | 'touch', { hasName = false } = {}): BinaryOperation => ({
   label,
   scope: label === 'get' ? 'read' : 'write',
   extraBytes: [label === 'get' ? 0 : 4],
   name: 'key',
   async run(packet) {
     const { keys, key } = packet
-    const ttlMs = label === 'get' ? undefined : expiryAt(packet, 0)
+    const ttlMs = label === 'get' ? undefined : readTtlMs(packet, 0)
     const entry = await (label === 'touch' ? keys.touch(key, ttlMs!) : retrieve(keys, key, ttlMs))
     const name = hasName ? packet.name : ''
     if (entry === undefined) return hasName ? { ...FAILURES.NOT_FOUND, name, value: '' } : FAILURES.NOT_FOUND
@@ -84,25 +86,29 @@ const retrieval = (label: 'get' | 'gat' | 'touch', { hasName = false } = {}): Bi
   },
 })
 
-const storage = (mode: Mode, notStored: Response = FAILURES.NOT_STORED): BinaryOperation => {
-  const isWhole = mode !== 'append' && mode !== 'prepend'
+const storageOperation = (mode: StoreMode, notStored: Response = FAILURES.NOT_STORED): BinaryOperation => {
+  const replacesValue = mode !== 'append' && mode !== 'prepend'
   return {
     label: mode,
     scope: 'write',
-    extraBytes: [isWhole ? 8 : 0],
+    extraBytes: [replacesValue ? 8 : 0],
     name: 'key',
     hasValue: true,
     async run(packet) {
       const { keys, key, value, extras, cas } = packet
-      const item = { value, flags: isWhole ? extras.readUInt32BE(0) : 0, ttlMs: isWhole ? expiryAt(packet, 4) : 0 }
-      const [outcome, written] = await writeItem(keys, key, store(isWhole && cas ? 'set' : mode, item, cas))
+      const item = {
+        value,
+        flags: replacesValue ? extras.readUInt32BE(0) : 0,
+        ttlMs: replacesValue ? readTtlMs(packet, 4) : 0,
+      }
+      const [outcome, written] = await writeItem(keys, key, decideStore(replacesValue && cas ? 'set' : mode, item, cas))
       if (outcome === 'STORED') return { cas: casOf(written!) }
       return outcome === 'NOT_STORED' ? notStored : FAILURES[outcome]
     },
   }
 }
 
-const arithmetic = (label: string, sign: bigint): BinaryOperation => ({
+const counterOperation = (label: string, sign: bigint): BinaryOperation => ({
   label,
   scope: 'write',
   extraBytes: [20],
@@ -113,9 +119,11 @@ const arithmetic = (label: string, sign: bigint): BinaryOperation => ({
       if (entry === undefined)
         return extras.readUInt32BE(16) === NO_INITIAL
           ? [FAILURES.NOT_FOUND]
-          : [undefined, { kind: 'swap', value: String(extras.readBigUInt64BE(8)), ttlMs: expiryAt(packet, 16) }]
+          : [undefined, { kind: 'swap', value: String(extras.readBigUInt64BE(8)), ttlMs: readTtlMs(packet, 16) }]
       if (cas && cas !== casOf(entry)) return [FAILURES.EXISTS]
-      return isCounter(entry) ? [undefined, added(entry, sign * extras.readBigUInt64BE(0))] : [FAILURES.NOT_A_NUMBER]
+      return isCounter(entry)
+        ? [undefined, incrementChange(entry, sign * extras.readBigUInt64BE(0))]
+        : [FAILURES.NOT_A_NUMBER]
     })
     return failure ?? { value: bigEndian(BigInt(stringOf(written!)), 8), cas: casOf(written!) }
   },
@@ -134,18 +142,18 @@ const deletion: BinaryOperation = {
   },
 }
 
-const keyless = (
+const keylessOperation = (
   label: string,
   scope: TokenScope | undefined,
   run: BinaryOperation['run'],
-  more?: Partial<BinaryOperation>,
+  overrides?: Partial<BinaryOperation>,
 ): BinaryOperation => ({
   label,
   scope,
   extraBytes: [0],
   name: 'none',
   run,
-  ...more,
+  ...overrides,
 })
 
 const flushAll = async ({ keys, extras }: Packet) => {
@@ -169,7 +177,7 @@ const authenticate = ({ caller, name, value }: Packet) => {
 }
 
 /** Returns the table entries for a command and its quiet variant. */
-const pair = (
+const withQuietVariant = (
   opcode: number,
   quietOpcode: number,
   operation: BinaryOperation,
@@ -182,24 +190,24 @@ const pair = (
 const MISS = FAILURES.NOT_FOUND.status
 
 export const OPERATIONS: ReadonlyMap<number, BinaryOperation> = new Map([
-  ...pair(0x00, 0x09, retrieval('get'), MISS),
-  ...pair(0x0c, 0x0d, retrieval('get', { hasName: true }), MISS),
-  ...pair(0x1d, 0x1e, retrieval('gat'), MISS),
-  ...pair(0x23, 0x24, retrieval('gat', { hasName: true }), MISS),
-  ...pair(0x01, 0x11, storage('set')),
-  ...pair(0x02, 0x12, storage('add', FAILURES.EXISTS)),
-  ...pair(0x03, 0x13, storage('replace', FAILURES.NOT_FOUND)),
-  ...pair(0x0e, 0x19, storage('append')),
-  ...pair(0x0f, 0x1a, storage('prepend')),
-  ...pair(0x04, 0x14, deletion),
-  ...pair(0x05, 0x15, arithmetic('incr', 1n)),
-  ...pair(0x06, 0x16, arithmetic('decr', -1n)),
-  ...pair(0x07, 0x17, keyless('quit', undefined, quit)),
-  ...pair(0x08, 0x18, keyless('flush_all', 'admin', flushAll, { extraBytes: [0, 4] })),
-  [0x0a, keyless('mn', undefined, () => ({}))],
-  [0x0b, keyless('version', undefined, () => ({ value: MEMCACHED_VERSION }))],
-  [0x10, keyless('stats', 'read', stats, { name: 'any' })],
-  [0x1c, retrieval('touch')],
-  [0x20, keyless('sasl', undefined, () => ({ value: 'PLAIN' }))],
-  [0x21, keyless('sasl', undefined, authenticate, { name: 'any', hasValue: true })],
+  ...withQuietVariant(0x00, 0x09, retrievalOperation('get'), MISS),
+  ...withQuietVariant(0x0c, 0x0d, retrievalOperation('get', { hasName: true }), MISS),
+  ...withQuietVariant(0x1d, 0x1e, retrievalOperation('gat'), MISS),
+  ...withQuietVariant(0x23, 0x24, retrievalOperation('gat', { hasName: true }), MISS),
+  ...withQuietVariant(0x01, 0x11, storageOperation('set')),
+  ...withQuietVariant(0x02, 0x12, storageOperation('add', FAILURES.EXISTS)),
+  ...withQuietVariant(0x03, 0x13, storageOperation('replace', FAILURES.NOT_FOUND)),
+  ...withQuietVariant(0x0e, 0x19, storageOperation('append')),
+  ...withQuietVariant(0x0f, 0x1a, storageOperation('prepend')),
+  ...withQuietVariant(0x04, 0x14, deletion),
+  ...withQuietVariant(0x05, 0x15, counterOperation('incr', 1n)),
+  ...withQuietVariant(0x06, 0x16, counterOperation('decr', -1n)),
+  ...withQuietVariant(0x07, 0x17, keylessOperation('quit', undefined, quit)),
+  ...withQuietVariant(0x08, 0x18, keylessOperation('flush_all', 'admin', flushAll, { extraBytes: [0, 4] })),
+  [0x0a, keylessOperation('mn', undefined, () => ({}))],
+  [0x0b, keylessOperation('version', undefined, () => ({ value: MEMCACHED_VERSION }))],
+  [0x10, keylessOperation('stats', 'read', stats, { name: 'any' })],
+  [0x1c, retrievalOperation('touch')],
+  [0x20, keylessOperation('sasl', undefined, () => ({ value: 'PLAIN' }))],
+  [0x21, keylessOperation('sasl', undefined, authenticate, { name: 'any', hasValue: true })],
 ])

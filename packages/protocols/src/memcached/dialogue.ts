@@ -30,12 +30,12 @@ export class MemcachedDialogue implements Dialogue {
     return this.#delegate.heldBytes
   }
 
-  printError(error: SojournError | undefined): Bytes {
-    return this.#delegate.printError(error)
+  formatError(error: SojournError | undefined): Bytes {
+    return this.#delegate.formatError(error)
   }
 
   next(input: Input): Request | undefined {
-    if (!this.#isChosen && input.first === REQUEST_MAGIC) this.#delegate = new BinaryDialogue(this.#caller)
+    if (!this.#isChosen && input.firstByte === REQUEST_MAGIC) this.#delegate = new BinaryDialogue(this.#caller)
     this.#isChosen ||= input.length > 0
     return this.#delegate.next(input)
   }

@@ -13,9 +13,10 @@ export interface MemcachedCall {
   /** The arguments, without the command name and `noreply`. */
   readonly args: readonly Bytes[]
   readonly value: Bytes
-  /** `all` has the keys among the arguments, and `key` is the first of them. */
-  readonly all: readonly Key[]
+  /** `allKeys` has the keys among the arguments, and `key` is the first of them. */
+  readonly allKeys: readonly Key[]
   readonly key: Key
+  /** The connection's view of the keyspace. */
   readonly keys: Keys
   readonly caller: Caller
 }
@@ -25,7 +26,7 @@ export interface MemcachedCommand {
   readonly scope: TokenScope | undefined
   readonly arity: readonly [least: number, most: number]
   /** The slice of the arguments that are keys. */
-  readonly range: readonly [start: number, end?: number]
+  readonly keyRange: readonly [start: number, end?: number]
   /** The index of the argument that gives the value's length, if a value follows the line. */
   readonly lengthAt?: number
   readonly takesNoreply?: boolean
@@ -37,7 +38,7 @@ export type MemcachedCommands = { readonly [name: string]: MemcachedCommand }
 
 /** The version that the server reports. Clients use it to decide which commands to send. */
 export const MEMCACHED_VERSION = '1.6.0'
-export const ANY = Number.POSITIVE_INFINITY
+export const UNLIMITED = Number.POSITIVE_INFINITY
 /** Memcached treats larger expiries as Unix timestamps. */
 const MAX_RELATIVE_SECONDS = 30 * 86_400
 export const BAD_FORMAT = 'bad command line format'
@@ -50,12 +51,12 @@ export const refuse = (text: string): never => {
 const isUnsigned = (text: Bytes, bits: number): boolean =>
   /^\d{1,20}$/.test(text) && BigInt(text) >> BigInt(bits) === 0n
 
-export const unsignedIn = (text: Bytes, bits: number, otherwise = BAD_FORMAT): bigint =>
-  isUnsigned(text, bits) ? BigInt(text) : refuse(otherwise)
+export const parseUnsigned = (text: Bytes, bits: number, errorText = BAD_FORMAT): bigint =>
+  isUnsigned(text, bits) ? BigInt(text) : refuse(errorText)
 
-export const ttlIn = ({ space }: Keys, text: Bytes, otherwise = BAD_FORMAT): number => {
-  const seconds = /^-?\d{1,10}$/.test(text) ? Number(text) : refuse(otherwise)
-  return seconds === 0 ? FOREVER : Math.ceil(seconds * 1_000 - (seconds > MAX_RELATIVE_SECONDS ? space.now() : 0))
+export const parseTtlMs = ({ keyspace }: Keys, text: Bytes, errorText = BAD_FORMAT): number => {
+  const seconds = /^-?\d{1,10}$/.test(text) ? Number(text) : refuse(errorText)
+  return seconds === 0 ? FOREVER : Math.ceil(seconds * 1_000 - (seconds > MAX_RELATIVE_SECONDS ? keyspace.now() : 0))
 }
 
 export const stringOf = ({ value }: KeyEntry): Bytes =>
@@ -66,7 +67,7 @@ export const casOf = (entry: KeyEntry): bigint =>
   BigInt(`0x1${hash('sha256', `${entry.handle} ${entry.flags ?? 0} ${stringOf(entry)}`).slice(0, 13)}`)
 
 export const retrieve = (keys: Keys, key: Key, ttlMs: number | undefined): MaybePromise<KeyEntry | undefined> =>
-  ttlMs === undefined ? keys.read(key, (entry) => entry) : keys.renew(key, ttlMs)
+  ttlMs === undefined ? keys.read(key, (entry) => entry) : keys.touchAndRead(key, ttlMs)
 
 /**
  * Changes a key, and also returns the written item, if any. That item has the command's own value even if another
@@ -89,23 +90,23 @@ export const writeItem = async <R>(
 export const flush = (keys: Keys, isDelayed: boolean): Promise<void> =>
   isDelayed ? refuse('flush_all takes no delay') : keys.flush(0)
 
-export const statsOf = async ({ server, keys: { space } }: Caller): Promise<[name: string, value: string][]> =>
+export const statsOf = async ({ server, keys: { keyspace } }: Caller): Promise<[name: string, value: string][]> =>
   Object.entries({
     uptime: server.uptimeSeconds,
-    time: Math.floor(space.now() / 1_000),
+    time: Math.floor(keyspace.now() / 1_000),
     version: MEMCACHED_VERSION,
     sojourn_version: VERSION,
     curr_connections: server.connections,
-    curr_items: await space.sessions.count(),
+    curr_items: await keyspace.sessions.count(),
   }).map(([name, value]) => [name, String(value)])
 
-export type Mode = 'set' | 'add' | 'replace' | 'append' | 'prepend'
+export type StoreMode = 'set' | 'add' | 'replace' | 'append' | 'prepend'
 export type ItemOutcome = 'STORED' | 'NOT_STORED' | 'EXISTS' | 'NOT_FOUND'
 
 /** Returns the decision of a storage command, following Memcached's rules for its mode and CAS value. */
-export const store =
+export const decideStore =
   (
-    mode: Mode,
+    mode: StoreMode,
     item: { value: Bytes; flags: number; ttlMs: number },
     cas: bigint | undefined,
   ): DecideKeyChange<ItemOutcome> =>
@@ -121,7 +122,7 @@ export const store =
 export const isCounter = (entry: KeyEntry): boolean => isUnsigned(stringOf(entry).trim(), 64)
 
 /** Increments wrap around at 64 bits, and decrements stop at 0. */
-export const added = (entry: KeyEntry, step: bigint) => {
-  const sum = unsignedIn(stringOf(entry).trim(), 64, 'cannot increment or decrement non-numeric value') + step
+export const incrementChange = (entry: KeyEntry, step: bigint) => {
+  const sum = parseUnsigned(stringOf(entry).trim(), 64, 'cannot increment or decrement non-numeric value') + step
   return { kind: 'swap', value: String(sum < 0n ? 0n : BigInt.asUintN(64, sum)), flags: entry.flags } as const
 }

@@ -3,7 +3,7 @@
  * libraries cannot log in, but all of them can prefix their keys.
  */
 import type { Caller } from '../dialogue.js'
-import { detached } from '../input.js'
+import { copyString } from '../input.js'
 import { type Key, keyOf } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
 import { BAD_FORMAT, refuse } from './items.js'
@@ -12,17 +12,17 @@ const MAX_KEY_BYTES = 250
 const TOKEN_PREFIX = /^token=([^@]*)@/
 
 /** Returns a function that strips the token prefix from a name, if any, and authenticates the caller with it. */
-export const tokenRemover = (caller: Caller): ((name: Bytes) => Bytes) => {
-  let last: Bytes | undefined
+export const createTokenStripper = (caller: Caller): ((name: Bytes) => Bytes) => {
+  let lastToken: Bytes | undefined
   return (name) => {
     const [prefix = '', token] = TOKEN_PREFIX.exec(name) ?? []
-    if (token !== undefined && token !== last) {
-      last = detached(token)
-      caller.authenticate(last)
+    if (token !== undefined && token !== lastToken) {
+      lastToken = copyString(token)
+      caller.authenticate(lastToken)
     }
     return name.slice(prefix.length)
   }
 }
 
-export const keyNamed = (name: Bytes): Key =>
-  name.length > MAX_KEY_BYTES ? refuse(BAD_FORMAT) : keyOf(0, detached(name))
+export const parseKey = (name: Bytes): Key =>
+  name.length > MAX_KEY_BYTES ? refuse(BAD_FORMAT) : keyOf(0, copyString(name))

@@ -2,33 +2,33 @@
 import { DELETE, FOREVER, type KeyEntry } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
 import {
-  ANY,
-  added,
   casOf,
+  decideStore,
+  incrementChange,
   type MemcachedCall,
   type MemcachedCommand,
   type MemcachedCommands,
-  type Mode,
+  parseTtlMs,
+  parseUnsigned,
   refuse,
   retrieve,
-  store,
+  type StoreMode,
   stringOf,
-  ttlIn,
-  unsignedIn,
+  UNLIMITED,
   writeItem,
 } from './items.js'
 
 const BAD_TOKEN = 'bad token in command line format'
-const MODES = new Map<string, Mode>(
+const MODES = new Map<string, StoreMode>(
   Object.entries({ S: 'set', E: 'add', R: 'replace', A: 'append', P: 'prepend' } as const),
 )
 const SIGNS = new Map(Object.entries({ I: 1n, '+': 1n, D: -1n, '-': -1n }))
-const CODES = { STORED: 'HD', NOT_STORED: 'NS', EXISTS: 'EX', NOT_FOUND: 'NF' }
+const REPLY_CODES = { STORED: 'HD', NOT_STORED: 'NS', EXISTS: 'EX', NOT_FOUND: 'NF' }
 /** Flags that every command accepts. `P` and `L` are hints for proxies. */
 const COMMON_FLAGS = 'bkOqPL'
 
 /** The flags that add a property of the item to the reply. */
-const RETURNED: { readonly [flag: string]: (entry: KeyEntry) => number | bigint } = {
+const RETURN_FLAGS: { readonly [flag: string]: (entry: KeyEntry) => number | bigint } = {
   c: casOf,
   f: ({ flags = 0 }) => flags,
   s: (entry) => stringOf(entry).length,
@@ -40,9 +40,9 @@ class Flags {
   readonly #call: MemcachedCall
   readonly #tokens = new Map<string, Bytes>()
 
-  constructor(call: MemcachedCall, from: number, allowed: string) {
+  constructor(call: MemcachedCall, firstFlagIndex: number, allowed: string) {
     this.#call = call
-    for (const word of call.args.slice(from)) {
+    for (const word of call.args.slice(firstFlagIndex)) {
       if (!(COMMON_FLAGS + allowed).includes(word[0]!)) refuse('invalid flag')
       if (this.#tokens.has(word[0]!)) refuse('duplicate flag')
       this.#tokens.set(word[0]!, word.slice(1))
@@ -55,12 +55,12 @@ class Flags {
 
   number(flag: string, bits = 64): bigint | undefined {
     const token = this.#tokens.get(flag)
-    return token === undefined ? undefined : unsignedIn(token, bits, BAD_TOKEN)
+    return token === undefined ? undefined : parseUnsigned(token, bits, BAD_TOKEN)
   }
 
   ttlMs(flag: string): number | undefined {
     const token = this.#tokens.get(flag)
-    return token === undefined ? undefined : ttlIn(this.#call.keys, token, BAD_TOKEN)
+    return token === undefined ? undefined : parseTtlMs(this.#call.keys, token, BAD_TOKEN)
   }
 
   /** Returns true if the command has a CAS value that differs from the entry's. */
@@ -68,69 +68,69 @@ class Flags {
     return this.#tokens.has('C') && this.number('C') !== casOf(entry)
   }
 
-  /** Formats the reply with the requested flags. @param usual the reply code that the quiet flag `q` suppresses */
-  reply(code: string, entry?: KeyEntry, usual = 'HD'): Bytes | undefined {
+  /** Formats the reply with the requested flags. @param quietCode the reply code that the quiet flag `q` suppresses */
+  reply(code: string, entry?: KeyEntry, quietCode = 'HD'): Bytes | undefined {
     const tokens = this.#tokens
     const returned = [...tokens].map(([flag, token]) => {
       if (flag === 'O') return ` O${token}`
       if (flag === 'k') return ` k${this.#call.args[0]}${tokens.has('b') ? ' b' : ''}`
-      return entry && RETURNED[flag] ? ` ${flag}${RETURNED[flag](entry)}` : ''
+      return entry && RETURN_FLAGS[flag] ? ` ${flag}${RETURN_FLAGS[flag](entry)}` : ''
     })
-    if (code === usual && tokens.has('q')) return undefined
+    if (code === quietCode && tokens.has('q')) return undefined
     if (!entry || !tokens.has('v')) return code + returned.join('')
     return `VA ${stringOf(entry).length}${returned.join('')}\r\n${stringOf(entry)}`
   }
 }
 
-const mg = async (call: MemcachedCall) => {
+const metaGet = async (call: MemcachedCall) => {
   const flags = new Flags(call, 1, 'cfstuvT')
   const ttlMs = flags.ttlMs('T')
-  if (ttlMs !== undefined) call.caller.need('write')
+  if (ttlMs !== undefined) call.caller.requireScope('write')
   const entry = await retrieve(call.keys, call.key, ttlMs)
   return flags.reply(entry ? 'HD' : 'EN', entry, 'EN')
 }
 
-const ms = async (call: MemcachedCall) => {
+const metaSet = async (call: MemcachedCall) => {
   const { keys, key, value, args } = call
   const flags = new Flags(call, 2, 'cCFMT')
   const mode = MODES.get(flags.mode ?? 'S') ?? refuse('invalid mode for ms M token')
   const item = { value, flags: Number(flags.number('F', 32) ?? 0), ttlMs: flags.ttlMs('T') ?? FOREVER }
-  const decide = store(mode, item, flags.number('C'))
-  if (!args.includes('c', 2)) return flags.reply(CODES[await keys.change(key, decide)])
+  const decide = decideStore(mode, item, flags.number('C'))
+  if (!args.includes('c', 2)) return flags.reply(REPLY_CODES[await keys.change(key, decide)])
   const [outcome, written] = await writeItem(keys, key, decide)
-  return flags.reply(CODES[outcome], written)
+  return flags.reply(REPLY_CODES[outcome], written)
 }
 
-const md = (call: MemcachedCall) => {
+const metaDelete = (call: MemcachedCall) => {
   const flags = new Flags(call, 1, 'C')
   return call.keys.change(call.key, (entry) =>
     entry && flags.conflictsWith(entry) ? [flags.reply('EX')] : [flags.reply(entry ? 'HD' : 'NF'), DELETE],
   )
 }
 
-const ma = async (call: MemcachedCall) => {
+const metaArithmetic = async (call: MemcachedCall) => {
   const { keys, key } = call
   const flags = new Flags(call, 1, 'ctvCDJMNT')
   const step = (SIGNS.get(flags.mode ?? 'I') ?? refuse('invalid mode for ma M token')) * (flags.number('D') ?? 1n)
   const initial = { kind: 'swap', value: String(flags.number('J') ?? 0), ttlMs: flags.ttlMs('N') } as const
   const [code, written] = await writeItem(keys, key, (entry) => {
     if (entry ? flags.conflictsWith(entry) : initial.ttlMs === undefined) return [entry ? 'EX' : 'NF']
-    return ['HD', entry ? { ...added(entry, step), ttlMs: flags.ttlMs('T') } : initial]
+    return ['HD', entry ? { ...incrementChange(entry, step), ttlMs: flags.ttlMs('T') } : initial]
   })
   return flags.reply(code, written)
 }
 
-const meta = (scope: MemcachedCommand['scope'], run: MemcachedCommand['run']): MemcachedCommand => ({
+const metaCommand = (scope: MemcachedCommand['scope'], run: MemcachedCommand['run']): MemcachedCommand => ({
   scope,
-  arity: [1, ANY],
-  range: [0, 1],
+  arity: [1, UNLIMITED],
+  keyRange: [0, 1],
   run,
 })
 
 export const META_COMMANDS: MemcachedCommands = {
-  mg: meta('read', mg),
-  ms: { ...meta('write', ms), arity: [2, ANY], lengthAt: 1 },
-  md: meta('write', md),
-  ma: meta('write', ma),
-  mn: { scope: undefined, arity: [0, 0], range: [0, 0], run: () => 'MN' },
+  mg: metaCommand('read', metaGet),
+  ms: { ...metaCommand('write', metaSet), arity: [2, UNLIMITED], lengthAt: 1 },
+  md: metaCommand('write', metaDelete),
+  ma: metaCommand('write', metaArithmetic),
+  mn: { scope: undefined, arity: [0, 0], keyRange: [0, 0], run: () => 'MN' },
 }

@@ -1,19 +1,19 @@
 /** Parses the lines of Memcached's text and meta protocols into requests. `text.ts` and `meta.ts` have the commands. */
 import { messageOf, type SojournError } from '@sojourn/core/internal'
 import {
-  answered,
   type Caller,
   checkCommandSize,
   type Dialogue,
-  oneLine,
-  PART_BYTES,
+  PART_OVERHEAD_BYTES,
   type Request,
   refuseHttp,
+  requestWithReply,
+  toSingleLine,
 } from '../dialogue.js'
 import type { Input } from '../input.js'
 import { type Bytes, bytesOf } from '../keyspace/values.js'
-import { BAD_FORMAT, type MemcachedCommand, refuse, unsignedIn } from './items.js'
-import { keyNamed, tokenRemover } from './key-names.js'
+import { BAD_FORMAT, type MemcachedCommand, parseUnsigned, refuse } from './items.js'
+import { createTokenStripper, parseKey } from './key-names.js'
 import { META_COMMANDS } from './meta.js'
 import { TEXT_COMMANDS } from './text.js'
 
@@ -24,11 +24,11 @@ export const COMMANDS: ReadonlyMap<string, MemcachedCommand> = new Map(
 const CLIENT_ERRORS = ['TOKEN_REFUSED', 'SCOPE_REFUSED', 'FRAME_INVALID', 'INVALID_DATA']
 
 /** The parsed first line of a command. */
-interface Head {
+interface CommandLine {
   readonly name: string
   readonly command: MemcachedCommand
   readonly args: readonly Bytes[]
-  readonly names: readonly Bytes[]
+  readonly keyNames: readonly Bytes[]
   readonly isQuiet: boolean
   /** The length of the value, if one follows. */
   readonly length: number | undefined
@@ -37,92 +37,92 @@ interface Head {
 
 export class TextDialogue implements Dialogue {
   readonly #caller: Caller
-  #head: Head | undefined
-  readonly #withoutToken: (name: Bytes) => Bytes
+  #commandLine: CommandLine | undefined
+  readonly #stripToken: (name: Bytes) => Bytes
 
   constructor(caller: Caller) {
     this.#caller = caller
-    this.#withoutToken = tokenRemover(caller)
+    this.#stripToken = createTokenStripper(caller)
   }
 
   get isPartial(): boolean {
-    return this.#head !== undefined
+    return this.#commandLine !== undefined
   }
 
   get heldBytes(): number {
-    return this.#head?.bytes ?? 0
+    return this.#commandLine?.bytes ?? 0
   }
 
-  printError(error: SojournError | undefined): Bytes {
+  formatError(error: SojournError | undefined): Bytes {
     if (error === undefined) return 'SERVER_ERROR internal error; see the log of the server\r\n'
     if (error.code === 'COMMAND_REFUSED') return `CLIENT_ERROR ${messageOf(error)}\r\n`
     // Clients match this exact text.
     if (error.code === 'SESSION_TOO_LARGE') return 'SERVER_ERROR object too large for cache\r\n'
-    return `${CLIENT_ERRORS.includes(error.code) ? 'CLIENT' : 'SERVER'}_ERROR ${oneLine(bytesOf(error.message))}\r\n`
+    return `${CLIENT_ERRORS.includes(error.code) ? 'CLIENT' : 'SERVER'}_ERROR ${toSingleLine(bytesOf(error.message))}\r\n`
   }
 
   next(input: Input): Request | undefined {
-    if (this.#head === undefined) {
-      const line = input.line(this.#caller.maxCommandBytes)
+    if (this.#commandLine === undefined) {
+      const line = input.readLine(this.#caller.maxCommandBytes)
       if (line === undefined) return undefined
-      this.#head = this.#parse(line)
-      if (this.#head === undefined) return answered('unknown', 'ERROR\r\n')
+      this.#commandLine = this.#parse(line)
+      if (this.#commandLine === undefined) return requestWithReply('unknown', 'ERROR\r\n')
     }
-    const head = this.#head
-    const value = head.length === undefined ? '' : input.block(head.length)
+    const commandLine = this.#commandLine
+    const value = commandLine.length === undefined ? '' : input.readBlock(commandLine.length)
     if (value === undefined) return undefined
-    this.#head = undefined
+    this.#commandLine = undefined
     try {
-      return this.#request(head, value)
+      return this.#createRequest(commandLine, value)
     } catch (error) {
-      return answered(head.name, this.#failed(head, error))
+      return requestWithReply(commandLine.name, this.#errorReply(commandLine, error))
     }
   }
 
   /** @throws if the value's length is unknown. That closes the connection, or the value would be run as commands. */
-  #parse(line: Bytes): Head | undefined {
+  #parse(line: Bytes): CommandLine | undefined {
     refuseHttp(line)
     const [name = '', ...args] = line.split(' ').filter((word) => word !== '')
     const command = COMMANDS.get(name)
     if (command === undefined) return undefined
-    const { arity, range, lengthAt, takesNoreply = false } = command
+    const { arity, keyRange, lengthAt, takesNoreply = false } = command
     const isQuiet = takesNoreply && args.length > arity[0] && args.at(-1) === 'noreply'
     if (isQuiet) args.pop()
     if (args.length < arity[0] || args.length > arity[1]) return lengthAt === undefined ? undefined : refuse(BAD_FORMAT)
-    const length = lengthAt === undefined ? undefined : Number(unsignedIn(args[lengthAt]!, 64))
+    const length = lengthAt === undefined ? undefined : Number(parseUnsigned(args[lengthAt]!, 64))
     const isBase64 = name in META_COMMANDS && args.includes('b', 1)
-    const names = args
-      .slice(...range)
-      .map((key) => this.#withoutToken(isBase64 ? Buffer.from(key, 'base64').toString('latin1') : key))
-    const bytes = line.length + args.length * PART_BYTES
+    const keyNames = args
+      .slice(...keyRange)
+      .map((key) => this.#stripToken(isBase64 ? Buffer.from(key, 'base64').toString('latin1') : key))
+    const bytes = line.length + args.length * PART_OVERHEAD_BYTES
     checkCommandSize(bytes + (length ?? 0), this.#caller)
-    return { name, command, args, names, isQuiet, length, bytes }
+    return { name, command, args, keyNames, isQuiet, length, bytes }
   }
 
-  #request(head: Head, value: Bytes): Request {
-    const { name, command, args, names, isQuiet, bytes } = head
+  #createRequest(commandLine: CommandLine, value: Bytes): Request {
+    const { name, command, args, keyNames, isQuiet, bytes } = commandLine
     const caller = this.#caller
     // As with `memcached --auth-file`, the value of the first `set` is a user name and a password (the token).
     if (name === 'set' && !caller.isAuthenticated) {
       caller.authenticate(value.slice(value.indexOf(' ') + 1))
-      return answered(name, isQuiet ? '' : 'STORED\r\n')
+      return requestWithReply(name, isQuiet ? '' : 'STORED\r\n')
     }
-    if (command.scope) caller.need(command.scope)
-    const all = names.map(keyNamed)
+    if (command.scope) caller.requireScope(command.scope)
+    const allKeys = keyNames.map(parseKey)
     const run = async () => {
       try {
-        const reply = await command.run({ args, value, all, key: all[0]!, keys: caller.keys, caller })
+        const reply = await command.run({ args, value, allKeys, key: allKeys[0]!, keys: caller.keys, caller })
         return isQuiet || reply === undefined ? '' : `${reply}\r\n`
       } catch (error) {
-        return this.#failed(head, error)
+        return this.#errorReply(commandLine, error)
       }
     }
-    return { name, bytes: bytes + value.length, keys: all, isBarrier: all.length !== 1, run }
+    return { name, bytes: bytes + value.length, keys: allKeys, isBarrier: allKeys.length !== 1, run }
   }
 
   /** Sends no error after `noreply`, because the client would take it for the reply to its next command. */
-  #failed({ isQuiet }: Head, error: unknown): Bytes {
-    const reply = this.#caller.failed(error)
+  #errorReply({ isQuiet }: CommandLine, error: unknown): Bytes {
+    const reply = this.#caller.reportError(error)
     return isQuiet ? '' : reply
   }
 }

@@ -18,9 +18,10 @@ export interface RedisCall {
   readonly name: string
   /** The arguments, without the command name. */
   readonly args: readonly Bytes[]
-  /** `all` has the keys among the arguments, and `key` is the first of them. */
-  readonly all: readonly Key[]
+  /** `allKeys` has the keys among the arguments, and `key` is the first of them. */
+  readonly allKeys: readonly Key[]
   readonly key: Key
+  /** The connection's view of the keyspace. */
   readonly keys: Keys
   readonly caller: Caller
   readonly settings: ConnectionSettings
@@ -29,7 +30,7 @@ export interface RedisCall {
 /** The positions of keys, as `COMMAND` reports them: the name is at 0, and the last argument at -1. */
 export type KeyRange = readonly [first: number, last: number, step: number]
 
-export interface Signature {
+export interface CommandSignature {
   /** The number of words, including the name. As in Redis, a negative number means at least that many. */
   readonly arity: number
   /** Undefined if the command is allowed before authentication. */
@@ -39,7 +40,7 @@ export interface Signature {
   readonly keyCountAt?: number
 }
 
-export interface RedisCommand extends Signature {
+export interface RedisCommand extends CommandSignature {
   run(call: RedisCall): MaybePromise<RespReply>
 }
 
@@ -51,9 +52,13 @@ const withKeys =
   (scope: TokenScope) =>
   (arity: number, run: RedisCommand['run'], range: KeyRange = [1, 1, 1]): RedisCommand => ({ arity, scope, range, run })
 
-export const reads = withKeys('read')
-export const writes = withKeys('write')
-export const keyless = (scope: TokenScope | undefined, arity: number, run: RedisCommand['run']): RedisCommand => ({
+export const readCommand = withKeys('read')
+export const writeCommand = withKeys('write')
+export const keylessCommand = (
+  scope: TokenScope | undefined,
+  arity: number,
+  run: RedisCommand['run'],
+): RedisCommand => ({
   arity,
   scope,
   range: undefined,
@@ -61,20 +66,20 @@ export const keyless = (scope: TokenScope | undefined, arity: number, run: Redis
 })
 
 /** Truncates an argument for use in an error message. */
-export const shown = (arg: Bytes): Bytes => arg.slice(0, 128)
+export const truncateArg = (arg: Bytes): Bytes => arg.slice(0, 128)
 
 export const syntaxError = (): never => refuse('syntax error')
 export const wrongArity = (name: string): never => refuse(`wrong number of arguments for '${name}' command`)
 export const wrongType = (): never => refuse('Operation against a key holding the wrong kind of value', 'WRONGTYPE')
 export const unknownSubcommand = ({ name, args }: RedisCall): never =>
-  refuse(`unknown subcommand '${shown(args[0]!)}'. Try ${name.toUpperCase()} HELP.`)
+  refuse(`unknown subcommand '${truncateArg(args[0]!)}'. Try ${name.toUpperCase()} HELP.`)
 
 const fitsInt64 = (value: bigint): boolean => BigInt.asIntN(64, value) === value
 
-export const integerIn = (text: Bytes, otherwise = 'value is not an integer or out of range'): bigint =>
-  /^(?:0|-?[1-9]\d{0,18})$/.test(text) && fitsInt64(BigInt(text)) ? BigInt(text) : refuse(otherwise)
+export const parseInteger = (text: Bytes, errorText = 'value is not an integer or out of range'): bigint =>
+  /^(?:0|-?[1-9]\d{0,18})$/.test(text) && fitsInt64(BigInt(text)) ? BigInt(text) : refuse(errorText)
 
-export const sumOf = (a: bigint, b: bigint): bigint =>
+export const addInt64 = (a: bigint, b: bigint): bigint =>
   fitsInt64(a + b) ? a + b : refuse('increment or decrement would overflow')
 
 export const pairsOf = (args: readonly Bytes[]): [Bytes, Bytes][] =>
@@ -85,9 +90,9 @@ export type TimeUnit = 'ex' | 'px' | 'exat' | 'pxat'
 /** Integers that are short enough to need no range check. */
 const SMALL_INTEGER = /^[1-9]\d{0,14}$/
 
-/** Converts a duration or timestamp to milliseconds from now. @param least the lowest valid number of milliseconds */
-export const ttlIn = ({ name, keys }: RedisCall, unit: TimeUnit, text: Bytes, least = 1): number => {
-  const ms = Number(SMALL_INTEGER.test(text) ? text : integerIn(text)) * (unit.startsWith('ex') ? 1_000 : 1)
-  if (ms < least || Math.abs(ms) >= 2 ** 63) refuse(`invalid expire time in '${name}' command`)
-  return unit.endsWith('at') ? Math.ceil(ms - keys.space.now()) : ms
+/** Converts a duration or timestamp to milliseconds from now. @param minMs the lowest valid number of milliseconds */
+export const parseTtlMs = ({ name, keys }: RedisCall, unit: TimeUnit, text: Bytes, minMs = 1): number => {
+  const ms = Number(SMALL_INTEGER.test(text) ? text : parseInteger(text)) * (unit.startsWith('ex') ? 1_000 : 1)
+  if (ms < minMs || Math.abs(ms) >= 2 ** 63) refuse(`invalid expire time in '${name}' command`)
+  return unit.endsWith('at') ? Math.ceil(ms - keys.keyspace.now()) : ms
 }

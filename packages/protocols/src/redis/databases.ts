@@ -2,25 +2,25 @@
  * The Redis commands for whole databases, such as `SELECT`, `SCAN` and `FLUSHDB`. As in the native protocol, listing or
  * ending all sessions needs the scope `admin`.
  */
-import { replyMeter } from '../dialogue.js'
+import { createReplyLimiter } from '../dialogue.js'
 import { MAX_KEY_BYTES } from '../keyspace/entry.js'
-import { glob } from '../keyspace/glob.js'
+import { compileGlob } from '../keyspace/glob.js'
 import type { Bytes } from '../keyspace/values.js'
-import { integerIn, keyless, pairsOf, type RedisCall, type RedisCommands, syntaxError } from './command.js'
+import { keylessCommand, pairsOf, parseInteger, type RedisCall, type RedisCommands, syntaxError } from './command.js'
 import { OK, refuse } from './replies.js'
 
 export const DATABASES = 16
 
-const patternIn = (text: Bytes) =>
-  text.length <= MAX_KEY_BYTES ? glob(text) : refuse(`a pattern has at most ${MAX_KEY_BYTES} bytes`)
+const parsePattern = (text: Bytes) =>
+  text.length <= MAX_KEY_BYTES ? compileGlob(text) : refuse(`a pattern has at most ${MAX_KEY_BYTES} bytes`)
 
-const scan = async ({ keys, settings, args: [from, ...rest] }: RedisCall) => {
-  if (!/^\d{1,20}$/.test(from!)) refuse('invalid cursor')
+const scan = async ({ keys, settings, args: [cursor, ...rest] }: RedisCall) => {
+  if (!/^\d{1,20}$/.test(cursor!)) refuse('invalid cursor')
   const options = Object.fromEntries(pairsOf(rest).map(([word, value]) => [word.toLowerCase(), value]))
   const { match = '*', count = '10', type, ...unknown } = options
-  if (rest.length % 2 !== 0 || Object.keys(unknown).length > 0 || integerIn(count) < 1) syntaxError()
-  const matches = patternIn(match)
-  const page = await keys.space.listing.page(settings.db, Number(from), Number(count))
+  if (rest.length % 2 !== 0 || Object.keys(unknown).length > 0 || parseInteger(count) < 1) syntaxError()
+  const matches = parsePattern(match)
+  const page = await keys.keyspace.listing.page(settings.db, Number(cursor), Number(count))
   const found = page.keys.filter((key) => matches(key.name) && key.type === (type?.toLowerCase() ?? key.type))
   return [String(page.cursor), found.map(({ name }) => name)]
 }
@@ -32,20 +32,20 @@ const flush = async ({ keys, args }: RedisCall, db: number | undefined) => {
 }
 
 export const DATABASE_COMMANDS: RedisCommands = {
-  select: keyless('read', 2, ({ settings, args }) => {
-    const db = Number(integerIn(args[0]!))
+  select: keylessCommand('read', 2, ({ settings, args }) => {
+    const db = Number(parseInteger(args[0]!))
     settings.db = db >= 0 && db < DATABASES ? db : refuse('DB index is out of range')
     return OK
   }),
-  scan: keyless('admin', -2, scan),
-  keys: keyless('admin', 2, async ({ keys, settings, args, caller }) => {
-    const [matches, counted] = [patternIn(args[0]!), replyMeter(caller)]
+  scan: keylessCommand('admin', -2, scan),
+  keys: keylessCommand('admin', 2, async ({ keys, settings, args, caller }) => {
+    const [matches, limitReply] = [parsePattern(args[0]!), createReplyLimiter(caller)]
     const names: Bytes[] = []
-    for await (const page of keys.space.listing.pages(settings.db))
-      for (const { name } of page) if (matches(name)) names.push(counted(name))
+    for await (const page of keys.keyspace.listing.pages(settings.db))
+      for (const { name } of page) if (matches(name)) names.push(limitReply(name))
     return names
   }),
-  dbsize: keyless('read', 1, ({ keys }) => keys.space.sessions.count()),
-  flushdb: keyless('admin', -1, (call) => flush(call, call.settings.db)),
-  flushall: keyless('admin', -1, (call) => flush(call, undefined)),
+  dbsize: keylessCommand('read', 1, ({ keys }) => keys.keyspace.sessions.count()),
+  flushdb: keylessCommand('admin', -1, (call) => flush(call, call.settings.db)),
+  flushall: keylessCommand('admin', -1, (call) => flush(call, undefined)),
 }

@@ -13,15 +13,15 @@ const ALL_SECTIONS = ['all', 'default', 'everything']
 type Fields = { readonly [name: string]: string | number }
 
 /** Reports all sessions under `db0`, because they are not counted per database. Every session has an expiry. */
-const keyspaceOf = async ({ sessions, clock }: Keyspace): Promise<Fields> => {
-  const keys = await new Promise<number>((resolve) => {
+const keyspaceSection = async ({ sessions, clock }: Keyspace): Promise<Fields> => {
+  const keyCount = await new Promise<number>((resolve) => {
     const timer = clock.after(MAX_COUNT_MS, () => resolve(0))
     sessions
       .count()
       .then(resolve, () => resolve(0))
       .finally(() => timer.cancel())
   })
-  return keys > 0 ? { db0: `keys=${keys},expires=${keys},avg_ttl=0` } : {}
+  return keyCount > 0 ? { db0: `keys=${keyCount},expires=${keyCount},avg_ttl=0` } : {}
 }
 
 const SECTIONS: { readonly [title: string]: (call: RedisCall) => Fields | Promise<Fields> } = {
@@ -34,11 +34,11 @@ const SECTIONS: { readonly [title: string]: (call: RedisCall) => Fields | Promis
   Clients: ({ caller }) => ({ connected_clients: caller.server.connections, maxclients: caller.limits.maxConnections }),
   Memory: () => {
     const bytes = process.memoryUsage.rss()
-    const human = `${(bytes / 2 ** 20).toFixed(2)}M`
+    const readableSize = `${(bytes / 2 ** 20).toFixed(2)}M`
     // Sojourn never evicts keys for lack of memory, so it reports no `maxmemory`.
     return {
       used_memory: bytes,
-      used_memory_human: human,
+      used_memory_human: readableSize,
       used_memory_rss: bytes,
       maxmemory: 0,
       maxmemory_policy: 'noeviction',
@@ -52,14 +52,14 @@ const SECTIONS: { readonly [title: string]: (call: RedisCall) => Fields | Promis
   }),
   Replication: () => ({ role: 'master' }),
   Cluster: () => ({ cluster_enabled: 0 }),
-  Keyspace: ({ keys }) => keyspaceOf(keys.space),
+  Keyspace: ({ keys }) => keyspaceSection(keys.keyspace),
 }
 
 export const info = async (call: RedisCall): Promise<RespReply> => {
-  const asked = call.args.map((arg) => arg.toLowerCase())
-  const isAll = asked.length === 0 || ALL_SECTIONS.some((name) => asked.includes(name))
+  const requested = call.args.map((arg) => arg.toLowerCase())
+  const isAll = requested.length === 0 || ALL_SECTIONS.some((name) => requested.includes(name))
   const sections = Object.entries(SECTIONS)
-    .filter(([title]) => isAll || asked.includes(title.toLowerCase()))
+    .filter(([title]) => isAll || requested.includes(title.toLowerCase()))
     .map(async ([title, fieldsOf]) => {
       const lines = Object.entries(await fieldsOf(call)).map((field) => field.join(':'))
       return [`# ${title}`, ...lines, ''].join('\r\n')

@@ -4,7 +4,7 @@
  */
 import { mapSerially } from '../dialogue.js'
 import { DELETE, FOREVER, type KeyChange, type KeyEntry } from '../keyspace/entry.js'
-import { integerIn, type RedisCall, type RedisCommand, ttlIn } from './command.js'
+import { parseInteger, parseTtlMs, type RedisCall, type RedisCommand } from './command.js'
 import { hashOf } from './hashes.js'
 import { OK, type RespReply } from './replies.js'
 import { stringOf } from './strings.js'
@@ -12,57 +12,59 @@ import { stringOf } from './strings.js'
 /** A script's `args` are the arguments after its keys, and `arity` is their number. */
 type Script = Pick<RedisCommand, 'arity' | 'run'>
 
-const expiry = (call: RedisCall, text: string) =>
-  ({ kind: 'expire', ttlMs: ttlIn(call, 'px', text, -FOREVER) }) as const
+const expireChange = (call: RedisCall, text: string) =>
+  ({ kind: 'expire', ttlMs: parseTtlMs(call, 'px', text, -FOREVER) }) as const
 const pttlOf = ({ ttlMs }: KeyEntry): number => (ttlMs === FOREVER ? -1 : ttlMs)
 
 /** Declares a script that acts on a lock only if the lock's value equals the first argument. */
 const ifHeld = (
   arity: number,
-  act: (lock: KeyEntry, call: RedisCall) => readonly [RespReply, (KeyChange | undefined)?],
+  action: (lock: KeyEntry, call: RedisCall) => readonly [RespReply, (KeyChange | undefined)?],
   otherwise: RespReply = 0,
 ): Script => ({
   arity,
   run: (call) =>
-    call.keys.change(call.key, (entry) => (stringOf(entry) === call.args[0] ? act(entry!, call) : [otherwise])),
+    call.keys.change(call.key, (entry) => (stringOf(entry) === call.args[0] ? action(entry!, call) : [otherwise])),
 })
 
 /**
  * Given a time of zero or less, newer versions of redis-py leave the lock alone, while older ones expire it at once.
  */
-const unlessPast = (change: ReturnType<typeof expiry>, mayExpireNow: boolean) =>
+const skipIfExpired = (change: ReturnType<typeof expireChange>, mayExpireNow: boolean) =>
   mayExpireNow || change.ttlMs > 0 ? change : undefined
 
 const release = ifHeld(1, () => [1, DELETE])
 const refresh = (mayExpireNow: boolean) =>
-  ifHeld(2, (_, call) => [1, unlessPast(expiry(call, call.args[1]!), mayExpireNow)])
+  ifHeld(2, (_, call) => [1, skipIfExpired(expireChange(call, call.args[1]!), mayExpireNow)])
 /** Renews a lock, or removes its expiry if the number of seconds is not positive. */
 const refreshOrPersist = ifHeld(2, (_, call) => {
-  const ttlMs = ttlIn(call, 'ex', call.args[1]!, -FOREVER)
+  const ttlMs = parseTtlMs(call, 'ex', call.args[1]!, -FOREVER)
   return [1, { kind: 'expire', ttlMs: ttlMs > 0 ? ttlMs : FOREVER }]
 })
 const extend = (mayExpireNow: boolean) =>
-  ifHeld(3, ({ ttlMs: leftMs }, call) => {
-    if (leftMs === FOREVER) return [0]
-    const ttlMs = expiry(call, call.args[1]!).ttlMs + (call.args[2] === '0' ? leftMs : 0)
-    return [1, unlessPast({ kind: 'expire', ttlMs }, mayExpireNow)]
+  ifHeld(3, ({ ttlMs: remainingMs }, call) => {
+    if (remainingMs === FOREVER) return [0]
+    const ttlMs = expireChange(call, call.args[1]!).ttlMs + (call.args[2] === '0' ? remainingMs : 0)
+    return [1, skipIfExpired({ kind: 'expire', ttlMs }, mayExpireNow)]
   })
 
 /** Declares a script that acts on several locks only if all their values equal the first argument. */
 const ifAllHeld = (
   arity: number,
-  act: (locks: readonly KeyEntry[], call: RedisCall) => Promise<RespReply> | RespReply,
+  action: (locks: readonly KeyEntry[], call: RedisCall) => Promise<RespReply> | RespReply,
 ): Script => ({
   arity,
   async run(call) {
-    const locks = await mapSerially(call.all, (key) => call.keys.peek(key, (entry) => entry))
-    return locks.every((lock) => lock?.value === call.args[0]) ? act(locks as KeyEntry[], call) : null
+    const locks = await mapSerially(call.allKeys, (key) => call.keys.peek(key, (entry) => entry))
+    return locks.every((lock) => lock?.value === call.args[0]) ? action(locks as KeyEntry[], call) : null
   },
 })
 
 /** Checks each lock's value again, because another server may have taken the lock since it was read. */
-const changeAll = async ({ keys, all, args }: RedisCall, change: KeyChange): Promise<RespReply> => {
-  await mapSerially(all, (key) => keys.change(key, (entry) => [null, entry?.value === args[0] ? change : undefined]))
+const changeHeldLocks = async ({ keys, allKeys, args }: RedisCall, change: KeyChange): Promise<RespReply> => {
+  await mapSerially(allKeys, (key) =>
+    keys.change(key, (entry) => [null, entry?.value === args[0] ? change : undefined]),
+  )
   return OK
 }
 
@@ -72,20 +74,20 @@ const shortestTtl = (locks: readonly KeyEntry[]): number => {
 }
 
 /** Takes locks that are all free, or all begin with the caller's token. Arguments: value, token length, TTL. */
-const obtain: Script = {
+const acquireLocks: Script = {
   arity: 3,
   async run(call) {
-    const { keys, all, args } = call
-    const lock = { kind: 'swap', value: args[0]!, ttlMs: ttlIn(call, 'px', args[2]!) } as const
-    const token = lock.value.slice(0, Number(integerIn(args[1]!)))
+    const { keys, allKeys, args } = call
+    const lock = { kind: 'swap', value: args[0]!, ttlMs: parseTtlMs(call, 'px', args[2]!) } as const
+    const token = lock.value.slice(0, Number(parseInteger(args[1]!)))
     const isOwn = (entry: KeyEntry | undefined) => stringOf(entry)?.startsWith(token) ?? false
-    const found = await mapSerially(all, (key) => keys.peek(key, (entry) => entry))
+    const found = await mapSerially(allKeys, (key) => keys.peek(key, (entry) => entry))
     if (found.some(Boolean) && !found.every(isOwn)) return null
-    const taken = await mapSerially(all, (key) =>
+    const taken = await mapSerially(allKeys, (key) =>
       keys.change(key, (entry) => (entry && !isOwn(entry) ? [false] : [true, lock])),
     )
     if (taken.every(Boolean)) return OK
-    await changeAll(call, DELETE)
+    await changeHeldLocks(call, DELETE)
     return null
   },
 }
@@ -95,7 +97,7 @@ const setCacheEntry: Script = {
   arity: 4,
   run(call) {
     const [absolute, sliding, seconds, data] = call.args as [string, string, string, string]
-    const ttlMs = seconds === '-1' ? undefined : ttlIn(call, 'ex', seconds, -FOREVER)
+    const ttlMs = seconds === '-1' ? undefined : parseTtlMs(call, 'ex', seconds, -FOREVER)
     return call.keys.change(call.key, (entry) => {
       const value = new Map(hashOf(entry)).set('absexp', absolute).set('sldexp', sliding).set('data', data)
       return [1, { kind: 'save', value, ttlMs }]
@@ -117,14 +119,17 @@ export const KNOWN_SCRIPTS: ReadonlyMap<string, Script> = new Map([
   ['f335028e570b0f7f958d558097d9857b8dd9b09b', extend(false)],
   ['86adac77e1e4eac7090cbbe12386ad98a2b4124c', refresh(false)],
   // redislock 0.7 to 0.9
-  ['80a1b5f2cfccec3b7119ba7721d2127682b691a7', obtain],
+  ['80a1b5f2cfccec3b7119ba7721d2127682b691a7', acquireLocks],
   ['cf0e94b2e9ffc7e04395cf88f7583fc309985910', release],
   ['a7aba3bc5d6e99b3003da8b9d80a63b9f4092ecf', refresh(true)],
   ['6484da7d58920897fdc22b7f9afd1a3d47524ea8', ifHeld(1, (lock) => [pttlOf(lock)], -3)],
   // redislock 0.10
-  ['eb0c00d98f6f33b4262419a509002884540f30be', obtain],
-  ['9470c810040e272ee6c579d8d4331aaf6332a7b1', ifAllHeld(1, (_, call) => changeAll(call, DELETE))],
-  ['5a22d7e8431313862816d4416b5e46dd70fc340d', ifAllHeld(2, (_, call) => changeAll(call, expiry(call, call.args[1]!)))],
+  ['eb0c00d98f6f33b4262419a509002884540f30be', acquireLocks],
+  ['9470c810040e272ee6c579d8d4331aaf6332a7b1', ifAllHeld(1, (_, call) => changeHeldLocks(call, DELETE))],
+  [
+    '5a22d7e8431313862816d4416b5e46dd70fc340d',
+    ifAllHeld(2, (_, call) => changeHeldLocks(call, expireChange(call, call.args[1]!))),
+  ],
   ['66e1084c2d842a7e8c271925aae90219fac4e129', ifAllHeld(1, shortestTtl)],
   // RedisCache of ASP.NET Core, with HSET and with HMSET: with LF, with CR LF, and normalized
   ['241ff9be272d2cc7ea3ff7a9c556b75e143d4c26', setCacheEntry],

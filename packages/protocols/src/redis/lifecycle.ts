@@ -1,41 +1,50 @@
 /** The Redis commands that apply to keys of any type: existence, expiry, renaming and deletion. */
 import { mapSerially } from '../dialogue.js'
 import { FOREVER, type Key } from '../keyspace/entry.js'
-import { ALL_KEYS, type RedisCall, type RedisCommands, reads, shown, type TimeUnit, ttlIn, writes } from './command.js'
-import { OK, refuse, status } from './replies.js'
+import {
+  ALL_KEYS,
+  parseTtlMs,
+  type RedisCall,
+  type RedisCommands,
+  readCommand,
+  type TimeUnit,
+  truncateArg,
+  writeCommand,
+} from './command.js'
+import { OK, refuse, simpleString } from './replies.js'
 
-const CONDITIONS = new Map<string, (currentMs: number, nextMs: number) => boolean>([
+const EXPIRE_CONDITIONS = new Map<string, (currentMs: number, nextMs: number) => boolean>([
   ['nx', (current) => current === FOREVER],
   ['xx', (current) => current !== FOREVER],
   ['gt', (current, next) => next > current],
   ['lt', (current, next) => next < current],
 ])
 
-const expire = (unit: TimeUnit) =>
-  writes(-3, (call) => {
-    const given = call.args.slice(2)
-    const conditions = given.map(
-      (word) => CONDITIONS.get(word.toLowerCase()) ?? refuse(`Unsupported option ${shown(word)}`),
+const expireCommand = (unit: TimeUnit) =>
+  writeCommand(-3, (call) => {
+    const options = call.args.slice(2)
+    const conditions = options.map(
+      (word) => EXPIRE_CONDITIONS.get(word.toLowerCase()) ?? refuse(`Unsupported option ${truncateArg(word)}`),
     )
-    const words = new Set(given.map((word) => word.toLowerCase()))
+    const words = new Set(options.map((word) => word.toLowerCase()))
     if (words.has('nx') && words.size > 1) refuse('NX and XX, GT or LT options at the same time are not compatible')
     if (words.has('gt') && words.has('lt')) refuse('GT and LT options at the same time are not compatible')
-    const ttlMs = ttlIn(call, unit, call.args[1]!, -FOREVER)
+    const ttlMs = parseTtlMs(call, unit, call.args[1]!, -FOREVER)
     return call.keys.change(call.key, (entry) =>
       entry && conditions.every((holds) => holds(entry.ttlMs, ttlMs)) ? [1, { kind: 'expire', ttlMs }] : [0],
     )
   })
 
-const timeToLive = (unitMs: number) =>
-  reads(2, ({ keys, key }) =>
+const ttlCommand = (unitMs: number) =>
+  readCommand(2, ({ keys, key }) =>
     keys.peek(key, (entry) => (!entry ? -2 : entry.ttlMs === FOREVER ? -1 : Math.round(entry.ttlMs / unitMs))),
   )
 
-const del = writes(-2, ({ keys, all }) => keys.deleteAll(all), ALL_KEYS)
+const del = writeCommand(-2, ({ keys, allKeys }) => keys.deleteAll(allKeys), ALL_KEYS)
 
 /** The two keys may be in different shards. Copying before deleting ensures that a failure in between loses nothing. */
-const rename = async ({ keys, all }: RedisCall, mayReplace: boolean): Promise<boolean> => {
-  const [from, to] = all as [Key, Key]
+const rename = async ({ keys, allKeys }: RedisCall, mayReplace: boolean): Promise<boolean> => {
+  const [from, to] = allKeys as [Key, Key]
   const { value, flags, ttlMs } = await keys.peek(from, (entry) => entry ?? refuse('no such key'))
   if (from.id === to.id) return false
   const isCopied = await keys.change(to, (entry) =>
@@ -50,23 +59,23 @@ const rename = async ({ keys, all }: RedisCall, mayReplace: boolean): Promise<bo
 export const LIFECYCLE_COMMANDS: RedisCommands = {
   del,
   unlink: del,
-  exists: reads(
+  exists: readCommand(
     -2,
-    async ({ keys, all }) => (await mapSerially(all, (key) => keys.peek(key, Boolean))).filter(Boolean).length,
+    async ({ keys, allKeys }) => (await mapSerially(allKeys, (key) => keys.peek(key, Boolean))).filter(Boolean).length,
     ALL_KEYS,
   ),
-  type: reads(2, ({ keys, key }) =>
-    keys.peek(key, (entry) => status(!entry ? 'none' : typeof entry.value === 'string' ? 'string' : 'hash')),
+  type: readCommand(2, ({ keys, key }) =>
+    keys.peek(key, (entry) => simpleString(!entry ? 'none' : typeof entry.value === 'string' ? 'string' : 'hash')),
   ),
-  rename: writes(3, (call) => rename(call, true).then(() => OK), [1, 2, 1]),
-  renamenx: writes(3, (call) => rename(call, false).then(Number), [1, 2, 1]),
-  expire: expire('ex'),
-  pexpire: expire('px'),
-  expireat: expire('exat'),
-  pexpireat: expire('pxat'),
-  persist: writes(2, ({ keys, key }) =>
+  rename: writeCommand(3, (call) => rename(call, true).then(() => OK), [1, 2, 1]),
+  renamenx: writeCommand(3, (call) => rename(call, false).then(Number), [1, 2, 1]),
+  expire: expireCommand('ex'),
+  pexpire: expireCommand('px'),
+  expireat: expireCommand('exat'),
+  pexpireat: expireCommand('pxat'),
+  persist: writeCommand(2, ({ keys, key }) =>
     keys.change(key, (entry) => (entry && entry.ttlMs !== FOREVER ? [1, { kind: 'expire', ttlMs: FOREVER }] : [0])),
   ),
-  ttl: timeToLive(1_000),
-  pttl: timeToLive(1),
+  ttl: ttlCommand(1_000),
+  pttl: ttlCommand(1),
 }

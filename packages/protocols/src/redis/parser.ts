@@ -2,8 +2,8 @@
  * An incremental parser for Redis commands, both RESP arrays of bulk strings and inline commands as people type them.
  */
 import { SojournError } from '@sojourn/core/internal'
-import { type Caller, checkCommandSize, PART_BYTES, refuseHttp } from '../dialogue.js'
-import { detached, type Input } from '../input.js'
+import { type Caller, checkCommandSize, PART_OVERHEAD_BYTES, refuseHttp } from '../dialogue.js'
+import { copyString, type Input } from '../input.js'
 import type { Bytes } from '../keyspace/values.js'
 
 const MAX_INLINE_BYTES = 64 * 1024
@@ -12,25 +12,27 @@ const TLS_HANDSHAKE = 0x16
 const WORD = /[ \t]*(?:"((?:\\.|[^"\\])*)"|'((?:\\.|[^'\\])*)'|([^ \t"']+))(?:[ \t]+|$)/gsy
 const ESCAPES: { readonly [letter: string]: string } = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' }
 
-const invalid = (why: string): never => {
-  throw new SojournError('FRAME_INVALID', why)
+const throwInvalid = (message: string): never => {
+  throw new SojournError('FRAME_INVALID', message)
 }
 
-const unescaped = (quoted: Bytes): Bytes =>
+const unescapeQuoted = (quoted: Bytes): Bytes =>
   quoted.replace(/\\(?:x([\da-fA-F]{2})|(.))/gs, (_, hex: string | undefined, letter: string) =>
     hex ? String.fromCharCode(Number.parseInt(hex, 16)) : (ESCAPES[letter] ?? letter),
   )
 
-const wordsOf = (line: Bytes): Bytes[] => {
+const splitInlineCommand = (line: Bytes): Bytes[] => {
   refuseHttp(line)
   const words = [...line.matchAll(WORD)]
-  const parsed = words.reduce((sum, [all]) => sum + all.length, 0)
-  if (line.slice(parsed).trim() !== '') invalid('unbalanced quotes in request')
-  return words.map(([, double, single, bare]) => detached(bare ?? single?.replaceAll("\\'", "'") ?? unescaped(double!)))
+  const parsedChars = words.reduce((sum, [all]) => sum + all.length, 0)
+  if (line.slice(parsedChars).trim() !== '') throwInvalid('unbalanced quotes in request')
+  return words.map(([, double, single, bare]) =>
+    copyString(bare ?? single?.replaceAll("\\'", "'") ?? unescapeQuoted(double!)),
+  )
 }
 
 /** Parses the number after a header's type character. Returns NaN if it is missing or malformed. */
-const lengthIn = (header: Bytes): number => {
+const parseLength = (header: Bytes): number => {
   let length = header.length > 1 ? 0 : Number.NaN
   for (let at = 1; at < header.length; at++) {
     const digit = header.charCodeAt(at) - 48
@@ -44,7 +46,7 @@ export class Parser {
   #args: Bytes[] = []
   #missingArgs = 0
   /** The length of the next argument, once its header has been read. */
-  #length: number | undefined
+  #nextArgLength: number | undefined
   #bytes = 0
 
   constructor(caller: Caller) {
@@ -66,43 +68,43 @@ export class Parser {
    */
   next(input: Input): Bytes[] | undefined {
     while (this.#missingArgs === 0) {
-      if (input.first === TLS_HANDSHAKE) invalid('the client uses TLS, but redis.tls.certFile is not set')
-      const line = input.line(Math.min(MAX_INLINE_BYTES, this.#caller.maxCommandBytes))
+      if (input.firstByte === TLS_HANDSHAKE) throwInvalid('the client uses TLS, but redis.tls.certFile is not set')
+      const line = input.readLine(Math.min(MAX_INLINE_BYTES, this.#caller.maxCommandBytes))
       if (line === undefined) return undefined
-      if (line[0] === '*') this.#begin(line)
+      if (line[0] === '*') this.#startArray(line)
       else {
-        const words = wordsOf(line)
-        this.#bytes = line.length + words.length * PART_BYTES
+        const words = splitInlineCommand(line)
+        this.#bytes = line.length + words.length * PART_OVERHEAD_BYTES
         if (words.length > 0) return words
       }
     }
     for (; this.#missingArgs > 0; this.#missingArgs--) {
-      this.#length ??= this.#header(input)
-      const arg = this.#length === undefined ? undefined : input.block(this.#length)
+      this.#nextArgLength ??= this.#readArgLength(input)
+      const arg = this.#nextArgLength === undefined ? undefined : input.readBlock(this.#nextArgLength)
       if (arg === undefined) return undefined
       this.#args.push(arg)
-      this.#bytes += PART_BYTES + arg.length
-      this.#length = undefined
+      this.#bytes += PART_OVERHEAD_BYTES + arg.length
+      this.#nextArgLength = undefined
     }
     const args = this.#args
     this.#args = []
     return args
   }
 
-  #begin(header: Bytes): void {
-    const count = header === '*-1' ? 0 : lengthIn(header)
-    if (Number.isNaN(count)) invalid('invalid multibulk length')
-    checkCommandSize(count * PART_BYTES, this.#caller)
+  #startArray(header: Bytes): void {
+    const count = header === '*-1' ? 0 : parseLength(header)
+    if (Number.isNaN(count)) throwInvalid('invalid multibulk length')
+    checkCommandSize(count * PART_OVERHEAD_BYTES, this.#caller)
     this.#missingArgs = count
     this.#bytes = 0
   }
 
-  #header(input: Input): number | undefined {
-    const header = input.line(MAX_HEADER_BYTES)
+  #readArgLength(input: Input): number | undefined {
+    const header = input.readLine(MAX_HEADER_BYTES)
     if (header === undefined) return undefined
-    const length = header[0] === '$' ? lengthIn(header) : invalid("expected '$'")
-    if (Number.isNaN(length)) invalid('invalid bulk length')
-    checkCommandSize(this.#bytes + PART_BYTES + length, this.#caller)
+    const length = header[0] === '$' ? parseLength(header) : throwInvalid("expected '$'")
+    if (Number.isNaN(length)) throwInvalid('invalid bulk length')
+    checkCommandSize(this.#bytes + PART_OVERHEAD_BYTES + length, this.#caller)
     return length
   }
 }

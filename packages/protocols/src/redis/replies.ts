@@ -1,10 +1,11 @@
 /** Encodes replies and errors for Redis clients, in RESP2 or RESP3. */
 import { messageOf, SojournError } from '@sojourn/core/internal'
-import { oneLine } from '../dialogue.js'
+import { toSingleLine } from '../dialogue.js'
 import { type Bytes, bytesOf } from '../keyspace/values.js'
 
 export type RespVersion = 2 | 3
 
+/** A reply value. `printed` holds a reply that is already encoded. */
 export type RespReply =
   | null
   | Bytes
@@ -14,17 +15,17 @@ export type RespReply =
   | ReadonlyMap<Bytes, RespReply>
   | { readonly printed: Bytes }
 
-export const status = (text: string) => ({ printed: `+${text}\r\n` })
-export const OK = status('OK')
+export const simpleString = (text: string) => ({ printed: `+${text}\r\n` })
+export const OK = simpleString('OK')
 
-export const print = (reply: RespReply, version: RespVersion): Bytes => {
+export const encodeReply = (reply: RespReply, version: RespVersion): Bytes => {
   if (typeof reply === 'string') return `$${reply.length}\r\n${reply}\r\n`
   if (typeof reply !== 'object') return `:${reply}\r\n`
   if (reply === null) return version === 3 ? '_\r\n' : '$-1\r\n'
   if ('printed' in reply) return reply.printed
   const items = 'size' in reply ? [...reply].flat() : reply
   const header = 'size' in reply && version === 3 ? `%${reply.size}` : `*${items.length}`
-  return `${header}\r\n${items.map((item) => print(item, version)).join('')}`
+  return `${header}\r\n${items.map((item) => encodeReply(item, version)).join('')}`
 }
 
 /** Fails the command with Redis's own error text, because some clients match it. */
@@ -51,4 +52,4 @@ const errorText = (error: SojournError | undefined): Bytes => {
   }
 }
 
-export const printError = (error: SojournError | undefined): Bytes => `-${oneLine(errorText(error))}\r\n`
+export const encodeError = (error: SojournError | undefined): Bytes => `-${toSingleLine(errorText(error))}\r\n`

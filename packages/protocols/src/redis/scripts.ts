@@ -5,8 +5,8 @@
 import { hash } from 'node:crypto'
 import type { Bytes } from '../keyspace/values.js'
 import {
-  integerIn,
-  keyless,
+  keylessCommand,
+  parseInteger,
   type RedisCall,
   type RedisCommand,
   type RedisCommands,
@@ -16,38 +16,38 @@ import { KNOWN_SCRIPTS } from './known-scripts.js'
 import { refuse } from './replies.js'
 
 /** Removes the differences in whitespace, quotes and case between copies of a script. */
-const normalized = (script: Bytes): Bytes => script.replace(/\s/g, '').replaceAll("'", '"').toLowerCase()
+const normalizeScript = (script: Bytes): Bytes => script.replace(/\s/g, '').replaceAll("'", '"').toLowerCase()
 const sha1 = (script: Bytes): string => hash('sha1', Buffer.from(script, 'latin1'))
 
 /** Returns the hash under which the script is known. It is the same on every server, so nothing needs to be loaded. */
-const recognize = (script: Bytes): string =>
-  [script, normalized(script)].map(sha1).find((each) => KNOWN_SCRIPTS.has(each)) ??
+const findScriptHash = (script: Bytes): string =>
+  [script, normalizeScript(script)].map(sha1).find((each) => KNOWN_SCRIPTS.has(each)) ??
   refuse(`Sojourn runs no Lua, and ${sha1(script)} is not among the scripts that it knows`)
 
-const evaluate = (shaOf: (text: Bytes) => string): RedisCommand => ({
+const evalCommand = (shaOf: (text: Bytes) => string): RedisCommand => ({
   arity: -3,
   scope: 'write',
   keyCountAt: 2,
   run(call: RedisCall) {
     const [text, count, ...rest] = call.args
-    const keyCount = integerIn(count!)
+    const keyCount = parseInteger(count!)
     if (keyCount < 0) refuse("Number of keys can't be negative")
     if (keyCount > rest.length) refuse("Number of keys can't be greater than number of args")
     const script = KNOWN_SCRIPTS.get(shaOf(text!)) ?? refuse('No matching script. Please use EVAL.', 'NOSCRIPT')
-    const args = rest.slice(call.all.length)
-    if (call.all.length === 0 || args.length < script.arity)
+    const args = rest.slice(call.allKeys.length)
+    if (call.allKeys.length === 0 || args.length < script.arity)
       refuse(`the script takes a key and ${script.arity} arguments`)
     return script.run({ ...call, args })
   },
 })
 
 export const SCRIPT_COMMANDS: RedisCommands = {
-  eval: evaluate(recognize),
-  evalsha: evaluate((sha) => sha.toLowerCase()),
-  script: keyless('write', -2, (call) => {
+  eval: evalCommand(findScriptHash),
+  evalsha: evalCommand((sha) => sha.toLowerCase()),
+  script: keylessCommand('write', -2, (call) => {
     const [subcommand, ...rest] = call.args
     if (/^exists$/i.test(subcommand!)) return rest.map((sha) => Number(KNOWN_SCRIPTS.has(sha.toLowerCase())))
-    if (/^load$/i.test(subcommand!)) return recognize(rest.join())
+    if (/^load$/i.test(subcommand!)) return findScriptHash(rest.join())
     return unknownSubcommand(call)
   }),
 }

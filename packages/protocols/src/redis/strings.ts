@@ -1,18 +1,18 @@
 /** The Redis commands for string values, such as `GET`, `SET` and `INCR`. */
-import { mapSerially, replyMeter } from '../dialogue.js'
+import { createReplyLimiter, mapSerially } from '../dialogue.js'
 import { DELETE, FOREVER, type KeyEntry } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
 import {
   ALL_KEYS,
-  integerIn,
+  addInt64,
+  parseInteger,
+  parseTtlMs,
   type RedisCall,
   type RedisCommands,
-  reads,
-  sumOf,
+  readCommand,
   syntaxError,
   type TimeUnit,
-  ttlIn,
-  writes,
+  writeCommand,
   wrongArity,
   wrongType,
 } from './command.js'
@@ -24,6 +24,7 @@ export const stringOf = (entry: KeyEntry | undefined): Bytes | null => {
 }
 
 interface SetOptions {
+  /** `nx` sets only a missing key, and `xx` only an existing one. */
   readonly only?: string | undefined
   readonly isGet?: boolean
   readonly ttlMs: number | undefined
@@ -33,22 +34,30 @@ const UNITS = ['ex', 'px', 'exat', 'pxat']
 const SET_WORDS = [...UNITS, 'nx', 'xx', 'get', 'keepttl']
 const GETEX_WORDS = [...UNITS, 'persist']
 
-/** Parses the options of `SET` and `GETEX`. @param expiry the option that applies if the command gives no expiry */
-const optionsIn = (call: RedisCall, from: number, allowed: readonly string[], expiry: string): SetOptions => {
+/**
+ * Parses the options of `SET` and `GETEX`.
+ * @param defaultExpiry the option that applies if the command gives no expiry
+ */
+const parseSetOptions = (
+  call: RedisCall,
+  startIndex: number,
+  allowed: readonly string[],
+  defaultExpiry: string,
+): SetOptions => {
   let only: string | undefined
-  let given: string | undefined
+  let expiryOption: string | undefined
   let time: Bytes | undefined
   let isGet = false
-  for (let at = from; at < call.args.length; at++) {
+  for (let at = startIndex; at < call.args.length; at++) {
     const word = call.args[at]!.toLowerCase()
     if (!allowed.includes(word)) syntaxError()
     if (word === 'get') isGet = true
     else if (word === 'nx' || word === 'xx') only = (only ?? word) === word ? word : syntaxError()
-    else given = (given ?? word) === word ? word : syntaxError()
+    else expiryOption = (expiryOption ?? word) === word ? word : syntaxError()
     if (UNITS.includes(word)) time = call.args[++at] ?? syntaxError()
   }
-  if (time !== undefined) return { only, isGet, ttlMs: ttlIn(call, given as TimeUnit, time) }
-  return { only, isGet, ttlMs: (given ?? expiry) === 'persist' ? FOREVER : undefined }
+  if (time !== undefined) return { only, isGet, ttlMs: parseTtlMs(call, expiryOption as TimeUnit, time) }
+  return { only, isGet, ttlMs: (expiryOption ?? defaultExpiry) === 'persist' ? FOREVER : undefined }
 }
 
 const set = ({ keys, key }: RedisCall, value: Bytes, { only, isGet, ttlMs }: SetOptions) =>
@@ -58,60 +67,62 @@ const set = ({ keys, key }: RedisCall, value: Bytes, { only, isGet, ttlMs }: Set
     return [isGet ? old : OK, { kind: only === 'nx' || (isGet && entry) ? 'swap' : 'save', value, ttlMs }]
   })
 
-const setWith = (unit: TimeUnit) =>
-  writes(4, (call) => set(call, call.args[2]!, { ttlMs: ttlIn(call, unit, call.args[1]!) }))
+const setWithExpiry = (unit: TimeUnit) =>
+  writeCommand(4, (call) => set(call, call.args[2]!, { ttlMs: parseTtlMs(call, unit, call.args[1]!) }))
 
-const add = (arity: number, sign: bigint) =>
-  writes(arity, ({ keys, key, args: [, by = '1'] }) => {
-    const step = sign * integerIn(by)
+const incrementCommand = (arity: number, sign: bigint) =>
+  writeCommand(arity, ({ keys, key, args: [, by = '1'] }) => {
+    const step = sign * parseInteger(by)
     return keys.change(key, (entry) => {
-      const sum = sumOf(integerIn(stringOf(entry) ?? '0'), step)
+      const sum = addInt64(parseInteger(stringOf(entry) ?? '0'), step)
       return [sum, { kind: 'swap', value: String(sum) }]
     })
   })
 
 export const STRING_COMMANDS: RedisCommands = {
-  get: reads(2, ({ keys, key }) => keys.read(key, stringOf)),
-  mget: reads(
+  get: readCommand(2, ({ keys, key }) => keys.read(key, stringOf)),
+  mget: readCommand(
     -2,
-    ({ keys, all, caller }) => {
-      const counted = replyMeter(caller)
-      return mapSerially(all, (key) =>
-        keys.read(key, (entry) => counted(typeof entry?.value === 'string' ? entry.value : null)),
+    ({ keys, allKeys, caller }) => {
+      const limitReply = createReplyLimiter(caller)
+      return mapSerially(allKeys, (key) =>
+        keys.read(key, (entry) => limitReply(typeof entry?.value === 'string' ? entry.value : null)),
       )
     },
     ALL_KEYS,
   ),
-  strlen: reads(2, ({ keys, key }) => keys.peek(key, (entry) => stringOf(entry)?.length ?? 0)),
-  set: writes(-3, (call) => set(call, call.args[1]!, optionsIn(call, 2, SET_WORDS, 'persist'))),
-  setex: setWith('ex'),
-  psetex: setWith('px'),
-  setnx: writes(3, async (call) => Number((await set(call, call.args[1]!, { only: 'nx', ttlMs: FOREVER })) === OK)),
-  getset: writes(3, (call) => set(call, call.args[1]!, { isGet: true, ttlMs: FOREVER })),
-  mset: writes(
+  strlen: readCommand(2, ({ keys, key }) => keys.peek(key, (entry) => stringOf(entry)?.length ?? 0)),
+  set: writeCommand(-3, (call) => set(call, call.args[1]!, parseSetOptions(call, 2, SET_WORDS, 'persist'))),
+  setex: setWithExpiry('ex'),
+  psetex: setWithExpiry('px'),
+  setnx: writeCommand(3, async (call) =>
+    Number((await set(call, call.args[1]!, { only: 'nx', ttlMs: FOREVER })) === OK),
+  ),
+  getset: writeCommand(3, (call) => set(call, call.args[1]!, { isGet: true, ttlMs: FOREVER })),
+  mset: writeCommand(
     -3,
     async (call) => {
       if (call.args.length % 2 !== 0) wrongArity(call.name)
-      await mapSerially(call.all, (key, at) => set({ ...call, key }, call.args[2 * at + 1]!, { ttlMs: FOREVER }))
+      await mapSerially(call.allKeys, (key, at) => set({ ...call, key }, call.args[2 * at + 1]!, { ttlMs: FOREVER }))
       return OK
     },
     [1, -1, 2],
   ),
-  getex: writes(-2, async (call) => {
+  getex: writeCommand(-2, async (call) => {
     const { keys, key } = call
-    const { ttlMs } = optionsIn(call, 1, GETEX_WORDS, 'keepttl')
+    const { ttlMs } = parseSetOptions(call, 1, GETEX_WORDS, 'keepttl')
     if (ttlMs === undefined) return keys.read(key, stringOf)
-    return (await keys.peek(key, stringOf)) === null ? null : stringOf(await keys.renew(key, ttlMs))
+    return (await keys.peek(key, stringOf)) === null ? null : stringOf(await keys.touchAndRead(key, ttlMs))
   }),
-  getdel: writes(2, ({ keys, key }) => keys.change(key, (entry) => [stringOf(entry), DELETE])),
-  append: writes(3, ({ keys, key, args }) =>
+  getdel: writeCommand(2, ({ keys, key }) => keys.change(key, (entry) => [stringOf(entry), DELETE])),
+  append: writeCommand(3, ({ keys, key, args }) =>
     keys.change(key, (entry) => {
       const value = (stringOf(entry) ?? '') + args[1]
       return [value.length, { kind: 'swap', value }]
     }),
   ),
-  incr: add(2, 1n),
-  incrby: add(3, 1n),
-  decr: add(2, -1n),
-  decrby: add(3, -1n),
+  incr: incrementCommand(2, 1n),
+  incrby: incrementCommand(3, 1n),
+  decr: incrementCommand(2, -1n),
+  decrby: incrementCommand(3, -1n),
 }

@@ -2,7 +2,14 @@
  * Redis transactions (`MULTI`, `EXEC` and `WATCH`) for one connection. `EXEC` becomes a single request that holds all
  * the transaction's keys, so no other command on this server can interleave with it.
  */
-import { answered, type Caller, checkCommandSize, mapSerially, type Request, replyMeter } from '../dialogue.js'
+import {
+  type Caller,
+  checkCommandSize,
+  createReplyLimiter,
+  mapSerially,
+  type Request,
+  requestWithReply,
+} from '../dialogue.js'
 import type { Key, KeyEntry } from '../keyspace/entry.js'
 import type { Bytes } from '../keyspace/values.js'
 import type { RedisCall } from './command.js'
@@ -11,7 +18,7 @@ import { OK, refuse } from './replies.js'
 /** The estimated memory of a queued command or a watched key, without its arguments. */
 const OVERHEAD_BYTES = 256
 /** Commands that would change the keys or scopes of queued commands, or would hold keys while they wait. */
-const NOT_QUEUED = ['select', 'auth', 'hello', 'wait']
+const FORBIDDEN_IN_TRANSACTION = ['select', 'auth', 'hello', 'wait']
 
 const versionOf = (entry: KeyEntry | undefined) => entry?.version
 
@@ -36,35 +43,35 @@ export class RedisTransaction {
   }
 
   /** Queues a request if a transaction is open, and returns the request to run now. */
-  offer(request: Request): Request {
+  queueOrPass(request: Request): Request {
     if (this.#state === 'idle' || request.name === 'quit') return request
-    if (NOT_QUEUED.includes(request.name)) refuse('Command not allowed inside a transaction')
+    if (FORBIDDEN_IN_TRANSACTION.includes(request.name)) refuse('Command not allowed inside a transaction')
     this.#reserve(OVERHEAD_BYTES + request.bytes)
     this.#queue.push(request)
-    return answered(request.name, '+QUEUED\r\n')
+    return requestWithReply(request.name, '+QUEUED\r\n')
   }
 
   /** Handles MULTI, EXEC, DISCARD, WATCH and UNWATCH. */
-  control(call: RedisCall, bytes: number): Request {
+  handleControlCommand(call: RedisCall, bytes: number): Request {
     const { name } = call
     const isOpen = this.#state !== 'idle'
-    const ok = answered(name, OK.printed)
+    const ok = requestWithReply(name, OK.printed)
     // These errors leave an open transaction intact.
-    const misplaced = (why: string): Request => ({ ...ok, run: () => refuse(why) })
+    const errorRequest = (message: string): Request => ({ ...ok, run: () => refuse(message) })
     switch (name) {
       case 'multi':
-        if (isOpen) return misplaced('MULTI calls can not be nested')
+        if (isOpen) return errorRequest('MULTI calls can not be nested')
         this.#state = 'queueing'
         return ok
       case 'watch':
-        return isOpen ? misplaced('WATCH inside MULTI is not allowed') : this.#watch(call, bytes)
+        return isOpen ? errorRequest('WATCH inside MULTI is not allowed') : this.#watch(call, bytes)
       case 'exec':
-        return isOpen ? this.#exec(call) : misplaced('EXEC without MULTI')
+        return isOpen ? this.#exec(call) : errorRequest('EXEC without MULTI')
       case 'discard':
-        if (!isOpen) return misplaced('DISCARD without MULTI')
+        if (!isOpen) return errorRequest('DISCARD without MULTI')
         break
       default:
-        if (isOpen) return this.offer(ok)
+        if (isOpen) return this.queueOrPass(ok)
     }
     this.#reset()
     return ok
@@ -82,13 +89,13 @@ export class RedisTransaction {
     this.#bytes = 0
   }
 
-  #watch({ name, all, keys }: RedisCall, bytes: number): Request {
-    this.#reserve(bytes + all.length * OVERHEAD_BYTES)
+  #watch({ name, allKeys, keys }: RedisCall, bytes: number): Request {
+    this.#reserve(bytes + allKeys.length * OVERHEAD_BYTES)
     const run = async () => {
-      for (const key of all) this.#watched.push({ key, version: await keys.peek(key, versionOf) })
+      for (const key of allKeys) this.#watched.push({ key, version: await keys.peek(key, versionOf) })
       return OK.printed
     }
-    return { name, bytes, keys: all, isBarrier: true, run }
+    return { name, bytes, keys: allKeys, isBarrier: true, run }
   }
 
   #exec({ name, keys, settings }: RedisCall): Request {
@@ -98,15 +105,15 @@ export class RedisTransaction {
     const run = async (): Promise<Bytes> => {
       for (const { key, version } of watched)
         if ((await keys.peek(key, versionOf)) !== version) return settings.version === 3 ? '_\r\n' : '*-1\r\n'
-      const counted = replyMeter(this.#caller)
+      const limitReply = createReplyLimiter(this.#caller)
       const replies = await keys.transact(() =>
         mapSerially(queue, async (request) => {
           try {
             const reply = await request.run()
             // A successful write is always reported as such, even beyond the reply limit.
-            return /^[+:]/.test(reply) ? reply : counted(reply)
+            return /^[+:]/.test(reply) ? reply : limitReply(reply)
           } catch (error) {
-            return this.#caller.failed(error)
+            return this.#caller.reportError(error)
           }
         }),
       )

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
-import { fieldsIn, TEXT_LEAVES, withFields } from '../../src/keyspace/json-fields.js'
+import { applyFields, parseFields, TEXT_LEAVES } from '../../src/keyspace/json-fields.js'
 
 const space = fc.constantFrom('', '', ' ', '\n\t')
 const spaced = (text: fc.Arbitrary<string>) => fc.tuple(space, text, space).map((parts) => parts.join(''))
@@ -37,10 +37,10 @@ const { object } = fc.letrec<{ value: string; object: string }>((tie) => ({
 
 it('[KEYS-2] merging fields into JSON text yields exactly those fields, and leaves the text unchanged if they are its own', () => {
   const property = fc.property(object, object, (written, other) => {
-    expect(withFields(written, fieldsIn(written)!, TEXT_LEAVES)).toBe(written)
-    const shown = withFields(written, fieldsIn(other)!, TEXT_LEAVES)
+    expect(applyFields(written, parseFields(written)!, TEXT_LEAVES)).toBe(written)
+    const shown = applyFields(written, parseFields(other)!, TEXT_LEAVES)
     expect(JSON.parse(shown)).toEqual(JSON.parse(other))
-    expect(fieldsIn(shown)).toEqual(fieldsIn(other))
+    expect(parseFields(shown)).toEqual(parseFields(other))
   })
   fc.assert(property, { numRuns: runs(1_500) })
 })

@@ -1,9 +1,9 @@
-/** Gives an app or a command the status and metrics that a server has. An app loads this file at the first request. */
+/** Gives an app or a command the status and metrics that a server has. An app loads it when first asked for them. */
 import { refuseOption, SojournError, VERSION } from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
 import { Meter } from './meter.js'
-import { type MetricsRegistry, showMetrics } from './metrics/registry.js'
+import { exposeMetrics, type MetricsRegistry } from './metrics/registry.js'
 import { ActivityRecorder } from './recorder.js'
 import { type ProcessCalls, reportOf } from './report.js'
 import { WholeRegion } from './whole-region.js'
@@ -13,58 +13,58 @@ type Role = NonNullable<AdminStatus['role']>
 const processes = new WeakMap<Region, AppProcess>()
 
 export class AppProcess {
-  readonly whole: WholeRegion<ProcessCalls>
+  readonly wholeRegion: WholeRegion<ProcessCalls>
   readonly #region: Region
   readonly #role: Role
-  #measuring: { readonly meter: Meter; readonly recorder: ActivityRecorder } | undefined
+  #measurements: { readonly meter: Meter; readonly recorder: ActivityRecorder } | undefined
 
   private constructor(region: Region, role: Role) {
     this.#region = region
     this.#role = role
-    this.whole = new WholeRegion(region, {
-      report: () => reportOf(region, this.#status(this.#ifListed().meter)),
-      activity: (after) => this.#ifListed().recorder.after(after),
+    this.wholeRegion = new WholeRegion(region, {
+      report: () => reportOf(region, this.#status(this.#measurementsIfListed().meter)),
+      activity: (after) => this.#measurementsIfListed().recorder.activitySince(after),
     })
   }
 
   static of(region: Region, role: Role = 'app'): AppProcess {
-    const known = processes.get(region) ?? new AppProcess(region, role)
-    processes.set(region, known)
-    return known
+    const appProcess = processes.get(region) ?? new AppProcess(region, role)
+    processes.set(region, appProcess)
+    return appProcess
   }
 
   /** Refuses requests that only a server can answer, such as its list of clients. The caller skips this process. */
   answer(request: unknown): AsyncIterable<Uint8Array> {
-    if (this.whole.isForServers(request)) throw new SojournError('UNAVAILABLE', 'this process is no server')
-    return this.whole.answer(request)
+    if (this.wholeRegion.isForServers(request)) throw new SojournError('UNAVAILABLE', 'this process is no server')
+    return this.wholeRegion.answer(request)
   }
 
   /** The first use starts timing the app's calls. */
   get meter(): Meter {
-    return this.#measure().meter
+    return this.#startMeasuring().meter
   }
 
-  #measure() {
-    if (this.#measuring) return this.#measuring
+  #startMeasuring() {
+    if (this.#measurements) return this.#measurements
     const { probes } = this.#region
     const meter: Meter = new Meter(this.#region, () => this.#status(meter))
     const recorder = new ActivityRecorder(meter, { isOnDemand: true })
     if (this.#role === 'app') probes.meter = meter
-    probes.closed.push(() => recorder.stop())
-    this.#measuring = { meter, recorder }
-    return this.#measuring
+    probes.onClose.push(() => recorder.stop())
+    this.#measurements = { meter, recorder }
+    return this.#measurements
   }
 
   /** Returns the meter and the recorder. A command counts as a process of the region only while it runs shards. */
-  #ifListed() {
-    if (this.#role === 'app' || this.#region.replicas.size > 0) return this.#measure()
+  #measurementsIfListed() {
+    if (this.#role === 'app' || this.#region.replicas.size > 0) return this.#startMeasuring()
     throw new SojournError('UNAVAILABLE', 'this process may run no shard')
   }
 
-  #status({ own, totals }: Meter): AdminStatus {
+  #status({ ownShards, totals }: Meter): AdminStatus {
     const { region, address, peers, isMember, move } = this.#region
     const listener = this.#region.status()
-    const replica = own.status()
+    const replica = ownShards.status()
     const reasons = [
       ...(this.#role === 'command' ? ['no app or server is running'] : []),
       ...(isMember ? [] : ['the storage of the region does not answer']),
@@ -103,5 +103,5 @@ export const registerMetrics = (sessions: Region, registry: MetricsRegistry): vo
   if (typeof registry?.registerMetric !== 'function')
     refuseOption('registry', 'give a Registry of prom-client or @prometheus-io/client, such as its `register`')
   const { instruments } = AppProcess.of(sessions).meter
-  sessions.probes.closed.push(showMetrics(registry, sessions.region, instruments.all))
+  sessions.probes.onClose.push(exposeMetrics(registry, sessions.region, instruments.all))
 }

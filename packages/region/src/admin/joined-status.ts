@@ -58,29 +58,29 @@ export const addUp = <T>(all: readonly T[]): T => {
 const unique = <T>(values: readonly T[]): T[] => [...new Set(values)]
 
 /** Returns the number that is farthest from 0. */
-const farthest = (numbers: readonly number[]): number =>
+const largestMagnitude = (numbers: readonly number[]): number =>
   numbers.reduce((far, each) => (Math.abs(each) > Math.abs(far) ? each : far), 0)
 
-const defined = (numbers: readonly (number | undefined)[]): number[] => numbers.filter((each) => each !== undefined)
+const definedOnly = (numbers: readonly (number | undefined)[]): number[] => numbers.filter((each) => each !== undefined)
 
-const WORST = ['down', 'lagging', 'live'] as const
+const STATES_WORST_FIRST = ['down', 'lagging', 'live'] as const
 
 /** Merges the links of several shards to one region. The worst state and the longest times count. */
 const joinLinks = (links: readonly LinkStatus[]): LinkStatus => {
-  const rtts = defined(links.map(({ rtt }) => rtt))
+  const rtts = definedOnly(links.map(({ rtt }) => rtt))
   const areAllKnown = links.every(({ toReceive }) => toReceive !== undefined)
   const latest = links.reduce((last, each) => ((each.lastError?.at ?? 0) > (last.lastError?.at ?? 0) ? each : last))
   const differing = links.flatMap(({ differingOptions }) => differingOptions ?? [])
   const sums = addUp(links)
   return {
     ...sums,
-    state: WORST.find((state) => links.some((link) => link.state === state))!,
+    state: STATES_WORST_FIRST.find((state) => links.some((link) => link.state === state))!,
     lag: Math.max(...links.map(({ lag }) => lag)),
     rtt: rtts.length > 0 ? Math.max(...rtts) : undefined,
-    skew: farthest(links.map(({ skew }) => skew)),
+    skew: largestMagnitude(links.map(({ skew }) => skew)),
     toReceive: areAllKnown ? sums.toReceive : undefined,
     held: areAllKnown ? sums.held : undefined,
-    version: defined(links.map(({ version }) => version))[0],
+    version: definedOnly(links.map(({ version }) => version))[0],
     differingOptions: differing.length > 0 ? unique(differing) : links[0]!.differingOptions,
     lastError: latest.lastError,
     nextTryAt: latest.nextTryAt,
@@ -94,7 +94,7 @@ const joinEncryptions = (all: readonly Encryption[]): Encryption | undefined => 
   return all[0] && { ...addUp(all), ringKeys, isRekeying: all.some(({ isRekeying }) => isRekeying) }
 }
 
-/** The earliest format counts. */
+/** Reports the oldest data format of any shard. */
 const joinFormats = (all: readonly NonNullable<ReplicaStatus['format']>[]): ReplicaStatus['format'] => {
   const reasons = unique(all.flatMap(({ reasons }) => reasons))
   return all[0] && { current: Math.min(...all.map(({ current }) => current)), reasons }
@@ -114,7 +114,7 @@ const joinConflicts = (all: readonly Conflicts[]): Conflicts =>
 const joinEvents = (all: readonly EventsStatus[]): EventsStatus | undefined => {
   if (all.length === 0) return undefined
   const { sinks, archive } = addUp(all)
-  const longest = (timeIn: (status: EventsStatus) => number | undefined) => Math.max(...defined(all.map(timeIn)))
+  const longest = (timeIn: (status: EventsStatus) => number | undefined) => Math.max(...definedOnly(all.map(timeIn)))
   return {
     sinks: Object.fromEntries(
       Object.entries(sinks).map(([name, sink]) => [
@@ -144,7 +144,7 @@ export const joinStatuses = (region: string, all: readonly ReplicaStatus[]): Rep
   // Every shard stores the same cutoffs, so they do not add up.
   const cutoffs = Math.max(...all.map((status) => status.cutoffs ?? 0))
   const losses = all.flatMap((status) => status.losses ?? [])
-  const expiries = defined(all.map(({ certificateExpiresAt }) => certificateExpiresAt))
+  const expiries = definedOnly(all.map(({ certificateExpiresAt }) => certificateExpiresAt))
   return {
     ...addUp(all),
     replica: all.map(({ replica }) => replica).join(' '),
@@ -157,7 +157,7 @@ export const joinStatuses = (region: string, all: readonly ReplicaStatus[]): Rep
     links: Object.fromEntries(peers.map((peer) => [peer, joinLinks(all.flatMap(({ links }) => links[peer] ?? []))])),
     clock: {
       isTrusted: all.every(({ clock }) => clock.isTrusted),
-      offBy: farthest(all.map(({ clock }) => clock.offBy)),
+      offBy: largestMagnitude(all.map(({ clock }) => clock.offBy)),
     },
     losses: losses.length > 0 ? losses : undefined,
     format: joinFormats(all.flatMap(({ format }) => format ?? [])),

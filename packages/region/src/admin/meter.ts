@@ -4,7 +4,13 @@ import type { AdminStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
 import { byLabel, type Counter, type Histogram, Instruments } from './metrics/instruments.js'
 import { CALL_CODES, FAULT_CODES, isTimed, OPERATIONS } from './metrics/labels.js'
-import { countEvents, readLinks, readSinks, readTraffic, readUsage } from './metrics/replica.js'
+import {
+  addLinkMetrics,
+  addSessionCounters,
+  addSinkMetrics,
+  addTrafficMetrics,
+  addUsageMetrics,
+} from './metrics/replica.js'
 import { OwnShards } from './own-shards.js'
 import { directoryBytes, directoryOf } from './resources.js'
 
@@ -21,11 +27,11 @@ export class Meter {
   readonly region: Region
   readonly instruments = new Instruments()
   /** The shards that this process runs. */
-  readonly own: OwnShards
+  readonly ownShards: OwnShards
   /** For `sojourn top`, which works without Prometheus. */
   readonly totals = { requests: 0, errors: 0, seconds: 0 }
   readonly requests: Histogram
-  readonly turnover: ReturnType<typeof countEvents>
+  readonly sessionCounters: ReturnType<typeof addSessionCounters>
   readonly #errors: Counter
   readonly #quorumUnmet: Counter
 
@@ -33,7 +39,7 @@ export class Meter {
   constructor(region: Region, state: () => ProcessState) {
     const { instruments } = this
     this.region = region
-    this.own = new OwnShards(region)
+    this.ownShards = new OwnShards(region)
     this.requests = instruments.histogram(
       'sojourn_request_seconds',
       'Duration of session API calls, by operation, consistency level and outcome (ok, absent, or an error code)',
@@ -48,10 +54,11 @@ export class Meter {
       'Calls that too few regions answered in time, by kind',
       { kind: ['read', 'write'] },
     )
-    this.turnover = countEvents(instruments, this.own)
-    for (const read of [readUsage, readTraffic, readSinks, readLinks]) read(instruments, this.own)
-    watchStorage(instruments, region)
-    readProcess(instruments, state)
+    this.sessionCounters = addSessionCounters(instruments, this.ownShards)
+    for (const addMetrics of [addUsageMetrics, addTrafficMetrics, addSinkMetrics, addLinkMetrics])
+      addMetrics(instruments, this.ownShards)
+    addStorageMetrics(instruments, region)
+    addProcessMetrics(instruments, state)
   }
 
   /** Performs a call, and times it. A synchronous result stays synchronous. */
@@ -60,31 +67,31 @@ export class Meter {
     const start = this.region.settings.clock.monotonic()
     try {
       const result = perform(call)
-      if (!(result instanceof Promise)) return this.#answered(call, start, result)
+      if (!(result instanceof Promise)) return this.#recordSuccess(call, start, result)
       return result.then(
-        (answer) => this.#answered(call, start, answer),
-        (error: unknown) => this.#failed(call, start, error),
+        (answer) => this.#recordSuccess(call, start, answer),
+        (error: unknown) => this.#recordFailure(call, start, error),
       )
     } catch (error) {
-      return this.#failed(call, start, error)
+      return this.#recordFailure(call, start, error)
     }
   }
 
-  #answered(call: Call, start: number, answer: unknown): unknown {
-    this.#count(call, start, answer === undefined || answer === false ? 'absent' : 'ok')
+  #recordSuccess(call: Call, start: number, answer: unknown): unknown {
+    this.#recordCall(call, start, answer === undefined || answer === false ? 'absent' : 'ok')
     return answer
   }
 
-  #failed(call: Call, start: number, error: unknown): never {
+  #recordFailure(call: Call, start: number, error: unknown): never {
     const code = isSojournError(error) ? error.code : 'BUG'
-    this.#count(call, start, code)
+    this.#recordCall(call, start, code)
     this.totals.errors++
     this.#errors.inc({ operation: call.name, code })
     if (code === 'QUORUM_UNMET') this.#quorumUnmet.inc({ kind: call.name === 'get' ? 'read' : 'write' })
     throw error
   }
 
-  #count(call: Call, start: number, outcome: string): void {
+  #recordCall(call: Call, start: number, outcome: string): void {
     const seconds = (this.region.settings.clock.monotonic() - start) / 1_000
     this.requests.observe({ operation: call.name, level: this.#levelOf(call), outcome }, seconds)
     this.totals.requests++
@@ -101,7 +108,7 @@ export class Meter {
   }
 }
 
-const watchStorage = (instruments: Instruments, region: Region): void => {
+const addStorageMetrics = (instruments: Instruments, region: Region): void => {
   const writes = instruments.histogram(
     'sojourn_storage_write_seconds',
     'Duration of disk writes, by what: append (journal), sync (fsync of the journal) or rows (checkpoint)',
@@ -110,7 +117,7 @@ const watchStorage = (instruments: Instruments, region: Region): void => {
   const failures = instruments.counter('sojourn_storage_write_failures_total', 'Disk writes that failed, by what', {
     what: ['append', 'sync', 'rows'],
   })
-  region.probes.wrote = (what, seconds, ok) => (ok ? writes.observe({ what }, seconds) : failures.inc({ what }))
+  region.probes.onWrite = (what, seconds, ok) => (ok ? writes.observe({ what }, seconds) : failures.inc({ what }))
   const faults = instruments.counter('sojourn_faults_total', 'Faults that the replica survived, by code', {
     code: FAULT_CODES,
   })
@@ -127,7 +134,7 @@ const watchStorage = (instruments: Instruments, region: Region): void => {
 }
 
 /** Registers the metrics of the process and its listeners. */
-const readProcess = (instruments: Instruments, state: () => ProcessState): void => {
+const addProcessMetrics = (instruments: Instruments, state: () => ProcessState): void => {
   const listeners = () => state().unauthenticated
   const certificates = () => state().certificates
   const expiries = byLabel('listener', certificates, (expiresAt) => expiresAt / 1_000)

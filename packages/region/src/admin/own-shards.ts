@@ -21,9 +21,9 @@ const countersOf = ({ cache, store, unauthenticated, links, totals, events }: Re
 
 export class OwnShards {
   readonly region: Region
-  readonly #seen = new Set<Replica>()
+  readonly #knownReplicas = new Set<Replica>()
   /** The counters of shards that have left this process. They are kept, because a counter must not decrease. */
-  #past: ReturnType<typeof countersOf> | undefined
+  #retainedCounters: ReturnType<typeof countersOf> | undefined
   #snapshot: ReplicaStatus | undefined
 
   constructor(region: Region) {
@@ -31,7 +31,7 @@ export class OwnShards {
   }
 
   /** The number of shards that this process runs. */
-  get shards(): number {
+  get count(): number {
     return this.region.replicas.size
   }
 
@@ -41,13 +41,18 @@ export class OwnShards {
 
   status(): ReplicaStatus {
     const replicas = new Set(this.region.replicas.values())
-    for (const replica of this.#seen) if (!replicas.has(replica)) this.#leave(replica)
-    for (const replica of replicas) this.#seen.add(replica)
+    for (const replica of this.#knownReplicas) if (!replicas.has(replica)) this.#retainCounters(replica)
+    for (const replica of replicas) this.#knownReplicas.add(replica)
     const statuses = [...replicas].map((replica) => replica.status())
-    const now = joinStatuses(this.region.region, statuses)
-    if (this.#past === undefined) return now
-    const links = Object.fromEntries(Object.entries(this.#past.links).filter(([peer]) => peer in now.links))
-    return addUp<Partial<ReplicaStatus>>([now, { ...this.#past, links } as Partial<ReplicaStatus>]) as ReplicaStatus
+    const current = joinStatuses(this.region.region, statuses)
+    if (this.#retainedCounters === undefined) return current
+    const links = Object.fromEntries(
+      Object.entries(this.#retainedCounters.links).filter(([peer]) => peer in current.links),
+    )
+    return addUp<Partial<ReplicaStatus>>([
+      current,
+      { ...this.#retainedCounters, links } as Partial<ReplicaStatus>,
+    ]) as ReplicaStatus
   }
 
   /** Returns one cached status for all metrics of a scrape, which are read in the same tick. */
@@ -60,9 +65,9 @@ export class OwnShards {
     return this.#snapshot
   }
 
-  #leave(replica: Replica): void {
-    this.#seen.delete(replica)
+  #retainCounters(replica: Replica): void {
+    this.#knownReplicas.delete(replica)
     const counters = countersOf(replica.status())
-    this.#past = this.#past ? addUp([this.#past, counters]) : counters
+    this.#retainedCounters = this.#retainedCounters ? addUp([this.#retainedCounters, counters]) : counters
   }
 }

@@ -9,7 +9,7 @@ export const SAMPLE_MS = 1_000
 /** Ten minutes of samples. */
 const MAX_SAMPLES = 600
 /** Measuring the disk reads every directory of the store, so the result is reused for this long. */
-const DISK_MS = 10_000
+const DISK_CACHE_MS = 10_000
 
 export interface ActivityRecorderOptions {
   /** Returns the Redis and Memcached commands since its previous call. */
@@ -25,7 +25,7 @@ export class ActivityRecorder {
   readonly #previous = new Map<string, number>()
   #samples: readonly ActivitySample[] = []
   /** The number of samples since the last request. */
-  #unasked = 0
+  #samplesSinceRequest = 0
   #disk: { readonly until: number; readonly usage: ReturnType<typeof diskUsage> } | undefined
   #timer: Timer | undefined
 
@@ -37,18 +37,18 @@ export class ActivityRecorder {
   start(): void {
     // This first sample is dropped, so that earlier calls count in no sample.
     this.#sample(0)
-    this.#plan()
+    this.#scheduleSample()
   }
 
   /** Samples on whole seconds, so that the samples of several processes line up. */
-  #plan(): void {
+  #scheduleSample(): void {
     const { clock } = this.#meter.region.settings
-    const second = () => Math.round(clock.now() / SAMPLE_MS) * SAMPLE_MS
-    this.#timer = clock.after(second() + SAMPLE_MS - clock.now(), () => {
-      const sample = this.#sample(second())
+    const nearestSecond = () => Math.round(clock.now() / SAMPLE_MS) * SAMPLE_MS
+    this.#timer = clock.after(nearestSecond() + SAMPLE_MS - clock.now(), () => {
+      const sample = this.#sample(nearestSecond())
       this.#samples = [...this.#samples.filter(({ at }) => at < sample.at), sample].slice(-MAX_SAMPLES)
-      if (this.#options.isOnDemand && ++this.#unasked > MAX_SAMPLES) this.stop()
-      else this.#plan()
+      if (this.#options.isOnDemand && ++this.#samplesSinceRequest > MAX_SAMPLES) this.stop()
+      else this.#scheduleSample()
     })
   }
 
@@ -59,9 +59,9 @@ export class ActivityRecorder {
   }
 
   /** Returns the samples after a time. A time in the future means that the clock was set back, and gets all. */
-  async after(time: number): Promise<Activity> {
+  async activitySince(time: number): Promise<Activity> {
     const now = this.#meter.region.settings.clock.now()
-    this.#unasked = 0
+    this.#samplesSinceRequest = 0
     if (this.#timer === undefined && this.#options.isOnDemand) this.start()
     const memory = { bytes: process.memoryUsage.rss(), limitBytes: memoryLimits().memory }
     const servers = [{ host: processName(), memory, disk: await this.#diskUsage() }]
@@ -73,14 +73,14 @@ export class ActivityRecorder {
     const directory = directoryOf(this.#meter.region)
     if (directory === undefined) return undefined
     if (this.#disk === undefined || this.#disk.until <= settings.clock.monotonic())
-      this.#disk = { until: settings.clock.monotonic() + DISK_MS, usage: diskUsage(directory) }
+      this.#disk = { until: settings.clock.monotonic() + DISK_CACHE_MS, usage: diskUsage(directory) }
     return this.#disk.usage
   }
 
   #sample(at: number): ActivitySample {
-    const { own, turnover, requests } = this.#meter
-    const sessions = (what: keyof typeof turnover) =>
-      this.#increase(what, addUp([0, ...turnover[what].samples().map(({ value }) => value)]))
+    const { ownShards, sessionCounters, requests } = this.#meter
+    const sessions = (kind: keyof typeof sessionCounters) =>
+      this.#increase(kind, addUp([0, ...sessionCounters[kind].samples().map(({ value }) => value)]))
     const calls = requests.buckets().map(({ labels, bound, count: total }): ActivitySample['calls'] => {
       const count = this.#increase(`${Object.values(labels)} ${bound}`, total)
       const errors = labels.outcome === 'ok' || labels.outcome === 'absent' ? 0 : count
@@ -89,7 +89,9 @@ export class ActivityRecorder {
     return {
       at,
       calls: addUp([this.#options.takeCommands?.() ?? {}, ...calls]),
-      lag: Object.fromEntries(Object.entries(own.status().links).map(([peer, { lag }]) => [peer, Math.round(lag)])),
+      lag: Object.fromEntries(
+        Object.entries(ownShards.status().links).map(([peer, { lag }]) => [peer, Math.round(lag)]),
+      ),
       created: sessions('created'),
       ended: sessions('ended'),
       expired: sessions('expired'),
@@ -106,14 +108,14 @@ export class ActivityRecorder {
 
 /** Adds up the samples of a region's processes, up to the last second that all have. The worst lag counts. */
 export const joinActivities = (all: readonly Activity[]): Activity => {
-  const through = Math.min(...all.map(({ samples }) => samples.at(-1)?.at ?? 0))
+  const lastCommonSecond = Math.min(...all.map(({ samples }) => samples.at(-1)?.at ?? 0))
   const joined = new Map<number, ActivitySample>()
   for (const sample of all.flatMap(({ samples }) => samples)) {
     const { at } = sample
     const other = joined.get(at)
     const lag = { ...other?.lag }
     for (const [peer, ms] of Object.entries(sample.lag)) lag[peer] = Math.max(ms, lag[peer] ?? 0)
-    if (at <= through) joined.set(at, other ? { ...addUp([other, sample]), at, lag } : sample)
+    if (at <= lastCommonSecond) joined.set(at, other ? { ...addUp([other, sample]), at, lag } : sample)
   }
   return { samples: [...joined.values()].sort((a, b) => a.at - b.at), servers: all.flatMap(({ servers }) => servers) }
 }

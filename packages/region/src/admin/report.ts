@@ -28,17 +28,17 @@ export const reportOf = ({ replicas }: Region, status: AdminStatus): ProcessRepo
 /**
  * Extends the status of one process to the whole region.
  * @param reports the reports of all processes, by their ids
- * @param count the number of shards
+ * @param shardCount the number of shards
  */
 export const regionStatus = (
-  own: AdminStatus,
+  ownStatus: AdminStatus,
   reports: ReadonlyMap<string, ProcessReport>,
-  count: number,
+  shardCount: number,
 ): AdminStatus => {
-  const shards = count > 1 ? count : undefined
-  if (reports.size === 1) return { ...own, shards }
+  const shards = shardCount > 1 ? shardCount : undefined
+  if (reports.size === 1) return { ...ownStatus, shards }
   const replica = joinStatuses(
-    own.region,
+    ownStatus.region,
     [...reports.values()].flatMap(({ status, shards }) => (shards.length > 0 ? [status.replica] : [])),
   )
   const servers = [...reports].map(([id, { status, host, shards }]) => {
@@ -47,9 +47,9 @@ export const regionStatus = (
     return { id, host, role, version, ready, reasons, ...figures }
   })
   // Prefer a process that has the new options, because only it knows the target.
-  const moves = [own, ...[...reports.values()].map(({ status }) => status)].flatMap(({ move }) => move ?? [])
+  const moves = [ownStatus, ...[...reports.values()].map(({ status }) => status)].flatMap(({ move }) => move ?? [])
   const move = moves.find(({ to }) => to !== undefined) ?? moves[0]
   // Operators know a process by its machine and pid, not by its id in the roster.
-  const named = (reason: string) => reason.replace(/\w+/g, (word) => reports.get(word)?.host ?? word)
-  return { ...own, replica, shards, servers, move: move && { ...move, reasons: move.reasons.map(named) } }
+  const withHostNames = (reason: string) => reason.replace(/\w+/g, (word) => reports.get(word)?.host ?? word)
+  return { ...ownStatus, replica, shards, servers, move: move && { ...move, reasons: move.reasons.map(withHostNames) } }
 }

@@ -6,8 +6,8 @@ import { getHeapStatistics } from 'node:v8'
 import type { Region } from '../region.js'
 
 /** Returns the region's directory. Undefined for a region in a database or in memory. */
-export const directoryOf = ({ membership: { where }, storage }: Region): string | undefined =>
-  where.place.sockets && storage.leaseMs === undefined ? String(where.place.location) : undefined
+export const directoryOf = ({ membership: { located }, storage }: Region): string | undefined =>
+  located.location.sockets && storage.leaseMs === undefined ? String(located.location.pathOrUrl) : undefined
 
 export const processName = (): string => `${hostname()} (${process.pid})`
 

@@ -17,7 +17,7 @@ export interface SliceDigest {
   readonly digest: string
 }
 
-interface EventsAsked extends EventPosition {
+interface EventsRequest extends EventPosition {
   readonly kinds: readonly EventKind[] | undefined
   /** A sink to which the events are also replayed. */
   readonly sink: string | undefined
@@ -33,7 +33,7 @@ export interface LatestSessions {
   readonly rest: number
 }
 
-/** How many ended sessions a page may skip. The index does not know that a subject's cutoff has ended them. */
+/** How many ended sessions a page may skip. The index still lists those that `endSubject` has ended. */
 const MAX_SKIPPED = 256
 
 /** Returns a page of the most recently written sessions. @param before a sequence number for each shard */
@@ -45,8 +45,8 @@ const latest = async (
 ): Promise<LatestSessions> => {
   const keys = before[shard] === 0 ? [] : replica.recent.sessions(before[shard]!, count + MAX_SKIPPED + 1)
   const sessions: LatestSessions['sessions'][number][] = []
-  for (const [at, { key: handle, sequence }] of keys.entries()) {
-    if (sessions.length === count || at === count + MAX_SKIPPED) return { sessions, rest: sequence + 1 }
+  for (const [index, { key: handle, sequence }] of keys.entries()) {
+    if (sessions.length === count || index === count + MAX_SKIPPED) return { sessions, rest: sequence + 1 }
     const { state, ...details } = await replica.inspect(handle)
     if (state === 'live') sessions.push({ sequence, session: { handle, ...details } as RecentSession })
   }
@@ -69,7 +69,7 @@ export const SHARD_CALLS = {
   events: async (
     { runtime: { outbox } }: Replica,
     { shard }: ShardAt,
-    { time, places, kinds, sink }: EventsAsked,
+    { time, places, kinds, sink }: EventsRequest,
   ): Promise<EventPage> => {
     const start = { time, position: places[shard] }
     return sink === undefined ? outbox.read(start, kinds) : outbox.replay(sink, start, kinds)

@@ -3,14 +3,14 @@ import { ByteReader, ByteWriter, isSojournError, type Member, type Row, SojournE
 import { jsonIn } from '@sojourn/net'
 import { endsCopy } from '@sojourn/store'
 import type { Region } from '../region.js'
-import { type AskOwner, beginList, isMoved } from '../routing/router.js'
-import { moved } from '../shards/own-shard.js'
+import { type AskOwner, isOwnerGone, prefetchFirst } from '../routing/router.js'
+import { shardMovedError } from '../shards/own-shard.js'
 import { SHARD_CALLS } from './shard-calls.js'
 
 /** How long a call waits for a shard that is changing its owner. */
-const MOVE_MS = 10_000
+const HANDOVER_WAIT_MS = 10_000
 /** How often a backup starts a shard again, if the shard keeps changing its owner. */
-const MAX_COPIES = 5
+const MAX_COPY_ATTEMPTS = 5
 
 /** Calls by their names. Arguments and results are sent as JSON. */
 interface Calls {
@@ -34,10 +34,10 @@ interface ShardRequest {
   readonly args: readonly unknown[]
 }
 
-const json = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value ?? null))
+const encodeJson = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value ?? null))
 
 /** @throws LINK_VERSION */
-const callIn = (calls: Calls, name: string) => {
+const findCall = (calls: Calls, name: string) => {
   if (Object.hasOwn(calls, name)) return calls[name] as (...args: readonly unknown[]) => unknown
   throw new SojournError(
     'LINK_VERSION',
@@ -51,49 +51,54 @@ const callIn = (calls: Calls, name: string) => {
  */
 export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> {
   readonly #region: Region
-  readonly #process: Calls
-  readonly #shard: Calls
+  readonly #processCalls: Calls
+  readonly #shardCalls: Calls
 
   /** @param process this process's calls. An app lacks those that only servers answer */
   constructor(region: Region, process: Partial<P>, shard?: S) {
     this.#region = region
-    this.#process = process as Calls
-    this.#shard = shard ?? SHARD_CALLS
+    this.#processCalls = process as Calls
+    this.#shardCalls = shard ?? SHARD_CALLS
   }
 
   /** The number of shards. It comes from the storage, because the roster is empty just after a move. */
-  get count(): number {
+  get shardCount(): number {
     return this.#region.storage.shards
   }
 
-  /** True for a request that only a server can answer, if this process is none. */
+  /** True for a request that only a server can answer, if this process is not a server. */
   isForServers(request: unknown): boolean {
     const received = request as Request
-    return 'server' in received && !Object.hasOwn(this.#process, received.server)
+    return 'server' in received && !Object.hasOwn(this.#processCalls, received.server)
   }
 
   /** Answers another process of the region. */
   async *answer(request: unknown): AsyncGenerator<Uint8Array> {
     const received = request as Request
-    if ('server' in received) yield json(await callIn(this.#process, received.server)(...received.args))
-    else if ('call' in received) yield json(await this.#callHere(received))
-    else for await (const rows of this.#rowsHere(received.rowsOf, received.of)) yield encodeRows(rows)
+    if ('server' in received) yield encodeJson(await findCall(this.#processCalls, received.server)(...received.args))
+    else if ('call' in received) yield encodeJson(await this.#callLocally(received))
+    else for await (const rows of this.#localRows(received.rowsOf, received.of)) yield encodeRows(rows)
   }
 
   /** Performs a call on those of the requested shards that run in this process. */
-  async #callHere({ call: name, shards: numbers, of: shards = this.count, args }: ShardRequest): Promise<unknown> {
+  async #callLocally({
+    call: name,
+    shards: numbers,
+    of: shards = this.shardCount,
+    args,
+  }: ShardRequest): Promise<unknown> {
     const { replicas } = this.#region
-    const call = callIn(this.#shard, name)
+    const call = findCall(this.#shardCalls, name)
     const answers = numbers.map(async (shard) => {
-      const replica = shards === this.count ? replicas.get(shard) : undefined
+      const replica = shards === this.shardCount ? replicas.get(shard) : undefined
       return replica ? [[shard, await call(replica, { shard, shards }, ...args)]] : []
     })
     return Object.fromEntries((await Promise.all(answers)).flat())
   }
 
-  #rowsHere(shard: number, of = this.count): AsyncIterable<readonly Row[]> {
+  #localRows(shard: number, shardCount = this.shardCount): AsyncIterable<readonly Row[]> {
     const replica = this.#region.replicas.get(shard)
-    if (replica === undefined || of !== this.count) throw moved(shard)
+    if (replica === undefined || shardCount !== this.shardCount) throw shardMovedError(shard)
     return replica.rows()
   }
 
@@ -106,31 +111,35 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   async onShards<N extends keyof S & string>(
     call: N,
     args: ArgumentsOf<S[N]>,
-    numbers: readonly number[] = Array.from({ length: this.count }, (_, shard) => shard),
+    numbers: readonly number[] = Array.from({ length: this.shardCount }, (_, shard) => shard),
   ): Promise<ReadonlyMap<number, ResultOf<S[N]>>> {
-    const of = this.count
-    return this.#askOwners(numbers, of, async (owner, shards) => {
-      const request = { call, shards, of, args }
-      const results = await (owner ? this.#answerOf(owner.id, request) : this.#callHere(request))
+    const shardCount = this.shardCount
+    return this.#askOwners(numbers, shardCount, async (owner, shards) => {
+      const request = { call, shards, of: shardCount, args }
+      const results = await (owner ? this.#askProcess(owner.id, request) : this.#callLocally(request))
       return results as Record<number, ResultOf<S[N]>>
     })
   }
 
   /** Asks the owners, and retries in the new location after a move that keeps the number of shards. */
-  async #askOwners<T>(numbers: readonly number[], of: number, ask: AskOwner<T>): Promise<ReadonlyMap<number, T>> {
+  async #askOwners<T>(
+    numbers: readonly number[],
+    shardCount: number,
+    ask: AskOwner<T>,
+  ): Promise<ReadonlyMap<number, T>> {
     const { membership } = this.#region
-    const changed = `the region has changed from ${of} to ${this.count} shards meanwhile. Try again`
+    const changedMessage = `the region has changed from ${shardCount} to ${this.shardCount} shards meanwhile. Try again`
     // A shard's number has another meaning after a split.
-    if (of !== this.count) throw new SojournError('UNAVAILABLE', changed)
+    if (shardCount !== this.shardCount) throw new SojournError('UNAVAILABLE', changedMessage)
     try {
-      return await membership.router.askOwners(numbers, ask, MOVE_MS)
+      return await membership.router.askOwners(numbers, ask, HANDOVER_WAIT_MS)
     } catch (error) {
       if (!isSojournError(error, 'SHARD_MOVED') || membership === this.#region.membership) throw error
-      return this.#askOwners(numbers, of, ask)
+      return this.#askOwners(numbers, shardCount, ask)
     }
   }
 
-  async #answerOf(id: string, request: Request): Promise<unknown> {
+  async #askProcess(id: string, request: Request): Promise<unknown> {
     for await (const part of this.#send(id, request)) return jsonIn(Buffer.from(part).toString())
     throw new SojournError('CONNECTION_LOST', 'a process of the region sent an empty answer')
   }
@@ -156,10 +165,12 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   ): Promise<ResultOf<P[N]> | undefined> {
     const isOwn = id === this.#region.member.id
     try {
-      const answer = isOwn ? this.#process[name]?.(...(args as never)) : this.#answerOf(id, { server: name, args })
+      const answer = isOwn
+        ? this.#processCalls[name]?.(...(args as never))
+        : this.#askProcess(id, { server: name, args })
       return (await answer) as ResultOf<P[N]>
     } catch (error) {
-      if (isMoved(error)) return undefined
+      if (isOwnerGone(error)) return undefined
       throw error
     }
   }
@@ -181,20 +192,22 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   /**
    * Yields the rows of all shards for a backup. Each shard ends with its state row. If a key repeats, its last row
    * counts.
-   * @param of the number of shards that the caller expects
+   * @param shardCount the number of shards that the caller expects
    * @throws UNAVAILABLE if that number changes, or a shard has no owner; STORE_CORRUPT if records are missing
    */
-  async *rows(of = this.count, skipsCorrupt = false): AsyncGenerator<readonly Row[]> {
-    for (let shard = 0; shard < of; shard++) yield* this.#rowsOf(shard, of, skipsCorrupt)
+  async *rows(shardCount = this.shardCount, skipsCorrupt = false): AsyncGenerator<readonly Row[]> {
+    for (let shard = 0; shard < shardCount; shard++) yield* this.#rowsOf(shard, shardCount, skipsCorrupt)
   }
 
   /** Yields one shard's rows. If the shard changes its owner meanwhile, the new owner starts again. */
-  async *#rowsOf(shard: number, of: number, skipsCorrupt: boolean): AsyncGenerator<readonly Row[]> {
-    const begin = async (owner: Member | undefined) => ({
-      [shard]: await beginList(owner ? this.#rowsAt(owner, shard, of) : this.#rowsHere(shard, of)),
+  async *#rowsOf(shard: number, shardCount: number, skipsCorrupt: boolean): AsyncGenerator<readonly Row[]> {
+    const startCopy = async (owner: Member | undefined) => ({
+      [shard]: await prefetchFirst(
+        owner ? this.#remoteRows(owner, shard, shardCount) : this.#localRows(shard, shardCount),
+      ),
     })
     for (let attempt = 1; ; attempt++) {
-      const copy = (await this.#askOwners([shard], of, begin)).get(shard)!
+      const copy = (await this.#askOwners([shard], shardCount, startCopy)).get(shard)!
       let last: readonly Row[] = []
       try {
         for await (const rows of copy) {
@@ -202,7 +215,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
           last = rows
         }
       } catch (error) {
-        if (attempt < MAX_COPIES && (isMoved(error) || isSojournError(error, 'STORE_FAILED'))) continue
+        if (attempt < MAX_COPY_ATTEMPTS && (isOwnerGone(error) || isSojournError(error, 'STORE_FAILED'))) continue
         if (!(skipsCorrupt && isSojournError(error, 'STORE_CORRUPT') && endsCopy(last))) throw error
       }
       // The last part has the state row, so it is held back until the copy is known to be complete.
@@ -210,13 +223,13 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     }
   }
 
-  async *#rowsAt(owner: Member, shard: number, of: number): AsyncGenerator<readonly Row[]> {
-    for await (const part of this.#send(owner.id, { rowsOf: shard, of })) yield rowsIn(part)
+  async *#remoteRows(owner: Member, shard: number, shardCount: number): AsyncGenerator<readonly Row[]> {
+    for await (const part of this.#send(owner.id, { rowsOf: shard, of: shardCount })) yield decodeRows(part)
   }
 }
 
 /** Reaches the shards of a region, from any of its processes. */
-export type ShardCaller = Pick<WholeRegion<Calls>, 'count' | 'onShards' | 'rows'>
+export type ShardCaller = Pick<WholeRegion<Calls>, 'shardCount' | 'onShards' | 'rows'>
 
 const encodeRows = (rows: readonly Row[]): Uint8Array => {
   const chunk = new ByteWriter()
@@ -225,7 +238,7 @@ const encodeRows = (rows: readonly Row[]): Uint8Array => {
 }
 
 /** Decodes rows that another process has sent. Backups use the same format. @throws STORE_CORRUPT */
-export const rowsIn = (chunk: Uint8Array): Row[] => {
+export const decodeRows = (chunk: Uint8Array): Row[] => {
   const from = new ByteReader(chunk, 'STORE_CORRUPT')
   const rows: Row[] = []
   while (from.left > 0) rows.push([from.bytes(from.left), from.bytes(from.left)])

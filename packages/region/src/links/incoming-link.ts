@@ -28,7 +28,7 @@ export interface IncomingLinkHost {
   /** Connects to the shard's owner. Returns undefined while there is none. */
   dial(shard: number, handler: ConnectionHandler): Connection | undefined
   /** Refreshes the roster, and resolves after the next change of a shard or a process. */
-  changed(): Promise<void>
+  nextRosterChange(): Promise<void>
 }
 
 export class IncomingLink implements ConnectionHandler {
@@ -36,12 +36,13 @@ export class IncomingLink implements ConnectionHandler {
   readonly #connection: Connection
   readonly #shard: number
   readonly #timeout: Timer
+  /** The link's first frame. It is kept, so that it can be offered to one owner after another. */
   #greeting: Uint8Array | undefined
   /** Receives the other region's frames, once an owner has answered its greeting. */
-  #next: Pick<ConnectionHandler, 'received' | 'drained'> | undefined
+  #receiver: Pick<ConnectionHandler, 'received' | 'drained'> | undefined
   /** Closes the relay's connection to the owner. */
-  #hangUp: ConnectionHandler['closed'] | undefined
-  #isOver = false
+  #closeOwnerSide: ConnectionHandler['closed'] | undefined
+  #isClosed = false
 
   constructor(host: IncomingLinkHost, connection: Connection, shard: number) {
     this.#host = host
@@ -58,30 +59,30 @@ export class IncomingLink implements ConnectionHandler {
   opened(): void {}
 
   received(frame: Uint8Array): void {
-    if (this.#isOver) return
-    if (this.#next) this.#next.received(frame)
+    if (this.#isClosed) return
+    if (this.#receiver) this.#receiver.received(frame)
     else if (this.#greeting) this.#close('FRAME_UNEXPECTED: a second frame before the answer to the first')
     else {
       this.#greeting = frame
-      void this.#find(frame)
+      void this.#connectToOwner(frame)
     }
   }
 
   drained(): void {
-    this.#next?.drained()
+    this.#receiver?.drained()
   }
 
   closed(reason: string, code?: ErrorCode, fault?: ConnectionFault): void {
-    this.#isOver = true
+    this.#isClosed = true
     this.#timeout.cancel()
-    const hangUp = this.#hangUp
-    this.#hangUp = undefined
-    hangUp?.(reason, code, fault)
+    const closeOwnerSide = this.#closeOwnerSide
+    this.#closeOwnerSide = undefined
+    closeOwnerSide?.(reason, code, fault)
   }
 
   /** Closes the connection to the other region, which then dials again. */
   #close(reason: string): void {
-    if (this.#isOver) return
+    if (this.#isClosed) return
     this.closed(reason)
     // A paused connection would not read the reply to its close frame.
     this.#connection.resume?.()
@@ -89,19 +90,19 @@ export class IncomingLink implements ConnectionHandler {
   }
 
   /** Offers the greeting to the shard's current owner, until one answers. */
-  async #find(greeting: Uint8Array): Promise<void> {
-    while (!this.#isOver) {
-      const changed = this.#host.changed()
-      const own = this.#host.accept(this.#shard, this.#connection)
-      if (own) {
+  async #connectToOwner(greeting: Uint8Array): Promise<void> {
+    while (!this.#isClosed) {
+      const rosterChange = this.#host.nextRosterChange()
+      const localHandler = this.#host.accept(this.#shard, this.#connection)
+      if (localHandler) {
         this.#timeout.cancel()
-        this.#next = own
-        this.#hangUp = (...reason) => own.closed(...reason)
-        own.received(greeting)
+        this.#receiver = localHandler
+        this.#closeOwnerSide = (...reason) => localHandler.closed(...reason)
+        localHandler.received(greeting)
         return
       }
       if (await this.#relay(greeting)) return
-      await changed
+      await rosterChange
     }
   }
 
@@ -118,31 +119,31 @@ export class IncomingLink implements ConnectionHandler {
         },
         received: (frame) => {
           if (frame.length === 0) peer.authenticated?.()
-          else this.#pass(frame, owner!, peer)
-          if (this.#next) return
+          else this.#forward(frame, owner!, peer)
+          if (this.#receiver) return
           this.#timeout.cancel()
-          this.#next = {
-            received: (next) => this.#pass(next, peer, owner!),
+          this.#receiver = {
+            received: (next) => this.#forward(next, peer, owner!),
             drained: () => this.#resume(owner!, peer),
           }
           resolve(true)
         },
         drained: () => this.#resume(peer, owner!),
         closed: (reason, _code, fault) => {
-          this.#hangUp = undefined
-          const isAway = fault !== undefined || reason.startsWith('SHARD_MOVED')
-          if (this.#next || !isAway)
-            this.#close(isAway ? `LINK_CLOSED: the process of shard ${this.#shard} ended` : reason)
+          this.#closeOwnerSide = undefined
+          const isOwnerGone = fault !== undefined || reason.startsWith('SHARD_MOVED')
+          if (this.#receiver || !isOwnerGone)
+            this.#close(isOwnerGone ? `LINK_CLOSED: the process of shard ${this.#shard} ended` : reason)
           resolve(false)
         },
       })
       if (owner === undefined) return resolve(false)
-      this.#hangUp = (reason, code) => owner.close(code === undefined ? reason : `${code}: ${reason}`)
+      this.#closeOwnerSide = (reason, code) => owner.close(code === undefined ? reason : `${code}: ${reason}`)
     })
   }
 
   /** Forwards a frame, and stops reading while too many bytes wait. */
-  #pass(frame: Uint8Array, from: Connection, to: Connection): void {
+  #forward(frame: Uint8Array, from: Connection, to: Connection): void {
     const { maxBufferedBytes, maxFrameBytes } = this.#host
     to.send(frame)
     if (to.bufferedBytes <= maxBufferedBytes) return

@@ -12,7 +12,7 @@ import type { Processes } from '../routing/processes.js'
 /** How often a process tries to bind the port. */
 const RETRY_MS = 200
 /** How long another process may take to say whether it has the port. */
-const ANSWER_MS = 1_000
+const ANSWER_TIMEOUT_MS = 1_000
 /** Attempts to find the process that has the port, before we assume that another program has it. */
 const MAX_ATTEMPTS = 5
 
@@ -26,19 +26,19 @@ export type Accept = (connection: Connection) => ConnectionHandler
 export class LinkPort {
   readonly #settings: RegionSettings
   readonly #accept: Accept
-  readonly #failed: (error: unknown) => void
+  readonly #onError: (error: unknown) => void
   readonly #certificates: CertificateWatch
   readonly #task: Task
   #opening: Promise<void> | undefined
   #listener: Listener | undefined
   /** The error of the last attempt, while another process or program has the port. */
-  #inUse: unknown
+  #inUseError: unknown
 
   constructor(settings: RegionSettings, accept: Accept, failed: (error: unknown) => void) {
     const { clock, links } = settings
     this.#settings = settings
     this.#accept = accept
-    this.#failed = failed
+    this.#onError = failed
     this.#task = new Task(clock)
     this.#certificates = new CertificateWatch({ certificates: links.certificates, clock, onError: failed })
   }
@@ -61,32 +61,32 @@ export class LinkPort {
   }
 
   async #listen(): Promise<void> {
-    const { listen: at, transport, transportOptions } = this.#settings.links
+    const { listen: address, transport, transportOptions } = this.#settings.links
     try {
-      this.#listener = at && (await transport.listen(at, this.#accept, transportOptions))
-      this.#inUse = undefined
+      this.#listener = address && (await transport.listen(address, this.#accept, transportOptions))
+      this.#inUseError = undefined
     } catch (error) {
       if (((error as Error | undefined)?.cause as NodeJS.ErrnoException | undefined)?.code !== 'EADDRINUSE') throw error
-      this.#inUse = error
-      this.#task.after(RETRY_MS, () => this.#task.track(this.#listen()).catch(this.#failed))
+      this.#inUseError = error
+      this.#task.after(RETRY_MS, () => this.#task.track(this.#listen()).catch(this.#onError))
     }
   }
 
-  /** Answers another process's {@link check}. */
-  has({ linkPort, machine }: PortRequest): boolean {
+  /** Answers another process's {@link checkPortOwner}. */
+  ownsPort({ linkPort, machine }: PortRequest): boolean {
     return machine === hostname() && this.#listener?.address.port === linkPort
   }
 
   /** Checks that a port in use belongs to one of the `others`. @throws INVALID_OPTION if another program has it */
-  async check(others: () => readonly Member[], processes: Processes): Promise<void> {
+  async checkPortOwner(others: () => readonly Member[], processes: Processes): Promise<void> {
     // Retry, because no process has the port while one takes it over from another.
-    for (let attempt = 1; this.#inUse !== undefined; attempt++) {
+    for (let attempt = 1; this.#inUseError !== undefined; attempt++) {
       const request: PortRequest = { linkPort: this.address!.port, machine: hostname() }
       const answers = others().map((other) => processes.askOnce(other, request).catch(() => undefined))
-      const late = this.#task.sleep(ANSWER_MS).then(() => [undefined])
+      const timeout = this.#task.sleep(ANSWER_TIMEOUT_MS).then(() => [undefined])
       // A process that does not answer may have the port.
-      if ((await Promise.race([Promise.all(answers), late])).some((answer) => answer !== false)) return
-      if (answers.length === 0 || attempt === MAX_ATTEMPTS) throw this.#inUse
+      if ((await Promise.race([Promise.all(answers), timeout])).some((answer) => answer !== false)) return
+      if (answers.length === 0 || attempt === MAX_ATTEMPTS) throw this.#inUseError
       await this.#task.sleep(RETRY_MS, true)
     }
   }

@@ -15,9 +15,9 @@ import {
   splitProofIn,
 } from '@sojourn/wire'
 import { NO_CONNECTIONS, type ProcessSockets } from '../process-sockets.js'
-import { IGNORED } from '../routing/process-requests.js'
+import { NULL_HANDLER } from '../routing/process-requests.js'
 import { type MemberSettings, type ProcessToken, processToken } from '../routing/processes.js'
-import { moved } from '../shards/own-shard.js'
+import { shardMovedError } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 import { IncomingLink, type IncomingLinkHost } from './incoming-link.js'
 import type { Accept, LinkPort } from './link-port.js'
@@ -39,9 +39,9 @@ export class RegionLinks {
   readonly #shards: () => Shards
   readonly #hooks: LinkHooks
   /** The accept function of each replica in this process, by its shard. */
-  readonly #replicas = new Map<number, Accept>()
+  readonly #acceptors = new Map<number, Accept>()
   readonly #token: ProcessToken
-  readonly #relaying: IncomingLinkHost
+  readonly #relayHost: IncomingLinkHost
   /** The sockets between processes, which also carry links. Undefined for a region of one process. */
   readonly sockets: ProcessSockets | undefined
 
@@ -52,30 +52,30 @@ export class RegionLinks {
     this.#settings = settings
     this.#shards = shards
     this.#token = processToken('links', settings)
-    this.#relaying = {
+    this.#relayHost = {
       clock: settings.clock,
       timeoutMs: transportOptions.connectTimeoutMs,
       maxFrameBytes: transportOptions.maxFrameBytes,
       maxBufferedBytes: settings.limits.maxBufferedBytes,
       token: this.#token.own,
-      accept: (shard, connection) => this.#replicas.get(shard)?.(connection),
+      accept: (shard, connection) => this.#acceptors.get(shard)?.(connection),
       dial(shard, handler) {
         const owner = shards().roster.owners[shard]
         return owner && sockets?.dial(owner.address, handler, { ...transportOptions, tls: {} })
       },
-      changed() {
+      nextRosterChange() {
         shards().requestStep()
-        return shards().changed()
+        return shards().nextChange()
       },
     }
     this.sockets =
       sockets &&
       withRelayedLinks(sockets, transportOptions.maxFrameBytes, (header, connection) =>
-        this.#takeRelayed(header, connection),
+        this.#acceptRelayed(header, connection),
       )
   }
 
-  #nameOf(shard: number): LinkShard {
+  #linkShardOf(shard: number): LinkShard {
     return { shard, shards: this.#shards().count }
   }
 
@@ -87,8 +87,8 @@ export class RegionLinks {
     return {
       // The shared transport has the certificates.
       tls: undefined,
-      secret: secretOf(secret, this.#nameOf(shard)),
-      acceptedSecret: replica.acceptedSecret && secretOf(replica.acceptedSecret, this.#nameOf(shard)),
+      secret: shardSecret(secret, this.#linkShardOf(shard)),
+      acceptedSecret: replica.acceptedSecret && shardSecret(replica.acceptedSecret, this.#linkShardOf(shard)),
       subjectKey: replica.subjectKey ?? secret,
       // The replica always listens, because another process may relay links to it.
       listen: listen ?? { port: 0 },
@@ -98,13 +98,13 @@ export class RegionLinks {
   /** Returns the view of the shared transport for one shard's replica. */
   transportOf(shard: number): Transport {
     const { transport } = this.#settings.links
-    const replicas = this.#replicas
+    const acceptors = this.#acceptors
     const listener = this.#hooks.port
     return {
-      dial: (url, handler, options) => transport.dial(this.#urlOf(url, shard), this.#watching(handler), options),
+      dial: (url, handler, options) => transport.dial(this.#urlOf(url, shard), this.#detectingSplit(handler), options),
       listen: async (at, accept) => {
-        replicas.set(shard, accept)
-        const isFirst = () => replicas.get(shard) === accept && shard === Math.min(...replicas.keys())
+        acceptors.set(shard, accept)
+        const isFirst = () => acceptors.get(shard) === accept && shard === Math.min(...acceptors.keys())
         return {
           address: listener.address ?? at,
           // The shards share the listener, so only one of them reports its figures.
@@ -112,7 +112,7 @@ export class RegionLinks {
             return isFirst() ? listener.unauthenticated : NO_CONNECTIONS
           },
           async close() {
-            if (replicas.get(shard) === accept) replicas.delete(shard)
+            if (acceptors.get(shard) === accept) acceptors.delete(shard)
           },
         }
       },
@@ -121,12 +121,12 @@ export class RegionLinks {
 
   #urlOf(url: string, shard: number): string {
     const { links, hasMoved } = this.#settings
-    const name = this.#nameOf(shard)
+    const name = this.#linkShardOf(shard)
     return shardUrl(url, name, hasMoved ? splitProofOf(links.secret!, name.shards) : undefined)
   }
 
   /** Wraps the handler of a dialed connection, to learn from a refusal that the other region was split. */
-  #watching(handler: ConnectionHandler): ConnectionHandler {
+  #detectingSplit(handler: ConnectionHandler): ConnectionHandler {
     return {
       opened: () => handler.opened(),
       received: (frame) => handler.received(frame),
@@ -140,17 +140,17 @@ export class RegionLinks {
   }
 
   /** True if the URL proves that the dialing region was split into `shards`. The caller is not authenticated yet. */
-  #isSplit(url: string | undefined, shards: number): boolean {
+  #provesSplit(url: string | undefined, shards: number): boolean {
     const proof = splitProofIn(url)
     const secrets = [this.#settings.links.secret, this.#settings.replica.acceptedSecret]
     return proof !== undefined && secrets.some((secret) => secret && sameProof(proof, splitProofOf(secret, shards)))
   }
 
   /** Accepts a connection from another region. */
-  take(connection: Connection): ConnectionHandler {
+  acceptLink(connection: Connection): ConnectionHandler {
     const { count } = this.#shards()
     const dialed = linkShard(connection.url)
-    if (dialed.shards > count && this.#isSplit(connection.url, dialed.shards))
+    if (dialed.shards > count && this.#provesSplit(connection.url, dialed.shards))
       this.#hooks.onOtherShardCount(dialed.shards)
     const refusal = shardRefusal(dialed, { shard: 0, shards: count })
     // Even a link that must be refused goes to a replica, so that the replica's status shows the reason.
@@ -161,22 +161,26 @@ export class RegionLinks {
       authenticated: () => connection.authenticated?.(),
       refusalOf: (region) => refusal ?? connection.refusalOf?.(region),
     })
-    return this.#relaying.accept(shard, link) ?? new IncomingLink(this.#relaying, link, shard)
+    return this.#relayHost.accept(shard, link) ?? new IncomingLink(this.#relayHost, link, shard)
   }
 
   /** Accepts a link that another process of this region relays. */
-  #takeRelayed(header: RelayHeader, connection: Connection): ConnectionHandler {
-    const isKnown = this.#token.accepts(header.token)
-    if (isKnown) connection.authenticated?.()
-    const handler = isKnown ? this.#relaying.accept(header.shard, relayedConnection(connection, header)) : undefined
+  #acceptRelayed(header: RelayHeader, connection: Connection): ConnectionHandler {
+    const isAuthentic = this.#token.accepts(header.token)
+    if (isAuthentic) connection.authenticated?.()
+    const handler = isAuthentic
+      ? this.#relayHost.accept(header.shard, relayedConnection(connection, header))
+      : undefined
     if (handler) return handler
-    connection.close(isKnown ? moved(header.shard).message : 'TOKEN_REFUSED: this is no process of the region')
-    return IGNORED
+    connection.close(
+      isAuthentic ? shardMovedError(header.shard).message : 'TOKEN_REFUSED: this is no process of the region',
+    )
+    return NULL_HANDLER
   }
 }
 
 /** Derives a shard's secret, so that no link can join different shards. A single shard uses the region's secret. */
-const secretOf = (secret: string, { shard, shards }: LinkShard): string =>
+const shardSecret = (secret: string, { shard, shards }: LinkShard): string =>
   shards === 1 ? secret : createHmac('sha256', secret).update(`shard ${shard}/${shards}`).digest('base64url')
 
 const splitProofOf = (secret: string, shards: number): string =>

@@ -2,7 +2,7 @@
 import type { Connection } from '@sojourn/core/internal'
 import { jsonIn, type SocketConnection, type SocketHandler } from '@sojourn/net'
 import type { ProcessSockets } from '../process-sockets.js'
-import { byFirstFrame } from '../routing/process-requests.js'
+import { dispatchByFirstFrame } from '../routing/process-requests.js'
 
 /** Tells a relay header from the first frame of a client. */
 const MAGIC = Buffer.from('sojourn-relay ')
@@ -19,7 +19,7 @@ export const encodeHeader = (header: RelayHeader): Uint8Array =>
   Buffer.concat([MAGIC, Buffer.from(JSON.stringify(header))])
 
 /** Returns undefined if the frame is no relay header. */
-export const headerIn = (frame: Uint8Array): RelayHeader | undefined => {
+export const decodeHeader = (frame: Uint8Array): RelayHeader | undefined => {
   const bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength)
   if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return undefined
   const { token, shard, refusal } = (jsonIn(bytes.toString('utf8', MAGIC.length)) ?? {}) as Partial<RelayHeader>
@@ -32,28 +32,32 @@ export const headerIn = (frame: Uint8Array): RelayHeader | undefined => {
 const AUTHENTICATED = new Uint8Array()
 
 /** Returns the handler for a link that another process relays. */
-type Take = (header: RelayHeader, connection: SocketConnection) => SocketHandler
+type AcceptRelayed = (header: RelayHeader, connection: SocketConnection) => SocketHandler
 
 /** Makes the sockets between processes accept relayed links, too. @param maxFrameBytes the limit for link frames */
-export const withRelayedLinks = (sockets: ProcessSockets, maxFrameBytes: number, take: Take): ProcessSockets => ({
+export const withRelayedLinks = (
+  sockets: ProcessSockets,
+  maxFrameBytes: number,
+  acceptRelayed: AcceptRelayed,
+): ProcessSockets => ({
   dial: sockets.dial,
   listen: (options, accept) =>
     sockets.listen({ ...options, maxFrameBytes: Math.max(options.maxFrameBytes, maxFrameBytes) }, (connection) =>
-      byFirstFrame(accept(connection), (frame) => {
-        const header = headerIn(frame)
-        return header && take(header, connection)
+      dispatchByFirstFrame(accept(connection), (frame) => {
+        const header = decodeHeader(frame)
+        return header && acceptRelayed(header, connection)
       }),
     ),
 })
 
 /** Wraps the connection of a link, without its URL, so that a replica does not check the shard again. */
-export const withoutUrl = (connection: Connection, more: Partial<Connection>): Connection => ({
+export const withoutUrl = (connection: Connection, overrides: Partial<Connection>): Connection => ({
   send: (frame) => connection.send(frame),
   get bufferedBytes() {
     return connection.bufferedBytes
   },
-  close: (why) => connection.close(why),
-  ...more,
+  close: (reason) => connection.close(reason),
+  ...overrides,
 })
 
 /** Wraps a relayed connection for the owner's replica. */

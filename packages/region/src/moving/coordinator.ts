@@ -9,117 +9,121 @@ import { desiredLayoutOf, fingerprintsIn, withoutFingerprints } from '../shards/
 import type { OwnShard } from '../shards/own-shard.js'
 import { ATTEMPT_MS } from './attempt.js'
 import type { Copies } from './copies.js'
-import { Failures, textOf } from './failures.js'
-import { type Departure, decide, randomId } from './move-notes.js'
+import { errorMessage, RetryState } from './failures.js'
+import { type Departure, decideOutcome, randomId } from './move-notes.js'
 import type { MoveContext, MoveTarget } from './target.js'
 
 /** How long a process may take to report. */
-const REPORT_MS = 2_000
+const REPORT_TIMEOUT_MS = 2_000
 
-const RESTORED = 'the region was restored, and has not caught up with its peers. Restore it with --shards instead'
+const RESTORED_REASON =
+  'the region was restored, and has not caught up with its peers. Restore it with --shards instead'
 
 /** The progress of the whole region. */
-export type Summary = Pick<MoveStatus, 'state' | 'copied' | 'total' | 'reasons'>
+export type MoveSummary = Pick<MoveStatus, 'state' | 'copied' | 'total' | 'reasons'>
 
-export interface Report {
+export interface ProgressReport {
   /** The id of the new location that the process has joined. */
   readonly target: string | undefined
   readonly shards: Copies['progress']
   readonly failure: string | undefined
-  /** True if the process has met a linked region that is already split, so that this region need not wait for it. */
+  /** True if the process is linked to a region that is already split. This region then splits without waiting. */
   readonly isBehind: boolean
 }
 
+/** The coordinator's requests. `seal` is the wire name of the request to freeze. */
 export type MoveRequest =
-  | { readonly move: 'report'; readonly summary: Summary | undefined }
+  | { readonly move: 'report'; readonly summary: MoveSummary | undefined }
   | { readonly move: 'seal'; readonly attempt: string }
   | { readonly move: 'decided'; readonly attempt: string; readonly departure?: Departure | undefined }
 
 export class Coordinator {
-  summary: Summary | undefined
+  summary: MoveSummary | undefined
   readonly #context: MoveContext
-  readonly #answerHere: (request: MoveRequest) => Promise<unknown>
-  readonly #failures: Failures
+  readonly #answerLocally: (request: MoveRequest) => Promise<unknown>
+  readonly #failures: RetryState
 
-  constructor(context: MoveContext, answerHere: (request: MoveRequest) => Promise<unknown>) {
+  constructor(context: MoveContext, answerLocally: (request: MoveRequest) => Promise<unknown>) {
     this.#context = context
-    this.#answerHere = answerHere
-    this.#failures = new Failures(context)
+    this.#answerLocally = answerLocally
+    this.#failures = new RetryState(context)
   }
 
-  /** @param first shard 0, whose links tell the other regions that this one is ready to split */
-  async step(first: OwnShard, target: MoveTarget): Promise<void> {
-    const { from } = this.#context
-    const { shards } = from
-    const { apps, commands } = desiredStatesIn(from)
+  /** @param firstShard shard 0, whose links tell the other regions that this one is ready to split */
+  async step(firstShard: OwnShard, target: MoveTarget): Promise<void> {
+    const { current } = this.#context
+    const { shards } = current
+    const { apps, commands } = readMoveIntents(current)
     const request = { move: 'report', summary: this.summary } as const
-    for (const command of commands) this.#ask(command, request, REPORT_MS).catch(() => {})
-    const answers = await Promise.allSettled(apps.map((app) => this.#ask(app, request, REPORT_MS) as Promise<Report>))
+    for (const command of commands) this.#ask(command, request, REPORT_TIMEOUT_MS).catch(() => {})
+    const answers = await Promise.allSettled(
+      apps.map((app) => this.#ask(app, request, REPORT_TIMEOUT_MS) as Promise<ProgressReport>),
+    )
     const reports = answers.map((answer) => (answer.status === 'fulfilled' ? answer.value : undefined))
     const progress = reports.flatMap((report) => report?.shards ?? [])
-    const ready = new Set(progress.flatMap(({ shard, isReady }) => (isReady ? shard : [])))
-    const reasons = apps.flatMap((app, at) => obstacleAt(app, reports[at], target))
-    if (await isRestored(shards.storage)) reasons.push(RESTORED)
-    reasons.push(...desiredStatesIn(from).disagreements)
-    if (!first.isOpen) return
-    const isReady = reasons.length === 0 && ready.size === shards.count
-    if (target.desired.shards > shards.count) {
-      const { split } = first.replica.runtime.links
-      split.announce(target.desired.shards, isReady)
-      if (!reports.some((report) => report?.isBehind)) reasons.push(...split.obstacles(target.desired.shards))
+    const readyShards = new Set(progress.flatMap(({ shard, isReady }) => (isReady ? shard : [])))
+    const reasons = apps.flatMap((app, index) => obstaclesOf(app, reports[index], target))
+    if (await isRestored(shards.storage)) reasons.push(RESTORED_REASON)
+    reasons.push(...readMoveIntents(current).disagreements)
+    if (!firstShard.isOpen) return
+    const isReady = reasons.length === 0 && readyShards.size === shards.count
+    if (target.destination.shards > shards.count) {
+      const { split } = firstShard.replica.runtime.links
+      split.announce(target.destination.shards, isReady)
+      if (!reports.some((report) => report?.isBehind)) reasons.push(...split.obstacles(target.destination.shards))
     }
-    if (this.#failures.isBackingOff) reasons.push(this.#failures.text!)
+    if (this.#failures.isBackingOff) reasons.push(this.#failures.lastMessage!)
     const sumOf = (name: 'copied' | 'total') => progress.reduce((sum, each) => sum + each[name], 0)
     const mayBegin = isReady && reasons.length === 0
-    const state = mayBegin ? 'switching' : ready.size < shards.count ? 'copying' : 'waiting'
+    const state = mayBegin ? 'switching' : readyShards.size < shards.count ? 'copying' : 'waiting'
     this.summary = { state, copied: sumOf('copied'), total: sumOf('total'), reasons }
-    const owners = apps.filter((_, at) => reports[at]?.shards.length)
+    const owners = apps.filter((_, index) => reports[index]?.shards.length)
     if (mayBegin) await this.#switch(target, owners)
   }
 
-  async #switch({ id: to, desired, storage }: MoveTarget, owners: readonly Member[]): Promise<void> {
-    const { settings, from } = this.#context
+  async #switch({ id: to, destination, storage }: MoveTarget, owners: readonly Member[]): Promise<void> {
+    const { settings, current } = this.#context
     const attempt = randomId(settings.random)
     let departure: Departure | undefined
     let isProposed = false
     try {
       const votes = owners.map((owner) => this.#ask(owner, { move: 'seal', attempt }, ATTEMPT_MS) as Promise<number[]>)
       const frozen = new Set((await Promise.all(votes)).flat())
-      if (frozen.size < from.shards.count) throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
+      if (frozen.size < current.shards.count) throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
       // Only a database can lose the switch in a failover. A directory is synced, and has no standby.
       const keptUntil = storage.leaseMs === undefined ? undefined : Math.ceil(settings.clock.now() + settings.keepMs)
-      const { place, shards, isSplit } = desired
-      const proposal = { attempt, to, placeName: place.placeName, shards, isSplit, keptUntil }
+      const { location, shards, isSplit } = destination
+      const proposal = { attempt, to, placeName: location.placeName, shards, isSplit, keptUntil }
       isProposed = true
-      departure = await decide(from.shards.storage, attempt, proposal)
+      departure = await decideOutcome(current.shards.storage, attempt, proposal)
       if (!departure) this.#fail(new SojournError('TIMEOUT', 'a process gave up before all had frozen their shards'))
     } catch (error) {
       this.#fail(error)
       // The proposal may have been stored, so each owner must read the outcome itself. Without one, the region stays.
       if (isProposed) return
     }
-    const { apps, commands } = desiredStatesIn(from)
+    const { apps, commands } = readMoveIntents(current)
     for (const process of [...apps, ...commands])
-      this.#ask(process, { move: 'decided', attempt, departure }, REPORT_MS).catch(() => {})
+      this.#ask(process, { move: 'decided', attempt, departure }, REPORT_TIMEOUT_MS).catch(() => {})
   }
 
   #fail(error: unknown): void {
-    const text = `the switch failed, and is tried again: ${textOf(error)}`
+    const text = `the switch failed, and is tried again: ${errorMessage(error)}`
     this.summary = this.summary && { ...this.summary, state: 'waiting', reasons: [text] }
-    this.#failures.add(new SojournError('STORE_FAILED', text, { cause: error }), text)
+    this.#failures.recordFailure(new SojournError('STORE_FAILED', text, { cause: error }), text)
   }
 
   async #ask(process: Member, request: MoveRequest, timeoutMs: number): Promise<unknown> {
-    const { settings, from } = this.#context
-    const isSelf = process.id === from.shards.member.id
+    const { settings, current } = this.#context
+    const isSelf = process.id === current.shards.member.id
     const timeout = pause(settings.clock, timeoutMs)
-    const silent = () => Promise.reject(new SojournError('TIMEOUT', `process ${process.id} does not answer`))
-    const answer = isSelf ? this.#answerHere(request) : from.processes.askOnce(process, request)
-    return Promise.race([answer, timeout.over.then(silent)]).finally(() => timeout.timer.cancel())
+    const rejectAsSilent = () => Promise.reject(new SojournError('TIMEOUT', `process ${process.id} does not answer`))
+    const answer = isSelf ? this.#answerLocally(request) : current.processes.askOnce(process, request)
+    return Promise.race([answer, timeout.over.then(rejectAsSilent)]).finally(() => timeout.timer.cancel())
   }
 }
 
-const obstacleAt = ({ id }: Member, report: Report | undefined, target: MoveTarget): string[] => {
+const obstaclesOf = ({ id }: Member, report: ProgressReport | undefined, target: MoveTarget): string[] => {
   if (report === undefined) return [`process ${id} does not answer`]
   if (report.failure !== undefined) return [`process ${id} cannot copy: ${report.failure}`]
   if (report.target === undefined) return [`process ${id} has not reached the new place yet`]
@@ -127,7 +131,7 @@ const obstacleAt = ({ id }: Member, report: Report | undefined, target: MoveTarg
 }
 
 /** Reads from the roster which processes want the region to move. */
-export const desiredStatesIn = ({ nonOwners: { members }, shards: { count } }: MoveContext['from']) => {
+export const readMoveIntents = ({ nonOwners: { members }, shards: { count } }: MoveContext['current']) => {
   const all = members.map((member) => {
     const layout = desiredLayoutOf(member)
     const shards = Math.max(count, layout?.shards ?? count)
@@ -136,17 +140,17 @@ export const desiredStatesIn = ({ nonOwners: { members }, shards: { count } }: M
     return { member: withoutFingerprints(member), layout, shards, isMoving, isApp }
   })
   const apps = all.filter(({ isApp }) => isApp)
-  const first = apps.find(({ isMoving }) => isMoving)
+  const firstMover = apps.find(({ isMoving }) => isMoving)
   const disagreements = apps.flatMap(({ member: { id }, layout, shards, isMoving }) => {
     if (layout === undefined) return `process ${id} runs an earlier version`
     if (!isMoving) return `process ${id} has not been restarted with the new options`
-    const isSame = shards === first!.shards && layout.isLeaving === first!.layout!.isLeaving
-    return isSame ? [] : `processes ${first!.member.id} and ${id} differ in shards or movedFrom`
+    const isSame = shards === firstMover!.shards && layout.isLeaving === firstMover!.layout!.isLeaving
+    return isSame ? [] : `processes ${firstMover!.member.id} and ${id} differ in shards or movedFrom`
   })
   return {
     /** Commands count, too: a process that uses the location only for a move appears as one. */
     isAnyoneMoving: all.some(({ isMoving }) => isMoving),
-    shards: first?.shards,
+    shards: firstMover?.shards,
     disagreements,
     apps: apps.map(({ member }) => member),
     /** The commands that can follow a move. They never delay it. */

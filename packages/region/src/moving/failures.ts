@@ -5,11 +5,11 @@ import type { MoveContext } from './target.js'
 const MIN_RETRY_MS = 1_000
 const MAX_RETRY_MS = 60_000
 
-export const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+export const errorMessage = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
-export class Failures {
+export class RetryState {
   /** The message of the last error. Undefined after a success. */
-  text: string | undefined
+  lastMessage: string | undefined
   /** The time to wait before the next attempt. */
   pauseMs = 0
   readonly #context: MoveContext
@@ -21,14 +21,14 @@ export class Failures {
   }
 
   get isBackingOff(): boolean {
-    return this.text !== undefined && this.#context.settings.clock.monotonic() < this.#failedAt + this.pauseMs
+    return this.lastMessage !== undefined && this.#context.settings.clock.monotonic() < this.#failedAt + this.pauseMs
   }
 
   /** Reports the error as a fault, unless it repeats the previous one. */
-  add(error: unknown, text = textOf(error)): void {
-    if (text !== this.text) this.#context.failed(error)
-    this.#count = this.text === undefined ? 1 : this.#count + 1
-    this.text = text
+  recordFailure(error: unknown, message = errorMessage(error)): void {
+    if (message !== this.lastMessage) this.#context.onError(error)
+    this.#count = this.lastMessage === undefined ? 1 : this.#count + 1
+    this.lastMessage = message
     this.pauseMs = backoffMs(this.#count, MIN_RETRY_MS, MAX_RETRY_MS)
     this.#failedAt = this.#context.settings.clock.monotonic()
   }

@@ -6,23 +6,26 @@ import { regionAt } from '../attach.js'
 import type { RegionOptions } from '../options.generated.js'
 import { type RegionSettings, resolveRegion } from '../options.js'
 import type { StorageLocation } from '../storage-location.js'
-import { type Stop, withStorage } from './locate.js'
-import { movedAway, readMoveNotes, releaseOldLocation, undoMove } from './move-notes.js'
+import { type UsedLocation, withStorage } from './locate.js'
+import { movedAwayError, readMoveNotes, releaseOldLocation, undoMove } from './move-notes.js'
 
 /** No process is contacted, so any secret will do. */
-const SECRET = 'x'.repeat(32)
+const PLACEHOLDER_SECRET = 'x'.repeat(32)
 
 type Location = RegionOptions['location']
 
-/** Like `stopsIn`, but stops at a location that is lost instead of failing. */
-const stopsFrom = async (settings: RegionSettings, root: StorageLocation | undefined): Promise<Stop[]> => {
-  const stops: Stop[] = []
-  for (let place = root; place && (await place.exists()); ) {
-    const notes = await withStorage(settings, place, readMoveNotes)
-    stops.push({ place, ...notes })
-    place = notes.departure?.isSplit ? root!.split?.(notes.departure.shards) : undefined
+/** Like `readHistory`, but stops at a location that is lost instead of failing. */
+const readReachableHistory = async (
+  settings: RegionSettings,
+  root: StorageLocation | undefined,
+): Promise<UsedLocation[]> => {
+  const history: UsedLocation[] = []
+  for (let location = root; location && (await location.exists()); ) {
+    const notes = await withStorage(settings, location, readMoveNotes)
+    history.push({ location, ...notes })
+    location = notes.departure?.isSplit ? root!.split?.(notes.departure.shards) : undefined
   }
-  return stops
+  return history
 }
 
 /**
@@ -38,28 +41,29 @@ export const settleMove = async (
 ): Promise<void> => {
   const region =
     (await regionAt(movedFrom ?? location)) ?? refuseOption(movedFrom ? 'movedFrom' : 'location', 'holds no region')
-  const settings = await resolveRegion({ region, location, movedFrom, secret: SECRET })
-  const stops = await stopsFrom(settings, settings.place).catch((error: unknown) => {
+  const settings = await resolveRegion({ region, location, movedFrom, secret: PLACEHOLDER_SECRET })
+  const history = await readReachableHistory(settings, settings.location).catch((error: unknown) => {
     // The new database may be gone for good.
     if (movedFrom && isSojournError(error, 'STORE_FAILED')) return []
     throw error
   })
-  const last = stops.at(-1)
-  if (last?.departure && !last.departure.isSplit) throw movedAway(last.departure)
+  const last = history.at(-1)
+  if (last?.departure && !last.departure.isSplit) throw movedAwayError(last.departure)
   if (choice === 'release') {
     if (!last?.arrived || last.departure) return refuseOption('location', 'no move has arrived there yet')
-    return withStorage(settings, last.place, releaseOldLocation)
+    return withStorage(settings, last.location, releaseOldLocation)
   }
-  const { place, departure } =
-    [...(await stopsFrom(settings, await settings.movedFrom?.())), ...stops].findLast((stop) => stop.departure) ??
-    refuseOption('movedFrom', 'give the location that the region has left')
-  if (!departure!.isSplit && departure!.placeName !== settings.place.placeName) throw movedAway(departure!)
-  const roster = last && !last.departure && (await withStorage(settings, last.place, (storage) => storage.renew()))
+  const { location: oldLocation, departure } =
+    [...(await readReachableHistory(settings, await settings.movedFrom?.())), ...history].findLast(
+      (entry) => entry.departure,
+    ) ?? refuseOption('movedFrom', 'give the location that the region has left')
+  if (!departure!.isSplit && departure!.placeName !== settings.location.placeName) throw movedAwayError(departure!)
+  const roster = last && !last.departure && (await withStorage(settings, last.location, (storage) => storage.renew()))
   if (roster && roster.members.length > 1)
     refuseOption(
       'location',
       'the region is running. Stop its processes first. One that was killed counts for two leases',
     )
-  if (!(await withStorage(settings, place, (storage) => undoMove(storage, departure!))))
+  if (!(await withStorage(settings, oldLocation, (storage) => undoMove(storage, departure!))))
     refuseOption('location', 'the old place has been released, and its sessions are erased. Restore a backup instead')
 }

@@ -10,7 +10,7 @@ type Notes = Pick<SharedStorage, 'notes'>
 /** The decision to move, which is stored in the old location. */
 export interface Departure {
   readonly attempt: string
-  /** The id of the new location. `placeName` is its name for messages. */
+  /** The id of the new location. `placeName`, a stored key, is its name for messages. */
   readonly to: string
   readonly placeName: string
   readonly shards: number
@@ -63,7 +63,7 @@ export const hasNote = async ({ notes }: Notes, name: string): Promise<boolean> 
   (await notes?.read(name)) !== undefined
 
 /** Parses a note, which must have the string `field`. @throws STORE_CORRUPT */
-const parsed = <T>(text: string | undefined, field: keyof T): T | undefined => {
+const parseNote = <T>(text: string | undefined, field: keyof T): T | undefined => {
   if (text === undefined) return undefined
   const value = jsonIn(text) as T | undefined
   if (typeof value?.[field] !== 'string') throw new SojournError('STORE_CORRUPT', 'the note of a move is damaged')
@@ -71,10 +71,10 @@ const parsed = <T>(text: string | undefined, field: keyof T): T | undefined => {
 }
 
 export const readDeparture = async ({ notes }: Notes): Promise<Departure | undefined> =>
-  parsed<Departure>(await notes?.read(NOTE.departure), 'to')
+  parseNote<Departure>(await notes?.read(NOTE.departure), 'to')
 
 export const readArrival = async ({ notes }: Notes): Promise<Arrival | undefined> =>
-  parsed<Arrival>(await notes?.read(NOTE.arrival), 'id')
+  parseNote<Arrival>(await notes?.read(NOTE.arrival), 'id')
 
 export type MoveNotes = Awaited<ReturnType<typeof readMoveNotes>>
 
@@ -89,33 +89,37 @@ export const readMoveNotes = async (storage: Notes) => {
     hasNote(storage, NOTE.released),
     hasNote(storage, NOTE.cleared),
   ])
-  return { id, isLeaving, departure, arrival, arrived: parsed<Departure>(arrived, 'to'), isReleased, isCleared }
+  return { id, isLeaving, departure, arrival, arrived: parseNote<Departure>(arrived, 'to'), isReleased, isCleared }
 }
 
 export const ensureId = (storage: Notes, random: Random): Promise<string> =>
   putIfAbsent(storage, NOTE.id, randomId(random))
 
 export const recordArrival = async (storage: Notes, arrival: Arrival): Promise<Arrival> =>
-  parsed<Arrival>(await putIfAbsent(storage, NOTE.arrival, JSON.stringify(arrival)), 'id')!
+  parseNote<Arrival>(await putIfAbsent(storage, NOTE.arrival, JSON.stringify(arrival)), 'id')!
 
-export const noteDeparture = (storage: Notes, moved: Departure) =>
-  putIfAbsent(storage, NOTE.departure, JSON.stringify(moved))
-export const noteArrived = (storage: Notes, moved: Departure) =>
-  putIfAbsent(storage, NOTE.arrived, JSON.stringify(moved))
+export const noteDeparture = (storage: Notes, departure: Departure) =>
+  putIfAbsent(storage, NOTE.departure, JSON.stringify(departure))
+export const noteArrived = (storage: Notes, departure: Departure) =>
+  putIfAbsent(storage, NOTE.arrived, JSON.stringify(departure))
 
-const outcomeIn = (text: string | undefined): Departure | undefined =>
-  text === STAYED ? undefined : parsed<Departure>(text, 'to')
+const parseOutcome = (text: string | undefined): Departure | undefined =>
+  text === STAYED ? undefined : parseNote<Departure>(text, 'to')
 
 /**
  * The commit point of a move: proposes an outcome for an attempt, and returns the first one that was stored.
  * @param proposal undefined to propose that the region stays
  */
-export const decide = async (storage: Notes, attempt: string, proposal?: Departure): Promise<Departure | undefined> =>
-  outcomeIn(await putIfAbsent(storage, outcomeNote(attempt), proposal ? JSON.stringify(proposal) : STAYED))
+export const decideOutcome = async (
+  storage: Notes,
+  attempt: string,
+  proposal?: Departure,
+): Promise<Departure | undefined> =>
+  parseOutcome(await putIfAbsent(storage, outcomeNote(attempt), proposal ? JSON.stringify(proposal) : STAYED))
 
 /** True if that attempt has moved the region out of this very storage, and not out of a copy of it. */
-export const hasLeftBy = async ({ notes }: Notes, { attempt }: Departure): Promise<boolean> =>
-  outcomeIn(await notes?.read(outcomeNote(attempt))) !== undefined
+export const hasDepartedBy = async ({ notes }: Notes, { attempt }: Departure): Promise<boolean> =>
+  parseOutcome(await notes?.read(outcomeNote(attempt))) !== undefined
 
 /**
  * @internal Lets the processes erase the old location now. Pass the storage of the new location.
@@ -125,14 +129,17 @@ export const releaseOldLocation = async (storage: Notes): Promise<void> =>
   void (await putIfAbsent(storage, NOTE.released))
 
 /** Decides between erasing the old location and returning to it. Returns false if the other was decided first. */
-export const decideFate = async (storage: Notes, { attempt }: Departure, fate: 'erased' | 'undone'): Promise<boolean> =>
-  (await putIfAbsent(storage, `fate-${attempt}`, fate)) === fate
+export const decideEraseOrUndo = async (
+  storage: Notes,
+  { attempt }: Departure,
+  fate: 'erased' | 'undone',
+): Promise<boolean> => (await putIfAbsent(storage, `fate-${attempt}`, fate)) === fate
 
 /** Lets the region run in its old location again, as of the switch. Returns false if that is no longer kept. */
 export const undoMove = async (storage: Notes, departure: Departure): Promise<boolean> => {
-  // Earlier versions erase without calling `decideFate`.
+  // Earlier versions erase without calling `decideEraseOrUndo`.
   if (departure.keptUntil === undefined || (await hasNote(storage, 'erased-0'))) return false
-  if (!(await decideFate(storage, departure, 'undone'))) return false
+  if (!(await decideEraseOrUndo(storage, departure, 'undone'))) return false
   // Sessions that were created since the switch are unknown here, which is no sign of a wrong location.
   await storage.notes!.write(NOTE.createdEmpty, undefined)
   await storage.notes!.write(outcomeNote(departure.attempt), STAYED)
@@ -141,11 +148,11 @@ export const undoMove = async (storage: Notes, departure: Departure): Promise<bo
 }
 
 /** The remedy for errors in which the new location has lost the state of the switch. */
-export const UNDO =
+export const UNDO_ADVICE =
   'If the region is lost there, stop its processes and run `sojourn move undo`, which returns to the sessions of the switch'
 
 /** The error for a process that cannot follow the region. */
-export const movedAway = ({ placeName, shards, isSplit }: Departure): SojournError =>
+export const movedAwayError = ({ placeName, shards, isSplit }: Departure): SojournError =>
   new SojournError(
     'STORE_MOVED',
     isSplit

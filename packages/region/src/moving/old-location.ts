@@ -10,24 +10,24 @@ import type { Membership } from '../membership.js'
 import type { RegionSettings } from '../options.js'
 import type { StorageLocation } from '../storage-location.js'
 import { eraseShard } from './copies.js'
-import { textOf } from './failures.js'
-import { type FoundLocation, isOriginUnerased, type Stop, stopsIn, withStorage } from './locate.js'
+import { errorMessage } from './failures.js'
+import { type FoundLocation, isOriginUnerased, readHistory, type UsedLocation, withStorage } from './locate.js'
 import {
   type Departure,
-  decideFate,
-  hasLeftBy,
+  decideEraseOrUndo,
+  hasDepartedBy,
   hasNote,
   NOTE,
   noteArrived,
   noteDeparture,
   putIfAbsent,
-  UNDO,
+  UNDO_ADVICE,
 } from './move-notes.js'
 
 /** The name of the note that says that a shard in the new location lacks the state of the switch. */
 const lossNote = ({ attempt }: Departure): string => `incomplete-${attempt}`
 
-const LOSS = `the new place of the region has lost the state of the switch, as in a failover. ${UNDO}`
+const LOSS_MESSAGE = `the new place of the region has lost the state of the switch, as in a failover. ${UNDO_ADVICE}`
 
 export class OldLocation {
   /** The status of the finished move. Undefined if there is nothing to report. */
@@ -44,13 +44,13 @@ export class OldLocation {
     { isCommand }: RegionHost,
     { arrived, mustErase, total = 0 }: Pick<FoundLocation, 'arrived' | 'mustErase'> & { total?: number | undefined },
   ) {
-    const { where, shards } = membership
-    const hasMovedIn = settings.movedFrom !== undefined && where.target === undefined
+    const { located, shards } = membership
+    const hasMovedIn = settings.movedFrom !== undefined && located.target === undefined
     this.#settings = settings
     this.#membership = membership
     this.#arrived = arrived
     if (!mustErase && !hasMovedIn) return
-    const to = hasMovedIn ? where.place.placeName : undefined
+    const to = hasMovedIn ? located.location.placeName : undefined
     const state = mustErase && !isCommand ? 'erasing' : 'done'
     const keptUntil = state === 'erasing' ? this.#keptUntil : undefined
     this.status = {
@@ -78,78 +78,83 @@ export class OldLocation {
   /** Refuses to open a shard that lacks the state of the switch. @throws STORE_CORRUPT */
   async checkFilled(marker: MoveMarker | undefined): Promise<void> {
     const arrived = this.#arrived
-    // Once the old location is gone, an emptied database is just an empty region, which its peers fill.
+    // Once the old location is gone, an emptied database is just an empty region, which its peers refill.
     const mayBeEmpty = arrived?.keptUntil === undefined || (!this.isPending && this.#keptUntil === undefined)
-    const isOfSwitch = !arrived || !marker?.filledFor || marker.filledFor === arrived.attempt
-    if (marker ? marker.stateRow && isOfSwitch : mayBeEmpty) return
-    if (this.status && this.isPending) this.status = { ...this.status, keptUntil: undefined, reasons: [LOSS] }
+    const isFromThisSwitch = !arrived || !marker?.filledFor || marker.filledFor === arrived.attempt
+    if (marker ? marker.stateRow && isFromThisSwitch : mayBeEmpty) return
+    if (this.status && this.isPending) this.status = { ...this.status, keptUntil: undefined, reasons: [LOSS_MESSAGE] }
     if (arrived) await putIfAbsent(this.#membership.shards.storage, lossNote(arrived))
-    throw new SojournError('STORE_CORRUPT', LOSS)
+    throw new SojournError('STORE_CORRUPT', LOSS_MESSAGE)
   }
 
   /** Erases the old location if it is released. Call it while all shards run. @throws each new error once */
   async step(signal: AbortSignal): Promise<void> {
-    const { keptUntil: _, ...before } = this.status!
+    const { keptUntil: _, ...previous } = this.status!
     try {
-      const keptUntil = await this.#checkKept()
+      const keptUntil = await this.#releaseTime()
       const isDone = keptUntil === undefined && (await this.#erase(signal))
       if (isDone) this.#arrived = undefined
-      this.status = { ...before, state: isDone ? 'done' : 'erasing', reasons: [], ...(keptUntil && { keptUntil }) }
+      this.status = { ...previous, state: isDone ? 'done' : 'erasing', reasons: [], ...(keptUntil && { keptUntil }) }
     } catch (error) {
       if (signal.aborted) return
-      const reason = `the old place cannot be erased: ${textOf(error)}`
-      this.status = { ...before, reasons: [reason] }
-      if (reason !== before.reasons[0]) throw error
+      const reason = `the old place cannot be erased: ${errorMessage(error)}`
+      this.status = { ...previous, reasons: [reason] }
+      if (reason !== previous.reasons[0]) throw error
     }
   }
 
   /** Returns the time of the release, or undefined after it. @throws STORE_CORRUPT if the location is still needed */
-  async #checkKept(): Promise<number | undefined> {
+  async #releaseTime(): Promise<number | undefined> {
     const { storage } = this.#membership.shards
     if (this.#arrived && (await hasNote(storage, lossNote(this.#arrived))))
-      throw new SojournError('STORE_CORRUPT', LOSS)
+      throw new SojournError('STORE_CORRUPT', LOSS_MESSAGE)
     return this.#keptUntil && !(await hasNote(storage, NOTE.released)) ? this.#keptUntil : undefined
   }
 
   /** Returns false if the erasure must be retried. */
   async #erase(signal: AbortSignal): Promise<boolean> {
     const settings = this.#settings
-    const { shards, where } = this.#membership
+    const { shards, located } = this.#membership
     // A failover may have lost just this note.
     if (this.#arrived) await noteArrived(shards.storage, this.#arrived)
-    const check = () => signal.throwIfAborted()
+    const throwIfCancelled = () => signal.throwIfAborted()
     // After a split inside `movedFrom`, the region is still there, so only that split is cleaned up.
-    if (where.target) return eraseSources({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), check)
-    return eraseSources(settings, settings.place, check)
+    if (located.target)
+      return eraseSources({ ...settings, movedFrom: undefined }, await settings.movedFrom!(), throwIfCancelled)
+    return eraseSources(settings, settings.location, throwIfCancelled)
   }
 }
 
 /** Returns false if another process holds a shard, because it is erasing it or has not closed it yet. */
-const eraseShards = async (storage: SharedStorage, check: () => void): Promise<boolean> => {
+const eraseShards = async (storage: SharedStorage, throwIfCancelled: () => void): Promise<boolean> => {
   let isDone = true
   for (let shard = 0; shard < storage.shards; shard++) {
     const note = `erased-${shard}`
     if (await hasNote(storage, note)) continue
-    const opening = await storage.open(shard)
-    if (opening === undefined) isDone = false
+    const shardStorage = await storage.open(shard)
+    if (shardStorage === undefined) isDone = false
     else
-      await eraseShard(opening, check)
+      await eraseShard(shardStorage, throwIfCancelled)
         .then(() => putIfAbsent(storage, note))
-        .finally(() => opening.close())
+        .finally(() => shardStorage.close())
   }
   return isDone
 }
 
-/** Returns the locations from which the region came to `stops[at]`. Empty if this process cannot see them. */
-const sourcesOf = async (settings: RegionSettings, stops: readonly Stop[], at: number): Promise<readonly Stop[]> => {
-  if (at > 0) return [stops[at - 1]!]
+/** Returns the locations from which the region came to `history[index]`. Empty if this process cannot see them. */
+const sourcesOf = async (
+  settings: RegionSettings,
+  history: readonly UsedLocation[],
+  index: number,
+): Promise<readonly UsedLocation[]> => {
+  if (index > 0) return [history[index - 1]!]
   const origin = await settings.movedFrom?.()
-  return origin && (await origin.exists()) ? stopsIn(settings, origin) : []
+  return origin && (await origin.exists()) ? readHistory(settings, origin) : []
 }
 
 /** Rules out an undo. @throws STORE_FOREIGN unless the region has left this very storage, and not a copy of it */
 const commitToErasure = async (storage: SharedStorage, departure: Departure): Promise<void> => {
-  if (!(await hasLeftBy(storage, departure)) || !(await decideFate(storage, departure, 'erased')))
+  if (!(await hasDepartedBy(storage, departure)) || !(await decideEraseOrUndo(storage, departure, 'erased')))
     throw new SojournError('STORE_FOREIGN', 'it holds a region that has not left by this move')
   await noteDeparture(storage, departure)
 }
@@ -159,17 +164,22 @@ const commitToErasure = async (storage: SharedStorage, departure: Departure): Pr
  * @returns false if the erasure must be retried
  * @throws the errors of the storage
  */
-const eraseSources = async (settings: RegionSettings, root: StorageLocation, check: () => void): Promise<boolean> => {
-  const stops = await stopsIn(settings, root)
-  for (const [at, { place, arrived, isCleared }] of stops.entries()) {
-    const sources = arrived && !isCleared ? await sourcesOf(settings, stops, at) : []
+const eraseSources = async (
+  settings: RegionSettings,
+  root: StorageLocation,
+  throwIfCancelled: () => void,
+): Promise<boolean> => {
+  const history = await readHistory(settings, root)
+  for (const [index, { location, arrived, isCleared }] of history.entries()) {
+    const sources = arrived && !isCleared ? await sourcesOf(settings, history, index) : []
     if (sources.length === 0) continue
-    await withStorage(settings, sources.at(-1)!.place, (storage) => commitToErasure(storage, arrived!))
+    await withStorage(settings, sources.at(-1)!.location, (storage) => commitToErasure(storage, arrived!))
     for (const source of sources)
-      if (!(await withStorage(settings, source.place, (storage) => eraseShards(storage, check)))) return false
-    await withStorage(settings, place, (storage) => putIfAbsent(storage, NOTE.cleared))
+      if (!(await withStorage(settings, source.location, (storage) => eraseShards(storage, throwIfCancelled))))
+        return false
+    await withStorage(settings, location, (storage) => putIfAbsent(storage, NOTE.cleared))
   }
-  if (isOriginUnerased(stops) && root === settings.place && !settings.movedFrom)
+  if (isOriginUnerased(history) && root === settings.location && !settings.movedFrom)
     refuseOption(
       'movedFrom',
       'was removed before the move was done. Set it again, or delete the old location and run `sojourn move release`',

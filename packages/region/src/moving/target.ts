@@ -4,13 +4,13 @@ import { Successor } from '@sojourn/store'
 import type { RegionHost } from '../host.js'
 import type { Membership } from '../membership.js'
 import type { RegionSettings } from '../options.js'
-import { RESTORED } from '../restored-region.js'
+import { RESTORED_NOTE } from '../restored-region.js'
 import type { StorageLocation } from '../storage-location.js'
 import { type FoundLocation, keepLeases, withStorage } from './locate.js'
 import {
   type Arrival,
   ensureId,
-  hasLeftBy,
+  hasDepartedBy,
   hasNote,
   NOTE,
   putIfAbsent,
@@ -20,11 +20,11 @@ import {
 } from './move-notes.js'
 
 /** Another process that checks the same location holds its first shard for less than this time. */
-const CHECK_MS = 2_000
+const CHECK_TIMEOUT_MS = 2_000
 const RETRY_MS = 50
 
-export interface DesiredState {
-  readonly place: StorageLocation
+export interface MoveDestination {
+  readonly location: StorageLocation
   readonly shards: number
   /** True if the new shards are inside the current directory or database. */
   readonly isSplit: boolean
@@ -34,21 +34,25 @@ export interface DesiredState {
 export interface MoveContext {
   readonly settings: RegionSettings
   /** The membership in the current location. */
-  readonly from: Membership
+  readonly current: Membership
   readonly host: RegionHost
   readonly encryption: () => RegionSettings['replica']['encryption']
-  readonly join: (where: FoundLocation) => Promise<Membership>
-  readonly failed: (error: unknown) => void
+  readonly join: (located: FoundLocation) => Promise<Membership>
+  readonly onError: (error: unknown) => void
 }
 
 /** True if a region has run in this location, and no move has reserved it. */
 const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promise<boolean> => {
-  if (await hasNote(storage, RESTORED)) return true
-  for (const until = clock.monotonic() + CHECK_MS; !(await readArrival(storage)); await sleep(clock, RETRY_MS, true)) {
-    const first = await storage.open(0)
-    const hasRun = first ? first.journal.head > 0 : clock.monotonic() > until
-    await first?.close()
-    if (first || hasRun) return hasRun && !(await readArrival(storage))
+  if (await hasNote(storage, RESTORED_NOTE)) return true
+  for (
+    const deadline = clock.monotonic() + CHECK_TIMEOUT_MS;
+    !(await readArrival(storage));
+    await sleep(clock, RETRY_MS, true)
+  ) {
+    const firstShard = await storage.open(0)
+    const hasRun = firstShard ? firstShard.journal.head > 0 : clock.monotonic() > deadline
+    await firstShard?.close()
+    if (firstShard || hasRun) return hasRun && !(await readArrival(storage))
   }
   return false
 }
@@ -56,28 +60,31 @@ const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promis
 /** Writes a move marker into each shard. If another process has a shard open, that process writes the marker. */
 const reserveShards = async (storage: SharedStorage, { settings, encryption }: MoveContext): Promise<void> => {
   for (let shard = 0; shard < storage.shards; shard++) {
-    const opening = await storage.open(shard)
-    if (opening)
-      await Successor.reserve(opening, { ...settings, encryption: encryption() }).finally(() => opening.close())
+    const shardStorage = await storage.open(shard)
+    if (shardStorage)
+      await Successor.reserve(shardStorage, { ...settings, encryption: encryption() }).finally(() =>
+        shardStorage.close(),
+      )
   }
   await putIfAbsent(storage, NOTE.reserved)
 }
 
 /** Reserves the location for this region. @throws INVALID_OPTION, and the errors of the storage */
-const reserve = async (context: MoveContext, { place, shards, isSplit }: DesiredState): Promise<Arrival> => {
-  const { settings, from } = context
+const reserve = async (context: MoveContext, { location, shards, isSplit }: MoveDestination): Promise<Arrival> => {
+  const { settings, current } = context
   const { random } = settings
-  // A split needs no source: whoever copies the location also copies its splits.
-  const source = isSplit ? undefined : from.where.place.identity()
-  const fromId = await ensureId(from.shards.storage, random)
+  // `source` tells the old location from its copies. A split needs none, because it is inside that location.
+  const source = isSplit ? undefined : current.located.location.identity()
+  const fromId = await ensureId(current.shards.storage, random)
   // Each doubling counts as a move, so that a split gets the same number by every route.
-  const moves = (from.where.arrival?.moves ?? 0) + (isSplit ? Math.log2(shards / from.shards.count) : 1)
-  const check = async (storage: SharedStorage) => {
+  const moves = (current.located.arrival?.moves ?? 0) + (isSplit ? Math.log2(shards / current.shards.count) : 1)
+  const validateAndReserve = async (storage: SharedStorage) => {
     const remedy = isSplit ? 'Give another number of shards' : 'Give an empty directory, or another ?prefix='
-    const refuse = (why: string, more = '') => refuseOption('location', `${place.placeName} ${why}. ${remedy}${more}`)
+    const refuse = (why: string, advice = '') =>
+      refuseOption('location', `${location.placeName} ${why}. ${remedy}${advice}`)
     const id = await ensureId(storage, random)
     const { departure, arrived } = await readMoveNotes(storage)
-    if (arrived && !(await hasLeftBy(from.shards.storage, arrived))) refuse('holds the result of another move')
+    if (arrived && !(await hasDepartedBy(current.shards.storage, arrived))) refuse('holds the result of another move')
     if (id === fromId || departure || (await isUsed(storage, settings)))
       refuse(
         'holds a region already, which the move would replace',
@@ -92,13 +99,13 @@ const reserve = async (context: MoveContext, { place, shards, isSplit }: Desired
     if (!isSplit && !arrived && !(await hasNote(storage, NOTE.reserved))) await reserveShards(storage, context)
     return arrival
   }
-  const arrival = await withStorage(settings, place, check, shards)
-  await putIfAbsent(from.shards.storage, NOTE.leaving)
+  const arrival = await withStorage(settings, location, validateAndReserve, shards)
+  await putIfAbsent(current.shards.storage, NOTE.leaving)
   return arrival
 }
 
 export class MoveTarget {
-  readonly desired: DesiredState
+  readonly destination: MoveDestination
   readonly id: string
   /** The membership in the new location. It runs no shard before the switch. */
   readonly membership: Membership
@@ -106,8 +113,8 @@ export class MoveTarget {
   /** Renews the leases. Close it when the membership starts or closes. */
   readonly renewal: Task
 
-  private constructor(desired: DesiredState, id: string, membership: Membership, settings: RegionSettings) {
-    this.desired = desired
+  private constructor(destination: MoveDestination, id: string, membership: Membership, settings: RegionSettings) {
+    this.destination = destination
     this.id = id
     this.membership = membership
     this.storage = membership.shards.storage
@@ -115,10 +122,10 @@ export class MoveTarget {
   }
 
   /** @param target see `FoundLocation.target` @throws INVALID_OPTION, and the errors of the storage */
-  static async join(context: MoveContext, desired: DesiredState, target?: StorageLocation): Promise<MoveTarget> {
-    const arrival = await reserve(context, desired)
-    const membership = await context.join({ place: desired.place, arrival, target })
-    return new MoveTarget(desired, arrival.id, membership, context.settings)
+  static async join(context: MoveContext, destination: MoveDestination, target?: StorageLocation): Promise<MoveTarget> {
+    const arrival = await reserve(context, destination)
+    const membership = await context.join({ location: destination.location, arrival, target })
+    return new MoveTarget(destination, arrival.id, membership, context.settings)
   }
 
   /** False if the location has been emptied since it was joined. @throws STORE_FAILED */
@@ -127,7 +134,7 @@ export class MoveTarget {
   }
 
   /** @throws STORE_FENCED unless this process holds the leases of these shards; STORE_FAILED */
-  async check(numbers: readonly number[]): Promise<void> {
+  async checkLeases(numbers: readonly number[]): Promise<void> {
     const [{ owners }, isReserved] = await Promise.all([this.storage.renew(), this.isReserved()])
     if (!isReserved) throw new SojournError('STORE_FENCED', 'the new place has been emptied')
     const lost = numbers.find((shard) => owners[shard]?.id !== this.membership.shards.member.id)

@@ -36,47 +36,47 @@ export class Grants {
 
   /** Performs a call, and delays its result or error until no older copy is in use. */
   run(shard: Replica, call: Call): unknown {
-    const before = this.#followed(shard, call)
+    const before = this.#stateIfFollowed(shard, call)
     let result: unknown
     try {
       result = call.atOnce(shard)
     } catch (error) {
-      return this.#fail(shard, call, error)
+      return this.#deliverError(shard, call, error)
     }
     if (result instanceof Promise)
       return result.then(
-        (value) => this.#answer(shard, call, value, before),
-        (error: unknown) => this.#fail(shard, call, error),
+        (value) => this.#deliverResult(shard, call, value, before),
+        (error: unknown) => this.#deliverError(shard, call, error),
       )
     return call.declaration.gives === 'list'
-      ? this.#each(result as AsyncIterable<Listed>)
-      : this.#answer(shard, call, result, undefined)
+      ? this.#deliverList(result as AsyncIterable<ListedSession>)
+      : this.#deliverResult(shard, call, result, undefined)
   }
 
   /** Returns the session's state before a write, if other processes want to be sent its changes. */
-  #followed(shard: Shard, call: Call): HeldState | undefined {
+  #stateIfFollowed(shard: Shard, call: Call): HeldState | undefined {
     const { changes, gives } = call.declaration
     const key =
       changes && this.versionStamps.hasGrants && (gives === 'session' || gives === 'session?') ? call.key : undefined
     return key !== undefined && this.versionStamps.isFollowed(key) ? shard.states.latest(key) : undefined
   }
 
-  #answer(shard: Shard, call: Call, value: unknown, before: HeldState | undefined): unknown {
-    const over = this.#until(shard, call, value)
-    if (over) return over.then(() => value)
+  #deliverResult(shard: Shard, call: Call, value: unknown, before: HeldState | undefined): unknown {
+    const consistent = this.#whenConsistent(shard, call, value)
+    if (consistent) return consistent.then(() => value)
     const after = before && shard.states.latest(call.key!)
     if (after && after.written !== before!.written) this.versionStamps.push(call.key!, before!, after)
     return value
   }
 
-  #fail(shard: Shard, call: Call, error: unknown): Promise<never> {
-    const over = this.#until(shard, call, undefined)
-    if (over === undefined) throw error
-    return over.then(() => Promise.reject(error))
+  #deliverError(shard: Shard, call: Call, error: unknown): Promise<never> {
+    const consistent = this.#whenConsistent(shard, call, undefined)
+    if (consistent === undefined) throw error
+    return consistent.then(() => Promise.reject(error))
   }
 
   /** Resolves when no process can show an older state than the answer. Undefined if that is already so. */
-  #until(shard: Shard, call: Call, value: unknown): Promise<unknown> | undefined {
+  #whenConsistent(shard: Shard, call: Call, value: unknown): Promise<unknown> | undefined {
     const { watches, versionStamps: stamps } = this
     const { revocations } = watches
     if (watches.count === 0 && revocations.size === 0 && this.#unknownCopies.size === 0 && !stamps.hasGrants)
@@ -87,23 +87,23 @@ export class Grants {
     // Copies are invalidated only when the change is in the journal.
     const hasCopies = stamps.isGranted(key) || watches.has(key) || this.#unknownCopies.size > 0
     const written = hasCopies ? shard.states.written(key) : undefined
-    return written ? this.#revokedAfter(written, key) : this.#revoked(key)
+    return written ? this.#whenWrittenAndRevoked(written, key) : this.#whenRevoked(key)
   }
 
-  #revokedAfter(written: Promise<void>, key: SessionKey): Promise<unknown> {
-    const revoked = () => this.#revoked(key)
+  #whenWrittenAndRevoked(written: Promise<void>, key: SessionKey): Promise<unknown> {
+    const revoked = () => this.#whenRevoked(key)
     return written.then(revoked, revoked)
   }
 
   /** Resolves when no copy of a session's earlier commits is in use. Undefined if that is already so. */
-  #revoked(key: SessionKey): Promise<unknown> | undefined {
+  #whenRevoked(key: SessionKey): Promise<unknown> | undefined {
     const revoked = this.watches.revocations.of(key)
     return this.#stampFailure?.then(() => revoked) ?? revoked
   }
 
-  async *#each(list: AsyncIterable<Listed>): AsyncIterable<Listed> {
+  async *#deliverList(list: AsyncIterable<ListedSession>): AsyncIterable<ListedSession> {
     for await (const item of list) {
-      await this.#revoked('key' in item ? item.key : item.handle)
+      await this.#whenRevoked('key' in item ? item.key : item.handle)
       yield item
     }
   }
@@ -113,57 +113,57 @@ export class Grants {
    * @param hasCopies true if the previous owner's copies may be in use. They are unknown here, so until they expire,
    * every change waits as if its session were granted
    */
-  opened(number: number, shard: Shard, hasCopies: boolean): void {
+  onShardOpened(shardNumber: number, shard: Shard, hasCopies: boolean): void {
     if (!hasCopies) {
-      this.versionStamps.settle(number, true)
+      this.versionStamps.settle(shardNumber, true)
       return
     }
     const created = new Set<SessionKey>()
-    const changed = (keys: readonly SessionKey[]) => {
-      for (const key of keys) if (!created.has(key)) this.watches.revocations.add(key, over)
+    const onCommitted = (keys: readonly SessionKey[]) => {
+      for (const key of keys) if (!created.has(key)) this.watches.revocations.add(key, expired)
     }
     // A new session has no copies. `created` is emitted after `committed`, and before the call is answered.
-    const isNew = ({ key }: { readonly key: SessionKey }) => {
+    const onCreated = ({ key }: { readonly key: SessionKey }) => {
       created.add(key)
       this.watches.revocations.delete(key)
     }
-    shard.on('committed', changed).on('created', isNew)
-    const over = this.#awaitExpiry(() => {
-      shard.off('committed', changed).off('created', isNew)
-      this.versionStamps.settle(number, true)
+    shard.on('committed', onCommitted).on('created', onCreated)
+    const expired = this.#awaitExpiry(() => {
+      shard.off('committed', onCommitted).off('created', onCreated)
+      this.versionStamps.settle(shardNumber, true)
     })
   }
 
-  /** Resolves when all copies that exist now have expired. @param ended called just before */
-  #awaitExpiry(ended: () => void): Promise<void> {
-    const { promise: over, resolve } = deferred()
-    this.#unknownCopies.add(over)
+  /** Resolves when all copies that exist now have expired. @param onExpired called just before */
+  #awaitExpiry(onExpired: () => void): Promise<void> {
+    const { promise: expired, resolve } = deferred()
+    this.#unknownCopies.add(expired)
     const timer = this.#clock.after(GRANT_MS, () => {
-      ended()
-      this.#unknownCopies.delete(over)
+      onExpired()
+      this.#unknownCopies.delete(expired)
       resolve()
     })
     // The timer keeps the process alive, because answers wait for it.
     timer.hold()
-    return over
+    return expired
   }
 
   /** Resolves when no process can show a state from before the latest commits. Undefined if that is already so. */
-  ended(): Promise<unknown> | undefined {
+  allRevoked(): Promise<unknown> | undefined {
     const revoked = this.watches.revocations.all()
     return this.#unknownCopies.size === 0 ? revoked : Promise.all([revoked, ...this.#unknownCopies])
   }
 
   /** Invalidates all copies before a handover. Resolves when none is in use. */
-  async leaving(number: number): Promise<void> {
+  async revokeForHandover(shardNumber: number): Promise<void> {
     this.versionStamps.changedAll()
     this.watches.changedAll()
-    await this.ended()
-    this.versionStamps.settle(number, false)
+    await this.allRevoked()
+    this.versionStamps.settle(shardNumber, false)
   }
 }
 
-type Listed = { readonly key: SessionKey } | { readonly handle: SessionKey }
+type ListedSession = { readonly key: SessionKey } | { readonly handle: SessionKey }
 
 /** Returns the key of an answer's session, from the answer if that saves a hash. Undefined for a new session. */
 const keyOf = (call: Call, value: unknown): SessionKey | undefined => {

@@ -23,8 +23,8 @@ export class OpenWrites {
   readonly #caller: string
   readonly #newId: () => string
   /** The numbers of unanswered writes, the lowest first. */
-  readonly #open = new Set<number>()
-  #number = 0
+  readonly #unanswered = new Set<number>()
+  #lastNumber = 0
 
   /** @param newId generates a session id that belongs to the shard */
   constructor(caller: string, newId: () => string) {
@@ -32,39 +32,43 @@ export class OpenWrites {
     this.#newId = newId
   }
 
-  /** Adds a write id to a call that must not be applied twice. Pass the result to {@link settle} when it is over. */
-  begin(call: Call): Call {
+  /**
+   * Adds a write id to a call that must not be applied twice. Pass the result to {@link markAnswered} when it is over.
+   */
+  assignWriteId(call: Call): Call {
     const { name, declaration, options } = call
     if (declaration.repeat !== 'same server' || declaration.about === 'many' || writeIdOf(options)) return call
-    const number = ++this.#number
-    const [settled = number] = this.#open
+    const number = ++this.#lastNumber
+    // `settled` is the wire name for the lowest number that is still unanswered.
+    const [settled = number] = this.#unanswered
     // An answer with a new session id may be lost, so the caller chooses that id.
     const newId = name !== 'create' && declaration.gives === 'new session' ? this.#newId() : undefined
     const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }
-    const isUnnamed = name === 'create' && options?.id === undefined
-    const named = call.with(isUnnamed ? { [WRITE_ID]: writeId, id: this.#newId() } : { [WRITE_ID]: writeId })
-    if (named !== call) this.#open.add(number)
-    return named
+    const needsId = name === 'create' && options?.id === undefined
+    const tagged = call.with(needsId ? { [WRITE_ID]: writeId, id: this.#newId() } : { [WRITE_ID]: writeId })
+    if (tagged !== call) this.#unanswered.add(number)
+    return tagged
   }
 
-  settle(call: Call): void {
+  markAnswered(call: Call): void {
     const writeId = writeIdOf(call.options)
     // A write that was forwarded after a move keeps the id from its previous membership.
-    if (writeId?.caller === this.#caller) this.#open.delete(writeId.number)
+    if (writeId?.caller === this.#caller) this.#unanswered.delete(writeId.number)
   }
 }
 
 /** Marks a call as a retry of an attempt that may have been applied. */
-export const repeated = (call: Call): Call => {
+export const markAsRetry = (call: Call): Call => {
   const writeId = writeIdOf(call.options)
   return writeId ? call.with({ [WRITE_ID]: { ...writeId, isRepeated: true } }) : call
 }
 
 /**
- * Adapts a call to a region that was split meanwhile: the id that was chosen for a login must stay in the login's shard.
+ * Adapts a call to a region that was split meanwhile: the id that was chosen for a login must stay in the login's
+ * shard.
  * @throws CONNECTION_LOST if the login may have been applied with an id that now belongs to another shard
  */
-export const forSuccessor = (call: Call, shards: number, random: Random): Call => {
+export const adaptToSplit = (call: Call, shards: number, random: Random): Call => {
   const writeId = writeIdOf(call.options)
   if (writeId?.newId === undefined || call.key === undefined) return call
   const shard = shardOf(call.key, shards)

@@ -15,27 +15,27 @@ import {
 import { jsonIn, type SocketConnection, type SocketHandler } from '@sojourn/net'
 
 const JSON_START = 0x7b
-const NEXT = new Uint8Array()
+const EMPTY_FRAME = new Uint8Array()
 
 /** The first byte of each frame of an answer. A long part is sent as MORE frames and a final PART. */
 const [MORE, PART, FAILED, END] = [0, 1, 2, 3]
 
 const MAX_PIECE_BYTES = 512 * 1024
 /** A request fails if the other process is silent for this long. */
-const SILENCE_MS = 30_000
+const SILENCE_TIMEOUT_MS = 30_000
 
 /** A handler that ignores everything, for a connection that was refused. */
-export const IGNORED: ConnectionHandler = { opened() {}, received() {}, drained() {}, closed() {} }
+export const NULL_HANDLER: ConnectionHandler = { opened() {}, received() {}, drained() {}, closed() {} }
 
 /** Answers a request in parts. If it throws, the other process receives the error's code and message. */
 export type AnswerRequest = (request: unknown) => AsyncIterable<Uint8Array>
 
-interface Opening {
+interface RequestFrame {
   readonly token: string
   readonly request: unknown
 }
 
-const framed = (kind: number, bytes: Uint8Array): Uint8Array => {
+const encodeFrame = (kind: number, bytes: Uint8Array): Uint8Array => {
   const frame = new Uint8Array(bytes.length + 1)
   frame[0] = kind
   frame.set(bytes, 1)
@@ -43,22 +43,25 @@ const framed = (kind: number, bytes: Uint8Array): Uint8Array => {
 }
 
 const sendPart = (connection: Connection, part: Uint8Array): void => {
-  let at = 0
-  for (; part.length - at > MAX_PIECE_BYTES; at += MAX_PIECE_BYTES)
-    connection.send(framed(MORE, part.subarray(at, at + MAX_PIECE_BYTES)))
-  connection.send(framed(PART, part.subarray(at)))
+  let offset = 0
+  for (; part.length - offset > MAX_PIECE_BYTES; offset += MAX_PIECE_BYTES)
+    connection.send(encodeFrame(MORE, part.subarray(offset, offset + MAX_PIECE_BYTES)))
+  connection.send(encodeFrame(PART, part.subarray(offset)))
 }
 
 /**
  * Hands a connection to `client`, unless its first frame belongs to another protocol.
- * @param take returns the handler for the further frames, or undefined for a client's frame
+ * @param selectHandler returns the handler for the further frames, or undefined for a client's frame
  */
-export const byFirstFrame = (client: SocketHandler, take: (frame: Uint8Array) => SocketHandler | undefined) => {
+export const dispatchByFirstFrame = (
+  client: SocketHandler,
+  selectHandler: (frame: Uint8Array) => SocketHandler | undefined,
+) => {
   let handler: SocketHandler | undefined
   return {
     received(frame) {
       if (handler) return handler.received(frame)
-      handler = take(frame) ?? client
+      handler = selectHandler(frame) ?? client
       if (handler === client) client.received(frame)
       else client.closed('not a client')
     },
@@ -70,20 +73,20 @@ export const byFirstFrame = (client: SocketHandler, take: (frame: Uint8Array) =>
 
 /**
  * Answers the request in a connection's first frame. Returns undefined if the frame is no request.
- * @param failed reports an unexpected error. The other process does not receive its text
+ * @param onError reports an unexpected error. The other process does not receive its text
  */
-export const answering = (
+export const serveRequest = (
   socket: SocketConnection,
   frame: Uint8Array,
   isMember: (token: string) => boolean,
   answer: AnswerRequest,
-  failed: (error: unknown) => void,
+  onError: (error: unknown) => void,
 ) => {
   if (frame[0] !== JSON_START) return undefined
-  const { token, request } = (jsonIn(Buffer.from(frame).toString()) ?? {}) as Partial<Opening>
+  const { token, request } = (jsonIn(Buffer.from(frame).toString()) ?? {}) as Partial<RequestFrame>
   if (typeof token !== 'string' || !isMember(token)) {
     socket.close('TOKEN_REFUSED: the process does not belong to the region')
-    return IGNORED
+    return NULL_HANDLER
   }
   socket.authenticated()
   const parts = answer(request)[Symbol.asyncIterator]()
@@ -94,16 +97,16 @@ export const answering = (
     try {
       const { done, value } = await parts.next()
       isBusy = false
-      if (done) socket.send(framed(END, NEXT))
+      if (done) socket.send(encodeFrame(END, EMPTY_FRAME))
       else sendPart(socket, value)
     } catch (error) {
-      if (!isSojournError(error)) failed(error)
+      if (!isSojournError(error)) onError(error)
       const text = isSojournError(error) ? error.message : 'STORE_FAILED: a process failed. Its log has the error'
-      socket.send(framed(FAILED, Buffer.from(text)))
+      socket.send(encodeFrame(FAILED, Buffer.from(text)))
     }
   }
   void sendNext()
-  return { ...IGNORED, received: () => void sendNext(), closed: () => void parts.return?.().catch(failed) }
+  return { ...NULL_HANDLER, received: () => void sendNext(), closed: () => void parts.return?.().catch(onError) }
 }
 
 const errorOf = (reason: string): Error =>
@@ -116,7 +119,7 @@ const errorOf = (reason: string): Error =>
 export const askProcess = async function* (
   dial: (handler: ConnectionHandler, maxFrameBytes: number) => Connection,
   clock: Clock,
-  opening: Opening,
+  requestFrame: RequestFrame,
 ): AsyncGenerator<Uint8Array> {
   // Holds at most the frames of one part, followed by the reason why the connection has closed.
   const inbox: (Uint8Array | string)[] = []
@@ -125,25 +128,25 @@ export const askProcess = async function* (
     inbox.push(typeof item === 'string' ? item : new Uint8Array(item))
     wake()
   }
-  const opened = () => connection.send(Buffer.from(JSON.stringify(opening)))
-  const connection = dial({ ...IGNORED, opened, received: receive, closed: receive }, MAX_PIECE_BYTES + 1)
+  const opened = () => connection.send(Buffer.from(JSON.stringify(requestFrame)))
+  const connection = dial({ ...NULL_HANDLER, opened, received: receive, closed: receive }, MAX_PIECE_BYTES + 1)
   const pieces: Uint8Array[] = []
   try {
     for (;;) {
       if (inbox.length === 0) {
-        const silence = pause(clock, SILENCE_MS)
+        const silence = pause(clock, SILENCE_TIMEOUT_MS)
         silence.timer.hold()
         wake = silence.end
         await silence.over
       }
-      const frame = inbox.shift() ?? `silent for ${SILENCE_MS} ms`
+      const frame = inbox.shift() ?? `silent for ${SILENCE_TIMEOUT_MS} ms`
       if (typeof frame === 'string') throw errorOf(frame)
       if (frame[0] === FAILED) throw errorOf(Buffer.from(frame.subarray(1)).toString())
       if (frame[0] === END) return
       pieces.push(frame.subarray(1))
       if (frame[0] === MORE) continue
       yield Buffer.concat(pieces.splice(0))
-      connection.send(NEXT)
+      connection.send(EMPTY_FRAME)
     }
   } finally {
     connection.close('answered')

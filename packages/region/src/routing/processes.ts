@@ -14,11 +14,11 @@ import { jsonIn } from '@sojourn/net'
 import { GRANT_MS } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import type { ProcessSockets } from '../process-sockets.js'
-import { type AnswerRequest, answering, askProcess, byFirstFrame } from './process-requests.js'
+import { type AnswerRequest, askProcess, dispatchByFirstFrame, serveRequest } from './process-requests.js'
 import type { ServedShards } from './served-shards.js'
 
 /** The limits are high, because each `sessionsOf` counts as a scan, and every request of an app may make one. */
-const SCANS = { maxScans: 4_096, maxScansInAll: 32_768 }
+const SCAN_LIMITS = { maxScans: 4_096, maxScansInAll: 32_768 }
 
 /** A connection's token: the token of the processes, and optionally the shard that the connection is for. */
 const TOKEN = /^([^ ]*)(?: (\d{1,3}))?$/
@@ -44,9 +44,12 @@ export interface ProcessToken {
   accepts(presented: string): boolean
 }
 
-/** Derives the token with which processes authenticate each other. @param use keeps the two kinds of tokens apart */
-export const processToken = (use: 'processes' | 'links', { secret, replica }: MemberSettings): ProcessToken => {
-  const tokenOf = (each: string) => (secret === '' ? '' : hash('sha256', `${use} ${each}`, 'base64url'))
+/**
+ * Derives the token with which processes authenticate each other.
+ * @param purpose keeps the two kinds of tokens apart
+ */
+export const processToken = (purpose: 'processes' | 'links', { secret, replica }: MemberSettings): ProcessToken => {
+  const tokenOf = (each: string) => (secret === '' ? '' : hash('sha256', `${purpose} ${each}`, 'base64url'))
   const accepted = [secret, replica.acceptedSecret ?? secret].map((each) => Buffer.from(tokenOf(each)))
   return {
     own: tokenOf(secret),
@@ -96,10 +99,10 @@ export class Processes {
       grants,
       tokens,
       listen: { host, port: processes.port },
-      limits: { ...SCANS, maxTokenPercent: 100, maxWatchedBytesInAll: processes.maxGrantsInAll * WEIGHTS.watch },
+      limits: { ...SCAN_LIMITS, maxTokenPercent: 100, maxWatchedBytesInAll: processes.maxGrantsInAll * WEIGHTS.watch },
       listenForSockets: (options, accept) =>
         sockets.listen(options, (socket) =>
-          byFirstFrame(accept(socket), (frame) => answering(socket, frame, isMember, answer, failed)),
+          dispatchByFirstFrame(accept(socket), (frame) => serveRequest(socket, frame, isMember, answer, failed)),
         ),
       clock,
       random,
@@ -110,10 +113,10 @@ export class Processes {
   }
 
   /** Returns the client for another process. @param shard set for calls that do not name a session */
-  sessionsAt({ id, address }: Member, shard?: number): Client {
+  clientFor({ id, address }: Member, shard?: number): Client {
     const name = shard === undefined ? id : `${id} ${shard}`
-    const known = this.#clients.get(name)
-    if (known) return known
+    const existing = this.#clients.get(name)
+    if (existing) return existing
     const { sockets, timeoutMs, processes, clock, random, changed } = this.#options
     const files = this.#versionStamps?.files
     const options: ClientOptions = {
@@ -147,7 +150,7 @@ export class Processes {
   }
 
   /** Closes the clients of processes that are not in `members`. Their open calls fail after a short delay. */
-  keep(members: readonly Member[]): void {
+  retainClients(members: readonly Member[]): void {
     const { clock, failed } = this.#options
     const live = new Set(members.map(({ id }) => id))
     for (const [name, client] of this.#clients)

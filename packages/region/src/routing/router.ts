@@ -22,7 +22,7 @@ import { firstKeyOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import { OwnShard } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
-import { idOfShard, OpenWrites, repeated } from './open-writes.js'
+import { idOfShard, markAsRetry, OpenWrites } from './open-writes.js'
 import type { Processes } from './processes.js'
 import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
 
@@ -34,9 +34,9 @@ import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
 export type AskOwner<T> = (owner: Member | undefined, shards: readonly number[]) => Promise<Record<number, T>>
 
 /** Performs a call for a former shard in the region's new location. */
-type Successors = (shard: number, call: Call) => unknown
+type Forwarder = (shard: number, call: Call) => unknown
 
-type Owner = OwnShard | Client | Successors | undefined
+type Owner = OwnShard | Client | Forwarder | undefined
 
 /** A call that could not be answered synchronously. */
 interface RoutedCall {
@@ -45,10 +45,10 @@ interface RoutedCall {
   /** The call's position in the shard's order. Undefined if its order does not matter. */
   readonly position: CallPosition | undefined
   /** True after an attempt that may have been applied. */
-  wasLost: boolean
+  mayHaveApplied: boolean
 }
 
-const MOVED: readonly ErrorCode[] = [
+const OWNER_GONE_CODES: readonly ErrorCode[] = [
   'SHARD_MOVED',
   'CLIENT_CLOSED',
   'CONNECTION_LOST',
@@ -58,7 +58,8 @@ const MOVED: readonly ErrorCode[] = [
 ]
 
 /** True if the error means that a process did not answer, or no longer runs a shard. */
-export const isMoved = (error: unknown): error is SojournError => isSojournError(error) && MOVED.includes(error.code)
+export const isOwnerGone = (error: unknown): error is SojournError =>
+  isSojournError(error) && OWNER_GONE_CODES.includes(error.code)
 
 export class Router {
   /** Unanswered calls that may still need another process. Calls with several steps are tracked as a whole. */
@@ -69,7 +70,7 @@ export class Router {
   readonly #orders: readonly ShardOrder[]
   readonly #writes: readonly OpenWrites[]
   /** Set when the region has moved. All calls then go there, in their order. */
-  #successors: Successors | undefined
+  #forwarder: Forwarder | undefined
   #isClosed = false
 
   constructor(settings: RegionSettings, shards: Shards, processes: Processes) {
@@ -88,20 +89,20 @@ export class Router {
     // A call that waits for a session's lock (`turn`) must not delay the write of the lock's holder.
     if (call.name === 'count' || call.name === 'turn') return this.performUnordered(shard, call)
     const owner = this.#ownerOf(shard)
-    if (owner === undefined || typeof owner === 'function' || !this.#orders[shard]!.isClear(owner, call))
-      return this.#route(ordered(shard, call))
+    if (owner === undefined || typeof owner === 'function' || !this.#orders[shard]!.canSendNow(owner, call))
+      return this.#route(orderedCall(shard, call))
     if (!(owner instanceof OwnShard)) {
       const copy = call.name === 'get' ? owner.kept(call.args[0] as string, call.options) : undefined
-      return copy ?? this.#route(ordered(shard, call))
+      return copy ?? this.#route(orderedCall(shard, call))
     }
     const result = owner.perform(call)
-    const mayBeRefused = result instanceof Promise && this.#shards.mayLose
-    return mayBeRefused ? this.#route(ordered(shard, call), result) : result
+    const mayBeRefused = result instanceof Promise && this.#shards.hasExpiringLeases
+    return mayBeRefused ? this.#route(orderedCall(shard, call), result) : result
   }
 
   /** Reserves a position for a call that needs a preparing step. @param ready resolves to the call to perform */
   async performLater(shard: number, call: Call, ready: Promise<Call>): Promise<unknown> {
-    const routed = ordered(shard, call)
+    const routed = orderedCall(shard, call)
     const order = this.#orders[shard]!
     order.reserve(routed.position!)
     try {
@@ -115,17 +116,17 @@ export class Router {
 
   /** Performs a call that neither waits for other calls, nor makes them wait. */
   performUnordered(shard: number, call: Call): Promise<unknown> {
-    return this.#route({ shard, call, position: undefined, wasLost: false })
+    return this.#route({ shard, call, position: undefined, mayHaveApplied: false })
   }
 
   /** Sends all calls to the new location. Call `Shards.notify` afterwards, to wake the waiting calls. */
-  forward(successors: Successors): void {
-    this.#successors = successors
-    for (const order of this.#orders) order.confirm(successors)
+  forward(forwarder: Forwarder): void {
+    this.#forwarder = forwarder
+    for (const order of this.#orders) order.confirm(forwarder)
   }
 
   get isForwarding(): boolean {
-    return this.#successors !== undefined
+    return this.#forwarder !== undefined
   }
 
   get hasWaitingCalls(): boolean {
@@ -137,24 +138,24 @@ export class Router {
    * @throws SHARD_MOVED if the region has moved, which may renumber its shards; UNAVAILABLE, and the errors of `ask`
    */
   async askOwners<T>(numbers: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
-    const until = this.#settings.clock.monotonic() + timeoutMs
+    const deadline = this.#settings.clock.monotonic() + timeoutMs
     const results = new Map<number, T>()
     const askOne = async (group: readonly number[]) => {
       try {
         const answer = await ask(this.#shards.own(group[0]!) ? undefined : this.#shards.otherOwner(group[0]!), group)
         for (const shard of group) if (shard in answer) results.set(shard, answer[shard]!)
       } catch (error) {
-        if (!isMoved(error)) throw error
+        if (!isOwnerGone(error)) throw error
       }
     }
     for (;;) {
-      if (this.#successors)
+      if (this.#forwarder)
         throw new SojournError('SHARD_MOVED', 'the region has moved meanwhile. Try again, at its present location')
-      const { changes } = this.#shards
+      const { changeCount } = this.#shards
       await Promise.all(this.#byOwner(numbers.filter((shard) => !results.has(shard))).map(askOne))
-      const moving = numbers.find((shard) => !results.has(shard))
-      if (moving === undefined) return results
-      await this.#nextOwner(moving, changes, until, timeoutMs)
+      const unanswered = numbers.find((shard) => !results.has(shard))
+      if (unanswered === undefined) return results
+      await this.#waitForNextOwner(unanswered, changeCount, deadline, timeoutMs)
     }
   }
 
@@ -175,14 +176,14 @@ export class Router {
   }
 
   #ownerOf(shard: number): Owner {
-    if (this.#successors) {
-      this.#orders[shard]!.confirm(this.#successors)
-      return this.#successors
+    if (this.#forwarder) {
+      this.#orders[shard]!.confirm(this.#forwarder)
+      return this.#forwarder
     }
     const own = this.#shards.own(shard)
     if (own === undefined) {
       const other = this.#isClosed ? undefined : this.#shards.otherOwner(shard)
-      return other && this.#processes.sessionsAt(other)
+      return other && this.#processes.clientFor(other)
     }
     if (!own.isOpen) return undefined
     this.#orders[shard]!.confirm(own)
@@ -193,24 +194,24 @@ export class Router {
     yield* (await this.performUnordered(shard, call)) as AsyncIterable<unknown>
   }
 
-  /** Retries a call until an owner answers. @param first the result of an attempt that has already begun */
-  async #route(routed: RoutedCall, first?: Promise<unknown>): Promise<unknown> {
+  /** Retries a call until an owner answers. @param firstAttempt the result of an attempt that has already begun */
+  async #route(routed: RoutedCall, firstAttempt?: Promise<unknown>): Promise<unknown> {
     const { shard, position } = routed
     const { timeoutMs } = this.#settings
-    const until = this.#settings.clock.monotonic() + timeoutMs
+    const deadline = this.#settings.clock.monotonic() + timeoutMs
     const order = this.#orders[shard]!
     this.calls.enter()
     try {
-      for (let attempt = first; ; attempt = undefined) {
+      for (let attempt = firstAttempt; ; attempt = undefined) {
         // Read before the attempt, so that no change is missed. Waiting in advance would cost every call a promise.
-        const { changes } = this.#shards
+        const { changeCount } = this.#shards
         const owner = this.#ownerOf(shard)
         if (position && !order.admit(position, owner) && attempt === undefined) {
-          await this.#awaitPosition(shard, position, until)
+          await this.#awaitPosition(shard, position, deadline)
           continue
         }
         // Later calls wait behind a barrier until its owner is confirmed. A cheap read confirms the owner sooner.
-        const isProbe = !attempt && position !== undefined && isBarrier(position.call) && !order.isSure
+        const isProbe = !attempt && position !== undefined && isBarrier(position.call) && !order.hasConfirmedOwner
         try {
           if (attempt || owner) {
             const result = await (attempt ??
@@ -223,39 +224,40 @@ export class Router {
           this.#prepareRepeat(routed, owner, error)
         }
         order.expectRetries()
-        await this.#nextOwner(shard, changes, until, timeoutMs)
+        await this.#waitForNextOwner(shard, changeCount, deadline, timeoutMs)
       }
     } catch (error) {
-      throw routed.wasLost ? afterLoss(error) : error
+      throw routed.mayHaveApplied ? markUncertain(error) : error
     } finally {
       if (position) order.leave(position)
-      this.#writes[shard]!.settle(routed.call)
+      this.#writes[shard]!.markAnswered(routed.call)
       this.calls.leave()
     }
   }
 
   /** Waits for an earlier call. Calls about the same session have their own timeouts. @throws UNAVAILABLE */
-  async #awaitPosition(shard: number, position: CallPosition, until: number): Promise<void> {
+  async #awaitPosition(shard: number, position: CallPosition, deadline: number): Promise<void> {
     const { timeoutMs } = this.#settings
     const order = this.#orders[shard]!
-    const leftMs = until - this.#settings.clock.monotonic()
-    if (leftMs <= 0 && (!order.isSure || order.hasBarrier)) throw this.#unavailable(shard, timeoutMs)
-    const { over, end } = pause(this.#settings.clock, leftMs > 0 ? leftMs : timeoutMs)
+    const remainingMs = deadline - this.#settings.clock.monotonic()
+    if (remainingMs <= 0 && (!order.hasConfirmedOwner || order.hasBarrier))
+      throw this.#unavailableError(shard, timeoutMs)
+    const { over, end } = pause(this.#settings.clock, remainingMs > 0 ? remainingMs : timeoutMs)
     position.wake = end
     await over
   }
 
   #send(routed: RoutedCall, owner: NonNullable<Owner>): unknown {
     const { shard } = routed
-    if (typeof owner === 'function') return begun(routed.call, owner(shard, routed.call))
-    if (owner instanceof OwnShard) return begun(routed.call, owner.perform(routed.call))
-    routed.call = this.#writes[shard]!.begin(routed.call)
+    if (typeof owner === 'function') return prefetchIfList(routed.call, owner(shard, routed.call))
+    if (owner instanceof OwnShard) return prefetchIfList(routed.call, owner.perform(routed.call))
+    routed.call = this.#writes[shard]!.assignWriteId(routed.call)
     const { call } = routed
-    if (call.declaration.about === 'one' || this.#shards.count === 1) return begun(call, call.atOnce(owner))
+    if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.atOnce(owner))
     // Calls on one connection take effect in order, so a barrier names its shard and shares the connection. Other calls
     // about many sessions name no shard, so each shard has its own connection for them.
     if (isBarrier(call) && owner.isRouting) return call.with({ [SHARD]: shard }).on(owner)
-    return begun(call, call.on(this.#processes.sessionsAt(this.#shards.otherOwner(shard)!, shard)))
+    return prefetchIfList(call, call.on(this.#processes.clientFor(this.#shards.otherOwner(shard)!, shard)))
   }
 
   /** Records that an owner has answered, so that later calls need not wait for each other. */
@@ -269,30 +271,30 @@ export class Router {
     const isUnmet = error.code === 'QUORUM_UNMET'
     if (isUnmet) this.#confirmOwner(routed, owner)
     if (!error.mayHaveApplied) {
-      if (isMoved(error)) return
+      if (isOwnerGone(error)) return
       throw error
     }
     const { declaration, options } = routed.call
-    const isHarmless = declaration.repeat === 'freely' || declaration.repeat === 'anywhere'
-    const mayRepeat = isHarmless
+    const isIdempotent = declaration.repeat === 'freely' || declaration.repeat === 'anywhere'
+    const mayRepeat = isIdempotent
       ? !isUnmet || owner !== this.#ownerOf(routed.shard)
-      : isMoved(error) && writeIdOf(options) !== undefined && (owner instanceof OwnShard || owner?.isRouting)
+      : isOwnerGone(error) && writeIdOf(options) !== undefined && (owner instanceof OwnShard || owner?.isRouting)
     if (!mayRepeat) throw error
-    routed.wasLost = true
-    routed.call = repeated(routed.call)
+    routed.mayHaveApplied = true
+    routed.call = markAsRetry(routed.call)
   }
 
-  /** Waits for a change of the roster. @param changes `Shards.changes` before the failed attempt */
-  #nextOwner(shard: number, changes: number, until: number, timeoutMs: number): Promise<void> | undefined {
-    if (this.#successors) return undefined
+  /** Waits for a change of the roster. @param changes `Shards.changeCount` before the failed attempt */
+  #waitForNextOwner(shard: number, changes: number, deadline: number, timeoutMs: number): Promise<void> | undefined {
+    if (this.#forwarder) return undefined
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the region was closed')
-    if (this.#settings.clock.monotonic() >= until) throw this.#unavailable(shard, timeoutMs)
+    if (this.#settings.clock.monotonic() >= deadline) throw this.#unavailableError(shard, timeoutMs)
     this.#shards.requestStep()
-    return this.#shards.changed(changes)
+    return this.#shards.nextChange(changes)
   }
 
-  #unavailable(shard: number, timeoutMs: number): SojournError {
-    const owner = this.#shards.mayLose ? this.#shards.otherOwner(shard) : undefined
+  #unavailableError(shard: number, timeoutMs: number): SojournError {
+    const owner = this.#shards.hasExpiringLeases ? this.#shards.otherOwner(shard) : undefined
     if (owner)
       return new SojournError(
         'UNAVAILABLE',
@@ -304,16 +306,21 @@ export class Router {
   }
 }
 
-const ordered = (shard: number, call: Call): RoutedCall => ({ shard, call, position: { call }, wasLost: false })
+const orderedCall = (shard: number, call: Call): RoutedCall => ({
+  shard,
+  call,
+  position: { call },
+  mayHaveApplied: false,
+})
 
 /** Marks the error of a write as uncertain, because an earlier attempt may have applied it. */
-const afterLoss = (error: unknown): unknown => (isSojournError(error) ? asUncertain(error) : error)
+const markUncertain = (error: unknown): unknown => (isSojournError(error) ? asUncertain(error) : error)
 
-const begun = (call: Call, result: unknown): unknown =>
-  call.declaration.gives === 'list' ? beginList(result as AsyncIterable<unknown>) : result
+const prefetchIfList = (call: Call, result: unknown): unknown =>
+  call.declaration.gives === 'list' ? prefetchFirst(result as AsyncIterable<unknown>) : result
 
 /** Reads a list's first item now, so that a lost owner is noticed while the call can still be retried. */
-export const beginList = async <T>(list: AsyncIterable<T>): Promise<AsyncIterable<T>> => {
+export const prefetchFirst = async <T>(list: AsyncIterable<T>): Promise<AsyncIterable<T>> => {
   const iterator = list[Symbol.asyncIterator]()
   const first = await iterator.next()
   return (async function* () {

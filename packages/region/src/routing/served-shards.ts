@@ -10,10 +10,10 @@ import {
 import type { Served } from '@sojourn/gateway'
 import { shardOf } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
-import { moved } from '../shards/own-shard.js'
+import { shardMovedError } from '../shards/own-shard.js'
 import type { Shards } from '../shards/shards.js'
 
-type Changed = (keys: readonly SessionKey[]) => void
+type KeysListener = (keys: readonly SessionKey[]) => void
 
 /** A call for a shard that runs elsewhere fails with SHARD_MOVED, so that calls are never forwarded in circles. */
 export class ServedShards extends SessionCalls implements Served {
@@ -23,7 +23,7 @@ export class ServedShards extends SessionCalls implements Served {
   readonly #settings: RegionSettings
   /** Returns undefined until the storage is connected. Other processes may call earlier. */
   readonly #shards: () => Shards | undefined
-  readonly #listeners = { committed: new Set<Changed>(), refused: new Set<Changed>() }
+  readonly #listeners = { committed: new Set<KeysListener>(), refused: new Set<KeysListener>() }
 
   constructor(settings: RegionSettings, shards: () => Shards | undefined) {
     super((call) => this.#perform(call))
@@ -37,7 +37,7 @@ export class ServedShards extends SessionCalls implements Served {
   /** @param shard the shard that the connection is for, if any */
   #perform(call: Call, shard = shardIn(call.options) ?? this.#shardOf(call)): unknown {
     const own = this.#shards()?.own(shard)
-    if (own === undefined) throw moved(shard)
+    if (own === undefined) throw shardMovedError(shard)
     return own.perform(call)
   }
 
@@ -77,15 +77,15 @@ export class ServedShards extends SessionCalls implements Served {
     for (const { replica } of this.#shards()?.all ?? []) replica.abandon(caller)
   }
 
-  on(name: 'committed' | 'refused', listener: Changed): void {
+  on(name: 'committed' | 'refused', listener: KeysListener): void {
     this.#listeners[name].add(listener)
   }
 
-  off(name: 'committed' | 'refused', listener: Changed): void {
+  off(name: 'committed' | 'refused', listener: KeysListener): void {
     this.#listeners[name].delete(listener)
   }
 
-  changed(name: 'committed' | 'refused', keys: readonly SessionKey[]): void {
+  emitChange(name: 'committed' | 'refused', keys: readonly SessionKey[]): void {
     for (const listener of this.#listeners[name]) listener(keys)
   }
 }

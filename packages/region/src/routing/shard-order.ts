@@ -22,20 +22,20 @@ export const isBarrier = ({ declaration }: Call): boolean => declaration.about =
 
 export class ShardOrder {
   /** The confirmed owner: it has answered, and has refused nothing since. */
-  #owner: Owner
+  #confirmedOwner: Owner
   /** The open calls sent to that owner, in order. They are not indexed by key, which saves a hash for each. */
   readonly #sent = new Set<CallPosition>()
   /** The calls among them that end a subject's sessions. */
-  readonly #sentEnds = new Set<CallPosition>()
+  readonly #sentSubjectEnds = new Set<CallPosition>()
   /** All other open calls, in order. */
   readonly #waiting = new Set<CallPosition>()
   /** The waiting calls by session, and the barriers among them. Only the first of a queue may be sent. */
   readonly #queues = new Map<SessionKey, CallPosition[]>()
   readonly #barriers: CallPosition[] = []
-  #rank = 0
+  #lastRank = 0
 
-  get isSure(): boolean {
-    return this.#owner !== undefined
+  get hasConfirmedOwner(): boolean {
+    return this.#confirmedOwner !== undefined
   }
 
   get hasWaiting(): boolean {
@@ -48,31 +48,31 @@ export class ShardOrder {
 
   /** Records that an owner runs the shard now. */
   confirm(owner: Owner): void {
-    if (owner === this.#owner) return
+    if (owner === this.#confirmedOwner) return
     this.expectRetries()
-    this.#owner = owner
+    this.#confirmedOwner = owner
   }
 
   /** Forgets the confirmed owner. The calls sent to it may need a retry, so they queue before the waiting ones. */
   expectRetries(): void {
-    this.#owner = undefined
+    this.#confirmedOwner = undefined
     if (this.#sent.size === 0) return
     const all = [...this.#sent, ...this.#waiting]
-    for (const each of [this.#sent, this.#sentEnds, this.#waiting, this.#queues]) each.clear()
+    for (const each of [this.#sent, this.#sentSubjectEnds, this.#waiting, this.#queues]) each.clear()
     this.#barriers.length = 0
     for (const position of all) this.reserve(position)
   }
 
   /** True if a new call to this owner cannot overtake an earlier one. */
-  isClear(owner: Owner, call: Call): boolean {
-    if (owner !== this.#owner) this.expectRetries()
+  canSendNow(owner: Owner, call: Call): boolean {
+    if (owner !== this.#confirmedOwner) this.expectRetries()
     if (this.#waiting.size === 0) return true
     return !this.hasBarrier && !isBarrier(call) && !this.#queues.has(call.key!)
   }
 
   /** Queues a call, so that later calls wait for it. */
   reserve(position: CallPosition): void {
-    position.rank = ++this.#rank
+    position.rank = ++this.#lastRank
     this.#waiting.add(position)
     const { call } = position
     if (isBarrier(call)) this.#barriers.push(position)
@@ -82,37 +82,40 @@ export class ShardOrder {
 
   /** True if the call may be sent now. Otherwise, ask again after `wake`. Either way, call {@link leave} at the end. */
   admit(position: CallPosition, owner: Owner): boolean {
-    if (owner !== this.#owner) this.expectRetries()
-    const { isSure } = this
-    if (position.rank === undefined && !(isSure && this.#waiting.size === 0 && !this.#awaitsEnd(position)))
+    if (owner !== this.#confirmedOwner) this.expectRetries()
+    const { hasConfirmedOwner } = this
+    if (
+      position.rank === undefined &&
+      !(hasConfirmedOwner && this.#waiting.size === 0 && !this.#waitsForSubjectEnd(position))
+    )
       this.reserve(position)
-    if (position.rank !== undefined && !this.#isDue(position)) return false
-    if (isSure) {
-      this.#release(position)
+    if (position.rank !== undefined && !this.#isNextInLine(position)) return false
+    if (hasConfirmedOwner) {
+      this.#dequeue(position)
       this.#sent.add(position)
-      if (isBarrier(position.call) && position.call.name !== 'endAll') this.#sentEnds.add(position)
+      if (isBarrier(position.call) && position.call.name !== 'endAll') this.#sentSubjectEnds.add(position)
     }
     return true
   }
 
   leave(position: CallPosition): void {
-    if (!this.#sent.delete(position)) this.#release(position)
-    if (this.#sentEnds.delete(position)) this.#wakeDue()
+    if (!this.#sent.delete(position)) this.#dequeue(position)
+    if (this.#sentSubjectEnds.delete(position)) this.#wakeDue()
   }
 
   /** True for a login behind an unanswered end of its subject. A retry of that end would undo the login. */
-  #awaitsEnd({ call }: CallPosition): boolean {
-    if (this.#sentEnds.size === 0 || call.subject === undefined || isBarrier(call)) return false
-    return [...this.#sentEnds].some((end) => (end.call.subject ?? call.subject) === call.subject)
+  #waitsForSubjectEnd({ call }: CallPosition): boolean {
+    if (this.#sentSubjectEnds.size === 0 || call.subject === undefined || isBarrier(call)) return false
+    return [...this.#sentSubjectEnds].some((end) => (end.call.subject ?? call.subject) === call.subject)
   }
 
   #wakeDue(): void {
-    for (const next of this.#waiting) if (this.#isDue(next)) next.wake?.()
+    for (const next of this.#waiting) if (this.#isNextInLine(next)) next.wake?.()
   }
 
-  #isDue(position: CallPosition): boolean {
-    if (isBarrier(position.call)) return position === this.#first
-    if (this.#awaitsEnd(position)) return false
+  #isNextInLine(position: CallPosition): boolean {
+    if (isBarrier(position.call)) return position === this.#firstWaiting
+    if (this.#waitsForSubjectEnd(position)) return false
     const [barrier] = this.#barriers
     return (
       (barrier === undefined || barrier.rank! > position.rank!) &&
@@ -120,7 +123,7 @@ export class ShardOrder {
     )
   }
 
-  get #first(): CallPosition | undefined {
+  get #firstWaiting(): CallPosition | undefined {
     return this.#waiting.values().next().value
   }
 
@@ -129,7 +132,7 @@ export class ShardOrder {
     return isBarrier(call) ? this.#barriers : this.#queues.get(call.key!)
   }
 
-  #release(position: CallPosition): void {
+  #dequeue(position: CallPosition): void {
     if (!this.#waiting.delete(position)) return
     position.rank = undefined
     const queue = this.#queueOf(position)
@@ -140,6 +143,6 @@ export class ShardOrder {
     }
     if (queue?.length === 0) this.#queues.delete(position.call.key!)
     queue?.[0]?.wake?.()
-    if (this.hasBarrier && this.#first === this.#barriers[0]) this.#first!.wake?.()
+    if (this.hasBarrier && this.#firstWaiting === this.#barriers[0]) this.#firstWaiting!.wake?.()
   }
 }

@@ -11,17 +11,17 @@ const MAX_CHECKS = 16
 export class SubjectLimit {
   /** True to refuse further logins, and false to end the oldest ones. */
   readonly isRefusing: boolean
-  readonly #max: number
+  readonly #maxSessions: number
   readonly #perform: (call: Call) => unknown
   readonly #report: (error: unknown) => void
   readonly #task: Task
   /** The subjects that may have too many sessions. The set is bounded by the number of sessions. */
-  readonly #due = new Set<string>()
-  #checks = 0
+  readonly #subjectsToCheck = new Set<string>()
+  #runningChecks = 0
 
   constructor(settings: RegionSettings, perform: (call: Call) => unknown, failed: (error: unknown) => void) {
     this.isRefusing = settings.atLimit === 'refuse'
-    this.#max = settings.maxPerSubject!
+    this.#maxSessions = settings.maxPerSubject!
     this.#perform = perform
     this.#report = failed
     this.#task = new Task(settings.clock)
@@ -29,22 +29,22 @@ export class SubjectLimit {
 
   /** Checks the limit after each login in a replica, and for recent logins that its previous owner may have missed. */
   watch(replica: Replica): void {
-    const loggedIn = ({ key }: Pick<SessionEvent, 'key'>) =>
-      replica.inspect(key).then(({ subject }) => this.#enqueue(subject), this.#failed)
-    replica.on('created', loggedIn).on('elevated', loggedIn)
+    const onLogin = ({ key }: Pick<SessionEvent, 'key'>) =>
+      replica.inspect(key).then(({ subject }) => this.#enqueue(subject), this.#onError)
+    replica.on('created', onLogin).on('elevated', onLogin)
     replica.recent.subjects().then((subjects) => {
       for (const subject of subjects) this.#enqueue(subject)
-    }, this.#failed)
+    }, this.#onError)
   }
 
   /** @throws SUBJECT_LIMIT if the login would exceed the limit */
   async check({ subject, key }: Call): Promise<void> {
     const others = (await this.#handlesOf(subject!)).filter((each) => each !== key)
-    if (others.length >= this.#max)
+    if (others.length >= this.#maxSessions)
       throw new SojournError(
         'SUBJECT_LIMIT',
         `the subject has ${others.length} sessions, and session.atLimit refuses more. End one of them first`,
-        { limit: this.#max },
+        { limit: this.#maxSessions },
       )
   }
 
@@ -53,37 +53,37 @@ export class SubjectLimit {
     this.#task.close()
   }
 
-  readonly #failed = (error: unknown): void => {
+  readonly #onError = (error: unknown): void => {
     if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) this.#report(error)
   }
 
   #enqueue(subject: string | undefined): void {
-    if (subject !== undefined) this.#due.add(subject)
-    this.#next()
+    if (subject !== undefined) this.#subjectsToCheck.add(subject)
+    this.#startChecks()
   }
 
-  #next(): void {
-    for (const subject of this.#due) {
-      if (this.#checks === MAX_CHECKS || this.#task.timer || this.#task.isClosed) return
-      this.#due.delete(subject)
-      void this.#displace(subject)
+  #startChecks(): void {
+    for (const subject of this.#subjectsToCheck) {
+      if (this.#runningChecks === MAX_CHECKS || this.#task.timer || this.#task.isClosed) return
+      this.#subjectsToCheck.delete(subject)
+      void this.#endExcessSessions(subject)
     }
   }
 
-  async #displace(subject: string): Promise<void> {
-    this.#checks++
+  async #endExcessSessions(subject: string): Promise<void> {
+    this.#runningChecks++
     try {
       const listed = await this.#handlesOf(subject)
-      const extra = this.isRefusing ? listed.slice(this.#max) : listed.slice(0, -this.#max)
-      for (const handle of extra)
+      const excess = this.isRefusing ? listed.slice(this.#maxSessions) : listed.slice(0, -this.#maxSessions)
+      for (const handle of excess)
         await this.#perform(new Call('endHandle', [handle, { reason: 'displaced', write: 'local' }]))
     } catch (error) {
-      this.#failed(error)
-      this.#due.add(subject)
-      this.#task.after(RETRY_MS, () => this.#next())
+      this.#onError(error)
+      this.#subjectsToCheck.add(subject)
+      this.#task.after(RETRY_MS, () => this.#startChecks())
     }
-    this.#checks--
-    this.#next()
+    this.#runningChecks--
+    this.#startChecks()
   }
 
   async #handlesOf(subject: string): Promise<SessionKey[]> {

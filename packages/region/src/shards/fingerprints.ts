@@ -23,16 +23,19 @@ export interface SharedSettings {
   readonly sinks: readonly string[] | undefined
 }
 
-const textOf = (value: unknown): string | undefined => JSON.stringify(Array.isArray(value) ? value.toSorted() : value)
+const canonicalJson = (value: unknown): string | undefined =>
+  JSON.stringify(Array.isArray(value) ? value.toSorted() : value)
 
 /** Returns the options of `session` that differ from their defaults. */
-export const changedIn = (session: SharedSettings['session']): SharedSettings['session'] => {
+export const nonDefaultOptions = (session: SharedSettings['session']): SharedSettings['session'] => {
   const defaults: SharedSettings['session'] = defaultsOf(SESSION_OPTIONS)
-  return Object.fromEntries(Object.entries(session).filter(([name, value]) => textOf(value) !== textOf(defaults[name])))
+  return Object.fromEntries(
+    Object.entries(session).filter(([name, value]) => canonicalJson(value) !== canonicalJson(defaults[name])),
+  )
 }
 
 export const fingerprintOf = (value: unknown): string =>
-  hash('sha256', `setting ${textOf(value)}`).slice(0, FINGERPRINT_DIGITS)
+  hash('sha256', `setting ${canonicalJson(value)}`).slice(0, FINGERPRINT_DIGITS)
 
 export const fingerprintsOf = (settings: SharedSettings, isCommand: boolean): Fingerprints => {
   if (isCommand) return { role: 'command' }
@@ -40,7 +43,7 @@ export const fingerprintsOf = (settings: SharedSettings, isCommand: boolean): Fi
   const values = [
     // Encryption keys may differ, because they are replaced one process at a time.
     ...Object.entries({ secret, acceptedSecret, subjectKey, encryption: encryption && true, events: sinks }),
-    ...Object.entries(changedIn(session)).map(([name, value]) => [`session.${name}`, value] as const),
+    ...Object.entries(nonDefaultOptions(session)).map(([name, value]) => [`session.${name}`, value] as const),
   ]
   const fingerprints = values.flatMap(([name, value]) => (value === undefined ? [] : [[name, fingerprintOf(value)]]))
   return { role: 'app', ...Object.fromEntries(fingerprints) }
@@ -54,13 +57,13 @@ interface DesiredLayout {
   readonly isLeaving: boolean
 }
 
-const QUERY = '/?'
-const LEAVING = 'x'
+const SEPARATOR = '/?'
+const LEAVING_FLAG = 'x'
 
 /**
  * Appends the fingerprints to a member's address, which every engine stores. Earlier versions ignore the query.
- * @param format the latest format that the process allows. Like `layout`, it is kept apart, because processes may
- * differ
+ * @param format the latest format that the process allows. Like `layout`, it is no fingerprint, because processes may
+ * differ in it
  */
 export const withFingerprints = (
   { id, address }: Member,
@@ -73,39 +76,39 @@ export const withFingerprints = (
     address,
     new URLSearchParams(fingerprints as Record<string, string>),
     format,
-    `${layout.shards}${layout.isLeaving ? LEAVING : ''}`,
-  ].join(QUERY),
+    `${layout.shards}${layout.isLeaving ? LEAVING_FLAG : ''}`,
+  ].join(SEPARATOR),
 })
 
 /** Returns undefined for a process whose version cannot move a region. */
 export const desiredLayoutOf = ({ address }: Member): DesiredLayout | undefined => {
-  const text = address.split(QUERY)[3]
-  return text === undefined ? undefined : { shards: Number.parseInt(text, 10), isLeaving: text.endsWith(LEAVING) }
+  const text = address.split(SEPARATOR)[3]
+  return text === undefined ? undefined : { shards: Number.parseInt(text, 10), isLeaving: text.endsWith(LEAVING_FLAG) }
 }
 
-/** Returns the latest format that a process allows. Undefined if its version reads none after 4. */
-export const formatOf = ({ address }: Member): number | undefined => Number(address.split(QUERY)[2]) || undefined
+/** Returns the latest format that a process allows. Undefined if its version predates format 5. */
+export const formatOf = ({ address }: Member): number | undefined => Number(address.split(SEPARATOR)[2]) || undefined
 
-export const withoutFingerprints = ({ id, address }: Member): Member => ({ id, address: address.split(QUERY)[0]! })
+export const withoutFingerprints = ({ id, address }: Member): Member => ({ id, address: address.split(SEPARATOR)[0]! })
 
 /** A cache: every roster has the same few queries, and parsing them was most of the cost of reading it. */
-const parsed = new Map<string, Fingerprints>()
+const parsedQueries = new Map<string, Fingerprints>()
 const MAX_PARSED = 256
 
 /** Returns undefined for a process of an earlier version. */
 export const fingerprintsIn = ({ address }: Member): Fingerprints | undefined => {
-  const [, query] = address.split(QUERY)
+  const [, query] = address.split(SEPARATOR)
   if (query === undefined) return undefined
-  if (parsed.size > MAX_PARSED) parsed.clear()
-  if (!parsed.has(query)) parsed.set(query, Object.fromEntries(new URLSearchParams(query)))
-  return parsed.get(query)
+  if (parsedQueries.size > MAX_PARSED) parsedQueries.clear()
+  if (!parsedQueries.has(query)) parsedQueries.set(query, Object.fromEntries(new URLSearchParams(query)))
+  return parsedQueries.get(query)
 }
 
 /** Returns the names of the options for which two processes would run a shard differently. */
-export const differences = (a: Fingerprints, b: Fingerprints): string[] =>
+export const differingOptions = (a: Fingerprints, b: Fingerprints): string[] =>
   Object.keys({ ...a, ...b }).filter((name) => name !== 'acceptedSecret' && a[name] !== b[name])
 
-const accepts = ({ secret, acceptedSecret }: Fingerprints, other: Fingerprints): boolean =>
+const acceptsSecretOf = ({ secret, acceptedSecret }: Fingerprints, other: Fingerprints): boolean =>
   other.secret === secret || other.secret === acceptedSecret
 
 /**
@@ -113,7 +116,7 @@ const accepts = ({ secret, acceptedSecret }: Fingerprints, other: Fingerprints):
  * @param needsSecret true if the processes authenticate each other by their secret
  */
 export const conflictOf = (a: Fingerprints, b: Fingerprints, needsSecret: boolean) => {
-  if (needsSecret && !(accepts(a, b) && accepts(b, a))) return 'secret'
+  if (needsSecret && !(acceptsSecretOf(a, b) && acceptsSecretOf(b, a))) return 'secret'
   if (a.subjectKey && b.subjectKey && a.subjectKey !== b.subjectKey) return 'subjectKey'
   return a.encryption === b.encryption ? undefined : 'encryption'
 }

@@ -9,7 +9,7 @@ import type { RegionHost } from '../host.js'
 import type { RegionSettings } from '../options.js'
 import {
   conflictOf,
-  differences,
+  differingOptions,
   type Fingerprints,
   fingerprintsIn,
   fingerprintsOf,
@@ -21,7 +21,7 @@ import {
 export interface Roles {
   readonly roster: Roster
   /** The roster without the non-owners, whose shards count as free. */
-  readonly runners: Roster
+  readonly eligible: Roster
   /** True if this process must not run shards. */
   readonly isNonOwner: boolean
 }
@@ -40,7 +40,7 @@ const groupsOf = (members: readonly Member[]): Group[] => {
   for (const member of members) {
     const fingerprints = fingerprintsIn(member)
     if (fingerprints?.role !== 'app') continue
-    const group = groups.find((each) => differences(each.fingerprints, fingerprints).length === 0)
+    const group = groups.find((each) => differingOptions(each.fingerprints, fingerprints).length === 0)
     if (group) group.ids.push(member.id)
     else groups.push({ fingerprints, ids: [member.id] })
   }
@@ -52,9 +52,11 @@ const groupsOf = (members: readonly Member[]): Group[] => {
  * group takes over, so that the last old process of a rolling restart does not get all shards.
  */
 const leadingGroupIn = ({ members, owners }: Roster, needsSecret: boolean): Group | undefined => {
-  const shardsOf = ({ ids }: Group) => owners.filter((owner) => owner && ids.includes(owner.id)).length
-  const optionsOf = ({ fingerprints }: Group) => differences(fingerprints, {}).length
-  const [first, ...others] = groupsOf(members).sort((a, b) => shardsOf(b) - shardsOf(a) || optionsOf(b) - optionsOf(a))
+  const shardCountOf = ({ ids }: Group) => owners.filter((owner) => owner && ids.includes(owner.id)).length
+  const optionCountOf = ({ fingerprints }: Group) => differingOptions(fingerprints, {}).length
+  const [first, ...others] = groupsOf(members).sort(
+    (a, b) => shardCountOf(b) - shardCountOf(a) || optionCountOf(b) - optionCountOf(a),
+  )
   if (first === undefined || owners.length === 1) return first
   return others
     .filter(({ fingerprints }) => conflictOf(fingerprints, first.fingerprints, needsSecret) === undefined)
@@ -69,7 +71,10 @@ const CONFLICTS = {
   encryption: 'is set in some processes of the region and not in others. Give all the same keys',
 } as const
 
-/** Differing settings are reported after this delay, so that the app has its listeners and brief ones are over. */
+/**
+ * Differing settings are reported after this delay, so that the app has its listeners and brief differences have
+ * passed.
+ */
 const REPORT_AFTER_MS = 2_000
 
 /** How long a command gives an app to restart. */
@@ -84,7 +89,7 @@ export class NonOwners implements FormatHost {
   readonly #awaitsRestart: boolean
   readonly #needsSecret: boolean
   readonly #clock: Clock
-  readonly #failed: (error: unknown) => void
+  readonly #onError: (error: unknown) => void
   /** The region's settings, if they differ from those of this process. */
   #regionSettings: Fingerprints | undefined
   /** The monotonic time at which to report the difference. Infinite once it was reported. */
@@ -94,35 +99,38 @@ export class NonOwners implements FormatHost {
   #appSeenAt = Number.NEGATIVE_INFINITY
 
   /** @param needsSecret true if the processes authenticate each other by their secret */
-  constructor(settings: RegionSettings, host: RegionHost, needsSecret: boolean, failed: (error: unknown) => void) {
+  constructor(settings: RegionSettings, host: RegionHost, needsSecret: boolean, onError: (error: unknown) => void) {
     this.fingerprints = fingerprintsOf(settings.shared, host.isCommand === true)
     this.#awaitsRestart = host.visit !== undefined
     this.#needsSecret = needsSecret
     this.#clock = settings.clock
-    this.#failed = failed
+    this.#onError = onError
   }
 
-  /** @param listed the roster as stored, with fingerprints */
-  rolesIn(listed: Roster): Roles {
-    this.members = listed.members
-    const leading = leadingGroupIn(listed, this.#needsSecret)
-    const hasApp = this.#hasApp(listed)
-    const runs = (member: Member) =>
+  /** @param storedRoster the roster as stored, with fingerprints */
+  rolesIn(storedRoster: Roster): Roles {
+    this.members = storedRoster.members
+    const leading = leadingGroupIn(storedRoster, this.#needsSecret)
+    const hasApp = this.#hasApp(storedRoster)
+    const mayRunShards = (member: Member) =>
       isCommand(member) ? !hasApp : fingerprintsIn(member) === undefined || leading?.ids.includes(member.id) === true
     const isApp = this.fingerprints.role === 'app'
-    const differs = isApp && leading !== undefined && differences(this.fingerprints, leading.fingerprints).length > 0
-    this.#noteDifference(differs ? leading.fingerprints : undefined)
-    const among = (isMember: (member: Member) => boolean, isOwner = isMember): Roster => ({
-      members: listed.members.filter(isMember).map(withoutFingerprints),
-      owners: listed.owners.map((owner) => (owner && isOwner(owner) ? withoutFingerprints(owner) : undefined)),
+    const differs =
+      isApp && leading !== undefined && differingOptions(this.fingerprints, leading.fingerprints).length > 0
+    this.#recordDifference(differs ? leading.fingerprints : undefined)
+    const filterRoster = (isMember: (member: Member) => boolean, isOwner = isMember): Roster => ({
+      members: storedRoster.members.filter(isMember).map(withoutFingerprints),
+      owners: storedRoster.owners.map((owner) => (owner && isOwner(owner) ? withoutFingerprints(owner) : undefined)),
     })
     return {
       // An app's calls wait until a command has handed its shards over.
-      roster: among(
+      roster: filterRoster(
         () => true,
         (owner) => !(isApp && isCommand(owner)),
       ),
-      runners: among((member) => runs(member) && !(this.#hasNewestFormat && formatOf(member) === undefined)),
+      eligible: filterRoster(
+        (member) => mayRunShards(member) && !(this.#hasNewestFormat && formatOf(member) === undefined),
+      ),
       isNonOwner: isApp ? differs : hasApp,
     }
   }
@@ -133,25 +141,27 @@ export class NonOwners implements FormatHost {
     return true
   }
 
+  /** Returns the reason why the region cannot upgrade to the newest data format yet, if there is one. */
   obstacle(): string | undefined {
     // A command knows neither the app's peers nor its `maxFormat`, so it never upgrades the format.
     if (this.fingerprints.role === 'command') return 'a command runs the region'
-    const behind = this.members.find((member) => (formatOf(member) ?? 0) < FORMATS.newest)
-    if (behind === undefined) return undefined
-    return `process ${behind.id} ${formatOf(behind) ? 'has a lower maxFormat' : 'runs an earlier version'}`
+    const outdated = this.members.find((member) => (formatOf(member) ?? 0) < FORMATS.newest)
+    if (outdated === undefined) return undefined
+    return `process ${outdated.id} ${formatOf(outdated) ? 'has a lower maxFormat' : 'runs an earlier version'}`
   }
 
+  /** Called once the region uses the newest data format. */
   reached(): void {
     this.#hasNewestFormat = true
   }
 
-  #noteDifference(others: Fingerprints | undefined): void {
+  #recordDifference(others: Fingerprints | undefined): void {
     this.#regionSettings = others
     this.#reportAt = others && (this.#reportAt ?? this.#clock.monotonic() + REPORT_AFTER_MS)
     if (others === undefined || this.#clock.monotonic() < this.#reportAt!) return
     this.#reportAt = Number.POSITIVE_INFINITY
-    const text = `other processes of the region have other values for ${differences(this.fingerprints, others).join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`
-    this.#failed(new SojournError('OPTIONS_DIFFER', text))
+    const text = `other processes of the region have other values for ${differingOptions(this.fingerprints, others).join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`
+    this.#onError(new SojournError('OPTIONS_DIFFER', text))
   }
 
   /** The reason why this process cannot join even as a non-owner, according to the last roster. */

@@ -13,8 +13,8 @@ import type { OpenedStorage } from '@sojourn/core/internal'
 import type { MoveHost } from '@sojourn/replica'
 
 /** A shard in a move's new location that this process has filled, and whose lease it holds. */
-export interface Reserved {
-  readonly opening: OpenedStorage
+export interface ReservedShard {
+  readonly storage: OpenedStorage
   readonly index: MoveHost['index']
 }
 
@@ -46,18 +46,18 @@ export type ShardState<Own> =
   /** It answers its open calls, and never takes another one. */
   | { readonly name: 'leaving'; readonly own: Own; readonly isLost: boolean }
 
-/** The event for a shard in a roster, which was requested at `askedAt`. */
-interface Listed {
+/** The event for a shard in a roster, which was requested at `requestedAt`. */
+interface ListedEvent {
   readonly name: 'listed'
   /** `none` means that the shard has no owner, and this process may take it. */
   readonly owner: 'self' | 'other' | 'none'
-  readonly askedAt: number
+  readonly requestedAt: number
   /** True if this process's leases had expired before this roster renewed them. */
-  readonly hasLapsed: boolean
+  readonly hadLeasesExpired: boolean
 }
 
 export type ShardEvent<Own> =
-  | Listed
+  | ListedEvent
   | { readonly name: 'opened'; readonly own: Own }
   | { readonly name: 'failed'; readonly error: unknown }
   /** `missed`: another process was faster. `lose`: the storage has refused a write. */
@@ -82,11 +82,11 @@ export const nextState = <Own>(state: ShardState<Own>, event: ShardEvent<Own>, n
         return { name: 'free', since: now, failure: countFailure(state.failure, event.error) }
       if (event.name === 'opened' && state.isLost) return { name: 'leaving', own: event.own, isLost: true }
       if (event.name === 'opened') return { name: 'open', own: event.own, openedAt: now }
-      // The roster may predate the lease. But once leases have lapsed, only a lease that it lists is certain.
-      return unlisted?.hasLapsed ? { ...state, isLost: true } : state
+      // The roster may predate the lease. But once leases have expired, only one in the roster is certain.
+      return unlisted?.hadLeasesExpired ? { ...state, isLost: true } : state
     case 'open':
     case 'paused': {
-      const isTaken = unlisted !== undefined && (unlisted.hasLapsed || state.openedAt < unlisted.askedAt)
+      const isTaken = unlisted !== undefined && (unlisted.hadLeasesExpired || state.openedAt < unlisted.requestedAt)
       if (isTaken || event.name === 'lose') return { name: 'leaving', own: state.own, isLost: true }
       if (event.name === 'give') return { name: 'leaving', own: state.own, isLost: false }
       if (event.name === 'pause') return { ...state, name: 'paused' }

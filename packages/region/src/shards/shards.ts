@@ -27,16 +27,16 @@ import {
   ELSEWHERE,
   type Failure,
   nextState,
-  type Reserved,
+  type ReservedShard,
   type ShardEvent,
   type ShardState,
 } from './shard-state.js'
-import { Handovers, isShort, RETRY_MS, ROSTER_MS, step } from './shares.js'
+import { HandoverBackoff, isBelowShare, planHandovers, RETRY_MS, ROSTER_MS } from './shares.js'
 
 /** A lease is renewed this many times within its period. */
-export const RENEWALS = 3
+export const RENEWALS_PER_LEASE = 3
 /** This share of a lease stays unused, because clocks may run at slightly different speeds. */
-const MARGIN = 0.1
+const CLOCK_MARGIN = 0.1
 /** How often the loop runs while the region moves. */
 export const MOVE_STEP_MS = 500
 
@@ -50,17 +50,17 @@ export interface ShardsOptions {
     shard: number,
     storage: Storage,
     isOwner: () => boolean,
-    index: Reserved['index'],
+    index: ReservedShard['index'],
   ) => Promise<Replica>
   /** Called before the shard takes its first call. If it throws, the shard is released. */
-  readonly opened: (shard: OwnShard) => void
+  readonly onOpened: (shard: OwnShard) => void
   /** Called when a shard stops taking calls, because another process will open it. */
-  readonly leaving: () => void
-  /** True while a move needs frequent calls of `changed`, which drive its steps. */
+  readonly onLeaving: () => void
+  /** True while a move needs frequent calls of `onChange`, which drive its steps. */
   readonly isMoving: () => boolean
   /** Called when the roster was read, or a shard was opened or closed. */
-  readonly changed: (roster: Roster) => void
-  readonly failed: (error: unknown) => void
+  readonly onChange: (roster: Roster) => void
+  readonly onError: (error: unknown) => void
 }
 
 export class Shards implements ShardStates {
@@ -69,44 +69,44 @@ export class Shards implements ShardStates {
   readonly storage: SharedStorage
   readonly count: number
   /** True if another process can take a shard over while this one runs. */
-  readonly mayLose: boolean
+  readonly hasExpiringLeases: boolean
   /** Counts the changes of the roster and of the shards. */
-  changes = 0
+  changeCount = 0
   readonly #options: ShardsOptions
   readonly #states: ShardState<OwnShard>[]
   /** The id of the process that was last seen to run each shard. */
-  readonly #former = new Map<number, string>()
-  readonly #handovers = new Handovers()
+  readonly #previousOwners = new Map<number, string>()
+  readonly #handovers = new HandoverBackoff()
   /** Schedules the rounds. It is closed after the last shard. */
   readonly #task: Task
   /** While `joined`, the loop does not run yet, because the region may still be in another location. */
   #phase: 'joined' | 'running' | 'closing' = 'joined'
   /** The roles in the last roster. A shard that this process is still opening has no owner there. */
-  #roles: Roles = { roster: { members: [], owners: [] }, runners: { members: [], owners: [] }, isNonOwner: false }
+  #roles: Roles = { roster: { members: [], owners: [] }, eligible: { members: [], owners: [] }, isNonOwner: false }
   /** The monotonic times of the last round, and of the expiry of this process's leases. */
-  #readAt = Number.NEGATIVE_INFINITY
-  #heldUntil = 0
+  #lastRoundAt = Number.NEGATIVE_INFINITY
+  #leasesValidUntil = 0
   /** The failed attempts to read the roster since the last success. */
-  #failure: Failure | undefined
+  #rosterFailure: Failure | undefined
   #isStepRequested = false
   /** Shards that a move has filled. They are opened when a roster has confirmed their leases. */
-  readonly #reserved = new Map<number, Reserved>()
+  readonly #reserved = new Map<number, ReservedShard>()
   /** Set while a caller waits for the next change. */
-  #change: Deferred | undefined
+  #pendingChange: Deferred | undefined
 
   constructor(options: ShardsOptions) {
     this.#options = options
     this.member = options.member
     this.storage = options.storage
     this.count = options.storage.shards
-    this.mayLose = options.storage.leaseMs !== undefined
+    this.hasExpiringLeases = options.storage.leaseMs !== undefined
     this.#states = Array.from({ length: this.count }, () => ELSEWHERE)
     this.#task = new Task(options.clock)
   }
 
   /** The number of shards for each process, if they are evenly divided. */
   get fairShare(): number {
-    return Math.ceil(this.count / Math.max(1, this.#roles.runners.members.length))
+    return Math.ceil(this.count / Math.max(1, this.#roles.eligible.members.length))
   }
 
   get roster(): Roster {
@@ -114,7 +114,7 @@ export class Shards implements ShardStates {
   }
 
   /** The first shard that has no owner, or is leaving this process. -1 if there is none. */
-  get missing(): number {
+  get firstUnserved(): number {
     return this.#states.findIndex((_, shard) => this.own(shard)?.isLeaving ?? !this.otherOwner(shard))
   }
 
@@ -144,21 +144,21 @@ export class Shards implements ShardStates {
   }
 
   /** True while this process's leases are certainly valid. @param forMs requires them to last this much longer */
-  isHeld(forMs = 0): boolean {
-    return this.#options.clock.monotonic() + forMs < this.#heldUntil
+  areLeasesValid(forMs = 0): boolean {
+    return this.#options.clock.monotonic() + forMs < this.#leasesValidUntil
   }
 
   isOwner(shard: number): boolean {
     const state = this.#states[shard]!
-    return ('isLost' in state ? !state.isLost : 'own' in state) && this.isHeld()
+    return ('isLost' in state ? !state.isLost : 'own' in state) && this.areLeasesValid()
   }
 
-  state(own: OwnShard): string | undefined {
+  stateOf(own: OwnShard): string | undefined {
     return this.own(own.number) === own ? this.#states[own.number]!.name : undefined
   }
 
-  send(own: OwnShard, name: 'pause' | 'resume' | 'lose'): void {
-    if (this.state(own)) this.#apply(own.number, { name })
+  dispatch(own: OwnShard, name: 'pause' | 'resume' | 'lose'): void {
+    if (this.stateOf(own)) this.#apply(own.number, { name })
   }
 
   /** All changes of a shard's state go through this method. */
@@ -166,23 +166,26 @@ export class Shards implements ShardStates {
     const before = this.#states[shard]!
     const state = nextState(before, event, this.#options.clock.monotonic())
     this.#states[shard] = state
-    if (state.name === 'leaving' && before.name !== 'leaving') void this.#leave(state.own)
+    if (state.name === 'leaving' && before.name !== 'leaving') void this.#drainAndClose(state.own)
   }
 
-  /** Resolves after the next change of the roster or of a shard. @param since an earlier value of {@link changes} */
-  changed(since = this.changes): Promise<void> {
-    if (since !== this.changes) return Promise.resolve()
-    this.#change ??= deferred()
+  /**
+   * Resolves after the next change of the roster or of a shard.
+   * @param since an earlier value of {@link changeCount}
+   */
+  nextChange(since = this.changeCount): Promise<void> {
+    if (since !== this.changeCount) return Promise.resolve()
+    this.#pendingChange ??= deferred()
     this.#task.timer?.hold()
-    return this.#change.promise
+    return this.#pendingChange.promise
   }
 
   /** Wakes the callers that wait for a change. */
   notify(): void {
-    this.changes++
-    this.#change?.resolve()
-    this.#change = undefined
-    this.#callHook(() => this.#options.changed(this.roster))
+    this.changeCount++
+    this.#pendingChange?.resolve()
+    this.#pendingChange = undefined
+    this.#callHook(() => this.#options.onChange(this.roster))
   }
 
   /** Catches a hook's error, which must not stop the loop or leave a shard between two states. */
@@ -190,12 +193,12 @@ export class Shards implements ShardStates {
     try {
       hook()
     } catch (error) {
-      this.#options.failed(error)
+      this.#options.onError(error)
     }
   }
 
   /** Starts the loop. @param reserved the shards that a move has filled, which are opened first */
-  start(reserved: ReadonlyMap<number, Reserved> = new Map()): void {
+  start(reserved: ReadonlyMap<number, ReservedShard> = new Map()): void {
     for (const [shard, each] of reserved) this.#reserved.set(shard, each)
     if (this.#phase === 'joined') this.#phase = 'running'
     this.requestStep()
@@ -210,65 +213,71 @@ export class Shards implements ShardStates {
 
   #schedule(): void {
     const { clock, isMoving } = this.#options
-    const { leaseMs = RENEWALS * ROSTER_MS } = this.storage
-    const isAwaited =
+    const { leaseMs = RENEWALS_PER_LEASE * ROSTER_MS } = this.storage
+    const isUrgent =
       this.#isStepRequested ||
       this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
-      (this.#roles.isNonOwner ? this.all.length > 0 : isShort(this.member.id, this.#roles.runners))
-    const idleMs = Math.min(leaseMs / RENEWALS, isMoving() ? MOVE_STEP_MS : leaseMs)
-    const pauseMs = isAwaited ? backoffMs((this.#failure?.count ?? 0) + 1, RETRY_MS, ROSTER_MS) : idleMs
-    this.#task.after(Math.max(0, pauseMs - (clock.monotonic() - this.#readAt)), () => this.#round())
-    if (this.#change) this.#task.timer?.hold()
+      (this.#roles.isNonOwner ? this.all.length > 0 : isBelowShare(this.member.id, this.#roles.eligible))
+    const idleMs = Math.min(leaseMs / RENEWALS_PER_LEASE, isMoving() ? MOVE_STEP_MS : leaseMs)
+    const pauseMs = isUrgent ? backoffMs((this.#rosterFailure?.count ?? 0) + 1, RETRY_MS, ROSTER_MS) : idleMs
+    this.#task.after(Math.max(0, pauseMs - (clock.monotonic() - this.#lastRoundAt)), () => this.#round())
+    if (this.#pendingChange) this.#task.timer?.hold()
   }
 
   async #round(): Promise<void> {
-    const { clock, rolesIn, failed } = this.#options
-    const askedAt = clock.monotonic()
+    const { clock, rolesIn, onError } = this.#options
+    const requestedAt = clock.monotonic()
     this.#isStepRequested = false
     this.#task.enter()
     try {
-      this.#reconcile(rolesIn(await this.storage.renew()), askedAt)
-      this.#failure = undefined
+      this.#reconcile(rolesIn(await this.storage.renew()), requestedAt)
+      this.#rosterFailure = undefined
     } catch (error) {
-      this.#failure = countFailure(this.#failure, error)
-      if (this.#failure.count === 1) failed(error)
+      this.#rosterFailure = countFailure(this.#rosterFailure, error)
+      if (this.#rosterFailure.count === 1) onError(error)
     }
-    this.#readAt = clock.monotonic()
+    this.#lastRoundAt = clock.monotonic()
     this.notify()
     this.#task.leave()
     this.#schedule()
   }
 
-  #reconcile({ roster, runners, isNonOwner: isGuest }: Roles, askedAt: number): void {
+  #reconcile({ roster, eligible, isNonOwner }: Roles, requestedAt: number): void {
     const isMine = (shard: number) => roster.owners[shard]?.id === this.member.id
     const owners = roster.owners.map((owner, shard) => (isMine(shard) && !this.own(shard) ? undefined : owner))
     this.#roles = {
       roster: { ...roster, owners },
-      runners: { ...runners, owners: runners.owners.map((owner, shard) => owner && owners[shard]) },
-      isNonOwner: isGuest,
+      eligible: { ...eligible, owners: eligible.owners.map((owner, shard) => owner && owners[shard]) },
+      isNonOwner,
     }
-    const hasLapsed = !this.isHeld()
-    this.#heldUntil = askedAt + (this.storage.leaseMs ?? Number.POSITIVE_INFINITY) * (1 - MARGIN)
+    const hadLeasesExpired = !this.areLeasesValid()
+    this.#leasesValidUntil = requestedAt + (this.storage.leaseMs ?? Number.POSITIVE_INFINITY) * (1 - CLOCK_MARGIN)
     for (let shard = 0; shard < this.count; shard++) {
       const listed = roster.owners[shard]
-      const owner = isMine(shard) ? 'self' : listed || isGuest ? 'other' : 'none'
-      if (listed) this.#former.set(shard, listed.id)
-      this.#apply(shard, { name: 'listed', owner, askedAt, hasLapsed })
+      const owner = isMine(shard) ? 'self' : listed || isNonOwner ? 'other' : 'none'
+      if (listed) this.#previousOwners.set(shard, listed.id)
+      this.#apply(shard, { name: 'listed', owner, requestedAt, hadLeasesExpired })
     }
     for (const [shard, reserved] of this.#reserved)
-      if (isMine(shard)) void this.#take(shard, reserved)
-      else reserved.opening.close().catch(() => {})
+      if (isMine(shard)) void this.#acquire(shard, reserved)
+      else reserved.storage.close().catch(() => {})
     this.#reserved.clear()
-    this.#act()
+    this.#rebalance()
   }
 
-  #act(): void {
+  #rebalance(): void {
     const now = this.#options.clock.monotonic()
-    const { runners, isNonOwner: isGuest } = this.#roles
-    const mayGive = this.isHeld() && !this.#handovers.isPaused(now)
-    const wants = isGuest || this.#phase === 'closing' ? 'none' : mayGive ? 'share' : 'keep'
-    const { take, give } = step(this.#states, { id: this.member.id, runners, former: this.#former, wants, now })
-    for (const shard of take) void this.#take(shard)
+    const { eligible, isNonOwner } = this.#roles
+    const mayGive = this.areLeasesValid() && !this.#handovers.isPaused(now)
+    const wants = isNonOwner || this.#phase === 'closing' ? 'none' : mayGive ? 'share' : 'keep'
+    const { take, give } = planHandovers(this.#states, {
+      id: this.member.id,
+      eligible,
+      previousOwners: this.#previousOwners,
+      wants,
+      now,
+    })
+    for (const shard of take) void this.#acquire(shard)
     for (const shard of give) {
       if (wants === 'share') this.#handovers.recordRelease(shard, now)
       this.#apply(shard, { name: 'give' })
@@ -276,75 +285,81 @@ export class Shards implements ShardStates {
   }
 
   /** Opens a free shard, unless another process is faster. */
-  async #take(shard: number, reserved?: Reserved): Promise<void> {
+  async #acquire(shard: number, reserved?: ReservedShard): Promise<void> {
     // The shard was free in this roster, so a process that it does not list has no cached copies from the shard.
     const isAlone = this.roster.members.length <= 1
     this.#apply(shard, { name: 'take' })
     try {
-      const opening = reserved?.opening ?? (await this.storage.open(shard))
-      if (opening) await this.#open(shard, opening, isAlone, reserved)
+      const shardStorage = reserved?.storage ?? (await this.storage.open(shard))
+      if (shardStorage) await this.#open(shard, shardStorage, isAlone, reserved)
       else this.#apply(shard, { name: 'missed' })
     } catch (error) {
       this.#apply(shard, { name: 'failed', error })
-      this.#options.failed(error)
+      this.#options.onError(error)
     }
     this.notify()
   }
 
   /** Opens the shard's replica. Releases the lease if that fails. */
-  async #open(shard: number, opening: Reserved['opening'], isAlone: boolean, reserved?: Reserved): Promise<void> {
-    const { openReplica, opened, clock, grants } = this.#options
-    const isClear = reserved || opening.isReleased || grants.versionStamps.endFormer(opening.formerOwner, shard)
+  async #open(
+    shard: number,
+    shardStorage: ReservedShard['storage'],
+    isAlone: boolean,
+    reserved?: ReservedShard,
+  ): Promise<void> {
+    const { openReplica, onOpened, clock, grants } = this.#options
+    const hasNoCopies =
+      reserved || shardStorage.isReleased || grants.versionStamps.endFormer(shardStorage.formerOwner, shard)
     // Closing must be idempotent: a replica that fails to open may or may not have closed its storage.
-    const close = opening.close.bind(opening)
+    const close = shardStorage.close.bind(shardStorage)
     let closing: Promise<void> | undefined
-    opening.close = () => (closing ??= close())
+    shardStorage.close = () => (closing ??= close())
     let replica: Replica | undefined
     try {
-      replica = await openReplica(shard, opening, () => this.isOwner(shard), reserved?.index)
+      replica = await openReplica(shard, shardStorage, () => this.isOwner(shard), reserved?.index)
       const own = new OwnShard(shard, replica, this, grants)
-      grants.opened(shard, replica, !this.mayLose && !isAlone && !isClear)
-      replica.on('fenced', () => this.send(own, 'lose'))
-      opened(own)
+      grants.onShardOpened(shard, replica, !this.hasExpiringLeases && !isAlone && !hasNoCopies)
+      replica.on('fenced', () => this.dispatch(own, 'lose'))
+      onOpened(own)
       this.#handovers.recordAcquisition(shard, clock.monotonic())
       this.#apply(shard, { name: 'opened', own })
       if (this.#phase === 'closing') this.#apply(shard, { name: 'give' })
     } catch (error) {
-      await (replica ?? opening).close().catch(() => {})
+      await (replica ?? shardStorage).close().catch(() => {})
       throw error
     }
   }
 
   /** Drains and closes a shard. New calls wait until another process has opened it. */
-  async #leave(own: OwnShard): Promise<void> {
-    const { leaving, failed } = this.#options
+  async #drainAndClose(own: OwnShard): Promise<void> {
+    const { onLeaving, onError } = this.#options
     const draining = own.drain()
-    this.#callHook(leaving)
+    this.#callHook(onLeaving)
     try {
       await draining
       await own.replica.close()
     } catch (error) {
-      if (!isSojournError(error, 'STORE_FENCED')) failed(error)
+      if (!isSojournError(error, 'STORE_FENCED')) onError(error)
     }
     this.#apply(own.number, { name: 'closed' })
     this.notify()
   }
 
   /** Resolves when every shard has an owner. @throws UNAVAILABLE, or the error of the roster or of a shard */
-  async ready(untilMs: number): Promise<void> {
+  async waitUntilServed(untilMs: number): Promise<void> {
     this.start()
     while (this.#phase !== 'closing') {
-      const { missing } = this
-      if (missing < 0 && this.roster.members.length > 0) return
-      const error = this.errorOf(missing)
+      const { firstUnserved } = this
+      if (firstUnserved < 0 && this.roster.members.length > 0) return
+      const error = this.errorOf(firstUnserved)
       // STORE_FENCED means that another process took the shard while it opened here, so it will have an owner soon.
       if (error !== undefined && !isSojournError(error, 'STORE_FENCED')) throw error
       const isLate = this.#options.clock.monotonic() > untilMs
       // A database that has answered before may be in a failover.
-      const mayReturn = this.mayLose && this.roster.members.length > 0 && !isLate
-      if (this.#failure && !mayReturn) throw this.#failure.error
-      if (isLate) throw new SojournError('UNAVAILABLE', `no process opened shard ${Math.max(0, missing)} in time`)
-      await this.changed()
+      const mayRecover = this.hasExpiringLeases && this.roster.members.length > 0 && !isLate
+      if (this.#rosterFailure && !mayRecover) throw this.#rosterFailure.error
+      if (isLate) throw new SojournError('UNAVAILABLE', `no process opened shard ${Math.max(0, firstUnserved)} in time`)
+      await this.nextChange()
     }
   }
 
@@ -353,10 +368,10 @@ export class Shards implements ShardStates {
     const reserved = [...this.#reserved.values()]
     this.#phase = 'closing'
     this.#reserved.clear()
-    for (const { opening } of reserved) await opening.close().catch(() => {})
+    for (const { storage: shardStorage } of reserved) await shardStorage.close().catch(() => {})
     while (this.#states.some(({ name }) => name !== 'elsewhere' && name !== 'free')) {
-      this.#act()
-      await this.changed()
+      this.#rebalance()
+      await this.nextChange()
     }
     await this.#task.close()
     await this.storage.close()

@@ -15,12 +15,12 @@ const ORPHANED_MS = 250
 const MAX_MOVING = 4
 
 /** The region as one process sees it. */
-export interface Outlook {
+export interface RegionView {
   readonly id: string
   /** The roster without the processes that must not run shards. */
-  readonly runners: Roster
+  readonly eligible: Roster
   /** The process that was last seen to run each shard. */
-  readonly former: ReadonlyMap<number, string>
+  readonly previousOwners: ReadonlyMap<number, string>
   /** `none` for a non-owner or a closing process, and `keep` while handovers are paused. */
   readonly wants: 'none' | 'keep' | 'share'
   /** The monotonic time. */
@@ -28,14 +28,17 @@ export interface Outlook {
 }
 
 /** Returns the shards that a process takes now, and those that it gives away. */
-export const step = (states: readonly ShardState<unknown>[], { id, runners, former, wants, now }: Outlook) => {
+export const planHandovers = (
+  states: readonly ShardState<unknown>[],
+  { id, eligible, previousOwners, wants, now }: RegionView,
+) => {
   const shardsIn = (...names: string[]) => states.flatMap(({ name }, shard) => (names.includes(name) ? shard : []))
   const [free, held] = [shardsIn('free'), shardsIn('open', 'paused')]
   const capacity = Math.max(0, MAX_MOVING - shardsIn('opening', 'leaving').length)
   if (wants === 'none') return { take: [], give: held.slice(0, capacity) }
-  const fairShare = sharesOf(id, free, runners, former)
+  const fairShare = shardsToTake(id, free, eligible, previousOwners)
   // After a failure, other processes get time to take the shard, because they may be able to open it.
-  const retryMs = runners.members.length > 1 ? 2 * ORPHANED_MS : RETRY_MS
+  const retryMs = eligible.members.length > 1 ? 2 * ORPHANED_MS : RETRY_MS
   const isDue = (shard: number) => {
     const { since, failure } = states[shard] as Extract<ShardState<unknown>, { name: 'free' }>
     return (
@@ -45,12 +48,12 @@ export const step = (states: readonly ShardState<unknown>[], { id, runners, form
   }
   // Giving a paused shard away would abort a move's switch.
   const isSettled = shardsIn('elsewhere', 'open').length === states.length
-  const isGiving = isSettled && wants === 'share' && hasSurplus(id, runners)
+  const isGiving = isSettled && wants === 'share' && hasSurplus(id, eligible)
   return { take: free.filter(isDue).slice(0, capacity), give: isGiving ? held.slice(-1) : [] }
 }
 
 /** Returns the number of shards that each process runs, by its id. */
-const countsIn = ({ members, owners }: Roster): Map<string, number> => {
+const shardCounts = ({ members, owners }: Roster): Map<string, number> => {
   const counts = new Map(members.map(({ id }) => [id, 0]))
   for (const owner of owners) if (owner) counts.set(owner.id, (counts.get(owner.id) ?? 0) + 1)
   return counts
@@ -58,17 +61,17 @@ const countsIn = ({ members, owners }: Roster): Map<string, number> => {
 
 /**
  * Returns the free shards that a process takes. Each goes to the process that then has the fewest.
- * @param former the previous owner of each shard. It is passed over, because it may be about to exit
+ * @param previousOwners the previous owner of each shard. It is passed over, because it may be about to exit
  */
-export const sharesOf = (
+export const shardsToTake = (
   id: string,
   free: readonly number[],
   roster: Roster,
-  former: ReadonlyMap<number, string>,
+  previousOwners: ReadonlyMap<number, string>,
 ): readonly number[] => {
-  const counts = countsIn(roster)
+  const counts = shardCounts(roster)
   return free.filter((shard) => {
-    const others = [...counts].filter(([each]) => each !== former.get(shard))
+    const others = [...counts].filter(([each]) => each !== previousOwners.get(shard))
     const [taker, count] = others.reduce((least, each) => (each[1] < least[1] ? each : least), [id, Infinity])
     counts.set(taker, count + 1)
     return taker === id
@@ -76,12 +79,12 @@ export const sharesOf = (
 }
 
 /** True if a process has fewer shards than any fair division gives it, so that others will give some away. */
-export const isShort = (id: string, roster: Roster): boolean =>
-  (countsIn(roster).get(id) ?? 0) < Math.floor(roster.owners.length / roster.members.length)
+export const isBelowShare = (id: string, roster: Roster): boolean =>
+  (shardCounts(roster).get(id) ?? 0) < Math.floor(roster.owners.length / roster.members.length)
 
 /** True if this process must give a shard away: it is the first with the most, and another has two fewer. */
 export const hasSurplus = (id: string, roster: Roster): boolean => {
-  const counts = countsIn(roster)
+  const counts = shardCounts(roster)
   const most = Math.max(...counts.values())
   const [giver] = [...counts].find(([, count]) => count === most) ?? []
   return giver === id && most - Math.min(...counts.values()) > 1
@@ -93,13 +96,13 @@ const MIN_PAUSE_MS = 1_000
 const MAX_PAUSE_MS = 60_000
 
 /** Backs off from handovers while shards keep returning, because each attempt delays calls. Times are monotonic. */
-export class Handovers {
+export class HandoverBackoff {
   readonly #givenAt = new Map<number, number>()
-  #returns = 0
-  #until = Number.NEGATIVE_INFINITY
+  #returnCount = 0
+  #pausedUntil = Number.NEGATIVE_INFINITY
 
   isPaused(now: number): boolean {
-    return now < this.#until
+    return now < this.#pausedUntil
   }
 
   recordRelease(shard: number, now: number): void {
@@ -108,8 +111,8 @@ export class Handovers {
 
   recordAcquisition(shard: number, now: number): void {
     if (this.isPaused(now) || now > (this.#givenAt.get(shard) ?? Number.NEGATIVE_INFINITY) + RETURN_MS) return
-    this.#returns = now < this.#until + RETURN_MS ? this.#returns + 1 : 1
-    this.#until = now + backoffMs(this.#returns, MIN_PAUSE_MS, MAX_PAUSE_MS)
+    this.#returnCount = now < this.#pausedUntil + RETURN_MS ? this.#returnCount + 1 : 1
+    this.#pausedUntil = now + backoffMs(this.#returnCount, MIN_PAUSE_MS, MAX_PAUSE_MS)
   }
 }
 
@@ -118,7 +121,7 @@ export const successorsOf = (shard: number, count: number, shards: number): numb
   Array.from({ length: shards / count }, (_, at) => (shard * shards) / count + at)
 
 /** The caches and buffers that every replica fills, each with the minimum that a replica needs. */
-const DIVIDED = {
+const DIVIDED_LIMITS = {
   maxCacheEntries: 1,
   maxCacheBytes: 1,
   maxRecentCommits: 256,
@@ -133,9 +136,9 @@ const DIVIDED = {
 export const limitsOfShard = (limits: Limits, parts: number): Limits => ({
   ...limits,
   ...Object.fromEntries(
-    Object.entries(DIVIDED).map(([name, least]) => {
-      const whole = limits[name as keyof typeof DIVIDED]
-      return [name, Math.min(whole, Math.max(least, Math.floor(whole / parts)))]
+    Object.entries(DIVIDED_LIMITS).map(([name, minimum]) => {
+      const total = limits[name as keyof typeof DIVIDED_LIMITS]
+      return [name, Math.min(total, Math.max(minimum, Math.floor(total / parts)))]
     }),
   ),
 })

@@ -4,7 +4,7 @@ import { systemClock } from '@sojourn/core'
 import { encodeMessage, LINK_MAGIC, NONCE_BYTES } from '@sojourn/wire'
 import { describe, expect, it, vi } from 'vitest'
 import { IncomingLink, type IncomingLinkHost } from '../../src/links/incoming-link.js'
-import { headerIn } from '../../src/links/relayed-links.js'
+import { decodeHeader } from '../../src/links/relayed-links.js'
 
 const GREETING = encodeMessage({
   type: 'greet',
@@ -48,7 +48,7 @@ const relay = (refusalOf?: Connection['refusalOf']) => {
       owners.push(owner)
       return owner.connection
     },
-    changed: () =>
+    nextRosterChange: () =>
       new Promise((resolve) => {
         change = resolve
       }),
@@ -66,7 +66,7 @@ describe('a relayed link', () => {
     link.received(GREETING)
     const [owner] = owners
     owner!.handler.opened()
-    expect(headerIn(owner!.sent[0]!)).toEqual({
+    expect(decodeHeader(owner!.sent[0]!)).toEqual({
       token: 'the token',
       shard: 3,
       refusal: 'the certificate is not for us',

@@ -4,7 +4,7 @@ import { systemClock } from '@sojourn/core/internal'
 import { postgresEngine } from '@sojourn/engines/postgres'
 import { describe, expect, it } from 'vitest'
 // Internal module: the address that a process announces.
-import { advertisedUrl, isAdvertised, ownAddress } from '../../src/own-address.js'
+import { advertisedUrl, isValidAdvertise, ownAddress } from '../../src/own-address.js'
 
 const interfaces = (...addresses: string[]) => ({
   all: addresses.map((address) => ({ address, family: 'IPv4', internal: false }) as NetworkInterfaceInfo),
@@ -41,6 +41,6 @@ describe('[PROC-20] the address of a process', () => {
   )
 
   it.each(['', 'ws://a:1', 'a:0', 'a:65536', 'a b'])('is refused if processes.advertise is invalid: %j', (text) =>
-    expect(isAdvertised(text)).toBe(false),
+    expect(isValidAdvertise(text)).toBe(false),
   )
 })

@@ -22,11 +22,11 @@ it("[NET-16] calls that a shard's previous owner may refuse are retried before l
   const [first, invalid, second, late] = [touch('a'), touch(undefined), touch('a'), touch('a')]
   order.confirm(OLD)
   for (const call of [first, invalid, second]) expect(order.admit(call, OLD)).toBe(true)
-  expect(order.isClear(NEW, get('a'))).toBe(false)
-  expect(order.isClear(NEW, get('b'))).toBe(true)
+  expect(order.canSendNow(NEW, get('a'))).toBe(false)
+  expect(order.canSendNow(NEW, get('b'))).toBe(true)
   expect([late, second, first].map((call) => order.admit(call, NEW))).toEqual([false, false, true])
   for (const call of [first, invalid, second, late]) order.leave(call)
-  expect(order.isClear(NEW, get('a'))).toBe(true)
+  expect(order.canSendNow(NEW, get('a'))).toBe(true)
 })
 
 it('[NET-16] a call that ends many sessions waits for all earlier calls, and all later ones wait for it', () => {
@@ -37,7 +37,7 @@ it('[NET-16] a call that ends many sessions waits for all earlier calls, and all
   const end = named('end', new Call('endSubject', ['ada']))
   const later = named('later', get('b'))
   expect([create, end, later].map((call) => order.admit(call, NEW))).toEqual([true, false, false])
-  expect(order.isClear(NEW, get('c'))).toBe(false)
+  expect(order.canSendNow(NEW, get('c'))).toBe(false)
   order.confirm(NEW)
   order.leave(create)
   expect([later, end, later].map((call) => order.admit(call, NEW))).toEqual([false, true, true])

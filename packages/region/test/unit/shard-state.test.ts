@@ -2,7 +2,7 @@
 import type { Member } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
 import { ELSEWHERE, nextState, type ShardEvent, type ShardState } from '../../src/shards/shard-state.js'
-import { type Outlook, step } from '../../src/shards/shares.js'
+import { planHandovers, type RegionView } from '../../src/shards/shares.js'
 
 /** `none`, `other` and `self` are rosters. `old` was asked for at the start, and `lapsed` after the lease had run out. */
 const eventOf = (text: string, now: number): ShardEvent<string> => {
@@ -11,8 +11,8 @@ const eventOf = (text: string, now: number): ShardEvent<string> => {
     return {
       name: 'listed',
       owner: name,
-      askedAt: flags.includes('old') ? 0 : now,
-      hasLapsed: flags.includes('lapsed'),
+      requestedAt: flags.includes('old') ? 0 : now,
+      hadLeasesExpired: flags.includes('lapsed'),
     }
   return { name, own: 'replica', error: 'an error' } as ShardEvent<string>
 }
@@ -69,7 +69,7 @@ describe('[PROC-2] a process that balances shards', () => {
     b: ELSEWHERE,
   }
 
-  it.each<[string, string, Partial<Outlook>, number[], number[]]>([
+  it.each<[string, string, Partial<RegionView>, number[], number[]]>([
     ['takes its share of the free shards', '....', {}, [0, 2], []],
     ['takes the others if they stay free', '....', { now: 250 }, [0, 1, 2, 3], []],
     ['opens four shards at a time', '+++.....', { now: 250 }, [3], []],
@@ -83,7 +83,16 @@ describe('[PROC-2] a process that balances shards', () => {
     const owners = [...shards].map((shard) => ({ a, p: a, b })[shard])
     const runners = { members: [a!, b!], owners }
     const states = [...shards].map((shard) => STATES[shard]!)
-    expect(step(states, { id: 'a', runners, former: new Map(), wants: 'share', now: 0, ...outlook })).toEqual({
+    expect(
+      planHandovers(states, {
+        id: 'a',
+        eligible: runners,
+        previousOwners: new Map(),
+        wants: 'share',
+        now: 0,
+        ...outlook,
+      }),
+    ).toEqual({
       take,
       give,
     })

@@ -1,7 +1,7 @@
 /** The even division of shards between processes. */
 import type { Member, Roster } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
-import { hasSurplus, isShort, sharesOf } from '../../src/shards/shares.js'
+import { hasSurplus, isBelowShare, shardsToTake } from '../../src/shards/shares.js'
 
 const members: Member[] = ['a', 'b', 'c'].map((id) => ({ id, address: id }))
 /** @param owners an id for each shard, a dot for a free one */
@@ -14,7 +14,7 @@ describe('[PROC-2] a process that divides shards evenly', () => {
   it('takes only free shards that no other process takes', () => {
     const takes = (owners: string, former: readonly [number, string][] = []) => {
       const free = [...owners].flatMap((owner, shard) => (owner === '.' ? shard : []))
-      return members.map(({ id }) => sharesOf(id, free, rosterOf(owners), new Map(former)))
+      return members.map(({ id }) => shardsToTake(id, free, rosterOf(owners), new Map(former)))
     }
     expect(takes('........')).toEqual([
       [0, 3, 6],
@@ -33,7 +33,7 @@ describe('[PROC-2] a process that divides shards evenly', () => {
   })
 
   it('expects more shards while it has fewer than its fair share', () => {
-    const expects = (owners: string) => members.map(({ id }) => isShort(id, rosterOf(owners)))
+    const expects = (owners: string) => members.map(({ id }) => isBelowShare(id, rosterOf(owners)))
     expect(expects('aaabbb')).toEqual([false, false, true])
     expect(expects('aaab')).toEqual([false, false, true])
     expect(expects('aa')).toEqual([false, false, false])

@@ -41,7 +41,7 @@ export class ActivityPart implements Part {
 
   /** Answers the region's other servers when they request this one's samples or history. */
   readonly calls: Pick<ServerCalls, 'activity' | 'history'> = {
-    activity: async (after) => this.#recorder?.after(after) ?? { samples: [], servers: [] },
+    activity: async (after) => this.#recorder?.activitySince(after) ?? { samples: [], servers: [] },
     history: () => this.#history.entries,
   }
 

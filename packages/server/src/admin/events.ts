@@ -80,13 +80,13 @@ class Cursor {
     const { wholeRegion, clock } = this.#host
     const startedAt = clock.now()
     const endOffsets = new Map<number, number>()
-    const { count: shardCount } = wholeRegion
+    const { shardCount } = wholeRegion
     for (const remaining = Array.from({ length: shardCount }, (_, shard) => shard); remaining.length > 0; ) {
       const request = { time: this.#time, places: this.#offsets, kinds: this.#kinds, sink }
       // A sink takes one batch at a time, and the caller should get progress after each.
       const shards = remaining.splice(0, sink === undefined ? SHARDS_PER_BATCH : 1)
       const pages = await wholeRegion.onShards('events', [request], shards).catch((error: unknown) => {
-        if (wholeRegion.count === shardCount) throw error
+        if (wholeRegion.shardCount === shardCount) throw error
       })
       // The region was split into more shards meanwhile. The new shards continue from the position's time.
       if (!pages) return yield* this.readBatches(sink)
@@ -96,7 +96,7 @@ class Cursor {
         if (next.entry <= endOffsets.get(shard)!) remaining.push(shard)
       }
       await yieldToLoop(clock)
-      if (wholeRegion.count !== shardCount) return yield* this.readBatches(sink)
+      if (wholeRegion.shardCount !== shardCount) return yield* this.readBatches(sink)
     }
     this.#time = startedAt
   }

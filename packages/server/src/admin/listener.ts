@@ -49,7 +49,7 @@ const serverHandlers = (options: AdminOptions): AdminHandlers => {
       return ready ? { text: 'ok\n' } : { status: 503, text: `${reasons.join('\n')}\n` }
     },
     metrics: async () => ({ type: registry.contentType, text: withFormerMetrics(await registry.metrics()) }),
-    status: async () => regionStatus(status(), await wholeRegion.onProcesses('report'), wholeRegion.count),
+    status: async () => regionStatus(status(), await wholeRegion.onProcesses('report'), wholeRegion.shardCount),
     history: () => activity.lastDay(),
     rekey: async () => {
       await wholeRegion.onProcesses('rekey')

@@ -38,7 +38,7 @@ export const listRecentSessions = async (
   wholeRegion: ShardCaller,
   { before, limit = RECENT_SESSIONS.usual }: AdminRequest<'recent'>,
 ): Promise<AdminAnswer<'recent'>> => {
-  const shards = await wholeRegion.onShards('latest', [parsePosition(before, wholeRegion.count), limit])
+  const shards = await wholeRegion.onShards('latest', [parsePosition(before, wholeRegion.shardCount), limit])
   const all = [...shards].flatMap(([shard, latest]) => rankSessions(shard, latest)).sort((a, b) => b.rank - a.rank)
   const next = Array.from({ length: shards.size }, (_, shard) => shards.get(shard)!.rest)
   // Sessions that do not fit on this page must be on the next one.

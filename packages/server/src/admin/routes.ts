@@ -58,7 +58,7 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
     activity: ({ after }) => activityAfter(host, after),
     live: (_, caller) => streamLiveUpdates(() => allRegions(caller), caller, clock),
     inspect: async ({ handle }) => {
-      const shard = shardOf(handle, wholeRegion.count)
+      const shard = shardOf(handle, wholeRegion.shardCount)
       return (await wholeRegion.onShards('inspect', [handle, showData], [shard])).get(shard)!
     },
     session: (request) => callSession(sessions, request),
@@ -75,7 +75,7 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
     },
     versions: async ({ slice, asOf }) => {
       const [versions] = (
-        await wholeRegion.onShards('versions', [slice, asOf], [shardOfSlice(slice, wholeRegion.count)])
+        await wholeRegion.onShards('versions', [slice, asOf], [shardOfSlice(slice, wholeRegion.shardCount)])
       ).values()
       return { versions: versions! }
     },

@@ -46,7 +46,7 @@ export class AttachedRegion {
   private constructor(region: Region, options: AttachedRegionOptions) {
     this.#region = region
     this.#options = options
-    const { whole: wholeRegion } = AppProcess.of(region, 'command')
+    const { wholeRegion } = AppProcess.of(region, 'command')
     const servers = new WholeRegion<Pick<ServerCalls, 'history'>>(region, {})
     this.handlers = createAdminHandlers(
       {
@@ -92,7 +92,7 @@ export class AttachedRegion {
     const attached = new AttachedRegion(region, options)
     try {
       // Make a first call now. Only that distinguishes a wrong secret from a process that does not answer.
-      await AppProcess.of(region).whole.onShards('status', [], [0])
+      await AppProcess.of(region).wholeRegion.onShards('status', [], [0])
     } catch (error) {
       // An app of an earlier version lacks this call, but still answers session calls.
       if (isSojournError(error, 'LINK_VERSION')) return attached
@@ -116,9 +116,9 @@ export class AttachedRegion {
 
   /** Merges the status of all processes. If a shard is between two owners, it waits for the new one and asks again. */
   async #status(): Promise<AdminStatus> {
-    const { whole: wholeRegion } = AppProcess.of(this.#region)
+    const { wholeRegion } = AppProcess.of(this.#region)
     let reports = await wholeRegion.onProcesses('report')
-    if (new Set([...reports.values()].flatMap(({ shards }) => shards)).size < wholeRegion.count) {
+    if (new Set([...reports.values()].flatMap(({ shards }) => shards)).size < wholeRegion.shardCount) {
       await wholeRegion.onShards('status', [])
       reports = await wholeRegion.onProcesses('report')
     }
@@ -126,7 +126,7 @@ export class AttachedRegion {
     if (statuses.length === 0) throw new SojournError('UNAVAILABLE', 'the processes of the region have left. Try again')
     const reasons = [...new Set(statuses.flatMap((status) => status.reasons))]
     this.#members = statuses[0]!.members
-    return regionStatus({ ...statuses[0]!, ready: reasons.length === 0, reasons }, reports, wholeRegion.count)
+    return regionStatus({ ...statuses[0]!, ready: reasons.length === 0, reasons }, reports, wholeRegion.shardCount)
   }
 
   #targetFor(region: string): RegionTarget {

@@ -13,7 +13,7 @@
 import { createHash } from 'node:crypto'
 import { ByteWriter, type Row, SojournError, VERSION } from '@sojourn/core/internal'
 import { jsonIn } from '@sojourn/net'
-import { rowsIn } from '@sojourn/region/admin'
+import { decodeRows } from '@sojourn/region/admin'
 import { ENCRYPTION_OVERHEAD_BYTES, type Encryption } from '@sojourn/store/keys'
 import { BackupCipher, type BackupIdentity, type EncryptionHeader } from './cipher.js'
 
@@ -181,7 +181,7 @@ const readRows = async function* (
     if (length > MAX_CHUNK_BYTES) throwDamaged('a chunk is too long')
     const chunk = await reader.take(length)
     if (cipher === 'closed') continue
-    const rows = rowsIn(decryptor ? decryptor.decrypt(chunk) : chunk)
+    const rows = decodeRows(decryptor ? decryptor.decrypt(chunk) : chunk)
     count += rows.length
     yield rows
   }

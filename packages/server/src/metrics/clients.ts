@@ -2,12 +2,12 @@
  * Defines the metrics of the client listener. They are summed over all clients, and read from its status on a scrape.
  */
 
-import { codesLike, type Instruments, withZeros } from '@sojourn/region/admin'
+import { codesMatching, type Instruments, withZeros } from '@sojourn/region/admin'
 import { KINDS, noTotals } from '@sojourn/region/clients'
 import type { ClientsStatus } from '@sojourn/wire'
 
 /** The error codes with which clients are refused. Their counters start at 0. */
-const CLIENT_CODES = codesLike(/^(TOKEN_REFUSED|OVERLOADED|FRAME_|LINK_(VERSION|TIMEOUT|CLOSED))/)
+const CLIENT_CODES = codesMatching(/^(TOKEN_REFUSED|OVERLOADED|FRAME_|LINK_(VERSION|TIMEOUT|CLOSED))/)
 
 const ZEROS = Object.fromEntries(KINDS.map((kind) => [kind, 0])) as ClientsStatus['kept']
 

@@ -25,17 +25,17 @@ export const createOwnerRequester = ({ wholeRegion }: OpenedRegion): AskKeyOwner
   const startBatch = (shard: number): Batch => {
     const send = async () => {
       batch.freeBytes = 0
-      if (batch.shardCount !== wholeRegion.count) return undefined
+      if (batch.shardCount !== wholeRegion.shardCount) return undefined
       try {
         return (await wholeRegion.onShards('keyspace', [batch.requests], [shard])).get(shard)!
       } catch (error) {
-        if (batch.shardCount === wholeRegion.count) throw error
+        if (batch.shardCount === wholeRegion.shardCount) throw error
         return undefined
       }
     }
     const batch: Batch = {
       requests: [],
-      shardCount: wholeRegion.count,
+      shardCount: wholeRegion.shardCount,
       freeBytes: MAX_BATCH_BYTES,
       answers: Promise.allSettled([latestBatches.get(shard)?.answers]).then(send),
     }
@@ -43,10 +43,11 @@ export const createOwnerRequester = ({ wholeRegion }: OpenedRegion): AskKeyOwner
     return batch
   }
   const ask: AskKeyOwner = async (request) => {
-    const shard = shardOf(request.handle, wholeRegion.count)
+    const shard = shardOf(request.handle, wholeRegion.shardCount)
     const bytes = Buffer.byteLength(JSON.stringify(request))
     const latest = latestBatches.get(shard)
-    const batch = latest?.shardCount === wholeRegion.count && latest.freeBytes >= bytes ? latest : startBatch(shard)
+    const batch =
+      latest?.shardCount === wholeRegion.shardCount && latest.freeBytes >= bytes ? latest : startBatch(shard)
     batch.freeBytes -= bytes
     const index = batch.requests.push(request) - 1
     const answers = await batch.answers

@@ -21,7 +21,7 @@ export const MOVE_MUTATIONS: readonly SeededBug[] = [
     'write-after-the-last-copy',
     'a shard takes writes until it hears that the region has moved',
     10,
-    edit(ATTEMPT, 'const pausing = own.pause();', 'const pausing = Promise.resolve();'),
+    edit(ATTEMPT, 'const pausing = source.pause();', 'const pausing = Promise.resolve();'),
     edit(STORE_COPY, 'await gate.shut();', ''),
   ),
   bug(
@@ -34,7 +34,11 @@ export const MOVE_MUTATIONS: readonly SeededBug[] = [
     'open-the-old-place-again',
     'a process that starts in the old place heeds neither its note nor its marks',
     10,
-    edit('region/dist/placement.js', 'if (departure || (arrival && !where.arrival))', 'if (arrival && !where.arrival)'),
+    edit(
+      'region/dist/placement.js',
+      'if (departure || (arrival && !located.arrival))',
+      'if (arrival && !located.arrival)',
+    ),
     IGNORE_MOVE_MARKER,
   ),
   bug(
@@ -47,7 +51,7 @@ export const MOVE_MUTATIONS: readonly SeededBug[] = [
     'stay-without-the-note',
     'an owner that hears nothing gives the attempt up without writing its note',
     10,
-    edit(ATTEMPT, "this.#state === 'frozen' ? await decide(shards.storage, this.id) : undefined", 'undefined'),
+    edit(ATTEMPT, "this.#state === 'frozen' ? await decideOutcome(shards.storage, this.id) : undefined", 'undefined'),
   ),
   bug(
     'switch-to-an-unsynced-copy',
@@ -59,7 +63,7 @@ export const MOVE_MUTATIONS: readonly SeededBug[] = [
     'wait-for-a-region-that-has-split',
     'a region that has missed the switch waits for links that its peers refuse',
     10,
-    edit('region/dist/moving/move.js', 'this.#isBehind = true;', ''),
+    edit('region/dist/moving/move.js', 'this.#hasSplitPeer = true;', ''),
   ),
   bug(
     'leave-the-events-behind',
@@ -75,6 +79,6 @@ export const MOVE_MUTATIONS: readonly SeededBug[] = [
     'keep-the-old-sessions',
     'the old place is noted as erased, and keeps its rows',
     10,
-    edit('region/dist/moving/copies.js', 'await wipe(storage, check);', ''),
+    edit('region/dist/moving/copies.js', 'await wipe(storage, throwIfCancelled);', ''),
   ),
 ]

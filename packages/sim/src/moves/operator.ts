@@ -143,10 +143,10 @@ export class Operator {
   #describeUnfinishedMoveAt({ name, opened }: RegionProcess, { shards, location }: LocationPlan): string | undefined {
     if (opened === undefined) return `${name} is not open`
     const { move, roster } = opened
-    const { place } = opened.membership.where
+    const { location: place } = opened.membership.located
     if (move && move.state !== 'done') return `the move at ${name} is ${move.state}: ${move.reasons.join('; ')}`
     const hasArrived =
-      roster.owners.length === shards && this.#site.locations[location]!.containsStore(String(place.location))
-    return hasArrived ? undefined : `${name} has ${roster.owners.length} shards in ${place.location}`
+      roster.owners.length === shards && this.#site.locations[location]!.containsStore(String(place.pathOrUrl))
+    return hasArrived ? undefined : `${name} has ${roster.owners.length} shards in ${place.pathOrUrl}`
   }
 }

@@ -21,7 +21,7 @@ export interface Metric {
 }
 
 /** Reports one series with each call of `set`, or returns the value of a metric without labels. */
-type Read = (set: (labels: Labels, value: number) => void) => unknown
+type Collect = (set: (labels: Labels, value: number) => void) => unknown
 
 interface Branch<T> {
   readonly next: Map<Labels[string], Branch<T>>
@@ -112,10 +112,10 @@ export class Instruments {
   /** @param labels the known values of each label, whose counts start at 0 */
   counter(name: string, help: string, labels: { readonly [label: string]: readonly string[] }): Counter {
     const counter = new Counter()
-    let known: Labels[] = [{}]
+    let combinations: Labels[] = [{}]
     for (const [label, values] of Object.entries(labels))
-      known = known.flatMap((others) => values.map((value) => ({ ...others, [label]: value })))
-    for (const each of known) counter.inc(each, 0)
+      combinations = combinations.flatMap((others) => values.map((value) => ({ ...others, [label]: value })))
+    for (const each of combinations) counter.inc(each, 0)
     this.all.push({ name, help, type: 'counter', aggregator: 'sum', samples: () => counter.samples() })
     return counter
   }
@@ -126,20 +126,20 @@ export class Instruments {
     return histogram
   }
 
-  gauge(name: string, help: string, read: Read, aggregator: Aggregator = 'sum'): void {
-    this.all.push({ name, help, type: 'gauge', aggregator, samples: () => samplesOf(read) })
+  gauge(name: string, help: string, collect: Collect, aggregator: Aggregator = 'sum'): void {
+    this.all.push({ name, help, type: 'gauge', aggregator, samples: () => samplesOf(collect) })
   }
 
   /** Adds a counter whose value is read from elsewhere. */
-  total(name: string, help: string, read: Read): void {
-    this.all.push({ name, help, type: 'counter', aggregator: 'sum', samples: () => samplesOf(read) })
+  total(name: string, help: string, collect: Collect): void {
+    this.all.push({ name, help, type: 'counter', aggregator: 'sum', samples: () => samplesOf(collect) })
   }
 }
 
-const samplesOf = async (read: Read): Promise<Sample[]> => {
+const samplesOf = async (collect: Collect): Promise<Sample[]> => {
   const samples: Sample[] = []
-  const only = await read((labels, value) => void samples.push({ labels, value }))
-  return typeof only === 'number' ? [{ labels: {}, value: only }] : samples
+  const unlabelledValue = await collect((labels, value) => void samples.push({ labels, value }))
+  return typeof unlabelledValue === 'number' ? [{ labels: {}, value: unlabelledValue }] : samples
 }
 
 /** Reports one series for each entry of an object, with the key as a label. Undefined values are left out. */
@@ -148,7 +148,7 @@ export const byLabel =
     label: string,
     entries: () => { readonly [key: string]: T },
     pick: (entry: T) => unknown = (entry) => entry,
-  ): Read =>
+  ): Collect =>
   (set) => {
     for (const [key, entry] of Object.entries(entries())) {
       const value = pick(entry)

@@ -14,18 +14,18 @@ export const isTimed = (name: CallName): boolean =>
 
 export const OPERATIONS = CALL_NAMES.filter(isTimed)
 
-export const codesLike = (pattern: RegExp) =>
+export const codesMatching = (pattern: RegExp) =>
   (Object.keys(ERROR_CODES) as ErrorCode[]).filter((code) => pattern.test(code))
 
 /** Errors of session calls. */
 export const CALL_CODES = [
-  ...codesLike(/^(SESSION_|SUBJECT_|INVALID_|QUORUM_|OVERLOADED|TIMEOUT|REPLICA_|STORE_(CORRUPT|FAILED|FENCED))/),
+  ...codesMatching(/^(SESSION_|SUBJECT_|INVALID_|QUORUM_|OVERLOADED|TIMEOUT|REPLICA_|STORE_(CORRUPT|FAILED|FENCED))/),
   'BUG',
 ]
 /** Faults that a replica survives. */
-export const FAULT_CODES = codesLike(/^(STORE_|CLOCK_|ITEM_|ENCRYPTION_|INVALID_OPTION|OPTIONS_|LINK_REGION_TAKEN)/)
+export const FAULT_CODES = codesMatching(/^(STORE_|CLOCK_|ITEM_|ENCRYPTION_|INVALID_OPTION|OPTIONS_|LINK_REGION_TAKEN)/)
 /** Reasons for refusing peers or their frames. */
-export const PEER_CODES = codesLike(/^(LINK_|FRAME_|RECORD_|CHANGE_|OVERLOADED)/)
+export const PEER_CODES = codesMatching(/^(LINK_|FRAME_|RECORD_|CHANGE_|OVERLOADED)/)
 /** Failures of peer connections without an error code. */
 export const CONNECTION_FAULTS = [
   'refused',

@@ -9,7 +9,7 @@ export interface MetricsRegistry {
 }
 
 /** One metric for all regions in this process, in the shape that a registry expects. */
-class Family {
+class MetricFamily {
   /** Mutable, because an OpenMetrics registry changes it. */
   name: string
   /** The metric of each region. */
@@ -19,14 +19,14 @@ class Family {
   /** `@prometheus-io/client` keeps the last values of a worker that has shut down, if this is `sum`. */
   readonly aggregator: 'sum' | 'omit'
   /** The aggregator for the values of running workers. */
-  readonly #joinedBy: Metric['aggregator']
+  readonly #liveAggregator: Metric['aggregator']
 
   constructor({ name, help, type, aggregator }: Metric) {
     this.name = name
     this.help = help
     this.type = type
     this.aggregator = type === 'gauge' ? 'omit' : 'sum'
-    this.#joinedBy = aggregator
+    this.#liveAggregator = aggregator
   }
 
   async get() {
@@ -34,7 +34,7 @@ class Family {
       (await metric.samples()).map((sample) => ({ ...sample, labels: { ...sample.labels, region } })),
     )
     const { name, help, type } = this
-    return { name, help, type, aggregator: this.#joinedBy, values: (await Promise.all(labelled)).flat() }
+    return { name, help, type, aggregator: this.#liveAggregator, values: (await Promise.all(labelled)).flat() }
   }
 
   /** Does nothing, because the region owns the values. */
@@ -46,18 +46,19 @@ class Family {
  * @returns a function that removes their values
  * @throws INVALID_OPTION if the registry has another metric with one of the names
  */
-export const showMetrics = (registry: MetricsRegistry, region: string, metrics: readonly Metric[]): (() => void) => {
+export const exposeMetrics = (registry: MetricsRegistry, region: string, metrics: readonly Metric[]): (() => void) => {
   const families = metrics.map((metric) => {
-    const family = (registry.getSingleMetric(metric.name) ?? new Family(metric)) as Family
+    const family = (registry.getSingleMetric(metric.name) ?? new MetricFamily(metric)) as MetricFamily
     // `instanceof` would fail after a hot reload, which loads the class again.
     if (family.sources === undefined) refuseOption('registry', `has another metric named ${metric.name}. Rename it`)
     return family
   })
-  for (const [at, family] of families.entries()) {
-    family.sources.set(region, metrics[at]!)
-    if (registry.getSingleMetric(metrics[at]!.name) !== family) registry.registerMetric(family as never)
+  for (const [index, family] of families.entries()) {
+    family.sources.set(region, metrics[index]!)
+    if (registry.getSingleMetric(metrics[index]!.name) !== family) registry.registerMetric(family as never)
   }
   return () => {
-    for (const [at, { sources }] of families.entries()) if (sources.get(region) === metrics[at]) sources.delete(region)
+    for (const [index, { sources }] of families.entries())
+      if (sources.get(region) === metrics[index]) sources.delete(region)
   }
 }

@@ -8,11 +8,11 @@ import { CONNECTION_FAULTS, PEER_CODES, withZeros } from './labels.js'
 
 const ORIGINS = ['local', 'remote']
 
-export const countEvents = (instruments: Instruments, replica: OwnShards) => {
+export const addSessionCounters = (instruments: Instruments, ownShards: OwnShards) => {
   const origin = (from: string) => (from === 'local' ? 'local' : 'remote')
   const countByOrigin = (kind: 'created' | 'updated' | 'elevated' | 'rotated', name: string, help: string) => {
     const counter = instruments.counter(name, `${help}, by origin`, { origin: ORIGINS })
-    replica.on(kind, (event) => counter.inc({ origin: origin(event.origin) }))
+    ownShards.on(kind, (event) => counter.inc({ origin: origin(event.origin) }))
     return counter
   }
   const created = countByOrigin('created', 'sojourn_sessions_created_total', 'Sessions created')
@@ -29,20 +29,20 @@ export const countEvents = (instruments: Instruments, replica: OwnShards) => {
   instruments.total(
     'sojourn_sessions_expired_young_total',
     'Sessions that expired younger than twice their idle timeout',
-    () => replica.snapshot().totals.expiredYoung ?? 0,
+    () => ownShards.snapshot().totals.expiredYoung ?? 0,
   )
-  replica.on('ended', (event) => ended.inc({ reason: event.reason, origin: origin(event.origin) }))
-  replica.on('expired', (event) => expired.inc({ cause: event.cause }))
+  ownShards.on('ended', (event) => ended.inc({ reason: event.reason, origin: origin(event.origin) }))
+  ownShards.on('expired', (event) => expired.inc({ cause: event.cause }))
   return { created, ended, expired }
 }
 
 /** Registers the metrics of records, memory and queues. */
-export const readUsage = (instruments: Instruments, replica: OwnShards): void => {
-  const status = () => replica.snapshot()
+export const addUsageMetrics = (instruments: Instruments, ownShards: OwnShards): void => {
+  const status = () => ownShards.snapshot()
   instruments.gauge(
     'sojourn_shards',
     'Shards that this process runs, of all shards of the region',
-    () => replica.shards,
+    () => ownShards.count,
   )
   instruments.gauge('sojourn_sessions', 'Records held, by state: live, expired (not yet purged), ended', (set) => {
     const { sessions, expired } = status()
@@ -60,7 +60,7 @@ export const readUsage = (instruments: Instruments, replica: OwnShards): void =>
     'sojourn_move_progress',
     'The share of the records that a move or split has copied, by its state. No series without one',
     (set) => {
-      const { state, copied = 0, total = 0 } = replica.region.move ?? {}
+      const { state, copied = 0, total = 0 } = ownShards.region.move ?? {}
       if (state) set({ state }, total > 0 ? copied / total : Number(state !== 'waiting' && state !== 'copying'))
     },
     'max',
@@ -93,8 +93,8 @@ export const readUsage = (instruments: Instruments, replica: OwnShards): void =>
 }
 
 /** Registers the metrics of commits, refused items, repairs and catch-ups. */
-export const readTraffic = (instruments: Instruments, replica: OwnShards): void => {
-  const status = () => replica.snapshot()
+export const addTrafficMetrics = (instruments: Instruments, ownShards: OwnShards): void => {
+  const status = () => ownShards.snapshot()
   instruments.total('sojourn_commits_total', 'Commits from calls and from peers', () => status().totals.commits)
   instruments.total('sojourn_refused_total', 'Peer connections and frames that were refused, by code', (set) => {
     for (const [code, count] of withZeros(PEER_CODES, status().totals.refused)) set({ code }, count)
@@ -137,39 +137,51 @@ export const readTraffic = (instruments: Instruments, replica: OwnShards): void 
   })
 }
 
-export const readLinks = (instruments: Instruments, replica: OwnShards): void => {
-  const links = () => replica.snapshot().links
-  const each = (name: string, help: string, read: (link: LinkStatus) => number | undefined, by?: Aggregator) =>
-    instruments.gauge(name, help, byLabel('peer', links, read), by)
-  each('sojourn_link_up', '1 if the peer is linked, else 0', ({ state }) => (state === 'down' ? 0 : 1), 'min')
-  each('sojourn_link_live', '1 if the link is in step, else 0', ({ state }) => (state === 'live' ? 1 : 0), 'min')
-  each(
+export const addLinkMetrics = (instruments: Instruments, ownShards: OwnShards): void => {
+  const links = () => ownShards.snapshot().links
+  const peerGauge = (
+    name: string,
+    help: string,
+    read: (link: LinkStatus) => number | undefined,
+    aggregator?: Aggregator,
+  ) => instruments.gauge(name, help, byLabel('peer', links, read), aggregator)
+  peerGauge('sojourn_link_up', '1 if the peer is linked, else 0', ({ state }) => (state === 'down' ? 0 : 1), 'min')
+  peerGauge('sojourn_link_live', '1 if the link is in step, else 0', ({ state }) => (state === 'live' ? 1 : 0), 'min')
+  peerGauge(
     'sojourn_link_lag_seconds',
     'Age of the oldest commit that a peer has not acknowledged',
     ({ lag }) => lag / 1_000,
     'max',
   )
-  each('sojourn_link_unacked_commits', 'Commits that a peer has not acknowledged', ({ unacked }) => unacked)
-  each('sojourn_link_to_receive_commits', 'Commits of a peer that have not arrived here', ({ toReceive }) => toReceive)
-  each(
+  peerGauge('sojourn_link_unacked_commits', 'Commits that a peer has not acknowledged', ({ unacked }) => unacked)
+  peerGauge(
+    'sojourn_link_to_receive_commits',
+    'Commits of a peer that have not arrived here',
+    ({ toReceive }) => toReceive,
+  )
+  peerGauge(
     'sojourn_link_rtt_seconds',
     'Round-trip time of a link, in seconds',
     ({ rtt }) => (rtt === undefined ? undefined : rtt / 1_000),
     'max',
   )
-  each(
+  peerGauge(
     'sojourn_link_clock_skew_seconds',
     'Seconds that the clock of a peer is ahead',
     ({ skew }) => skew / 1_000,
     'average',
   )
-  each(
+  peerGauge(
     'sojourn_link_differing_options',
     'Options that must be the same in all regions, and differ at the peer',
     ({ differingOptions }) => differingOptions?.length,
     'max',
   )
-  each('sojourn_link_buffered_bytes', 'Bytes that wait for the socket of a link', ({ bufferedBytes }) => bufferedBytes)
+  peerGauge(
+    'sojourn_link_buffered_bytes',
+    'Bytes that wait for the socket of a link',
+    ({ bufferedBytes }) => bufferedBytes,
+  )
   instruments.total('sojourn_link_bytes_total', 'Bytes of link frames, by peer and direction', (set) => {
     for (const [peer, { bytes }] of Object.entries(links())) {
       set({ peer, direction: 'sent' }, bytes.sent)
@@ -190,9 +202,9 @@ const SINK_TOTALS = [
   ['gaps', 'sojourn_sink_gaps_total', 'Times that a sink fell so far behind that events were dropped'],
 ] as const
 
-export const readSinks = (instruments: Instruments, replica: OwnShards): void => {
-  const sinks = () => replica.snapshot().events?.sinks ?? {}
-  const archive = () => replica.snapshot().events?.archive
+export const addSinkMetrics = (instruments: Instruments, ownShards: OwnShards): void => {
+  const sinks = () => ownShards.snapshot().events?.sinks ?? {}
+  const archive = () => ownShards.snapshot().events?.archive
   const bySink = (read: (status: SinkStatus) => number) => byLabel('sink', sinks, read)
   for (const [field, name, help] of SINK_TOTALS) {
     const total = bySink((status) => status[field])
