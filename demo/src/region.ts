@@ -1,7 +1,7 @@
 /** Runs one region in its own process: `region.js eu`. The cluster marks its output with its name. */
 import { once } from 'node:events'
 import { pageAnswer } from '@sojourn/console'
-import { answerHttp } from '@sojourn/net'
+import { sendHttpResponse } from '@sojourn/net'
 import { type LinkChange, openReplica, type Replica } from '@sojourn/replica'
 import type { RequestHandler } from 'express'
 import { account } from './account.js'
@@ -52,7 +52,7 @@ const follow = (replica: Replica): (() => void) => {
 
 const page: RequestHandler = ({ method, originalUrl, headers }, response, next) => {
   const answer = ['GET', 'HEAD'].includes(method) && pageAnswer(originalUrl, headers['accept-encoding'])
-  if (answer) answerHttp(response, answer, method === 'HEAD').catch(() => response.destroy())
+  if (answer) sendHttpResponse(response, answer, method === 'HEAD').catch(() => response.destroy())
   else next()
 }
 

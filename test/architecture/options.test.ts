@@ -1,6 +1,6 @@
 /** Each option is declared once: its default and name appear only in that declaration. */
 import { CLIENT_OPTIONS } from '@sojourn/client'
-import { CALL_OPTIONS, insideOf, type Option, type Options } from '@sojourn/core/internal'
+import { CALL_OPTIONS, type Option, type Options, optionsOfGroup } from '@sojourn/core/internal'
 import { POSTGRES_OPTIONS } from '@sojourn/engines/postgres'
 import { STORE_OPTIONS } from '@sojourn/express'
 import {
@@ -23,7 +23,7 @@ import { filesBelow, readSource } from '../support/sources.js'
 /** Every declared option, by its path. */
 const pathsOf = (options: Options, prefix = ''): [path: string, option: Option][] =>
   Object.entries(options).flatMap(([name, option]) => {
-    const inside = insideOf(option)
+    const inside = optionsOfGroup(option)
     const path = `${prefix}${name}`
     return [[path, option] as [string, Option], ...(inside ? pathsOf(inside, `${path}.`) : [])]
   })

@@ -8,7 +8,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from '@sojourn/client'
-import { cannotListen } from '@sojourn/net'
+import { listenError } from '@sojourn/net'
 import { openReplica } from '@sojourn/replica'
 import { afterEach, describe, expect, it } from 'vitest'
 import { freePort } from '../support/free-port.js'
@@ -277,7 +277,7 @@ describe('[SRV-3] a server that cannot start', () => {
 
   it('suggests a remedy for each error of listening on an address', () => {
     const at = { name: 'links', option: 'links.port', host: '::1', port: 80 }
-    const says = (code: string) => cannotListen(at, Object.assign(new Error(code), { code })).message
+    const says = (code: string) => listenError(at, Object.assign(new Error(code), { code })).message
     expect(says('EACCES')).toBe(
       'INVALID_OPTION: links: cannot listen on [::1]:80 (EACCES): this process may not use the port. Choose one above 1023, or 0 for any free one',
     )

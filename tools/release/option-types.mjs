@@ -2,7 +2,7 @@
 import { CLIENT_OPTIONS } from '../../packages/client/dist/options.js'
 import { CALL_OPTIONS } from '../../packages/core/dist/api/call-options.js'
 import { LIMITS } from '../../packages/core/dist/options/limits.js'
-import { insideOf } from '../../packages/core/dist/options/option-table.js'
+import { optionsOfGroup } from '../../packages/core/dist/options/option-table.js'
 import { POSTGRES_OPTIONS } from '../../packages/engines/dist/postgres/options.js'
 import { ENGINE_OPTIONS } from '../../packages/engines/dist/shared/options.js'
 import { SINK_TABLES } from '../../packages/events/dist/sinks/options.js'
@@ -59,7 +59,7 @@ const LATER_PORTS = ['movedFrom']
 /** @param isComplete true if all members are present, as in settings */
 const membersOf = (options, indent, isComplete = false) =>
   Object.entries(options).flatMap(([name, option]) => {
-    const inside = insideOf(option)
+    const inside = optionsOfGroup(option)
     const mark = (isComplete && !LATER_PORTS.includes(name)) || option.isRequired ? '' : '?'
     const orNone = mark === '' ? '' : ' | undefined'
     const doc = docstring(docOf(option), indent)
@@ -97,8 +97,8 @@ const PACKAGES = [
       "import type { Clock, Duration, EventSink, Level, Limits, Random, StorageEngine, Transport } from '@sojourn/core/internal'",
       "import type { Encryption, Fsync } from '@sojourn/store'",
     ],
-    tables: { ReplicaOptions: REPLICA_OPTIONS, EventOptions: insideOf(REPLICA_OPTIONS.events) },
-    complete: { Ports: insideOf(REPLICA_OPTIONS.ports) },
+    tables: { ReplicaOptions: REPLICA_OPTIONS, EventOptions: optionsOfGroup(REPLICA_OPTIONS.events) },
+    complete: { Ports: optionsOfGroup(REPLICA_OPTIONS.ports) },
   },
   {
     path: 'packages/region/src',
@@ -110,7 +110,7 @@ const PACKAGES = [
       "import type { ProcessSockets } from './process-sockets.js'",
     ],
     tables: { RegionOptions: REGION_OPTIONS },
-    complete: { RegionPorts: insideOf(REGION_OPTIONS.ports) },
+    complete: { RegionPorts: optionsOfGroup(REGION_OPTIONS.ports) },
   },
   {
     path: 'packages/engines/src/shared',
@@ -134,7 +134,7 @@ const PACKAGES = [
       "import type { Dial, TlsOptions } from './websocket.js'",
     ],
     tables: CLIENT_OPTIONS,
-    complete: { ClientLimits: insideOf(CLIENT_OPTIONS.ClientOptions.limits) },
+    complete: { ClientLimits: optionsOfGroup(CLIENT_OPTIONS.ClientOptions.limits) },
   },
   {
     path: 'packages/events/src/sinks',

@@ -1,7 +1,7 @@
 /** Exports a session as an Automerge document, for tools that read Automerge's format. */
 import { change, type Doc, Float64, init } from '@automerge/automerge'
 import { type SessionApi, sessionKey } from '@sojourn/core'
-import { isPlainObject, thaw } from '@sojourn/core/internal'
+import { isPlainObject, mutableCopy } from '@sojourn/core/internal'
 
 /**
  * Automerge stores a whole number as a 64-bit integer, which it clamps and reads back as a BigInt. Large numbers are
@@ -30,7 +30,7 @@ export const exportDocument = async (
   const session = await sessions.get(id)
   if (!session) return undefined
   return change(init<Record<string, unknown>>({ actor: sessionKey(id) }), { time: 0 }, (document) => {
-    Object.assign(document, thaw(session.data))
+    Object.assign(document, mutableCopy(session.data))
     assignLargeNumbers(document, session.data)
   })
 }

@@ -29,21 +29,25 @@ export const snapshotIn = (answer: SuccessAnswer, base?: SessionSnapshot): Sessi
  * @param now returns the time of the server's clock
  * @throws FRAME_UNEXPECTED
  */
-export const resultIn = ({ gives }: CallDeclaration, answer: SuccessAnswer, now: () => number | undefined): unknown => {
+export const resultIn = (
+  { returns }: CallDeclaration,
+  answer: SuccessAnswer,
+  now: () => number | undefined,
+): unknown => {
   switch (answer.type) {
     case 'made':
     case 'madeWho':
-      if (gives === 'new session') return new SessionSnapshot(answer).toSession(answer.id, now)
+      if (returns === 'new session') return new SessionSnapshot(answer).toSession(answer.id, now)
       break
     case 'counted':
-      if (gives === 'number') return answer.count
-      if (gives === 'boolean') return answer.count === 1
+      if (returns === 'number') return answer.count
+      if (returns === 'boolean') return answer.count === 1
       break
     case 'receipt':
-      if (gives === 'receipt') return receiptIn(answer)
+      if (returns === 'receipt') return receiptIn(answer)
       break
     case 'ends':
-      if (gives === 'ends') return { positions: answer.positions, handles: answer.handles }
+      if (returns === 'ends') return { positions: answer.positions, handles: answer.handles }
   }
   throw unexpectedAnswerError(answer)
 }

@@ -7,7 +7,15 @@
  */
 import type { Clock, SojournError as Failure, Timer } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
-import { type Answer, type ClientRequest, callOf, dataBytes, type FailedAnswer, needs, ROUTING } from '@sojourn/wire'
+import {
+  type Answer,
+  type ClientRequest,
+  callOf,
+  dataBytes,
+  type FailedAnswer,
+  needsCapability,
+  ROUTING,
+} from '@sojourn/wire'
 import { ByNumber } from './by-number.js'
 import {
   callNameOf,
@@ -170,7 +178,7 @@ export class Calls {
       return
     }
     const { capability } = featureOf(call.request)
-    if (!channel.can(capability) && needs(call.request, capability)) {
+    if (!channel.can(capability) && needsCapability(call.request, capability)) {
       this.#fail(call, unsupportedCallError(call, channel.welcome))
       return
     }
@@ -217,7 +225,12 @@ export class Calls {
     }
     // An unanswered write on another server must finish first, or later calls on the new server could overtake it.
     for (const call of calls)
-      if (call.channel && call.channel !== channelFor(call) && !isRead(call.request) && !callOf(call.request).lasts)
+      if (
+        call.channel &&
+        call.channel !== channelFor(call) &&
+        !isRead(call.request) &&
+        !callOf(call.request).ignoresTimeout
+      )
         this.#queues.block(call)
     const unsent = calls.filter((call) => !call.channel && !this.#queues.isWaiting(call))
     // Calls that the server may know keep their numbers. They go first, because it treats lower numbers as retries.
@@ -275,7 +288,7 @@ export class Calls {
     for (const call of this.#calls.all()) {
       if (call.channel !== channel) continue
       call.channel = undefined
-      if (callOf(call.request).lasts) call.deadline = this.#clock.monotonic() + this.#options.timeoutMs
+      if (callOf(call.request).ignoresTimeout) call.deadline = this.#clock.monotonic() + this.#options.timeoutMs
       if (isFault) call.frameFaults++
       if (callOf(call.request).repeat === 'never' || call.frameFaults === MAX_FRAME_FAULTS)
         this.#fail(call, connectionLostError(call, why))
@@ -331,7 +344,7 @@ export class Calls {
     let next = Number.POSITIVE_INFINITY
     for (const call of this.#calls.all()) {
       // The server is alive, or the connection would have ended.
-      if (call.deadline <= now && call.channel && callOf(call.request).lasts)
+      if (call.deadline <= now && call.channel && callOf(call.request).ignoresTimeout)
         call.deadline = now + this.#options.timeoutMs
       if (call.deadline <= now) this.#fail(call, this.#timeoutErrorOf(call))
       else next = Math.min(next, call.deadline)

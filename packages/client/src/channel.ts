@@ -7,6 +7,7 @@ import { isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import { FrameBatch } from '@sojourn/net'
 import {
   type Answer,
+  adaptToServer,
   CLIENT_MAGIC,
   type ClientCapability,
   checkAgreement,
@@ -19,7 +20,6 @@ import {
   stampIndexOf,
   VERSION_STAMPS,
   type Welcome,
-  withinBounds,
   writeFromClient,
 } from '@sojourn/wire'
 import type { ClientSettings } from './options.js'
@@ -149,7 +149,7 @@ export class Channel {
 
   send(message: FromClient): void {
     if (this.#task.isClosed) return
-    writeFromClient(this.#batch.out, withinBounds(message, this.can))
+    writeFromClient(this.#batch.out, adaptToServer(message, this.can))
     this.#batch.written()
   }
 

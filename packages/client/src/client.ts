@@ -14,7 +14,7 @@ import {
   checkIncrement,
   checkOption,
   checkPointer,
-  checkTop,
+  checkTopLevel,
   isHandle,
   isPlainObject,
   optionalDuration,
@@ -57,8 +57,8 @@ const ARGUMENTS: { readonly [name in Parameter]: (given: never, options: CallOpt
     return subject
   },
   data: checkData,
-  patch: (patch: object) => checkData(checkTop(patch)),
-  next: checkTop,
+  patch: (patch: object) => checkData(checkTopLevel(patch)),
+  next: checkTopLevel,
   path: checkPointer,
   by: (by = 1) => checkIncrement(by),
 }
@@ -188,7 +188,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
     checkId(id)
     checkCall('replace', options)
     const isAssignedRule = isAssigned ?? assignedFor(options)
-    return this.#replace<T>(id, options?.base, checkTop(next), isAssignedRule, options)
+    return this.#replace<T>(id, options?.base, checkTopLevel(next), isAssignedRule, options)
   }
 
   /** Sends only the difference from `base`, and the identities of the objects and arrays that contain it. */

@@ -4,7 +4,7 @@
  */
 import { isSojournError } from '@sojourn/core'
 import {
-  checkTop,
+  checkTopLevel,
   childOf,
   contentOf,
   dataKeys,
@@ -22,7 +22,7 @@ type PlainObject = Record<string, unknown>
 
 /** @throws INVALID_DATA if no session can hold the data */
 export const checkData = (data: unknown): PlainObject => {
-  contentOf(checkTop(data), '', { maxDepth: MAX_DEPTH })
+  contentOf(checkTopLevel(data), '', { maxDepth: MAX_DEPTH })
   return data as PlainObject
 }
 
@@ -79,7 +79,7 @@ export const difference = (before: unknown, after: unknown, rules: Rules = {}): 
     return out
   }
   const oldData = isPlainObject(before) ? before : {}
-  const { base = {}, next = {} } = prune(oldData, checkTop(after), '', 1) ?? {}
+  const { base = {}, next = {} } = prune(oldData, checkTopLevel(after), '', 1) ?? {}
   if (atomic?.has('')) return { base: isData(oldData) ? oldData : base, next: checkData(after), assigned, origins: [] }
   checkData(next)
   const inner: Lineage = { assigned: [], origins: [] }

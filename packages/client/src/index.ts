@@ -1,7 +1,7 @@
 /** The entry point of `@sojourn/client`, through which apps call a Sojourn server over a WebSocket or `fetch`. */
 /// <reference types="node" preserve="true" />
-import { isPlainRemote, reportUnsafe, withTraces } from '@sojourn/core/internal'
-import { spokenInRegion } from '@sojourn/wire'
+import { isUnencryptedRemote, reportUnsafe, withTraces } from '@sojourn/core/internal'
+import { withRegionCapabilities } from '@sojourn/wire'
 import { Client } from './client.js'
 import { connect as connectOverFetch } from './edge.js'
 import type { ClientOptions, FetchOptions } from './options.generated.js'
@@ -19,7 +19,7 @@ import { SocketTransport } from './socket-transport.js'
  */
 export const connect = async (options: ClientOptions | FetchOptions): Promise<Client> => {
   const client = await (isForFetch(options) ? connectOverFetch(options) : connectOverSocket(options))
-  if ((options.urls ?? [options.url!]).some(isPlainRemote))
+  if ((options.urls ?? [options.url!]).some(isUnencryptedRemote))
     reportUnsafe(
       'Calls to a server on another machine are not encrypted, so the network can read the token, ids and data. Set clients.tls on the server, and connect to wss:// or https://',
     )
@@ -60,7 +60,7 @@ export const openProcessClient = (options: ClientOptions, openMarks?: ClientSett
   return clientOf({
     ...settings,
     openMarks,
-    protocolOffer: spokenInRegion(settings.protocolOffer, openMarks !== undefined),
+    protocolOffer: withRegionCapabilities(settings.protocolOffer, openMarks !== undefined),
   })
 }
 

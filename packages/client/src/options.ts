@@ -24,7 +24,7 @@ import {
   tableRule,
   textRule,
   typedOption,
-  wholeRule,
+  wholeNumberRule,
 } from '@sojourn/core/internal'
 import { CLIENT_DIALECT, type ProtocolOffer, protocolOfferOf } from '@sojourn/wire'
 import { FETCH_OPTIONS } from './fetch/options.js'
@@ -144,7 +144,7 @@ export const CLIENT_OPTIONS = {
       maxReconnectDelay: option(DURATION_RULE, '5s', 'The longest pause between attempts to connect'),
       failback: option(DURATION_RULE, '5s', 'How often the client tries to return to a nearer server'),
       maxVersion: option(
-        wholeRule(CLIENT_DIALECT.oldest, CLIENT_DIALECT.newest),
+        wholeNumberRule(CLIENT_DIALECT.oldest, CLIENT_DIALECT.newest),
         CLIENT_DIALECT.newest,
         'The latest protocol version to use',
       ),

@@ -120,7 +120,7 @@ export class OwnerConnections {
 /** Returns the shard of a call, or -1 if any server can handle it. */
 const shardFor = (call: RoutedCall, shards: number): number => {
   // A list is tied to one connection. All other calls keep their order if they go to the only owner.
-  if (shards === 1) return callOf(call.request).gives === 'list' ? -1 : 0
+  if (shards === 1) return callOf(call.request).returns === 'list' ? -1 : 0
   const session = cachedSessionKeyOf(call)
   return session === undefined || session === ALL_SESSIONS ? -1 : shardOf(session, shards)
 }

@@ -4,7 +4,7 @@
  */
 import type { ErrorCode, SessionKey } from '@sojourn/core/internal'
 import { parseError, SojournError, Task } from '@sojourn/core/internal'
-import { Backoff, jittered } from '@sojourn/net'
+import { Backoff, jitteredDelay } from '@sojourn/net'
 import type { Answer, Pushed, ShardOwners } from '@sojourn/wire'
 import { Channel, type ChannelHandler } from './channel.js'
 import type { ClientSettings, LinkChange } from './options.js'
@@ -212,7 +212,7 @@ export class Route {
     const { urls, random, failbackMs } = this.#settings
     const at = this.#current ? urls.indexOf(this.#current.url) : 0
     if (at <= 0) return
-    const delayMs = jittered(failbackMs, random, LEAST_SHARE)
+    const delayMs = jitteredDelay(failbackMs, random, LEAST_SHARE)
     this.#task.after(delayMs, () => this.#tryFailback(urls.slice(0, at)))
   }
 

@@ -2,9 +2,9 @@
  * A snapshot is a session as the server sent it. It decodes its data on first access, and the near cache shares it
  * between all readers.
  */
-import type { Authenticated, Data, Session, SessionSource, ShownIdentity } from '@sojourn/core/internal'
+import type { Authenticated, Data, LoginInfo, Session, SessionSource } from '@sojourn/core/internal'
 import { identifyAll, isPlainObject, LazySession } from '@sojourn/core/internal'
-import { decodeData, fieldBytes, type Revision, type Who, withValues } from '@sojourn/wire'
+import { decodeData, fieldBytes, type Revision, type WireLogin, withValues } from '@sojourn/wire'
 
 interface AnsweredSession {
   readonly data: Uint8Array
@@ -13,11 +13,11 @@ interface AnsweredSession {
   readonly createdAt: number
   readonly expiresAt: number
   /** The session's login and other metadata. Undefined if the server lacks the capability `identity`. */
-  readonly who?: Who
+  readonly who?: WireLogin
 }
 
 /** Converts the wire form of an authentication, omitting unknown fields. */
-export const authOf = ({ time, acr, amr }: NonNullable<Who['auth']>): Authenticated => ({
+export const authOf = ({ time, acr, amr }: NonNullable<WireLogin['auth']>): Authenticated => ({
   time,
   ...(acr !== undefined && { acr }),
   ...(amr.length > 0 && { amr }),
@@ -36,7 +36,7 @@ export class SessionSnapshot {
   /** A copy, so that it does not keep the whole frame in memory. Empty after a revision. */
   readonly #bytes: Uint8Array
   readonly #objects: readonly string[]
-  readonly #metadata: Who | undefined
+  readonly #metadata: WireLogin | undefined
   #data: Data | undefined
 
   constructor({ data, objects, createdAt, expiresAt, who: metadata }: AnsweredSession, size = data.length) {
@@ -115,13 +115,13 @@ class SnapshotSession implements SessionSource {
   /** Computed when it is read. */
   readonly handle = undefined
   readonly #snapshot: SessionSnapshot
-  readonly #metadata: Who | undefined
+  readonly #metadata: WireLogin | undefined
   readonly #now: (() => number | undefined) | undefined
 
   constructor(
     id: string,
     snapshot: SessionSnapshot,
-    metadata: Who | undefined,
+    metadata: WireLogin | undefined,
     now: (() => number | undefined) | undefined,
   ) {
     this.#now = now
@@ -152,7 +152,7 @@ class SnapshotSession implements SessionSource {
     return this.#snapshot.data
   }
 
-  identity(): ShownIdentity {
+  identity(): LoginInfo {
     const { subject, device, auth } = this.#metadata!
     return { subject, device, auth: auth && authOf(auth) }
   }

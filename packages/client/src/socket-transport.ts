@@ -70,7 +70,7 @@ export class SocketTransport implements CallTransport {
   ): Promise<unknown> {
     if (call.name === 'get') return this.#get(args[0] as string, options)
     const request = requestOf(call, args, options)
-    if (call.gives === 'session' || call.gives === 'session?') return this.#write(request as SessionWrite, timing)
+    if (call.returns === 'session' || call.returns === 'session?') return this.#write(request as SessionWrite, timing)
     const deadline = timing.deadline ?? this.deadline(wireOptionsIn(request).timeoutMs)
     return this.#uplink.call(request, deadline, (answer) => resultIn(call, answer, this.now), timing.step)
   }
@@ -89,7 +89,7 @@ export class SocketTransport implements CallTransport {
 
   #write(request: SessionWrite, { deadline, step }: CallTiming, base?: SessionSnapshot): Promise<unknown> {
     const finish = (snapshot: SessionSnapshot | undefined, answer: SuccessAnswer) => {
-      if (snapshot === undefined && callOf(request).gives === 'session') throw unexpectedAnswerError(answer)
+      if (snapshot === undefined && callOf(request).returns === 'session') throw unexpectedAnswerError(answer)
       return snapshot?.toSession(request.id, this.now)
     }
     return this.#uplink.write(request, deadline ?? this.deadline(wireOptionsIn(request).timeoutMs), finish, step, base)

@@ -4,7 +4,7 @@
  * answers may be cached, and when a cached session may be used.
  */
 import type { Lifetimes, SessionKey } from '@sojourn/core/internal'
-import { hasWrite, SojournError } from '@sojourn/core/internal'
+import { includesWrite, SojournError } from '@sojourn/core/internal'
 import {
   type Answer,
   type ClientRequest,
@@ -157,7 +157,7 @@ export class Uplink {
     const cache = isLocal(wireOptions) ? this.#cache : undefined
     if (cache === undefined || this.#calls.isBlocked(id)) return undefined
     const cached = cache.get(id, read === undefined, this.#expiryClockOf)
-    return cached && (after === undefined || hasWrite(cached.written ?? '', after)) ? cached : undefined
+    return cached && (after === undefined || includesWrite(cached.written ?? '', after)) ? cached : undefined
   }
 
   /**

@@ -51,7 +51,7 @@ const chooseEncoding = (acceptEncoding: string): string | undefined => {
  *
  * @example
  * const answer = pageAnswer(request.url, request.headers['accept-encoding'])
- * if (answer !== undefined) await answerHttp(response, answer)
+ * if (answer !== undefined) await sendHttpResponse(response, answer)
  * @param target the path of the request, with its query
  * @returns undefined if there is no such file
  */

@@ -12,7 +12,15 @@ export { arrayTokensOf, identifyAll, tokensIn } from './document/identity.js'
 export { checkIncrement } from './document/increment.js'
 export { assignedFor, traceLineage } from './document/lineage.js'
 export { checkPointer, childOf, pointerSet } from './document/pointer.js'
-export { checkTop, contentOf, dataFromJson, dataKeys, dataToJson, isPlainObject, sameValue } from './document/value.js'
+export {
+  checkTopLevel,
+  contentOf,
+  dataFromJson,
+  dataKeys,
+  dataToJson,
+  isPlainObject,
+  sameValue,
+} from './document/value.js'
 export { messageOf } from './errors/errors.js'
 export { deviceName } from './logins/device-name.js'
 export { optionalDuration } from './options/duration.js'

@@ -1,29 +1,29 @@
 /** The internal API of `@sojourn/core` for the other packages of this repository. It may change in any version. */
 
-export { type AtOnce, andThen, attempt, type MaybePromise, promised } from './api/at-once.js'
+export { type AtOnce, andThen, callAsPromise, type MaybePromise, rejectOnThrow } from './api/at-once.js'
 export { Call, type CallOptions } from './api/call.js'
 export { CALL_OPTIONS, DEFAULT_END_REASON, LOCK_STEPS } from './api/call-options.js'
 export {
   CALL_NAMES,
   CALLER,
   type CallDeclaration,
-  type CalledFor,
   type CallName,
   callerOf,
   type Parameter,
   SHARD,
-  shardIn,
+  shardOptionOf,
+  type TaggedWithCaller,
 } from './api/calls.js'
-export type { SessionSource, ShownIdentity } from './api/lazy-session.js'
+export type { LoginInfo, SessionSource } from './api/lazy-session.js'
 export {
-  answer,
-  fail,
   quorumUnmet,
   regionsNeeded,
   startTally,
   type Tally,
   type Verdict,
-  verdict,
+  verdictOf,
+  withAnswer,
+  withFailure,
 } from './api/quorum.js'
 export { joinRecentEnds, MAX_RECENT_ENDS, type RecentEnds, type RecentEndsCall } from './api/recent-ends.js'
 export {
@@ -49,13 +49,13 @@ export {
 export { hasTracer, traceCall, withTraces } from './api/tracing.js'
 export { CALLER_BYTES, WRITE_ID, type WriteId, writeIdOf } from './api/write-id.js'
 export {
-  hasWrite,
-  isWritten,
-  parseWritten,
+  formatWritePosition,
+  includesWrite,
+  isPositionToken,
+  parseWritePosition,
   READ_AT,
   readAtOf,
-  type Written,
-  writtenToken,
+  type WritePosition,
 } from './api/write-position.js'
 export { VERSION } from './build.js'
 export { idsOf } from './document/arrays/list.js'
@@ -78,21 +78,21 @@ export { createDocument } from './document/encoded/creation.js'
 export { spliceChange, spliceEdits } from './document/encoded/splice.js'
 export {
   applyChange,
+  type ChangeContext,
   type ChangeReadiness,
-  type Context,
   changeFault,
   EMPTY_FOLD,
   type Fold,
   type Head,
   joinFolds,
   MAX_MAP_DEPTH,
-  readiness,
+  readinessOf,
   type Seen,
 } from './document/fold.js'
 export {
+  copyIdentity,
   elementIdsOf,
   identifyArrays,
-  identifyAs,
   identifyAt,
   identifyElements,
   isSameObject,
@@ -111,24 +111,30 @@ export {
   MapNode,
   type Register,
   type Registers,
-  winner,
+  winnerOf,
 } from './document/live.js'
 export { type ChangeDelta, type Mutation, mutate } from './document/mutate.js'
 export { isAtOrBelow, keysOf, MAX_POINTER_BYTES, type Pointer, pointerFault } from './document/pointer.js'
-export { asScalar, type Copied, scalarFault, thaw } from './document/value.js'
+export { asScalar, mutableCopy, type OnCopy, scalarFault } from './document/value.js'
 export { deriveView, type FieldSet, materialize, setInView, type View, viewForCaller } from './document/view.js'
 export * from './edge.js'
 export { BLOCK_BYTES, ByteReader, ByteWriter } from './encoding/bytes.js'
 export { asUncertain, httpStatusOf, parseError } from './errors/errors.js'
-export { isPlainRemote, isProduction, isThisMachine, printUnsafe, reportUnsafe } from './errors/unsafe-settings.js'
+export {
+  isProduction,
+  isThisMachine,
+  isUnencryptedRemote,
+  printUnsafe,
+  reportUnsafe,
+} from './errors/unsafe-settings.js'
 export { warnDeprecated, warnOnce } from './errors/warning.js'
-export { isThenable, nearestName, quoted, quotedList, shownValue, withoutPassword } from './errors/wording.js'
+export { formatValue, isThenable, nearestName, quoted, quotedList, withoutPassword } from './errors/wording.js'
 export * from './index.js'
 export {
   joinCredentials,
+  matchSecret,
   newCredentials,
   newSecrets,
-  opening,
   opensUntil,
   type SecretMatch,
   supersede,
@@ -136,29 +142,29 @@ export {
 export {
   type Cutoff,
   type CutoffEntry,
-  cutByEntry,
   cutoffKey,
   cutoffThatEnds,
-  type Exception,
+  entryThatEnds,
   joinCutoffs,
   MAX_EXCEPT,
+  type SparedSession,
   withCutoff,
 } from './logins/cutoff.js'
-export { createSuccessorSession, cutOff, cutSession, elevateSession, rotateSecret } from './logins/decide.js'
+export { addCutoff, createSuccessorSession, elevateSession, endByCutoff, rotateSecret } from './logins/decide.js'
 export { deviceName } from './logins/device-name.js'
 export {
   type Authentication,
   compareAuthentications,
-  type Details,
   decodeDetails,
   encodeDetails,
   encryptedSubjectIn,
   type Identity,
+  type LoginDetails,
   type LoginLabels,
   type NewIdentity,
   type SubjectHash,
   sameIdentity,
-  withLabels,
+  withTruncatedLabels,
 } from './logins/identity.js'
 export {
   KEY_SUBJECT,
@@ -170,16 +176,22 @@ export {
   MAX_SUBJECT_CHARS,
 } from './logins/login-limits.js'
 export {
-  fromProvider,
   IF_KNOWN,
-  isIfKnown,
   type ProviderSession,
   providerSessionOf,
   providerSubjectOf,
   providerSubjectRecord,
+  requiresKnownSid,
+  withProviderSession,
 } from './logins/provider-session.js'
 export { headerOf } from './logins/request-headers.js'
-export { durationMs, parseDuration, shortPeriod, shortTimeout, warnOfShort } from './options/duration.js'
+export {
+  durationMs,
+  parseDuration,
+  printShortWarning,
+  shortPeriodWarning,
+  shortTimeoutWarning,
+} from './options/duration.js'
 export { LIMITS, limitsFault } from './options/limits.js'
 export {
   DURATION_OR_ZERO_RULE,
@@ -188,15 +200,15 @@ export {
   longDurationRule,
   pointersRule,
   tableRule,
-  wholeRule,
+  wholeNumberRule,
 } from './options/option-rules.js'
 export {
   defaultsOf,
   type GivenOf,
-  insideOf,
   type Option,
   type Options,
   optionalGroup,
+  optionsOfGroup,
   readOptions,
   required,
   type SettingsOf,
@@ -209,8 +221,8 @@ export {
   type OptionRule,
   type OptionTable,
   optionTable,
-  refuseFaults,
   type TextKind,
+  throwFirstFault,
 } from './options/options.js'
 export { ARCHIVE_OPTIONS, ARCHIVED_TYPES, RETENTION_RULE, SINK_OPTIONS, urlRule } from './options/sink-options.js'
 export { EVENT_KINDS, EVENT_TYPE_PREFIX, eventKind, PARTIAL_SUFFIX } from './ports/event-sink.js'
@@ -221,25 +233,26 @@ export {
   decodeRecord,
   encodeRecord,
   isEndedRecord,
-  OWN_LIMITS,
+  NO_RECORD_LIMITS,
   type RecordLimits,
   readEnd,
-  readLease,
+  readIdleDeadline,
   writeEnd,
-  writeLease,
+  writeIdleDeadline,
 } from './record/codec.js'
+export { CompactRecord, compactRecordOf, newHeads, sharesDocument } from './record/compact-record.js'
 export {
+  applyItem,
+  applyRecord,
   changeSession,
   createSession,
-  type Decided,
   type Decision,
+  type DecisionOrRefusal,
   endSession,
-  GONE,
+  NO_SESSION,
   notFound,
   type Refusal,
   type Transition,
-  takeItem,
-  takeRecord,
   touchSession,
   UNCHANGED,
 } from './record/decide.js'
@@ -260,24 +273,24 @@ export {
   type IdleDeadline,
   isFarAhead,
   joinEnds,
-  joinLeases,
+  joinIdleDeadlines,
   joinLimits,
-  type Limit,
+  type LifetimeLimit,
   longestLifeMs,
-  openLease,
+  newIdleDeadline,
   type Renewal,
-  renewLease,
-  restoreChoice,
+  renewIdleDeadline,
+  restoreIdleTimeout,
   TOUCH_GRANULARITY,
 } from './record/lifetime.js'
-export { isTaken, type Merge, type MergeContext, mergeItem, mergeRecord } from './record/merge.js'
+export { isChangeAccepted, type Merge, type MergeContext, mergeItem, mergeRecord } from './record/merge.js'
 export {
   type DocumentFormat,
   documentFormatOf,
-  dueAt,
   type EndedRecord,
   expiresAt,
   frontierOf,
+  invisibleEverywhereAt,
   isVisible,
   type LiveRecord,
   type OtherParts,
@@ -286,16 +299,15 @@ export {
   sameHeads,
   sameRecord,
 } from './record/record.js'
-export { newHeads, RestingRecord, resting, sharesDocument } from './record/resting-record.js'
 export { compareStamps, nextStamp, type Stamp, stampText } from './record/stamp.js'
 export {
   type Ancestor,
   type FeedId,
   heldThrough,
-  raise,
+  raiseEntry,
   resumeFrom,
   type Vector,
   type VectorEntry,
 } from './record/vector.js'
 export { versionHash } from './record/version-hash.js'
-export { backoffMs, type Deferred, deferred, OpenWork, type Pause, pause, sleep, Task, yieldToLoop } from './task.js'
+export { backoffMs, type Deferred, deferred, type Pause, pause, sleep, Task, WorkCounter, yieldToLoop } from './task.js'

@@ -15,9 +15,9 @@ export interface Deferred<T = void> {
 export const deferred = <T = void>(): Deferred<T> => {
   let resolve!: (value: T) => void
   let reject!: (error: unknown) => void
-  const promise = new Promise<T>((yes, no) => {
-    resolve = yes
-    reject = no
+  const promise = new Promise<T>((onResolve, onReject) => {
+    resolve = onResolve
+    reject = onReject
   })
   return { promise, resolve, reject }
 }
@@ -54,20 +54,20 @@ export const backoffMs = (failures: number, minMs: number, maxMs: number): numbe
 export const yieldToLoop = (clock: Pick<Clock, 'soon'>): Promise<void> => new Promise((resolve) => clock.soon(resolve))
 
 /** Counts running steps, so that their owner can wait for the last one. */
-export class OpenWork {
-  #size = 0
+export class WorkCounter {
+  #runningCount = 0
   #idle: Deferred | undefined
 
   get isBusy(): boolean {
-    return this.#size > 0
+    return this.#runningCount > 0
   }
 
   enter(): void {
-    this.#size++
+    this.#runningCount++
   }
 
   leave(): void {
-    if (--this.#size > 0) return
+    if (--this.#runningCount > 0) return
     this.#idle?.resolve()
     this.#idle = undefined
   }
@@ -80,7 +80,7 @@ export class OpenWork {
 
   /** Returns a promise that resolves when no step is running, or undefined if none is running now. */
   idle(): Promise<void> | undefined {
-    if (this.#size === 0) return undefined
+    if (this.#runningCount === 0) return undefined
     this.#idle ??= deferred()
     return this.#idle.promise
   }
@@ -94,7 +94,7 @@ export class OpenWork {
  * task.every(1_000, () => sweep())
  * await task.close()
  */
-export class Task extends OpenWork {
+export class Task extends WorkCounter {
   readonly #clock: Pick<Clock, 'after'>
   #timer: Timer | undefined
   readonly #sleeps = new Set<Pause>()
@@ -114,7 +114,7 @@ export class Task extends OpenWork {
   /** For long steps: after {@link close}, its `throwIfAborted` throws `REPLICA_CLOSED`. */
   get signal(): AbortSignal {
     this.#abort ??= new AbortController()
-    if (this.#isClosed) this.#abort.abort(closed())
+    if (this.#isClosed) this.#abort.abort(closedError())
     return this.#abort.signal
   }
 
@@ -124,11 +124,11 @@ export class Task extends OpenWork {
    */
   async sleep(ms: number, isHeld = false): Promise<void> {
     if (this.#isClosed) return
-    const asleep = pause(this.#clock, ms)
-    if (isHeld) asleep.timer.hold()
-    this.#sleeps.add(asleep)
-    await asleep.over
-    this.#sleeps.delete(asleep)
+    const current = pause(this.#clock, ms)
+    if (isHeld) current.timer.hold()
+    this.#sleeps.add(current)
+    await current.over
+    this.#sleeps.delete(current)
   }
 
   /** Ends every sleep. */
@@ -170,9 +170,9 @@ export class Task extends OpenWork {
     this.#isClosed = true
     this.cancel()
     this.wake()
-    this.#abort?.abort(closed())
+    this.#abort?.abort(closedError())
     return this.idle()
   }
 }
 
-const closed = () => new SojournError('REPLICA_CLOSED', 'the replica was closed')
+const closedError = () => new SojournError('REPLICA_CLOSED', 'the replica was closed')

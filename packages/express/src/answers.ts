@@ -3,7 +3,7 @@
  * fails a call that makes no progress within the timeout.
  */
 import { types } from 'node:util'
-import { attempt, type Clock, type MaybePromise, SojournError, type Timer } from '@sojourn/core/internal'
+import { type Clock, type MaybePromise, rejectOnThrow, SojournError, type Timer } from '@sojourn/core/internal'
 
 export type StoreCallback<T> = (error: unknown, value?: T) => void
 
@@ -50,7 +50,7 @@ export class ResultDelivery {
     const onProgress = () => {
       progress.hasProgressed = true
     }
-    const result = attempt(() => work(onProgress))
+    const result = rejectOnThrow(() => work(onProgress))
     if (!types.isPromise(result)) {
       if (callback && isNextTick) this.#clock.soon(() => this.#invokeCallback(callback, null, result))
       else if (callback) this.#invokeCallback(callback, null, result)

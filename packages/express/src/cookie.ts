@@ -3,7 +3,7 @@
  * one that the app requests, the one that is stored, and the one that is sent to the browser.
  */
 import { types } from 'node:util'
-import { type Data, isPlainObject, thaw } from '@sojourn/core/internal'
+import { type Data, isPlainObject, mutableCopy } from '@sojourn/core/internal'
 import { toPlain } from '@sojourn/middleware'
 
 type Fields = { readonly [name: string]: unknown }
@@ -38,7 +38,7 @@ export const toStoredCookie = (cookie: unknown, previous: unknown): unknown => {
  * browser-session cookie or has a fixed expiry time.
  */
 export const fromStoredCookie = (stored: unknown, expiresAt: number): unknown => {
-  const cookie = thaw(stored)
+  const cookie = mutableCopy(stored)
   if (!isPlainObject(cookie)) return cookie
   cookie.originalMaxAge ??= null
   cookie.expires = typeof cookie.originalMaxAge === 'number' ? new Date(expiresAt) : (cookie.expires ?? null)

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import { types } from 'node:util'
-import { type Data, isPlainObject, refuseOption, shownValue } from '@sojourn/core/internal'
+import { type Data, formatValue, isPlainObject, refuseOption } from '@sojourn/core/internal'
 import { answer, BaseSession, type Callback, type SessionOwner } from '@sojourn/middleware'
 
 const ATTRIBUTES = ['domain', 'path', 'httpOnly', 'secure', 'sameSite', 'partitioned'] as const
@@ -65,7 +65,7 @@ class Cookie {
           if (value !== this.#attributes[name])
             refuseOption(
               `cookie.${name}`,
-              `a request sets it to ${shownValue(value)}, but it is the same for all sessions. Give it to session({ cookie })`,
+              `a request sets it to ${formatValue(value)}, but it is the same for all sessions. Give it to session({ cookie })`,
             )
         },
       })

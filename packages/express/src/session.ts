@@ -1,7 +1,7 @@
 /** Sojourn's own session middleware for Express, Connect and plain Node.js servers. It needs no express-session. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { types } from 'node:util'
-import { attempt, refuseOption } from '@sojourn/core/internal'
+import { refuseOption, rejectOnThrow } from '@sojourn/core/internal'
 import { holdResponse, type MiddlewareOptions, type RequestSession, SessionMiddleware } from '@sojourn/middleware'
 import { useDictionaryMode } from './dictionary-mode.js'
 import { isHandshake, isSocket } from './handshake.js'
@@ -58,7 +58,7 @@ export const session = (options: MiddlewareOptions) => {
     const setSession = (session: unknown) => {
       sessionRequest.session = session
     }
-    const opened = attempt(() => middleware.open(request, setSession, undefined, isSocket(request, response)))
+    const opened = rejectOnThrow(() => middleware.open(request, setSession, undefined, isSocket(request, response)))
     if (types.isPromise(opened)) opened.then(onOpened, next)
     else onOpened(opened)
   }

@@ -1,5 +1,5 @@
 /** Converts between the session objects of express-session and stored data: a snapshot to save, a copy to return. */
-import { type Copied, type Data, thaw } from '@sojourn/core/internal'
+import { type Data, mutableCopy, type OnCopy } from '@sojourn/core/internal'
 import { type Snapshot, snapshotOf as snapshotWithout } from '@sojourn/middleware'
 import type { SessionData } from 'express-session'
 import { fromStoredCookie, toStoredCookie } from './cookie.js'
@@ -21,12 +21,12 @@ export const fillSession = (
   data: Data,
   expiresAt: number,
   session: Record<string, unknown> = {},
-  onCopy?: Copied,
+  onCopy?: OnCopy,
 ): SessionData => {
   for (const key of Object.keys(data)) {
     const value = data[key]
     if (key === 'cookie') session[key] = fromStoredCookie(value, expiresAt)
-    else session[key] = typeof value === 'object' ? thaw(value, onCopy) : value
+    else session[key] = typeof value === 'object' ? mutableCopy(value, onCopy) : value
   }
   return session as unknown as SessionData
 }

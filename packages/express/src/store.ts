@@ -5,7 +5,7 @@
  */
 
 import type { Clock, CreateOptions, Data, DataOptions, Session as Found, MaybePromise } from '@sojourn/core/internal'
-import { andThen, isPlainObject, isSojournError, promised, SojournError, sameValue } from '@sojourn/core/internal'
+import { andThen, callAsPromise, isPlainObject, isSojournError, SojournError, sameValue } from '@sojourn/core/internal'
 import {
   type Adopter,
   Adoption,
@@ -157,7 +157,7 @@ export class SojournStore extends session.Store {
    */
   #renewAtRequestStart(found: Found | undefined): void {
     // A failure is ignored here, because the renewal at the end of the request will report it.
-    if (found && !isRenewed(found)) void promised(() => touchSession(this.#sessions, found.id, {})).catch(noop)
+    if (found && !isRenewed(found)) void callAsPromise(() => touchSession(this.#sessions, found.id, {})).catch(noop)
   }
 
   /**
@@ -224,7 +224,7 @@ export class SojournStore extends session.Store {
       const removePending = () => void this.#pendingLogouts.delete(id)
       this.#pendingLogouts.set(
         id,
-        promised(() => saveInOrder(read, () => this.#end(read.sid))).then(removePending, removePending),
+        callAsPromise(() => saveInOrder(read, () => this.#end(read.sid))).then(removePending, removePending),
       )
     } catch {
       // If the `subject` function throws, the save reports that.

@@ -8,7 +8,7 @@ import {
   type FailedAnswer,
   MAX_MESSAGE_BYTES,
   packData,
-  type Who,
+  type WireLogin,
 } from '@sojourn/wire'
 
 /** Which session details a client's capabilities allow besides the data: none, `identity`, or also `timeouts`. */
@@ -26,7 +26,7 @@ export interface AnswerOptions {
 /** Builds the answer that carries a call's result. */
 export const answerOf = (request: ClientRequest, result: unknown, options: AnswerOptions): Answer => {
   const { number } = request
-  switch (callOf(request).gives) {
+  switch (callOf(request).returns) {
     case 'new session':
       return sessionAnswer(number, result as Session<object>, true, options)
     case 'boolean':
@@ -72,7 +72,7 @@ export const toWireAuth = ({ time, acr, amr = [] }: Authenticated) => ({ time, a
 
 const NO_TIMES: Partial<Pick<LazySession<object>, 'idleTimeoutMs' | 'livesForMs'>> = {}
 
-const identityOf = (session: Session<object>, detail: SessionDetail, versionStamp?: number): Who => {
+const identityOf = (session: Session<object>, detail: SessionDetail, versionStamp?: number): WireLogin => {
   const { lastUsedAt, subject, device, auth, written } = session
   const lazy = session instanceof LazySession ? session : undefined
   const { idleTimeoutMs, livesForMs } = (detail === 'timeouts' && lazy) || NO_TIMES

@@ -9,7 +9,7 @@ import {
   type Answer,
   type ClientCapability,
   type ClientRequest,
-  callIn,
+  callFromRequest,
   type GetRequest,
   GRANTS,
   type Pushed,
@@ -70,7 +70,7 @@ export class CacheTracker {
    */
   async answer(request: ClientRequest, caller: object | undefined): Promise<Answer> {
     const { number } = request
-    const call = callIn(request, caller)
+    const call = callFromRequest(request, caller)
     // A quorum read is not cached, because this region may miss changes to a session that other regions supplied.
     const shouldCache = request.type === 'get' ? request.watch && caller === undefined : this.#releaseCopyForWrite(call)
     if (shouldCache && request.type === 'get' && !this.#stampReader) return this.#readAndWatch(request, call)
@@ -96,7 +96,9 @@ export class CacheTracker {
     if (this.#stampReader) this.#host.versionStamps!.release(key!, this.#stampReader)
     else this.#host.watches.release(key!, this.#subscriber)
     // Copies serve reads at the default level, so they are useful only if that is `local`.
-    return (declaration.gives === 'session' || declaration.gives === 'session?') && this.#host.levels.read === 'local'
+    return (
+      (declaration.returns === 'session' || declaration.returns === 'session?') && this.#host.levels.read === 'local'
+    )
   }
 
   /**

@@ -143,7 +143,7 @@ export class CallExchange implements TrackedConnection, ReplyTarget {
     const admitted = this.#quota.admit(this.#bearer, declaration, options, bytes)
     try {
       const result = call.with({ [CALLER]: caller }).on(this.#sessions)
-      if (declaration.gives !== 'list') return resultToJson(declaration, await result)
+      if (declaration.returns !== 'list') return resultToJson(declaration, await result)
       await this.#streamList(result as AsyncIterable<object>, number)
       return null
     } finally {

@@ -18,14 +18,14 @@ import {
   type FromServer,
   type Join,
   MAX_GREETING_BYTES,
-  needs,
+  needsCapability,
   negotiate,
   type Pushed,
   protocolOfferOf,
   readFromClient,
-  spokenInRegion,
   type Welcome,
   wireOptionsIn,
+  withRegionCapabilities,
   writeFromServer,
 } from '@sojourn/wire'
 import { failedAnswer, refusalAnswer } from './answers.js'
@@ -39,7 +39,8 @@ import type { Bearer } from './tokens.js'
 
 const NO_TOKEN_MESSAGE = 'the client sent no token. Set the option token to one that the server knows'
 
-const CAPABILITIES = spokenInRegion(protocolOfferOf(CLIENT_DIALECT), false).capabilities as readonly ClientCapability[]
+const CAPABILITIES = withRegionCapabilities(protocolOfferOf(CLIENT_DIALECT), false)
+  .capabilities as readonly ClientCapability[]
 
 /** A shared buffer for encoding the answers that go into the reply cache. */
 const scratch = new ByteWriter(4_096)
@@ -83,7 +84,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
       later: (flush) => host.clock.endOfTurn(flush),
       initialBytes: 4 * 1024,
       targetBytes: host.limits.targetFrameBytes,
-      turned: () => this.#incoming.onTick(),
+      onTickEnd: () => this.#incoming.onTick(),
       flush: () => this.#flush(),
     })
     this.#authTimer = host.clock.after(host.limits.maxSilenceMs, () =>
@@ -182,7 +183,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     const { totals } = this.#host
     const { number } = request
     for (const capability of this.#missingCapabilities)
-      if (needs(request, capability))
+      if (needsCapability(request, capability))
         throw new SojournError('FRAME_UNEXPECTED', `the two sides have not agreed on the capability ${capability}`)
     totals.requests++
     const call = callOf(request)
@@ -232,7 +233,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
   }
 
   #runRequest(request: ClientRequest, { isQuorum }: RequestReservation): Promise<FromServer> {
-    if (callOf(request).gives === 'list') return this.#scans!.answer(request as ScanRequest)
+    if (callOf(request).returns === 'list') return this.#scans!.answer(request as ScanRequest)
     // A retried read runs again, so it can stop waiting for other regions when this connection ends.
     return this.#cacheTracker!.answer(request, isQuorum ? this : undefined)
   }

@@ -12,8 +12,8 @@ import {
   type ClientsStatus,
   protocolOfferOf,
   type ShardOwners,
-  spokenInRegion,
   VERSION_STAMPS,
+  withRegionCapabilities,
 } from '@sojourn/wire'
 import { Budgets } from './budgets.js'
 import { CallRequests } from './call-requests.js'
@@ -144,7 +144,7 @@ export const listenForClients = async ({
     region: replica.region,
     protocolOffer: ({ capabilities }) =>
       grants
-        ? spokenInRegion(protocolOffer, capabilities.includes(VERSION_STAMPS) && grants.versionStamps.prepare())
+        ? withRegionCapabilities(protocolOffer, capabilities.includes(VERSION_STAMPS) && grants.versionStamps.prepare())
         : protocolOffer,
     levels: replica.levels,
     owners: () => connections.owners,

@@ -17,7 +17,7 @@ import {
   tableRule,
   textRule,
   typedOption,
-  wholeRule,
+  wholeNumberRule,
 } from '@sojourn/core/internal'
 import type { CookieAttributes, CookiePlace } from './cookie-header.js'
 import { MAX_KEYS, MIN_KEY_LENGTH, type SecretKey } from './hmac.js'
@@ -142,8 +142,12 @@ export const SERIALIZE_OPTIONS = {
     "The session's `written`, for reads in another region",
     'none',
   ),
-  now: optional(wholeRule(0), 'The time, in milliseconds since the epoch', "the clock's"),
-  issuedAt: optional(wholeRule(0), 'The time that the value carries, even without a signature', 'now, if it is signed'),
+  now: optional(wholeNumberRule(0), 'The time, in milliseconds since the epoch', "the clock's"),
+  issuedAt: optional(
+    wholeNumberRule(0),
+    'The time that the value carries, even without a signature',
+    'now, if it is signed',
+  ),
   spare: option(FLAG_RULE, false, "Write the spare cookie, which holds a visitor's session and replaces no other"),
 }
 

@@ -7,8 +7,8 @@ import {
   checkId,
   checkOptions,
   headerOf,
+  isPositionToken,
   isProduction,
-  isWritten,
   MAX_ID_CHARS,
   optionTable,
   type RequestHeaders,
@@ -220,7 +220,7 @@ export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie
     async find(source, sessions) {
       for (const { id, after } of cookie.readAll(source)) {
         // Validate the position first, because an unsigned cookie can contain anything.
-        const session = await sessions.get(id, after !== undefined && isWritten(after) ? { after } : {})
+        const session = await sessions.get(id, after !== undefined && isPositionToken(after) ? { after } : {})
         if (session !== undefined) return session
       }
       return undefined

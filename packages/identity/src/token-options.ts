@@ -12,7 +12,7 @@ import {
   secretOption,
   textRule,
   typedOption,
-  wholeRule,
+  wholeNumberRule,
 } from '@sojourn/core/internal'
 import { RANDOM, STORE_CLOCK } from './options.js'
 import type { TokenSessions } from './sessions.js'
@@ -59,7 +59,7 @@ export const TOKENS_OPTIONS = {
   random: RANDOM,
   limits: group({
     maxTokenBytes: limit(4_096, 'Bytes of a token. A longer one is refused'),
-    maxRememberedTokens: option(wholeRule(2), 20_000, 'Verified signatures kept in memory'),
+    maxRememberedTokens: option(wholeNumberRule(2), 20_000, 'Verified signatures kept in memory'),
   }),
 }
 

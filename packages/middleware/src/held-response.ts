@@ -7,7 +7,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import { types } from 'node:util'
-import { attempt, type MaybePromise, systemClock } from '@sojourn/core/internal'
+import { type MaybePromise, rejectOnThrow, systemClock } from '@sojourn/core/internal'
 import { withStatus } from './middleware.js'
 import { makePrivate, type ResponseHeaders, shouldSkipCookies } from './shared-caches.js'
 
@@ -161,7 +161,7 @@ class ResponseHold {
   }
 
   #save(isLate: boolean): MaybePromise<readonly string[]> {
-    return attempt(() => this.#options.save(isLate))
+    return rejectOnThrow(() => this.#options.save(isLate))
   }
 
   /** Makes a call once a save has finished, and holds the response until then. */

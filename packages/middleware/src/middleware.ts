@@ -5,15 +5,15 @@
 import { types } from 'node:util'
 import {
   andThen,
-  attempt,
   type Data,
   httpStatusOf,
+  isPositionToken,
   isSojournError,
   isThenable,
-  isWritten,
   type MaybePromise,
   printUnsafe,
   refuseOption,
+  rejectOnThrow,
   type Session,
   SojournError,
 } from '@sojourn/core/internal'
@@ -127,7 +127,7 @@ export class SessionMiddleware {
         (error: unknown) => onReadError(error, isOutage(error)),
       )
     }
-    const found = attempt(() => {
+    const found = rejectOnThrow(() => {
       if (request.method !== 'GET') rejectCrossSiteWrite(request, settings.cookie.origin, settings.origins)
       return findSession()
     })
@@ -163,7 +163,7 @@ export class SessionMiddleware {
 
   #readSession({ id, after }: CookieValue): MaybePromise<Session | undefined> {
     return andThen(this.sessions(), (sessions) => {
-      if (!this.#settings.follow || after === undefined || !isWritten(after)) return getSession(sessions, id)
+      if (!this.#settings.follow || after === undefined || !isPositionToken(after)) return getSession(sessions, id)
       return sessions.get(id, { after }).catch((error: unknown) => {
         // The region of the last write is unreachable. Its writes arrive later.
         if (isSojournError(error, 'QUORUM_UNMET')) return sessions.get(id, { read: 'local' })

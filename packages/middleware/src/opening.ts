@@ -3,7 +3,6 @@
  * the first request. It also handles hot reloads, which open the same region again.
  */
 import {
-  attempt,
   isThenable,
   type MaybePromise,
   type Member,
@@ -11,6 +10,7 @@ import {
   portRule,
   type Roster,
   refuseOption,
+  rejectOnThrow,
   type SessionApi,
   typedOption,
   warnOnce,
@@ -71,7 +71,7 @@ const memoizeOpener = (open: () => MaybePromise<SessionApi>, ownsSessions = true
   }
   return () => {
     if (opened) return opened.sessions
-    opening ??= Promise.resolve(attempt(open))
+    opening ??= Promise.resolve(rejectOnThrow(open))
       .then(validateAndCache)
       .finally(() => {
         opening = undefined

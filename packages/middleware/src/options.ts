@@ -24,7 +24,7 @@ import {
   systemRandom,
   textRule,
   typedOption,
-  wholeRule,
+  wholeNumberRule,
 } from '@sojourn/core/internal'
 import { ORIGIN_OPTIONS, type SessionCookie, type SessionCookieOptions, sessionCookie } from '@sojourn/identity'
 import type { FormerSessions, LegacyStore } from './adoption.js'
@@ -243,7 +243,7 @@ export const KEY_VALUE_OPTIONS = {
     'Keeps the keys apart from those of others in the same region',
     '`unstorage` or `better-auth`',
   ),
-  ttl: optional(wholeRule(1), 'Seconds that a value lives after it was set', 'it expires like an unused session'),
+  ttl: optional(wholeNumberRule(1), 'Seconds that a value lives after it was set', 'it expires like an unused session'),
   deletedFor: option(
     DURATION_OR_ZERO_RULE,
     0,

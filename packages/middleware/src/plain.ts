@@ -3,7 +3,7 @@
  * JSON, so the copy follows JSON's rules, except that it keeps dates and bytes.
  */
 import { types } from 'node:util'
-import { type Copied, warnOnce } from '@sojourn/core/internal'
+import { type OnCopy, warnOnce } from '@sojourn/core/internal'
 
 /** Copying an own key with this name would replace the copy's prototype. */
 const PROTO_KEY = '__proto__'
@@ -31,7 +31,7 @@ export interface PreviousCopy {
  */
 export const toPlain = (
   value: unknown,
-  onCopy?: Copied,
+  onCopy?: OnCopy,
   key: string | number = '',
   ancestors: readonly object[] = [],
   previous?: PreviousCopy,
@@ -66,7 +66,7 @@ const isObject = (value: unknown): value is object =>
 const isOrdinary = (value: object | bigint): value is object =>
   (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype) && !('toJSON' in (value as object))
 
-const copyIgnoringToJson = (value: unknown, path: readonly object[], onCopy: Copied | undefined): unknown => {
+const copyIgnoringToJson = (value: unknown, path: readonly object[], onCopy: OnCopy | undefined): unknown => {
   switch (typeof value) {
     case 'string':
       return value.toWellFormed()
@@ -83,7 +83,7 @@ const copyIgnoringToJson = (value: unknown, path: readonly object[], onCopy: Cop
   }
 }
 
-const copyObject = (value: object, path: readonly object[], onCopy: Copied | undefined): unknown => {
+const copyObject = (value: object, path: readonly object[], onCopy: OnCopy | undefined): unknown => {
   // A `toJSON` may have returned one of these.
   if (types.isDate(value) || types.isUint8Array(value)) return toPlain(value)
   if (types.isBoxedPrimitive(value)) {
@@ -97,7 +97,7 @@ const copyObject = (value: object, path: readonly object[], onCopy: Copied | und
   return copyContainer(value, path, onCopy)
 }
 
-const copyContainer = (value: object, path: readonly object[], onCopy?: Copied, previous?: PreviousCopy): object => {
+const copyContainer = (value: object, path: readonly object[], onCopy?: OnCopy, previous?: PreviousCopy): object => {
   const copy = Array.isArray(value)
     ? copyItems(value, onCopy, path, previous)
     : plainFields(value, onCopy, path, PROTO_KEY, previous)
@@ -107,7 +107,7 @@ const copyContainer = (value: object, path: readonly object[], onCopy?: Copied, 
 
 const copyItems = (
   array: readonly unknown[],
-  onCopy: Copied | undefined,
+  onCopy: OnCopy | undefined,
   path: readonly object[],
   previous: PreviousCopy | undefined,
 ): unknown[] => {
@@ -148,7 +148,7 @@ const isUnchanged = (copy: unknown, original: unknown, sources: PreviousCopy['so
  */
 export const plainFields = (
   object: object,
-  onCopy?: Copied,
+  onCopy?: OnCopy,
   ancestors: readonly object[] = [],
   omittedKey = PROTO_KEY,
   previous?: PreviousCopy,

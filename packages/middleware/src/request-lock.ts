@@ -14,7 +14,6 @@ import {
   LOCK_MAX_MS,
   LOCK_TICKET_TTL_MS,
   type MaybePromise,
-  OpenWork,
   type Random,
   REASSERTED,
   refuseOption,
@@ -22,6 +21,7 @@ import {
   SojournError,
   Task,
   type TurnOptions,
+  WorkCounter,
 } from '@sojourn/core/internal'
 import type { ResilientSessions } from './sessions.js'
 import { type Waiter, WaitingLine } from './waiting-line.js'
@@ -66,8 +66,8 @@ export class RequestLock {
   readonly #settings: RequestLockSettings
   readonly #request: AbortableRequest
   readonly #hasSentHeaders: () => boolean
-  readonly #writes = new OpenWork()
-  readonly #withLockCalls = new OpenWork()
+  readonly #writes = new WorkCounter()
+  readonly #withLockCalls = new WorkCounter()
   #acquisition: Acquisition | undefined
   #releasing: Promise<void> | undefined
   /** True if another request may have held the lock since this one first acquired it. */

@@ -7,17 +7,17 @@ import { types } from 'node:util'
 import type { Duration } from '@sojourn/core'
 import {
   andThen,
-  attempt,
   type Data,
   headerOf,
   LazySession,
   type Lifetimes,
   type MaybePromise,
+  mutableCopy,
   parseDuration,
+  rejectOnThrow,
   type Session,
   SojournError,
   sameValue,
-  thaw,
 } from '@sojourn/core/internal'
 import { type AppSession, createAppSession, type SessionClass, type SessionOwner } from './app-session.js'
 import { BrowserCookies, isRenewal, NO_COOKIES, type SentCookies, type SessionUse } from './browser-cookies.js'
@@ -106,7 +106,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     this.#session = createAppSession(options.Session, this, initial ? this.#takeAsBase(initial) : {})
     expose?.(this.#session)
     // Renew now, so that the session outlasts a slow request. The save before the response retries a failure.
-    const renewed = found && attempt(() => saveInOrder(this.#saveOrder, () => this.#saver.renew(false)))
+    const renewed = found && rejectOnThrow(() => saveInOrder(this.#saveOrder, () => this.#saver.renew(false)))
     if (types.isPromise(renewed)) renewed.catch(() => {})
   }
 
@@ -115,7 +115,7 @@ export class RequestSession implements SessionOwner, SaverContext {
     const data = this.#options.Session.visible(found.data)
     const sources = new Map<object, object>()
     this.#saver.base = { data, sources }
-    return thaw(data as Record<string, unknown>, (copy, original) => sources.set(original, copy))
+    return mutableCopy(data as Record<string, unknown>, (copy, original) => sources.set(original, copy))
   }
 
   /** Starts a new session with some fields of the previous one. */
@@ -333,7 +333,7 @@ export class RequestSession implements SessionOwner, SaverContext {
   /** Makes the save before the response, and then releases the lock. */
   #saveAndUnlock(current: object | null, isLate = false): MaybePromise<void> {
     if (isLate) this.#options.lock?.allowLateMerge()
-    const saved = attempt(() => (current === null ? this.destroy() : this.#save(current, isLate)))
+    const saved = rejectOnThrow(() => (current === null ? this.destroy() : this.#save(current, isLate)))
     const onFinished = (isClosed: boolean) => {
       this.#isClosed = isClosed
       void this.leave()

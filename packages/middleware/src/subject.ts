@@ -4,10 +4,10 @@ import type { AnyData } from '@sojourn/core'
 import {
   type CreateOptions,
   type Data,
+  formatValue,
   isThenable,
   refuseOption,
   SojournError,
-  shownValue,
 } from '@sojourn/core/internal'
 
 /** Returns the user's id, or undefined, null or '' if nobody is logged in. */
@@ -18,7 +18,7 @@ export const subjectIn = (data: Data, subjectOf: SubjectOf | undefined): string 
   const subject: unknown = subjectOf?.(data)
   if (subject === undefined || subject === null || subject === '') return undefined
   if (typeof subject === 'string' || typeof subject === 'number') return String(subject)
-  const message = `subject: the function returned ${shownValue(subject)}; return the id of the user, as a string or a number`
+  const message = `subject: the function returned ${formatValue(subject)}; return the id of the user, as a string or a number`
   throw new SojournError('INVALID_OPTION', message, { option: 'subject' })
 }
 

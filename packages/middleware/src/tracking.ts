@@ -7,12 +7,11 @@ import { types } from 'node:util'
 import {
   andThen,
   assignedBy,
-  attempt,
   type CreateOptions,
+  copyIdentity,
   type Data,
   type EndReason,
   type IsAssigned,
-  identifyAs,
   identifyElements,
   idsOf,
   isPlainObject,
@@ -20,10 +19,11 @@ import {
   keysOf,
   type MaybePromise,
   matchElements,
+  mutableCopy,
   type ReplaceOptions,
+  rejectOnThrow,
   type Session,
   sameValue,
-  thaw,
   tokenFor,
   warnOnce,
 } from '@sojourn/core/internal'
@@ -69,7 +69,7 @@ const sourceIn = ({ sources, shared }: Snapshot, object: object): object | undef
 /** Returns a deep copy, whose objects and arrays have no stored identities and are shared with no other snapshot. */
 const deepCopy = (snapshot: Snapshot): Snapshot => {
   const sources = new Map<object, object>()
-  const data = thaw(snapshot.data, (copy, original) => sources.set(copy, sourceIn(snapshot, original)!))
+  const data = mutableCopy(snapshot.data, (copy, original) => sources.set(copy, sourceIn(snapshot, original)!))
   return { ...snapshot, data, sources, shared: undefined }
 }
 
@@ -101,7 +101,7 @@ export const refreshFields = (sessionObject: Record<string, unknown>, base: Snap
   for (const key of Object.keys(base.data)) if (!Object.hasOwn(data, key)) delete sessionObject[key]
   for (const [key, value] of Object.entries(data))
     if (sameValue(value, base.data[key])) carryOverSources(value, base.data[key])
-    else sessionObject[key] = thaw(value, (copy, original) => sources.set(original, copy))
+    else sessionObject[key] = mutableCopy(value, (copy, original) => sources.set(original, copy))
   return { data, sources }
 }
 
@@ -140,7 +140,7 @@ export const writeTracked = (
     tracked.base = { ...next, written: session && { on: tracked.base.data, as: session } }
     if (session) tracked.stored(session)
   }
-  const result = attempt(write)
+  const result = rejectOnThrow(write)
   if (!types.isPromise(result)) return onWritten(result)
   return result.then(onWritten, (error: unknown) => {
     if (isSojournError(error, 'QUORUM_UNMET')) onWritten(error.session as Session | undefined)
@@ -222,7 +222,7 @@ const copyElementIds = (written: unknown, read: unknown, stored: unknown): void 
   const idsAsRead = Array.isArray(read) && tokenFor(read) === tokenFor(stored) ? idsIn(read) : []
   const ids = idsIn(stored).map((id, index) => idsAsRead[index] ?? id)
   if (ids.includes(undefined) || new Set(ids).size < ids.length) return
-  identifyAs(written, stored)
+  copyIdentity(written, stored)
   identifyElements(written, ids as string[])
 }
 

@@ -15,17 +15,17 @@ const MAX_UNAUTHENTICATED_BYTES = 4_096
 
 export class Admission {
   readonly #socket: WebSocket
-  readonly #raw: Duplex
+  readonly #rawSocket: Duplex
   readonly #clock: Clock
   #onRefused: ((error: SojournError) => void) | undefined
   #onAuthenticated: (() => void) | undefined
   #receivedBytes = 0
-  #isOver = false
+  #hasEnded = false
 
   /** @param raw the TCP or TLS socket under the WebSocket */
   constructor(socket: WebSocket, raw: Duplex, clock: Clock) {
     this.#socket = socket
-    this.#raw = raw
+    this.#rawSocket = raw
     this.#clock = clock
     // Registered after ws's own listener, so that an authenticating frame is handled before the following bytes are
     // counted.
@@ -42,29 +42,29 @@ export class Admission {
   }
 
   authenticated(): void {
-    if (this.#isOver) return
-    this.#end()
+    if (this.#hasEnded) return
+    this.#stopGuarding()
     this.#onAuthenticated?.()
   }
 
   /** Closes the connection, with a reason if it can be sent at once. */
   refuse(error: SojournError): void {
-    if (this.#isOver) return
-    this.#end()
+    if (this.#hasEnded) return
+    this.#stopGuarding()
     this.#onRefused?.(error)
     closeWebSocket(this.#socket, this.#clock, error.message)
     this.#socket.pause()
     this.#clock.soon(() => this.#socket.terminate())
   }
 
-  #end(): void {
-    this.#isOver = true
-    this.#raw.off('data', this.#countBytes)
+  #stopGuarding(): void {
+    this.#hasEnded = true
+    this.#rawSocket.off('data', this.#countBytes)
   }
 
   readonly #countBytes = (chunk: Buffer): void => {
     this.#receivedBytes += chunk.length
-    if (this.#isOver || this.#receivedBytes <= MAX_UNAUTHENTICATED_BYTES) return
+    if (this.#hasEnded || this.#receivedBytes <= MAX_UNAUTHENTICATED_BYTES) return
     this.refuse(
       new SojournError('FRAME_TOO_LARGE', `more than ${MAX_UNAUTHENTICATED_BYTES} bytes before authentication`, {
         limit: MAX_UNAUTHENTICATED_BYTES,

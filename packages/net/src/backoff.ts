@@ -7,7 +7,7 @@ import type { Random } from '@sojourn/core/internal'
  * @param ms the longest delay, milliseconds
  * @param leastShare the shortest delay as a share of the longest, 0 to 1. Default 0
  */
-export const jittered = (ms: number, random: Random, leastShare = 0): number => {
+export const jitteredDelay = (ms: number, random: Random, leastShare = 0): number => {
   const [byte = 0] = random.bytes(1)
   return ms * leastShare + (ms * (1 - leastShare) * byte) / 255
 }
@@ -28,12 +28,12 @@ export interface BackoffOptions {
  */
 export class Backoff {
   readonly #options: BackoffOptions
-  #ms: number
+  #limitMs: number
   #isFresh = true
 
   constructor(options: BackoffOptions) {
     this.#options = options
-    this.#ms = Math.min(options.minMs, options.maxMs)
+    this.#limitMs = Math.min(options.minMs, options.maxMs)
   }
 
   /** True if no attempt has failed since the start or the last `reset`. */
@@ -44,7 +44,7 @@ export class Backoff {
   /** Returns the delay before the next attempt in milliseconds, and doubles the limit for the one after. */
   next(): number {
     const { random, leastShare } = this.#options
-    const ms = jittered(this.#ms, random, leastShare)
+    const ms = jitteredDelay(this.#limitMs, random, leastShare)
     this.skip()
     return ms
   }
@@ -52,12 +52,12 @@ export class Backoff {
   /** Counts an attempt that is made without a delay. */
   skip(): void {
     this.#isFresh = false
-    this.#ms = Math.min(this.#ms * 2, this.#options.maxMs)
+    this.#limitMs = Math.min(this.#limitMs * 2, this.#options.maxMs)
   }
 
   /** Starts again with short delays after a successful attempt. */
   reset(): void {
     this.#isFresh = true
-    this.#ms = Math.min(this.#options.minMs, this.#options.maxMs)
+    this.#limitMs = Math.min(this.#options.minMs, this.#options.maxMs)
   }
 }

@@ -61,14 +61,14 @@ export class ConnectionBudget {
   readonly #connections = new Map<Socket, TrackedConnection>()
   /** The plain socket below each TLS socket. */
   readonly #plainSockets = new WeakMap<Socket, Socket>()
-  #evicted = 0
+  #evictedCount = 0
 
   constructor(options: ConnectionBudgetOptions) {
     this.#options = options
   }
 
   get status(): UnauthenticatedStatus {
-    return { connections: this.#connections.size, evicted: this.#evicted }
+    return { connections: this.#connections.size, evicted: this.#evictedCount }
   }
 
   /**
@@ -100,7 +100,7 @@ export class ConnectionBudget {
     socket.once('close', () => this.#connections.delete(socket))
     const { max, maxPerAddress } = this.#options
     if (this.#countOf(address) > maxPerAddress) this.#evictOldestOf(address)
-    else if (this.#connections.size > max) this.#evictOldestOf(this.#fullestAddress())
+    else if (this.#connections.size > max) this.#evictOldestOf(this.#busiestAddress())
   }
 
   #countOf(address: string): number {
@@ -109,22 +109,22 @@ export class ConnectionBudget {
     return count
   }
 
-  #fullestAddress(): string {
+  #busiestAddress(): string {
     const counts = new Map<string, number>()
-    let fullest = ''
+    let busiest = ''
     for (const { address } of this.#connections.values()) {
       const count = (counts.get(address) ?? 0) + 1
       counts.set(address, count)
-      if (count > (counts.get(fullest) ?? 0)) fullest = address
+      if (count > (counts.get(busiest) ?? 0)) busiest = address
     }
-    return fullest
+    return busiest
   }
 
   #evictOldestOf(address: string): void {
     for (const [key, connection] of this.#connections) {
       if (connection.address !== address) continue
       this.#connections.delete(key)
-      this.#evicted++
+      this.#evictedCount++
       if (connection.refuse) connection.refuse()
       else connection.socket.destroy()
       return

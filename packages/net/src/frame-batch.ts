@@ -11,7 +11,7 @@ export interface FrameBatchOptions {
   /** Sends `out.borrow()`. */
   readonly flush: () => void
   /** Called before `flush` at the end of a tick in which messages were written. */
-  readonly turned?: () => void
+  readonly onTickEnd?: () => void
 }
 
 /**
@@ -30,7 +30,7 @@ export class FrameBatch {
 
   /** Call it after each message. It flushes a full batch now, and schedules any other for the end of the tick. */
   written(): void {
-    const { later, targetBytes, flush, turned } = this.#options
+    const { later, targetBytes, flush, onTickEnd } = this.#options
     if (this.out.length >= targetBytes) {
       flush()
       return
@@ -39,7 +39,7 @@ export class FrameBatch {
     this.#isFlushScheduled = true
     later(() => {
       this.#isFlushScheduled = false
-      turned?.()
+      onTickEnd?.()
       flush()
     })
   }

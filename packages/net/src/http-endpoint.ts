@@ -49,12 +49,12 @@ export const openEndpoint = async (url: URL, options: EndpointOptions): Promise<
       const outgoing = request(url, { method: 'POST', agent, headers })
       const timer = clock.after(timeoutMs, () => outgoing.destroy(new Error(`no answer within ${timeoutMs} ms`)))
       try {
-        const answer = await new Promise<IncomingMessage>((answered, failed) =>
-          outgoing.on('response', answered).on('error', failed).end(body),
+        const response = await new Promise<IncomingMessage>((onResponse, onError) =>
+          outgoing.on('response', onResponse).on('error', onError).end(body),
         )
         // The status counts even if the body is too long or incomplete. That only costs the connection.
-        await readBody(answer).catch(() => {})
-        return answer
+        await readBody(response).catch(() => {})
+        return response
       } finally {
         timer.cancel()
       }

@@ -31,13 +31,13 @@ export interface HttpRequest {
  * Sends a request on a new connection.
  *
  * @example
- * const answer = await askHttp(new URL('http://127.0.0.1:7402'), { method: 'GET', path: '/status', headers: {}, timeoutMs: 3_000 })
+ * const answer = await sendHttpRequest(new URL('http://127.0.0.1:7402'), { method: 'GET', path: '/status', headers: {}, timeoutMs: 3_000 })
  * const status = parseJson(await readBody(answer, MAX_BODY_BYTES), 'the answer')
  * @param url `http:` or `https:`, or the address of a WebSocket listener, which answers requests as well
  * @returns the response with any status, whose body has not been read yet
  * @throws the system's error if there is no answer
  */
-export const askHttp = (url: URL, request: HttpRequest): Promise<IncomingMessage> => {
+export const sendHttpRequest = (url: URL, request: HttpRequest): Promise<IncomingMessage> => {
   const { method, path, headers, body, timeoutMs, tls } = request
   const secure = url.protocol === 'https:' || url.protocol === 'wss:'
   const options: RequestOptions = {
@@ -115,9 +115,9 @@ export const readLines = async function* (
 
 /**
  * Parses JSON, and returns undefined if it is invalid. The parser's error is dropped, because it quotes the text.
- * @example jsonIn('{"a":1') // undefined
+ * @example tryParseJson('{"a":1') // undefined
  */
-export const jsonIn = (text: string): unknown => {
+export const tryParseJson = (text: string): unknown => {
   try {
     return JSON.parse(text)
   } catch {
@@ -128,12 +128,12 @@ export const jsonIn = (text: string): unknown => {
 /**
  * Parses JSON, with an error that does not quote the text.
  * @example parseJson('{"a":1}', 'the body') // { a: 1 }
- * @param what names the text in the error
+ * @param name names the text in the error
  * @throws FRAME_INVALID
  */
-export const parseJson = (text: string, what: string): unknown => {
-  const value = jsonIn(text)
-  if (value === undefined) throw new SojournError('FRAME_INVALID', `${what} is not JSON`)
+export const parseJson = (text: string, name: string): unknown => {
+  const value = tryParseJson(text)
+  if (value === undefined) throw new SojournError('FRAME_INVALID', `${name} is not JSON`)
   return value
 }
 
@@ -145,11 +145,11 @@ export type HttpAnswer = { readonly headers?: { readonly [name: string]: string 
 )
 
 /** Encodes bytes as `{ $bytes }`, as in a session's arrays (docs/formats.md). Dates stay ISO strings. */
-const withBytes = (_: string, value: unknown): unknown =>
+const bytesReplacer = (_: string, value: unknown): unknown =>
   value instanceof Uint8Array ? { $bytes: Buffer.from(value).toString('base64') } : value
 
 const textOf = (answer: Exclude<HttpAnswer, { readonly stream: unknown }>): string =>
-  'text' in answer ? answer.text : `${JSON.stringify(answer.json, withBytes)}\n`
+  'text' in answer ? answer.text : `${JSON.stringify(answer.json, bytesReplacer)}\n`
 
 /**
  * Yields the body of a response as a caller would receive it, without a socket.
@@ -162,11 +162,15 @@ export const bodyOf = async function* (answer: HttpAnswer): AsyncGenerator<Buffe
 
 /**
  * Sends a response. It forbids caching unless its headers say otherwise.
- * @example await answerHttp(response, { status: 404, json: { error: 'nothing here' } })
+ * @example await sendHttpResponse(response, { status: 404, json: { error: 'nothing here' } })
  * @param headOnly the request was `HEAD`. Default: no
  * @throws if the caller is gone or a stream fails; destroy the response then, because it is incomplete
  */
-export const answerHttp = async (response: ServerResponse, answer: HttpAnswer, headOnly = false): Promise<void> => {
+export const sendHttpResponse = async (
+  response: ServerResponse,
+  answer: HttpAnswer,
+  headOnly = false,
+): Promise<void> => {
   response.setHeader('cache-control', 'no-store')
   for (const [name, value] of Object.entries(answer.headers ?? {})) response.setHeader(name, value)
   if ('stream' in answer) {

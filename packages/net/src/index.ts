@@ -1,26 +1,26 @@
 /** The entry point of `@sojourn/net`: sockets, TLS, backoff, frame batches and small HTTP. */
 /// <reference types="node" preserve="true" />
 export { AdmittedConnections } from './admitted-connections.js'
-export { Backoff, type BackoffOptions, jittered } from './backoff.js'
+export { Backoff, type BackoffOptions, jitteredDelay } from './backoff.js'
 export { dialStream } from './byte-stream.js'
 export { certificateRefusal, checkIdentityOr, type HostOf, verifiedCertificate } from './certificate.js'
 export { ConnectionBudget, type UnauthenticatedStatus } from './connection-budget.js'
 export { type Fetch, systemFetch } from './fetch.js'
 export { FrameBatch, type FrameBatchOptions } from './frame-batch.js'
 export {
-  answerHttp,
-  askHttp,
   bodyOf,
   type HttpAnswer,
   type HttpRequest,
-  jsonIn,
   MAX_BODY_BYTES,
   parseJson,
   readBody,
   readLines,
+  sendHttpRequest,
+  sendHttpResponse,
+  tryParseJson,
 } from './http.js'
 export { openEndpoint } from './http-endpoint.js'
-export { cannotListen, listenOn } from './listening.js'
+export { listenError, listenOn } from './listening.js'
 export { dialLocally, isListening, type LocalListener, listenLocally } from './local-socket.js'
 export { isPublicAddress } from './public-address.js'
 export { isLocalAddress, sourceAddress } from './source-address.js'

@@ -24,9 +24,9 @@ export interface ListeningAddress {
 
 /**
  * Builds the error for an address on which the process cannot listen, with advice.
- * @example server.once('error', (cause) => reject(cannotListen({ name: 'admin', option: 'admin.port', host, port }, cause)))
+ * @example server.once('error', (cause) => reject(listenError({ name: 'admin', option: 'admin.port', host, port }, cause)))
  */
-export const cannotListen = (
+export const listenError = (
   { name, option, host, port }: ListeningAddress,
   cause: NodeJS.ErrnoException,
 ): SojournError => {
@@ -52,7 +52,7 @@ export const listenOn = async (
   at: ListeningAddress,
 ): Promise<{ readonly host: string; readonly port: number }> => {
   await new Promise<void>((resolve, reject) => {
-    server.once('error', (cause: NodeJS.ErrnoException) => reject(cannotListen(at, cause)))
+    server.once('error', (cause: NodeJS.ErrnoException) => reject(listenError(at, cause)))
     // Otherwise, workers of node:cluster would share the port, and a connection could reach any of them.
     server.listen({ port: at.port, host: at.host, exclusive: true }, resolve)
   })

@@ -25,34 +25,34 @@ interface LocalAddress {
   readonly path: string
   readonly passwords?: Passwords
   /** Removes the temporary link. Call it only once the system has used the path, which Deno does asynchronously. */
-  readonly used?: () => void
+  readonly removeLink?: () => void
 }
 
-const pipeNamed = (name: string): string => `\\\\.\\pipe\\sojourn-${name}`
-const randomWord = (): string => Buffer.from(systemRandom.bytes(16)).toString('hex')
+const pipePath = (name: string): string => `\\\\.\\pipe\\sojourn-${name}`
+const randomHex = (): string => Buffer.from(systemRandom.bytes(16)).toString('hex')
 
 /** Returns the address to listen on. On Windows, it writes the file. @throws the file's error, STORE_FAILED */
 export const addressToListen = (path: string): LocalAddress => {
-  if (process.platform !== 'win32') return shortened(path)
-  const [name, own, other] = [randomWord(), randomWord(), randomWord()]
+  if (process.platform !== 'win32') return shortenPath(path)
+  const [name, own, other] = [randomHex(), randomHex(), randomHex()]
   writeFileSync(path, `${name} ${own} ${other}`)
-  return { path: pipeNamed(name), passwords: { own, other } }
+  return { path: pipePath(name), passwords: { own, other } }
 }
 
 /** Returns the address to dial. On Windows, it reads the file. @throws the file's error, STORE_FAILED */
 export const addressToDial = (path: string): LocalAddress => {
-  if (process.platform !== 'win32') return shortened(path)
+  if (process.platform !== 'win32') return shortenPath(path)
   const [, name, other, own] = PIPE.exec(readFileSync(path, 'utf8')) ?? []
-  if (name && own && other) return { path: pipeNamed(name), passwords: { own, other } }
+  if (name && own && other) return { path: pipePath(name), passwords: { own, other } }
   throw Object.assign(new Error(`${path} names no pipe`), { code: 'ENOTSOCK' })
 }
 
 /** Replaces a path that is too long for a socket with one through a temporary symlink to its directory. */
-const shortened = (path: string): LocalAddress => {
+const shortenPath = (path: string): LocalAddress => {
   const bytes = Buffer.byteLength(path)
   if (bytes <= MAX_PATH_BYTES) return { path }
   let linkDirectory: string | undefined
-  const used = () => {
+  const removeLink = () => {
     if (linkDirectory) rmSync(linkDirectory, { recursive: true, force: true })
     linkDirectory = undefined
   }
@@ -61,9 +61,9 @@ const shortened = (path: string): LocalAddress => {
     const short = join(linkDirectory, 'd', basename(path))
     if (Buffer.byteLength(short) > MAX_PATH_BYTES) throw new SojournError('STORE_FAILED', 'its path is too long, too')
     symlinkSync(dirname(path), dirname(short))
-    return { path: short, used }
+    return { path: short, removeLink }
   } catch (cause) {
-    used()
+    removeLink()
     throw new SojournError(
       'STORE_FAILED',
       `${path} is too long for a socket (${bytes} bytes, at most ${MAX_PATH_BYTES}), and no link to it can be made in ${tmpdir()} (${(cause as Error).message}). Shorten \`location\`, or set TMPDIR to a short path that this process may write`,

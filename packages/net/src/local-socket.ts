@@ -8,11 +8,11 @@ import { connect, createServer, type Server, Socket } from 'node:net'
 import { type ConnectionHandler, SojournError } from '@sojourn/core/internal'
 import { addressToDial, addressToListen, type Passwords } from './local-address.js'
 import type { SocketConnection, SocketHandler } from './websocket.js'
-import { faultOf, textOf } from './websocket-faults.js'
+import { errorText, faultOf } from './websocket-faults.js'
 
 /** Each frame begins with its length. The highest bit flags the final frame, which holds the reason for closing. */
 const HEADER_BYTES = 4
-const CLOSING = 0x8000_0000
+const CLOSING_FLAG = 0x8000_0000
 const MAX_REASON_BYTES = 1_024
 const MAX_COPIED_BYTES = 16 * 1_024
 /** The most connections to a named pipe that have not sent the password yet. Beyond it, the oldest is closed. */
@@ -23,8 +23,8 @@ class LocalConnection implements SocketConnection {
   readonly #maxFrameBytes: number
   #handler: SocketHandler | undefined
   #chunks: Buffer[] = []
-  #buffered = 0
-  #why: string | undefined
+  #receivedBytes = 0
+  #closeReason: string | undefined
   #error: Error | undefined
   #awaitsPassword = false
 
@@ -40,7 +40,7 @@ class LocalConnection implements SocketConnection {
     this.#awaitsPassword = password !== undefined
     const open = () => {
       this.#awaitsPassword = false
-      this.#socket.on('data', (chunk: Buffer) => this.#read(chunk))
+      this.#socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     }
     if (password === undefined) open()
     else
@@ -53,47 +53,47 @@ class LocalConnection implements SocketConnection {
       .on('error', (error) => {
         this.#error ??= error
       })
-      .on('close', () => this.#closed())
+      .on('close', () => this.#onClose())
   }
 
-  #closed(): void {
+  #onClose(): void {
     const handler = this.#handler
     this.#handler = undefined
     const error = this.#error
-    const why = this.#why ?? (error ? textOf(error) : 'the connection was cut')
-    handler?.closed(why, undefined, this.#why === undefined ? (error && faultOf(error)) || 'reset' : undefined)
+    const why = this.#closeReason ?? (error ? errorText(error) : 'the connection was cut')
+    handler?.closed(why, undefined, this.#closeReason === undefined ? (error && faultOf(error)) || 'reset' : undefined)
   }
 
-  #read(chunk: Buffer): void {
+  #onData(chunk: Buffer): void {
     this.#chunks.push(chunk)
-    this.#buffered += chunk.length
-    while (this.#handler && this.#buffered >= HEADER_BYTES) {
-      if (this.#chunks[0]!.length < HEADER_BYTES) this.#join()
+    this.#receivedBytes += chunk.length
+    while (this.#handler && this.#receivedBytes >= HEADER_BYTES) {
+      if (this.#chunks[0]!.length < HEADER_BYTES) this.#concatChunks()
       const header = this.#chunks[0]!.readUInt32LE(0)
-      const isClosing = header >= CLOSING
-      const length = isClosing ? header - CLOSING : header
+      const isClosing = header >= CLOSING_FLAG
+      const length = isClosing ? header - CLOSING_FLAG : header
       if (length > (isClosing ? MAX_REASON_BYTES : this.#maxFrameBytes)) {
-        this.#why = `FRAME_TOO_LARGE: a frame of ${length} bytes`
+        this.#closeReason = `FRAME_TOO_LARGE: a frame of ${length} bytes`
         this.#socket.destroy()
         return
       }
       const end = HEADER_BYTES + length
-      if (this.#buffered < end) return
-      if (this.#chunks[0]!.length < end) this.#join()
+      if (this.#receivedBytes < end) return
+      if (this.#chunks[0]!.length < end) this.#concatChunks()
       const [first] = this.#chunks
       const frame = first!.subarray(HEADER_BYTES, end)
       this.#chunks[0] = first!.subarray(end)
-      this.#buffered -= end
+      this.#receivedBytes -= end
       if (!isClosing) this.#handler.received(frame)
       else {
-        this.#why = frame.toString()
+        this.#closeReason = frame.toString()
         this.#socket.end()
         return
       }
     }
   }
 
-  #join(): void {
+  #concatChunks(): void {
     this.#chunks = [Buffer.concat(this.#chunks)]
   }
 
@@ -124,8 +124,8 @@ class LocalConnection implements SocketConnection {
 
   close(why: string): void {
     const reason = Buffer.from(why).subarray(0, MAX_REASON_BYTES)
-    this.#why ??= why
-    this.#write(CLOSING + reason.length, reason)
+    this.#closeReason ??= why
+    this.#write(CLOSING_FLAG + reason.length, reason)
     this.#socket.destroySoon()
   }
 
@@ -145,13 +145,13 @@ class LocalConnection implements SocketConnection {
 }
 
 /** Calls `verified` once the password has arrived, and destroys the socket if it begins with anything else. */
-const expectPassword = (socket: Socket, password: string, verified: () => void): void => {
+const expectPassword = (socket: Socket, password: string, onVerified: () => void): void => {
   const expected = Buffer.from(password)
-  socket.once('data', (sent: Buffer) => {
-    const start = sent.subarray(0, expected.length)
+  socket.once('data', (chunk: Buffer) => {
+    const start = chunk.subarray(0, expected.length)
     if (start.length < expected.length || !timingSafeEqual(start, expected)) return void socket.destroy()
-    verified()
-    if (sent.length > start.length) socket.emit('data', sent.subarray(start.length))
+    onVerified()
+    if (chunk.length > start.length) socket.emit('data', chunk.subarray(start.length))
   })
 }
 
@@ -203,12 +203,12 @@ class Listener implements LocalListener {
     const server = createServer((socket) => this.#admit(socket)).unref()
     this.#server = server
     try {
-      const { path, passwords, used } = addressToListen(this.#path)
+      const { path, passwords, removeLink } = addressToListen(this.#path)
       this.#passwords = passwords
       await new Promise<void>((resolve, reject) => {
         // Otherwise, workers of node:cluster would ask their primary to listen.
         server.on('error', reject).listen({ path, exclusive: true }, resolve)
-      }).finally(used)
+      }).finally(removeLink)
     } catch (cause) {
       server.close()
       if (cause instanceof SojournError) throw cause
@@ -262,9 +262,9 @@ export const listenLocally = async (
 /** Connects to a path. It never throws: every failure is emitted as an error of the socket. */
 const connectTo = (path: string): { readonly socket: Socket; readonly passwords?: Passwords | undefined } => {
   try {
-    const { path: address, passwords, used } = addressToDial(path)
+    const { path: address, passwords, removeLink } = addressToDial(path)
     const socket = connect(address)
-    return { socket: used ? socket.once('connect', used).once('close', used) : socket, passwords }
+    return { socket: removeLink ? socket.once('connect', removeLink).once('close', removeLink) : socket, passwords }
   } catch (error) {
     return { socket: new Socket().destroy(error as Error) }
   }

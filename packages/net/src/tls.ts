@@ -52,7 +52,7 @@ export class TlsFiles {
   readonly #settings: TlsSettings
   readonly #ownHost: string | undefined
   readonly #isDialing: boolean
-  #handshakeFailed: (why: string) => void = () => {}
+  #onHandshakeFailed: (why: string) => void = () => {}
   readonly #servers = new Set<TlsServer>()
   #credentials: PemContents
   #fingerprint: string
@@ -83,7 +83,7 @@ export class TlsFiles {
   }
 
   /** The options for dialing another process that has the same certificate, at any address. Undefined without one. */
-  get forTwins(): TlsOptions | undefined {
+  get siblingDialOptions(): TlsOptions | undefined {
     const { cert } = this.#credentials
     if (cert === undefined) return undefined
     const servername = firstHostOf(new X509Certificate(cert))
@@ -104,7 +104,7 @@ export class TlsFiles {
 
   /** Sets the listener for failed handshakes. Anybody can cause these, so it may be called often. */
   onHandshakeFailed(listener: (why: string) => void): void {
-    this.#handshakeFailed = listener
+    this.#onHandshakeFailed = listener
   }
 
   /** Creates an HTTPS server, or a plain HTTP server if no certificate is set. */
@@ -119,28 +119,28 @@ export class TlsFiles {
       },
       handler,
     )
-    return this.#watch(server)
+    return this.#trackServer(server)
   }
 
   /** Like `createServer`, for protocols other than HTTP. A client that has half-closed still receives its replies. */
   createStreamServer(handshakeTimeout: number): TcpServer {
     const options = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000, allowHalfOpen: true }
     if (this.#credentials.cert === undefined) return createTcp(options)
-    const server = this.#watch(createTls({ ...options, ...this.#serverOptions, handshakeTimeout }))
+    const server = this.#trackServer(createTls({ ...options, ...this.#serverOptions, handshakeTimeout }))
     return server.on('tlsClientError', (_, socket) => socket.destroy())
   }
 
   get #serverOptions() {
-    const mutual = this.#settings.requireClientCertificate
-    return { ...this.#credentials, requestCert: mutual, rejectUnauthorized: mutual }
+    const isMutual = this.#settings.requireClientCertificate
+    return { ...this.#credentials, requestCert: isMutual, rejectUnauthorized: isMutual }
   }
 
-  #watch<S extends TlsServer>(server: S): S {
+  #trackServer<S extends TlsServer>(server: S): S {
     this.#servers.add(server)
     server.on('tlsClientError', (error: Error & { readonly code?: string }, socket: TLSSocket) => {
       // The reason for a refused certificate is only on the socket; the error itself says "connection reset".
       const refused = socket.authorizationError as unknown as string | null | undefined
-      this.#handshakeFailed(
+      this.#onHandshakeFailed(
         refused ? `the certificate of the other side was refused: ${refused}` : handshakeFault(error),
       )
     })

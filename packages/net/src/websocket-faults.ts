@@ -9,7 +9,7 @@ const TLS_FAULT =
   /^(ERR_TLS|ERR_SSL|EPROTO|CERT_|UNABLE_TO_|SELF_SIGNED_|DEPTH_ZERO_|HOSTNAME_MISMATCH|INVALID_CA|ERR_OSSL)/
 
 /** Codes of libuv, c-ares and Node's HTTP client. */
-const FAULTS: { readonly [code: string]: ConnectionFault } = {
+const FAULTS_BY_CODE: { readonly [code: string]: ConnectionFault } = {
   ECONNREFUSED: 'refused',
   ENOTFOUND: 'unknown-host',
   EAI_AGAIN: 'unknown-host',
@@ -27,7 +27,7 @@ const FAULTS: { readonly [code: string]: ConnectionFault } = {
 }
 
 /** The messages of ws for invalid handshake responses, which have no code (lib/websocket.js). */
-const TEXTS: readonly (readonly [RegExp, ConnectionFault])[] = [
+const FAULTS_BY_MESSAGE: readonly (readonly [RegExp, ConnectionFault])[] = [
   [/^Unexpected server response: (101|200|426)/, 'not-websocket'],
   [/^Unexpected server response/, 'http-status'],
   [/^Opening handshake has timed out/, 'timeout'],
@@ -40,20 +40,20 @@ export const faultOf = (error: Error & { readonly code?: string }): ConnectionFa
   if (TLS_FAULT.test(code)) return 'tls'
   // Node's HTTP parser failed, so the other side does not speak HTTP.
   if (code.startsWith('HPE_')) return 'not-websocket'
-  return FAULTS[code] ?? TEXTS.find(([text]) => text.test(message))?.[1] ?? 'other'
+  return FAULTS_BY_CODE[code] ?? FAULTS_BY_MESSAGE.find(([text]) => text.test(message))?.[1] ?? 'other'
 }
 
 /**
  * Returns a readable reason if a connection failed because of TLS, and otherwise undefined.
- * @example await askHttp(url, request).catch((error) => console.log(tlsFault(error) ?? 'nobody answers'))
+ * @example await sendHttpRequest(url, request).catch((error) => console.log(tlsFault(error) ?? 'nobody answers'))
  */
-export const tlsFault = (error: Error): string | undefined => (faultOf(error) === 'tls' ? textOf(error) : undefined)
+export const tlsFault = (error: Error): string | undefined => (faultOf(error) === 'tls' ? errorText(error) : undefined)
 
 /**
  * Returns a one-line message. If a name has several addresses, Node.js wraps their errors in one without a message.
  * OpenSSL's messages have several lines of numbers.
  */
-export const textOf = (error: Error): string => {
+export const errorText = (error: Error): string => {
   const { errors, code = '' } = error as AggregateError & { readonly code?: string }
   if (code === 'EPROTO') return 'the other side does not speak TLS as this one does (EPROTO)'
   const texts = Array.isArray(errors) ? errors.map((one: Error) => one.message) : [error.message || code]

@@ -9,7 +9,7 @@ interface Library {
   readonly WebSocketServer: typeof WebSocketServer
 }
 
-const byPath = (): Library | undefined => {
+const loadByPath = (): Library | undefined => {
   const load = process.getBuiltinModule('node:module').createRequire(import.meta.url)
   try {
     return load(load.resolve('ws/package.json').replace(/package\.json$/, 'index.js'))
@@ -19,4 +19,4 @@ const byPath = (): Library | undefined => {
   }
 }
 
-export const ws = (): Library => (process.versions.bun && byPath()) || { WebSocket, WebSocketServer }
+export const ws = (): Library => (process.versions.bun && loadByPath()) || { WebSocket, WebSocketServer }

@@ -10,7 +10,7 @@ import { Admission } from './admission.js'
 import { verifiedCertificate } from './certificate.js'
 import type { TlsOptions } from './tls.js'
 import { CLOSE_TIMEOUT_MS, closeWebSocket, frameFault } from './websocket-closing.js'
-import { faultOf, textOf } from './websocket-faults.js'
+import { errorText, faultOf } from './websocket-faults.js'
 import { ws } from './websocket-library.js'
 
 /** The code of a connection that ended without a close frame (RFC 6455, 7.1.5). */
@@ -48,7 +48,7 @@ export class AttachedSocket implements SocketConnection {
   #admission: Admission | undefined
   readonly url: string | undefined
   /** The TCP or TLS socket under the WebSocket, once it is known. */
-  #raw: Socket | undefined
+  #rawSocket: Socket | undefined
   /** Undefined after `closed`, the last call to the handler. */
   #handler: SocketHandler | undefined
   /** The first failure; later ones are its consequences. */
@@ -64,21 +64,21 @@ export class AttachedSocket implements SocketConnection {
     this.#clock = clock
     this.#closeTimeoutMs = closeTimeoutMs
     socket.on('error', (error: Error & { code?: string }) => {
-      this.#failure ??= { why: textOf(error), code: frameFault(error), fault: faultOf(error) }
+      this.#failure ??= { why: errorText(error), code: frameFault(error), fault: faultOf(error) }
     })
     socket.on('ping', (payload: Buffer) => {
       // Copied, because the payload is a view of a larger buffer.
       this.#unansweredPing = Buffer.from(payload)
-      if (!this.#isPonging) this.#pong()
+      if (!this.#isPonging) this.#sendPong()
     })
   }
 
   /** Queues one pong at a time, so that a peer that sends pings and reads nothing cannot fill the memory. */
-  #pong(): void {
+  #sendPong(): void {
     const payload = this.#unansweredPing
     this.#unansweredPing = undefined
     this.#isPonging = payload !== undefined
-    if (payload) this.#socket.pong(payload, undefined, () => this.#pong())
+    if (payload) this.#socket.pong(payload, undefined, () => this.#sendPong())
   }
 
   send(frame: Uint8Array): void {
@@ -91,12 +91,12 @@ export class AttachedSocket implements SocketConnection {
   }
 
   get certificate(): X509Certificate | undefined {
-    return verifiedCertificate(this.#raw)
+    return verifiedCertificate(this.#rawSocket)
   }
 
   /** Records the TCP or TLS socket under the WebSocket. */
   setRawSocket(raw: Socket): void {
-    this.#raw = raw
+    this.#rawSocket = raw
   }
 
   pause(): void {
@@ -136,7 +136,7 @@ export class AttachedSocket implements SocketConnection {
     this.#handler = handler
     socket.on('open', () => handler.opened?.())
     socket.on('message', (data: Buffer, isBinary: boolean) => {
-      partial?.whole(data.length)
+      partial?.subtractFrame(data.length)
       if (isBinary) handler.received(data)
       else {
         this.#failure ??= { why: 'a text frame', code: 'FRAME_INVALID' }
@@ -220,25 +220,25 @@ const headerBytes = (length: number): number => (length < 126 ? 6 : length < 65_
 
 /** Counts the received bytes that do not form a complete frame yet, which ws buffers internally. */
 class PartialFrame {
-  readonly #changed: (bytes: number) => void
+  readonly #onChange: (bytes: number) => void
   #bytes = 0
 
   /** @param raw the TCP or TLS socket under the WebSocket */
-  constructor(socket: WebSocket, raw: Socket, changed: (bytes: number) => void) {
-    this.#changed = changed
+  constructor(socket: WebSocket, raw: Socket, onChange: (bytes: number) => void) {
+    this.#onChange = onChange
     // Counted before ws handles the bytes, so that the limit applies in time.
     raw.prependListener('data', (chunk: Buffer) => this.#count(chunk.length))
-    socket.on('ping', (data: Buffer) => this.whole(data.length))
-    socket.on('pong', (data: Buffer) => this.whole(data.length))
+    socket.on('ping', (data: Buffer) => this.subtractFrame(data.length))
+    socket.on('pong', (data: Buffer) => this.subtractFrame(data.length))
   }
 
   /** Subtracts a complete frame. @param length the size of its payload in bytes */
-  whole(length: number): void {
+  subtractFrame(length: number): void {
     this.#count(-Math.min(this.#bytes, length + headerBytes(length)))
   }
 
   #count(bytes: number): void {
     this.#bytes += bytes
-    this.#changed(this.#bytes)
+    this.#onChange(this.#bytes)
   }
 }

@@ -5,7 +5,7 @@
  * A barrier is a command that must run alone: after all earlier commands of the connection, and before all later ones.
  */
 import type { Socket } from 'node:net'
-import { attempt, isSojournError, SojournError } from '@sojourn/core/internal'
+import { isSojournError, rejectOnThrow, SojournError } from '@sojourn/core/internal'
 import { allows, type TokenBook, type TokenScope } from '@sojourn/region/clients'
 import { type Caller, type Dialogue, type Request, requestWithReply } from './dialogue.js'
 import { Input } from './input.js'
@@ -238,7 +238,7 @@ export class ProtocolConnection implements Caller, RoundParticipant {
   #run({ name, keys, bytes, isBarrier, run }: Request): void {
     const { clock, keyOrder } = this.#host.keyspace
     const start = clock.monotonic()
-    const result = attempt(() => keyOrder.run(keys, run))
+    const result = rejectOnThrow(() => keyOrder.run(keys, run))
     if (typeof result === 'string' && this.#pending.length === 0) {
       this.#host.ran(name, clock.monotonic() - start)
       this.#output += result

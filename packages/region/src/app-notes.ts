@@ -1,6 +1,6 @@
 /** Stores an app's settings in the region's storage, so that a command can run the shards like the app does. */
 import { type Limits, type SharedStorage, warnOnce } from '@sojourn/core/internal'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 import type { RegionOptions } from './options.generated.js'
 import type { RegionSettings } from './options.js'
 import { fingerprintsOf, nonDefaultOptions } from './shards/fingerprints.js'
@@ -43,6 +43,6 @@ export const writeAppNotes = async (notes: Notes, settings: RegionSettings): Pro
 }
 
 export const readAppNotes = async (notes: Notes): Promise<AppNotes> => {
-  const read = async (name: keyof AppNotes) => jsonIn((await notes?.read(name)) ?? '')
+  const read = async (name: keyof AppNotes) => tryParseJson((await notes?.read(name)) ?? '')
   return { session: await read('session'), app: await read('app') } as AppNotes
 }

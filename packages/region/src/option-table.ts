@@ -13,7 +13,7 @@ import {
   type SharedEngine,
   textRule,
   typedOption,
-  wholeRule,
+  wholeNumberRule,
 } from '@sojourn/core/internal'
 import { PORTS, REPLICA_OPTIONS } from '@sojourn/replica/options'
 import { MAX_SHARDS } from '@sojourn/wire'
@@ -36,7 +36,7 @@ const LOCATION_RULE: OptionRule<string | readonly string[], string | readonly st
 }
 
 const SHARDS_RULE: OptionRule<number, number> = {
-  ...wholeRule(1, MAX_SHARDS),
+  ...wholeNumberRule(1, MAX_SHARDS),
   allowed: `a power of two from 1 to ${MAX_SHARDS}`,
   takes: (value) => Number.isInteger(value) && [1, 2, 4, 8, 16, 32, 64, 128, MAX_SHARDS].includes(value as number),
 }
@@ -73,7 +73,7 @@ export const REGION_OPTIONS = {
         'The address that the other processes dial, for example behind NAT',
         '`host` and `port`',
       ),
-      port: option(wholeRule(0, 65_535), 0, 'The port; 0 picks a free one'),
+      port: option(wholeNumberRule(0, 65_535), 0, 'The port; 0 picks a free one'),
       lease: option(
         longDurationRule(100, '3s'),
         '3s',

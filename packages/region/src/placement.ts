@@ -6,10 +6,10 @@ import {
   backoffMs,
   type Call,
   isSojournError,
-  OpenWork,
   refuseOption,
   SojournError,
   Task,
+  WorkCounter,
 } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
 import type { RegionHost } from './host.js'
@@ -54,7 +54,7 @@ export class Placement {
   #previousMembership: Membership | undefined
   #oldLocation: OldLocation | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
-  readonly #retiring = new OpenWork()
+  readonly #retiring = new WorkCounter()
   /** Erases the old location. A start that waits for a move also sleeps in this task. */
   readonly #task: Task
   /** The number of attempts to erase the old location, and the monotonic time of the next one. */

@@ -57,7 +57,7 @@ export const networkSockets = (clock: Clock, tls?: TlsFiles): ProcessSockets => 
   listen: (options, accept) =>
     listenForWebSockets({ ...options, createServer: tls?.createServer, isBackground: true }, accept),
   dial(url, handler, options) {
-    const secure = tls?.forTwins
+    const secure = tls?.siblingDialOptions
     const given = { ...options, ...(secure && { tls: secure }), protocol: CLIENT_PROTOCOL, isBackground: true, clock }
     return dialWebSocket(secure ? url.replace(/^ws:/, 'wss:') : url, handler, given)
   },

@@ -36,11 +36,11 @@ export const inspectSession = async (
   const { record } = reading
   if (record.kind === 'ended') return describeEnd(record.end)
   // A record stores its idle deadline under the key `lease`.
-  const { lease, limit, identity } = record
+  const { idle, limit, identity } = record
   const login = identity?.authentication
   const details = {
     createdAt: limit.createdAt,
-    lastUsedAt: lease.stamp.time,
+    lastUsedAt: idle.stamp.time,
     ...(login && { ...logins.decodeLogin(login), region: decodeDetails(login.details).region }),
   }
   const cutoff = subjects.cutoffFor(key, record)

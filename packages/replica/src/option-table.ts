@@ -28,7 +28,7 @@ import {
   type Transport,
   textRule,
   typedOption,
-  wholeRule,
+  wholeNumberRule,
 } from '@sojourn/core/internal'
 import type { Encryption, Fsync } from '@sojourn/store'
 import { encryptionFault } from '@sojourn/store/keys'
@@ -117,7 +117,7 @@ export const SESSION_OPTIONS = {
       'JSON pointers of arrays and objects that always merge, also when they are assigned',
     ),
   ),
-  maxPerSubject: shared(optional(wholeRule(1), 'How many sessions a subject may have', 'no limit')),
+  maxPerSubject: shared(optional(wholeNumberRule(1), 'How many sessions a subject may have', 'no limit')),
   atLimit: shared(
     option(
       choiceRule(['endOldest', 'refuse'] as const),
@@ -133,7 +133,7 @@ export const LINK_OPTIONS = {
   maxReconnectDelay: option(DURATION_RULE, '5s', 'The longest pause between attempts to dial'),
   digestInterval: option(DURATION_RULE, '1s', 'How often records are compared with a peer that differs'),
   maxVersion: option(
-    wholeRule(LINK_DIALECT.oldest, LINK_DIALECT.newest),
+    wholeNumberRule(LINK_DIALECT.oldest, LINK_DIALECT.newest),
     LINK_DIALECT.newest,
     'The latest version of the link protocol to use. Set an older one while you upgrade regions',
   ),
@@ -185,7 +185,7 @@ export const REPLICA_OPTIONS = {
         '127.0.0.1',
         'The address where links are accepted',
       ),
-      port: required(wholeRule(0, 65_535), 'The port; 0 picks a free one, which `replica.address` reports'),
+      port: required(wholeNumberRule(0, 65_535), 'The port; 0 picks a free one, which `replica.address` reports'),
     },
     'Where links from peers are accepted',
     'nowhere',
@@ -240,7 +240,7 @@ export const REPLICA_OPTIONS = {
     'When writes are synced to the disk. A power cut can take nothing (`always`), the last second (`everysec`), or more (`never`)',
   ),
   maxFormat: option(
-    wholeRule(FORMATS.first, FORMATS.newest),
+    wholeNumberRule(FORMATS.first, FORMATS.newest),
     FORMATS.newest,
     'The latest format to switch to. With 4, arrays do not merge, and you can return to a version without this option',
   ),

@@ -10,16 +10,16 @@ import {
   newSessionId,
   optionalDuration,
   parseDuration,
+  printShortWarning,
   type Random,
-  refuseFaults,
   refuseOption,
   regionsNeeded,
   settingsReader,
-  shortPeriod,
-  shortTimeout,
+  shortPeriodWarning,
+  shortTimeoutWarning,
   systemClock,
   systemRandom,
-  warnOfShort,
+  throwFirstFault,
 } from '@sojourn/core/internal'
 import { TlsFiles } from '@sojourn/net'
 import { EncryptedEngine } from '@sojourn/store'
@@ -136,7 +136,7 @@ export interface Certificates {
  */
 export const certificatesOf = (tls: Tls, region: string, peers: Iterable<string>): Certificates => {
   const { bindRegion, reloadInterval } = tls
-  refuseFaults(linkTlsFaults(tls, 'tls', [region, ...peers]))
+  throwFirstFault(linkTlsFaults(tls, 'tls', [region, ...peers]))
   const hostOf = bindRegion === undefined ? undefined : (peer: string) => hostOfRegion(bindRegion, peer)
   const files = new TlsFiles('tls', tls, hostOf?.(region))
   return { files, reloadIntervalMs: reloadInterval, transport: { tls: files, hostOf } }
@@ -187,10 +187,10 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
   const { shard, shards, newId, isOwner, isCutOff, copiesEnded, formatHost, host, move } = role
   const settings = readSettings(given)
   const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...others } = settings
-  warnOfShort(shortTimeout(given.session ?? {}) ?? shortPeriod(given))
+  printShortWarning(shortTimeoutWarning(given.session ?? {}) ?? shortPeriodWarning(given))
   const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
   const peers = new Map(Object.entries(settings.peers))
-  refuseFaults(
+  throwFirstFault(
     optionFaults({ ...settings, session }, secret === undefined ? optionRequiringLinks(listen, peers) : undefined),
   )
   for (const use of ['read', 'write'] as const) regionsNeeded(consistency[use], peers.size + 1, `consistency.${use}`)

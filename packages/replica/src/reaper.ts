@@ -3,7 +3,7 @@
  * after `purgeGrace`. The index lists the records in the order in which they become due.
  */
 import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/internal'
-import { dueAt, expiresAt, Task, yieldToLoop } from '@sojourn/core/internal'
+import { expiresAt, invisibleEverywhereAt, Task, yieldToLoop } from '@sojourn/core/internal'
 import type { Entry, Reading, RecordStore } from '@sojourn/store'
 import type { TrustedClock } from './agreement/trusted-clock.js'
 import type { Events } from './events.js'
@@ -121,7 +121,7 @@ export class Reaper {
     else if (reading.state === 'corrupt') this.#purge(key, now)
     else {
       const { record } = reading
-      const purgeAt = dueAt(record) + purgeGraceMs
+      const purgeAt = invisibleEverywhereAt(record) + purgeGraceMs
       const isNewlyExpired = store.updateExpiryState(key, record, now, nextCheckAt(record, purgeAt, now))
       if (isNewlyExpired && record.kind === 'live') this.#reportExpiry(key, reading, record)
       if (purgeAt > now) return
@@ -138,7 +138,7 @@ export class Reaper {
     if (recording) this.#recordings.add(recording)
     // If the journal refuses the event, mark the expiry as unreported again.
     recording?.catch(() => store.index.has(key) && store.updateExpiryState(key, record, 0, 0))
-    if (expiresAt(record) - record.limit.createdAt < 2 * record.lease.idleTimeoutMs) this.#expiredYoung++
+    if (expiresAt(record) - record.limit.createdAt < 2 * record.idle.idleTimeoutMs) this.#expiredYoung++
     events.emit('expired', { key, origin: 'local', cause: causeOfExpiry(record) })
   }
 
@@ -167,5 +167,5 @@ export class Reaper {
 /** Returns when the reaper must next look at a record: at its expiry, or at its purge. */
 const nextCheckAt = (record: SessionRecord, purgeAt: number, now: number): number => {
   if (record.kind === 'live' && expiresAt(record) > now) return expiresAt(record)
-  return dueAt(record) > now ? dueAt(record) : Math.max(purgeAt, now + 1)
+  return invisibleEverywhereAt(record) > now ? invisibleEverywhereAt(record) : Math.max(purgeAt, now + 1)
 }

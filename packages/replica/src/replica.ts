@@ -36,11 +36,11 @@ import type {
 } from '@sojourn/core/internal'
 import {
   andThen,
+  callAsPromise,
   checkCall,
   checkHandle,
   DEFAULT_END_REASON,
   isHandle,
-  promised,
   quoted,
   resolveId,
   SojournError,
@@ -141,7 +141,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
   }
 
   create<T extends object = Data>(data: T, options: CreateOptions = {}): Promise<Session<T>> {
-    return promised(() => {
+    return callAsPromise(() => {
       this.#checkedRuntime('create', options)
       return this.#logins.create(data, options)
     })
@@ -158,14 +158,14 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
   }
 
   update<T extends object = AnyData>(id: string, update: Update<T>, options: UpdateOptions = {}): Promise<Session<T>> {
-    return promised(() => {
+    return callAsPromise(() => {
       this.#checkedRuntime('update', options)
       return this.#changes.update(id, update, options)
     })
   }
 
   replace<T extends object = AnyData>(id: string, next: T, options: ReplaceOptions = {}): Promise<Session<T>> {
-    return promised(() => this.replaceNow<T>(id, next, options))
+    return callAsPromise(() => this.replaceNow<T>(id, next, options))
   }
 
   /** @internal Like `replace`; see {@link AtOnce}. */
@@ -190,7 +190,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
   }
 
   touch<T extends object = AnyData>(id: string, options: TouchOptions = {}): Promise<Session<T> | undefined> {
-    return promised(() => this.touchNow<T>(id, options))
+    return callAsPromise(() => this.touchNow<T>(id, options))
   }
 
   /** @internal Like `touch`; see {@link AtOnce}. */

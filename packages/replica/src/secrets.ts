@@ -1,6 +1,6 @@
 /** Derives the keys for cookies from a region's secret, and warns about a weak secret or unencrypted links. */
 import { hkdfSync } from 'node:crypto'
-import { isPlainRemote, isThisMachine, reportUnsafe } from '@sojourn/core/internal'
+import { isThisMachine, isUnencryptedRemote, reportUnsafe } from '@sojourn/core/internal'
 import type { ReplicaOptions } from './options.js'
 
 type LinkOptions = Pick<ReplicaOptions, 'secret' | 'acceptedSecret' | 'listen' | 'peers' | 'tls' | 'ports'>
@@ -29,7 +29,7 @@ export const reportUnsafeLinks = ({ secret, listen, peers = {}, tls, ports }: Li
   // Another transport may encrypt by itself.
   if (ports?.transport) return
   const listensPlainly = !tls && listen?.host !== undefined && !isThisMachine(listen.host)
-  if (listensPlainly || Object.values(peers).some((url) => url && isPlainRemote(url)))
+  if (listensPlainly || Object.values(peers).some((url) => url && isUnencryptedRemote(url)))
     reportUnsafe(
       'Links to other machines are not encrypted, so the network can read all sessions. Set tls, and give peers wss:// addresses',
     )

@@ -8,11 +8,11 @@ import type { Socket } from 'node:net'
 import { SojournError } from '@sojourn/core/internal'
 import {
   AdmittedConnections,
-  answerHttp,
   ConnectionBudget,
   type CreateServer,
   type HttpAnswer,
   listenOn,
+  sendHttpResponse,
   type UnauthenticatedStatus,
 } from '@sojourn/net'
 import type { HttpLimits } from './http-limits.js'
@@ -86,7 +86,7 @@ export const listenForHttp = async <R extends HttpRoute>(options: HttpListenerOp
       response.once('close', () => unanswered.delete(response))
       if (isDraining) closeAfter(response)
       respond(options, admitted, request, () => closeSignal(response))
-        .then((answer) => answerHttp(response, answer, request.method === 'HEAD'))
+        .then((answer) => sendHttpResponse(response, answer, request.method === 'HEAD'))
         // The caller has disconnected, or a stream failed midway. A partial response must not look complete.
         .catch(() => response.destroy())
     },

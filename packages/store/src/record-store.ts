@@ -5,8 +5,8 @@
  */
 import type {
   Ancestor,
-  Decided,
   Decision,
+  DecisionOrRefusal,
   FeedId,
   MaybePromise,
   Row,
@@ -14,7 +14,14 @@ import type {
   SessionRecord,
   View,
 } from '@sojourn/core/internal'
-import { dueAt, expiresAt, longestLifeMs, materialize, SojournError, viewForCaller } from '@sojourn/core/internal'
+import {
+  expiresAt,
+  invisibleEverywhereAt,
+  longestLifeMs,
+  materialize,
+  SojournError,
+  viewForCaller,
+} from '@sojourn/core/internal'
 import { snapshotRows } from './copies/snapshot.js'
 import type { FeedCursor } from './index/feed-order.js'
 import type { IndexView } from './index/index-view.js'
@@ -204,7 +211,7 @@ export class RecordStore {
    */
   transact(
     key: SessionKey,
-    decide: (reading: Reading) => Decided,
+    decide: (reading: Reading) => DecisionOrRefusal,
     options: TransactOptions = {},
   ): MaybePromise<Committed> {
     this.#admit(options)
@@ -221,7 +228,7 @@ export class RecordStore {
   #decide(
     key: SessionKey,
     reading: Reading,
-    decide: (reading: Reading) => Decided,
+    decide: (reading: Reading) => DecisionOrRefusal,
     options: TransactOptions,
   ): MaybePromise<Committed> {
     const decided = decide(reading)
@@ -355,7 +362,7 @@ export class RecordStore {
   updateExpiryState(key: SessionKey, record: SessionRecord | undefined, now: number, nextCheckAt: number): boolean {
     const previousEntry = this.#index.get(key)
     const isExpired = record?.kind === 'live' && expiresAt(record) <= now
-    this.#index.setExpiryFlags(key, isExpired, record !== undefined && dueAt(record) <= now)
+    this.#index.setExpiryFlags(key, isExpired, record !== undefined && invisibleEverywhereAt(record) <= now)
     this.#index.setDue(key, nextCheckAt)
     return isExpired && previousEntry?.isExpired === false
   }

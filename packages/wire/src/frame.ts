@@ -8,16 +8,16 @@ import { Packr, RESET_BUFFER_MODE } from 'msgpackr/pack'
 import { endOfPlain, type Grammar, MESSAGE } from './plain.js'
 import { type Messages, type OutgoingTail, refuse } from './shape.js'
 
-const PLAIN = { useRecords: false, structuredClone: false, moreTypes: false } as const
+const PLAIN_OPTIONS = { useRecords: false, structuredClone: false, moreTypes: false } as const
 
 /**
  * Packs each message and each value independently. `toJSON` is not called, because a session may have a field of that
  * name.
  */
-const packr = new Packr({ ...PLAIN, variableMapSize: true, useToJSON: false })
+const packr = new Packr({ ...PLAIN_OPTIONS, variableMapSize: true, useToJSON: false })
 
 /** Copies byte strings instead of returning views. */
-const copying = new Packr({ ...PLAIN, copyBuffers: true })
+const copyingPackr = new Packr({ ...PLAIN_OPTIONS, copyBuffers: true })
 
 /** Packs a value into a shared buffer. The result is valid only until the next call. */
 export const pack = (value: unknown): Uint8Array => packr.pack(value, RESET_BUFFER_MODE)
@@ -29,7 +29,7 @@ export const pack = (value: unknown): Uint8Array => packr.pack(value, RESET_BUFF
 export const unpack = (source: Uint8Array, grammar: Grammar): unknown => {
   const end = endOfPlain(source, 0, grammar)
   if (end !== source.length) refuse(`${source.length - end} bytes are left over`)
-  return unpackPlain(copying, source, 0, end)
+  return unpackPlain(copyingPackr, source, 0, end)
 }
 
 const unpackPlain = (unpacker: Packr, source: Uint8Array, start: number, end: number): unknown => {
@@ -78,7 +78,7 @@ const writeTail = (out: ByteWriter, tail: OutgoingTail, size: number): void => {
  * Yields the messages of a frame, validating each just before it is yielded. Byte strings are views of the frame.
  * @throws FRAME_TOO_LARGE or FRAME_INVALID only
  */
-export function* messagesIn<T>(
+export function* readMessages<T>(
   messages: Messages<T>,
   frame: Uint8Array,
   maxFrameBytes: number,
@@ -96,7 +96,7 @@ export function* messagesIn<T>(
  * Reads the only message of a frame.
  * @throws FRAME_TOO_LARGE or FRAME_INVALID only
  */
-export const messageIn = <T>(messages: Messages<T>, frame: Uint8Array, maxFrameBytes: number): T => {
+export const readMessage = <T>(messages: Messages<T>, frame: Uint8Array, maxFrameBytes: number): T => {
   const source = checkSize(frame, maxFrameBytes)
   const end = endOfPlain(source, 0, MESSAGE)
   if (end !== source.length) refuse(`${source.length - end} bytes are left over`)

@@ -30,14 +30,14 @@ export {
 } from './admin/admin.js'
 export { callRate, callRates } from './admin/call-rates.js'
 export { CONSOLE_CALLS, type ConsoleCall, type ConsoleUser } from './admin/console.js'
-export { explainEnd, fillReceipt } from './admin/ends.js'
+export { explainEnd, updateReceipt } from './admin/ends.js'
 export {
   type EventOffset,
   type EventPosition,
   parsePosition,
-  positionsIn,
+  parseTime,
+  positionPrefix,
   positionText,
-  timeIn,
 } from './admin/event-position.js'
 export {
   isAdminUrl,
@@ -62,7 +62,7 @@ export type {
 } from './admin/status.js'
 export { connectionsOf } from './admin/status.js'
 export {
-  callIn,
+  callFromRequest,
   callOf,
   editRequestOf,
   requestOf,
@@ -114,22 +114,22 @@ export {
   readFromServer,
   type ShardOwners,
   type SubjectPageAnswer,
-  spokenInRegion,
   VERSION_STAMPS,
   type Welcome,
+  withRegionCapabilities,
   writeFromClient,
   writeFromServer,
 } from './client/message.js'
-export { dataBytes, needs, withinBounds, without } from './client/needs.js'
+export { adaptToServer, dataBytes, needsCapability, withoutCapability } from './client/needs.js'
 export type { Revision } from './client/shapes.js'
 export {
   MAX_ATOMIC,
   MAX_COUNTERS,
   MAX_MESSAGE_BYTES,
-  type Who,
   type WireCreateOptions,
   type WireElevateOptions,
   type WireEndOptions,
+  type WireLogin,
   type WirePatchOptions,
   type WireReadOptions,
   type WireReplaceOptions,
@@ -142,9 +142,9 @@ export { FIRST_STAMP, GRANTED_FLAG, STAMP_FILE_LENGTH, stampIndexOf } from './cl
 export { checkJson, type JsonOf, type JsonShape } from './json.js'
 export {
   type LinkShard,
-  linkShard,
   ONLY_SHARD,
-  refusingShards,
+  parseLinkShard,
+  shardCountInRefusal,
   shardRefusal,
   shardUrl,
   splitProofIn,
@@ -165,8 +165,8 @@ export {
   type LinkCapability,
   type Message,
   NEEDED_CAPABILITIES,
-  type Need,
   NONCE_BYTES,
+  type Omission,
   type Records,
   type Resume,
   type Segment,
@@ -175,7 +175,7 @@ export {
   type Want,
 } from './message.js'
 export { type Agreement, checkAgreement, negotiate, type ProtocolOffer, protocolOfferOf } from './negotiation.js'
-export { prove, sameProof, type Transcript } from './proof.js'
+export { computeProof, sameProof, type Transcript } from './proof.js'
 export { hostOfRegion, isRegionHost, REGION_HOSTS } from './region-host.js'
 export { isRegionName, MAX_REGION_BYTES, REGION_NAMES } from './region-name.js'
 export { firstKeyOf, MAX_SHARDS, shardOf } from './shard-of.js'

@@ -7,7 +7,7 @@ import { type ErrorCode, type OptionRule, SojournError } from '@sojourn/core/int
 /** The path of an invalid value, and the allowed values. */
 interface Fault {
   readonly path: readonly string[]
-  readonly give: string
+  readonly allowed: string
 }
 
 export interface JsonShape<T> {
@@ -28,42 +28,42 @@ type Struct<F extends Fields> = {
   readonly [K in keyof F as undefined extends JsonOf<F[K]> ? K : never]?: JsonOf<F[K]>
 }
 
-const single = <T>(give: string, takes: (value: unknown) => boolean): JsonShape<T> => ({
-  fault: (value) => (takes(value) ? undefined : { path: [], give }),
+const scalarShape = <T>(allowed: string, takes: (value: unknown) => boolean): JsonShape<T> => ({
+  fault: (value) => (takes(value) ? undefined : { path: [], allowed }),
 })
 
 /** Any JSON value. */
-export const anything = single<unknown>('anything', () => true)
+export const anything = scalarShape<unknown>('anything', () => true)
 
-export const flag = single<boolean>('true or false', (value) => typeof value === 'boolean')
+export const flag = scalarShape<boolean>('true or false', (value) => typeof value === 'boolean')
 
 /** Any finite number. */
-export const figure = single<number>('a number', Number.isFinite)
+export const finiteNumber = scalarShape<number>('a number', Number.isFinite)
 
-export const whole = (max = Number.MAX_SAFE_INTEGER): JsonShape<number> =>
-  single(
+export const wholeNumber = (max = Number.MAX_SAFE_INTEGER): JsonShape<number> =>
+  scalarShape(
     `a whole number from 0 to ${max}`,
     (value) => Number.isSafeInteger(value) && Number(value) >= 0 && Number(value) <= max,
   )
 
 /** A string of `min` to `max` characters. `T` lists the known values; later versions may send others. */
 export const text = <T extends string = string>(min = 0, max = Number.MAX_SAFE_INTEGER): JsonShape<T> =>
-  single(
+  scalarShape(
     max === Number.MAX_SAFE_INTEGER ? 'a text' : `a text of ${min} to ${max} characters`,
     (value) => typeof value === 'string' && value.length >= min && value.length <= max,
   )
 
 /** Validates with an option's rule. The value must not be an object. */
 export const shapeOfRule = <T>({ allowed, takes }: OptionRule<T, unknown>): JsonShape<T> =>
-  single(allowed, (value) => takes(value, '', ''))
+  scalarShape(allowed, (value) => takes(value, '', ''))
 
-export const word = <const W extends readonly string[]>(...words: W): JsonShape<W[number]> =>
-  single(words.length === 1 ? words[0]! : `one of ${words.join(', ')}`, (value) => words.includes(value as string))
+export const oneOf = <const W extends readonly string[]>(...words: W): JsonShape<W[number]> =>
+  scalarShape(words.length === 1 ? words[0]! : `one of ${words.join(', ')}`, (value) => words.includes(value as string))
 
-export const either = <A, B>(a: JsonShape<A>, b: JsonShape<B>, give: string): JsonShape<A | B> =>
-  single(give, (value) => a.fault(value) === undefined || b.fault(value) === undefined)
+export const either = <A, B>(a: JsonShape<A>, b: JsonShape<B>, allowed: string): JsonShape<A | B> =>
+  scalarShape(allowed, (value) => a.fault(value) === undefined || b.fault(value) === undefined)
 
-export const nothing = single<null>('null', (value) => value === null)
+export const nullValue = scalarShape<null>('null', (value) => value === null)
 
 /**
  * An optional value. Fields that a later version adds must be optional, because a command may query an older server.
@@ -72,7 +72,7 @@ export const maybe = <T>(inner: JsonShape<T>): JsonShape<T | undefined> => ({
   fault: (value) => (value === undefined ? undefined : inner.fault(value)),
 })
 
-const faultIn = (entries: readonly (readonly [name: string, value: unknown, shape: JsonShape<unknown>])[]) => {
+const firstFault = (entries: readonly (readonly [name: string, value: unknown, shape: JsonShape<unknown>])[]) => {
   for (const [name, value, shape] of entries) {
     const fault = shape.fault(value)
     if (fault) return { ...fault, path: [name, ...fault.path] }
@@ -83,8 +83,8 @@ const faultIn = (entries: readonly (readonly [name: string, value: unknown, shap
 export const list = <T>(item: JsonShape<T>, max = Number.MAX_SAFE_INTEGER): JsonShape<readonly T[]> => ({
   fault: (value) =>
     Array.isArray(value) && value.length <= max
-      ? faultIn(value.map((each, at) => [String(at), each, item]))
-      : { path: [], give: max === Number.MAX_SAFE_INTEGER ? 'a list' : `a list of at most ${max}` },
+      ? firstFault(value.map((each, at) => [String(at), each, item]))
+      : { path: [], allowed: max === Number.MAX_SAFE_INTEGER ? 'a list' : `a list of at most ${max}` },
 })
 
 const isObject = (value: unknown): value is { readonly [name: string]: unknown } =>
@@ -94,37 +94,39 @@ const isObject = (value: unknown): value is { readonly [name: string]: unknown }
 export const record = <T>(item: JsonShape<T>): JsonShape<{ readonly [name: string]: T }> => ({
   fault: (value) =>
     isObject(value)
-      ? faultIn(Object.entries(value).map(([name, each]) => [name, each, item]))
-      : { path: [], give: 'an object' },
+      ? firstFault(Object.entries(value).map(([name, each]) => [name, each, item]))
+      : { path: [], allowed: 'an object' },
 })
 
 /** An object that may have unknown fields, such as those of a later version. */
 export const struct = <const F extends Fields>(fields: F): JsonShape<Struct<F>> => ({
   fault: (value) =>
     isObject(value)
-      ? faultIn(Object.entries(fields).map(([name, shape]) => [name, value[name], shape]))
-      : { path: [], give: 'an object' },
+      ? firstFault(Object.entries(fields).map(([name, shape]) => [name, value[name], shape]))
+      : { path: [], allowed: 'an object' },
 })
 
 /** An object without unknown fields. The error does not echo their names, which may be secrets. */
-export const exactly = <const F extends Fields>(fields: F): JsonShape<Struct<F>> => {
+export const strictStruct = <const F extends Fields>(fields: F): JsonShape<Struct<F>> => {
   const inner = struct(fields)
   return {
     fault: (value) => {
-      const isStrange = isObject(value) && Object.keys(value).some((name) => !Object.hasOwn(fields, name))
-      return isStrange ? { path: [], give: `no fields but ${Object.keys(fields).join(', ')}` } : inner.fault(value)
+      const hasUnknownField = isObject(value) && Object.keys(value).some((name) => !Object.hasOwn(fields, name))
+      return hasUnknownField
+        ? { path: [], allowed: `no fields but ${Object.keys(fields).join(', ')}` }
+        : inner.fault(value)
     },
   }
 }
 
 /** One of several objects, selected by the field `call`. */
-export const call = <const V extends { readonly [name: string]: Fields }>(
+export const callUnion = <const V extends { readonly [name: string]: Fields }>(
   variants: V,
 ): JsonShape<{ [K in keyof V & string]: { readonly call: K } & Struct<V[K]> }[keyof V & string]> => {
   const shapes = new Map(
-    Object.entries(variants).map(([name, fields]) => [name, exactly({ call: word(name), ...fields })]),
+    Object.entries(variants).map(([name, fields]) => [name, strictStruct({ call: oneOf(name), ...fields })]),
   )
-  const known = struct({ call: word(...shapes.keys()) })
+  const known = struct({ call: oneOf(...shapes.keys()) })
   return {
     fault: (value) => known.fault(value) ?? shapes.get((value as { readonly call: string }).call)!.fault(value),
   }
@@ -134,12 +136,12 @@ export const call = <const V extends { readonly [name: string]: Fields }>(
  * Checks a value and returns it. The error does not repeat the value, which may be an id.
  *
  * @example checkJson(exactly({ id: text(1, 4_096) }), { id: 7 }, 'INVALID_OPTION', 'the body') // INVALID_OPTION: id: give a text of …
- * @param what the name of the whole value, for the error
+ * @param valueName the name of the whole value, for the error
  * @throws `code`, with the path as `option`
  */
-export const checkJson = <T>(shape: JsonShape<T>, value: unknown, code: ErrorCode, what: string): T => {
+export const checkJson = <T>(shape: JsonShape<T>, value: unknown, code: ErrorCode, valueName: string): T => {
   const fault = shape.fault(value)
   if (fault === undefined) return value as T
   const option = fault.path.join('.')
-  throw new SojournError(code, `${option || what}: give ${fault.give}`, { option })
+  throw new SojournError(code, `${option || valueName}: give ${fault.allowed}`, { option })
 }

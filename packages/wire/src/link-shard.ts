@@ -34,10 +34,10 @@ export const splitProofIn = (url = ''): string | undefined => /[?&]split=([0-9a-
 
 /**
  * Returns the shard that an incoming connection is for.
- * @example linkShard('/?shard=3&shards=16') // { shard: 3, shards: 16 }
+ * @example parseLinkShard('/?shard=3&shards=16') // { shard: 3, shards: 16 }
  * @param url the path and query of the request
  */
-export const linkShard = (url = ''): LinkShard => {
+export const parseLinkShard = (url = ''): LinkShard => {
   const query = new URLSearchParams(url.slice(url.indexOf('?') + 1))
   const [shard, shards] = [query.get('shard') ?? '', query.get('shards') ?? '']
   return NUMBER.test(shard) && NUMBER.test(shards) ? { shard: Number(shard), shards: Number(shards) } : ONLY_SHARD
@@ -50,5 +50,5 @@ export const shardRefusal = (dialing: LinkShard, dialed: LinkShard): string | un
     : `OPTIONS_DIFFER: the dialed region has ${dialed.shards} shards, the dialing one ${dialing.shards}. Set the same \`shards\``
 
 /** Extracts the dialed region's number of shards from such a refusal. Returns undefined for other reasons. */
-export const refusingShards = (why: string): number | undefined =>
+export const shardCountInRefusal = (why: string): number | undefined =>
   Number(/^OPTIONS_DIFFER: the dialed region has (\d{1,4}) shards/.exec(why)?.[1]) || undefined

@@ -4,10 +4,23 @@
  * of it. Each message is declared once as a shape (shape.ts), which gives its encoding, validation and type.
  */
 import { ByteWriter, KEY_BYTES } from '@sojourn/core/internal'
-import { messageIn, writeMessage } from './frame.js'
+import { readMessage, writeMessage } from './frame.js'
 import { agreement, type Dialect, protocolOffer } from './negotiation.js'
 import { MAX_REGION_BYTES } from './region-name.js'
-import { bytes, flag, hex, list, type MessageOf, type Of, optional, struct, text, uint, union, word } from './shape.js'
+import {
+  bytes,
+  flag,
+  hex,
+  list,
+  type MessageOf,
+  optional,
+  struct,
+  text,
+  uint,
+  union,
+  type ValueOf,
+  word,
+} from './shape.js'
 
 /** The link protocol. Version 1 has no capabilities. */
 export const LINK_DIALECT = {
@@ -45,17 +58,17 @@ const nonce = hex(NONCE_BYTES)
 const proof = hex(PROOF_BYTES)
 /** A version hash, or a sum of them. */
 const hash = hex(8)
-const held = struct({ feed, through: uint })
-const vector = list(held, 1_024)
+const vectorEntry = struct({ feed, through: uint })
+const vector = list(vectorEntry, 1_024)
 const linked = list(feed, 1_024)
 
 /** Says that entries from `at` on were omitted, because a receiver that has `feed` up to `through` already has them. */
-const need = struct({ at: uint, feed, through: uint })
-export type Need = Of<typeof need>
+const omission = struct({ at: uint, feed, through: uint })
+export type Omission = ValueOf<typeof omission>
 
 /** Says that `region`, in its current incarnation `holder`, has stored `feed` up to `through`. */
-const holding = struct({ region, holder: feed, feed, through: uint })
-export type FeedProgress = Of<typeof holding>
+const feedProgress = struct({ region, holder: feed, feed, through: uint })
+export type FeedProgress = ValueOf<typeof feedProgress>
 
 /** A position in a feed, and the time up to which expiries had been recorded there. */
 const eventPosition = struct({ sequence: uint, expiredThrough: uint })
@@ -76,7 +89,7 @@ const messages = union({
     {
       feed,
       /** Earlier incarnations of the store, the latest first. */
-      lineage: list(held, 64),
+      lineage: list(vectorEntry, 64),
       clock: uint,
       /** True if the sender trusts its clock. */
       isClockSure: flag,
@@ -104,7 +117,7 @@ const messages = union({
        */
       mode: word(['live', 'prompt', 'catchup', 'caughtup']),
       /** Entries that were left out because the receiver gets them over its own links. */
-      needs: list(need),
+      needs: list(omission),
       /** The sender's vector for feeds to which the receiver has no link. Whoever has this segment has those too. */
       holds: vector,
       /** Encoded items in feed order. */
@@ -113,7 +126,7 @@ const messages = union({
   ],
 
   /** The progress of the sender, and of others as far as the sender knows. */
-  acks: [6, { holdings: list(holding, 4_096) }],
+  acks: [6, { holdings: list(feedProgress, 4_096) }],
 
   /** Sent periodically, even on an idle link. */
   heartbeat: [
@@ -200,7 +213,7 @@ const messages = union({
     17,
     {
       feed,
-      lineage: list(held, 64),
+      lineage: list(vectorEntry, 64),
       sinks: list(struct({ name: text(64), after: eventPosition, through: eventPosition }), 64),
     },
   ],
@@ -231,19 +244,19 @@ export const NEEDED_CAPABILITIES: { readonly [T in Message['type']]?: LinkCapabi
   split: 'split',
 }
 
-type Typed<T extends Message['type']> = Extract<Message, { type: T }>
-export type Hello = Typed<'hello'>
-export type Segment = Typed<'segment'>
-export type Acks = Typed<'acks'>
-export type Heartbeat = Typed<'heartbeat'>
-export type Resume = Typed<'resume'>
-export type Ask = Typed<'ask'>
-export type Tell = Typed<'tell'>
-export type Want = Typed<'want'>
-export type Records = Typed<'records'>
-export type Delivered = Typed<'delivered'>
-export type Digest = Typed<'digest'>
-export type Versions = Typed<'versions'>
+type MessageOfType<T extends Message['type']> = Extract<Message, { type: T }>
+export type Hello = MessageOfType<'hello'>
+export type Segment = MessageOfType<'segment'>
+export type Acks = MessageOfType<'acks'>
+export type Heartbeat = MessageOfType<'heartbeat'>
+export type Resume = MessageOfType<'resume'>
+export type Ask = MessageOfType<'ask'>
+export type Tell = MessageOfType<'tell'>
+export type Want = MessageOfType<'want'>
+export type Records = MessageOfType<'records'>
+export type Delivered = MessageOfType<'delivered'>
+export type Digest = MessageOfType<'digest'>
+export type Versions = MessageOfType<'versions'>
 
 const writer = new ByteWriter(64 * 1024)
 
@@ -258,4 +271,4 @@ export const encodeMessage = (message: Message): Uint8Array => {
  * @throws FRAME_TOO_LARGE or FRAME_INVALID only
  */
 export const decodeMessage = (frame: Uint8Array, maxFrameBytes: number): Message =>
-  messageIn(messages, frame, maxFrameBytes)
+  readMessage(messages, frame, maxFrameBytes)

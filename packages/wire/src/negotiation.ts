@@ -60,8 +60,9 @@ export const negotiate = (ours: ProtocolOffer, theirs: ProtocolOffer): Agreement
 export const checkAgreement = (ours: ProtocolOffer, { version, capabilities }: Agreement): void => {
   if (version < ours.min || version > ours.max)
     throw new SojournError('LINK_VERSION', `the other side chose version ${version}, this side speaks ${rangeOf(ours)}`)
-  const stray = capabilities.some(
+  const hasUnofferedCapability = capabilities.some(
     (name, index) => !ours.capabilities.includes(name) || capabilities.indexOf(name) < index,
   )
-  if (stray) throw new SojournError('LINK_VERSION', 'the other side chose capabilities that this side did not name')
+  if (hasUnofferedCapability)
+    throw new SojournError('LINK_VERSION', 'the other side chose capabilities that this side did not name')
 }

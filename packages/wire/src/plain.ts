@@ -31,8 +31,8 @@ const SHORT_TEXT = 64
 const double = new Float64Array(1)
 const doubleBytes = new Uint8Array(double.buffer)
 
-const refuse = (what: string, at: number): never => {
-  throw new SojournError('FRAME_INVALID', `${what} (at byte ${at})`)
+const refuse = (problem: string, at: number): never => {
+  throw new SojournError('FRAME_INVALID', `${problem} (at byte ${at})`)
 }
 
 const requireBytes = (bytes: Uint8Array, at: number, count: number): void => {
@@ -57,19 +57,19 @@ export const endOfPlain = (bytes: Uint8Array, at: number, grammar: Grammar, dept
     case 0xc3:
       return next
     case 0xc4:
-      return endOfBytes(bytes, next + 1, unsigned(bytes, next, 1, 0))
+      return endOfBytes(bytes, next + 1, readUnsigned(bytes, next, 1, 0))
     case 0xc5:
-      return endOfBytes(bytes, next + 2, unsigned(bytes, next, 2, 0x100))
+      return endOfBytes(bytes, next + 2, readUnsigned(bytes, next, 2, 0x100))
     case 0xc6:
-      return endOfBytes(bytes, next + 4, unsigned(bytes, next, 4, 0x1_0000))
+      return endOfBytes(bytes, next + 4, readUnsigned(bytes, next, 4, 0x1_0000))
     case 0xcb:
       return endOfDouble(bytes, next)
     case 0xcc:
-      return next + (unsigned(bytes, next, 1, 0x80) && 1)
+      return next + (readUnsigned(bytes, next, 1, 0x80) && 1)
     case 0xcd:
-      return next + (unsigned(bytes, next, 2, 0x100) && 2)
+      return next + (readUnsigned(bytes, next, 2, 0x100) && 2)
     case 0xce:
-      return next + (unsigned(bytes, next, 4, 0x1_0000) && 4)
+      return next + (readUnsigned(bytes, next, 4, 0x1_0000) && 4)
     case 0xd0:
       return endOfNegative(bytes, next, 1, 0x100 - 0x20)
     case 0xd1:
@@ -77,36 +77,37 @@ export const endOfPlain = (bytes: Uint8Array, at: number, grammar: Grammar, dept
     case 0xd2:
       return endOfNegative(bytes, next, 4, 0x1_0000_0000 - 0x8000)
     case 0xd9:
-      return endOfText(bytes, next + 1, unsigned(bytes, next, 1, 0x20))
+      return endOfText(bytes, next + 1, readUnsigned(bytes, next, 1, 0x20))
     case 0xda:
-      return endOfText(bytes, next + 2, unsigned(bytes, next, 2, 0x100))
+      return endOfText(bytes, next + 2, readUnsigned(bytes, next, 2, 0x100))
     case 0xdb:
-      return endOfText(bytes, next + 4, unsigned(bytes, next, 4, 0x1_0000))
+      return endOfText(bytes, next + 4, readUnsigned(bytes, next, 4, 0x1_0000))
     case 0xdc:
-      return endOfArray(bytes, next + 2, unsigned(bytes, next, 2, 0x10), grammar, depth)
+      return endOfArray(bytes, next + 2, readUnsigned(bytes, next, 2, 0x10), grammar, depth)
     case 0xdd:
-      return endOfArray(bytes, next + 4, unsigned(bytes, next, 4, 0x1_0000), grammar, depth)
+      return endOfArray(bytes, next + 4, readUnsigned(bytes, next, 4, 0x1_0000), grammar, depth)
     case 0xde:
-      return endOfMap(bytes, next + 2, unsigned(bytes, next, 2, 0x10), grammar, depth)
+      return endOfMap(bytes, next + 2, readUnsigned(bytes, next, 2, 0x10), grammar, depth)
     case 0xdf:
-      return endOfMap(bytes, next + 4, unsigned(bytes, next, 4, 0x1_0000), grammar, depth)
+      return endOfMap(bytes, next + 4, readUnsigned(bytes, next, 4, 0x1_0000), grammar, depth)
     default:
       return endOfDate(bytes, next, token, grammar)
   }
 }
 
 /** Reads an integer, which must be at least `least`; smaller ones have a shorter form. */
-const unsigned = (bytes: Uint8Array, at: number, count: number, least: number): number => {
+const readUnsigned = (bytes: Uint8Array, at: number, count: number, min: number): number => {
   requireBytes(bytes, at, count)
   let value = 0
   for (let index = at; index < at + count; index++) value = value * 0x100 + bytes[index]!
-  if (value < least) refuse('an integer is not in its shortest form', at)
+  if (value < min) refuse('an integer is not in its shortest form', at)
   return value
 }
 
 /** @param above the two's complement value from which a shorter form exists */
 const endOfNegative = (bytes: Uint8Array, at: number, count: number, above: number): number => {
-  if (unsigned(bytes, at, count, 2 ** (8 * count - 1)) >= above) refuse('an integer is not in its shortest form', at)
+  if (readUnsigned(bytes, at, count, 2 ** (8 * count - 1)) >= above)
+    refuse('an integer is not in its shortest form', at)
   return at + count
 }
 

@@ -16,20 +16,20 @@ export interface Transcript {
  * Computes HMAC-SHA-256 (RFC 2104) over the role and all messages of the handshake, as 64 hex digits. The role prevents
  * reflection, the nonces prevent replay, and covering the versions prevents a downgrade.
  */
-export const prove = (secret: string, role: keyof Transcript, { dialer, listener }: Transcript): string => {
+export const computeProof = (secret: string, role: keyof Transcript, { dialer, listener }: Transcript): string => {
   const transcript = new ByteWriter()
     .text(`sojourn link ${role}`)
     .text(dialer.region)
     .hex(dialer.nonce)
     .uint(dialer.min)
     .uint(dialer.max)
-  writeAll(transcript, dialer.capabilities)
+  writeNames(transcript, dialer.capabilities)
   transcript.text(listener.region).hex(listener.nonce).uint(listener.version)
-  writeAll(transcript, listener.capabilities)
+  writeNames(transcript, listener.capabilities)
   return createHmac('sha256', secret).update(transcript.finish()).digest('hex')
 }
 
-const writeAll = (out: ByteWriter, names: readonly string[]): void => {
+const writeNames = (out: ByteWriter, names: readonly string[]): void => {
   out.uint(names.length)
   for (const name of names) out.text(name)
 }

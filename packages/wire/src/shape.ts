@@ -76,18 +76,18 @@ class IncomingTail {
 }
 
 /** The type of a shape's values. */
-export type Of<S> = S extends Shape<infer T> ? T : never
+export type ValueOf<S> = S extends Shape<infer T> ? T : never
 
 type Fields = { readonly [name: string]: Shape<unknown> }
-export type Struct<F extends Fields> = { readonly [K in keyof F]: Of<F[K]> }
-export type Sparse<F extends Fields> = { readonly [K in keyof F]?: Of<F[K]> | undefined }
+export type Struct<F extends Fields> = { readonly [K in keyof F]: ValueOf<F[K]> }
+export type Sparse<F extends Fields> = { readonly [K in keyof F]?: ValueOf<F[K]> | undefined }
 type Variants = { readonly [type: string]: readonly [tag: number, fields: Fields] }
 export type Union<V extends Variants> = {
   [K in keyof V & string]: { readonly type: K } & Struct<V[K][1]>
 }[keyof V & string]
 
-export const refuse = (what: string): never => {
-  throw new SojournError('FRAME_INVALID', what)
+export const refuse = (problem: string): never => {
+  throw new SojournError('FRAME_INVALID', problem)
 }
 
 const arrayAt = (values: readonly unknown[], at: number): readonly unknown[] => {
@@ -182,7 +182,7 @@ export const list = <T>(item: Shape<T>, max = Number.MAX_SAFE_INTEGER): Shape<re
   slots: 1,
   pack: (all, out, tail) => {
     const values: unknown[] = []
-    for (const one of all) item.pack(one, values, tail)
+    for (const each of all) item.pack(each, values, tail)
     out.push(item.slots === 0 ? all.length : values)
   },
   check: (values, at, tail) => {
@@ -199,21 +199,21 @@ export const list = <T>(item: Shape<T>, max = Number.MAX_SAFE_INTEGER): Shape<re
 
 /** Fields in the order of their declaration. */
 export const struct = <const F extends Fields>(fields: F): Shape<Struct<F>> => {
-  const { slots, pack, fill } = structOf(fields)
+  const { slots, pack, fill } = compileStruct(fields)
   return { slots, pack, check: (values, at, tail) => fill({}, values, at, tail) as Struct<F> }
 }
 
-type Filled = { [name: string]: unknown }
+type FieldValues = { [name: string]: unknown }
 
-const structOf = (fields: Fields) => {
+const compileStruct = (fields: Fields) => {
   const names = Object.keys(fields)
   const shapes = Object.values(fields)
   return {
     slots: shapes.reduce((sum, { slots }) => sum + slots, 0),
-    pack: (value: Readonly<Filled>, out: unknown[], tail: OutgoingTail): void => {
+    pack: (value: Readonly<FieldValues>, out: unknown[], tail: OutgoingTail): void => {
       for (let index = 0; index < names.length; index++) shapes[index]!.pack(value[names[index]!], out, tail)
     },
-    fill: (value: Filled, values: readonly unknown[], at: number, tail: IncomingTail): Filled => {
+    fill: (value: FieldValues, values: readonly unknown[], at: number, tail: IncomingTail): FieldValues => {
       let slot = at
       for (let index = 0; index < names.length; index++) {
         const shape = shapes[index]!
@@ -226,7 +226,7 @@ const structOf = (fields: Fields) => {
 }
 
 /** The shared value of a {@link sparse} shape with no field present, which is by far the most common case. */
-export const NOTHING: object = Object.freeze({})
+export const NO_FIELDS: object = Object.freeze({})
 
 /**
  * Optional fields that are mostly absent. They are packed as one array with nil for the absent ones, truncated after
@@ -239,7 +239,7 @@ export const sparse = <const F extends Fields>(fields: F): Shape<Sparse<F>> => {
   return {
     slots: 1,
     pack: (value, out, tail) => {
-      if (value === NOTHING) return void out.push([])
+      if (value === NO_FIELDS) return void out.push([])
       const values: unknown[] = []
       for (let index = 0; index < names.length; index++) {
         const field = value[names[index]!]
@@ -251,10 +251,10 @@ export const sparse = <const F extends Fields>(fields: F): Shape<Sparse<F>> => {
     },
     check: (unpacked, at, tail) => {
       const values = arrayAt(unpacked, at)
-      if (values.length === 0) return NOTHING as T
+      if (values.length === 0) return NO_FIELDS as T
       if (values.length > names.length || values.at(-1) === null)
         refuse('fields with a trailing nil or too many values')
-      const value: Filled = {}
+      const value: FieldValues = {}
       for (let index = 0; index < values.length; index++)
         if (values[index] !== null) value[names[index]!] = shapes[index]!.check(values, index, tail)
       return value as T
@@ -291,7 +291,7 @@ export const union = <const V extends Variants>(variants: V): Messages<Union<V>>
   const all = Object.entries(variants).map(([type, [tag, fields]]) => ({
     type,
     tag,
-    body: structOf(fields),
+    body: compileStruct(fields),
   }))
   const byType = new Map(all.map((variant) => [variant.type, variant]))
   const byTag = new Map(all.map((variant) => [variant.tag as unknown, variant]))

@@ -75,7 +75,7 @@ class Defined {
         .filter(({ id }) => this.#overwritten.has(idText(id)))
         .map((made) => [made.key, this.#standsFor(made)]),
     )
-    return new MapNode(this.registersOf(op.id), op.pred.length === 0, op.end, lost as MapNode['lost'])
+    return new MapNode(this.registersOf(op.id), op.pred.length === 0, op.end, lost as MapNode['overwritten'])
   }
 
   /** The operations of a map's making. */

@@ -1,7 +1,11 @@
 /** Regions that edit the arrays of one session, with core's decisions only: no store, clock or link. */
 import type { Conflict, Data, Decision, DocumentFormat, Item, LiveRecord, View } from '@sojourn/core/internal'
 import {
+  applyItem,
+  applyRecord,
+  CompactRecord,
   changeSession,
+  compactRecordOf,
   createDocument,
   createSession,
   DEFAULT_LIMITS,
@@ -11,12 +15,8 @@ import {
   encodeRecord,
   materialize,
   pointerSet,
-  RestingRecord,
-  resting,
   runDraft,
   setInView,
-  takeItem,
-  takeRecord,
 } from '@sojourn/core/internal'
 import type { Seeded } from '../seeded.js'
 
@@ -48,7 +48,7 @@ export class ListRegion {
   constructor(actor: string, record: LiveRecord) {
     this.actor = actor
     this.bytes = encodeRecord(record)
-    this.record = resting(record, this.bytes) as LiveRecord
+    this.record = compactRecordOf(record, this.bytes) as LiveRecord
     this.view = materialize(this.record.document)
   }
 
@@ -76,7 +76,7 @@ export class ListRegion {
   /** Applies the deltas of another region, and its record if they build on something else. */
   take(other: ListRegion): void {
     for (const item of other.items) {
-      const decision = takeItem(this.record, item, { limits: DEFAULT_LIMITS, now: this.now })
+      const decision = applyItem(this.record, item, { limits: DEFAULT_LIMITS, now: this.now })
       if (decision.isMissing) break
       this.#commit(decision)
     }
@@ -85,7 +85,7 @@ export class ListRegion {
 
   join(other: ListRegion): void {
     const theirs = decodeRecord(other.bytes, DEFAULT_LIMITS)
-    this.#commit(takeRecord(this.record, theirs, { limits: DEFAULT_LIMITS, now: this.now }))
+    this.#commit(applyRecord(this.record, theirs, { limits: DEFAULT_LIMITS, now: this.now }))
   }
 
   /** As the store does: the record is encoded, and its view derived from the previous one. */
@@ -93,9 +93,9 @@ export class ListRegion {
     this.conflicts.push(...conflicts)
     if (next?.kind !== 'live') return
     if (item) this.items.push(item)
-    this.bytes = encodeRecord(next, next instanceof RestingRecord ? next.bytes : undefined)
+    this.bytes = encodeRecord(next, next instanceof CompactRecord ? next.bytes : undefined)
     const view = sets ? setInView(this.view, sets) : deriveView(this.view, this.record.document, next.document)
-    this.record = resting(next, this.bytes) as LiveRecord
+    this.record = compactRecordOf(next, this.bytes) as LiveRecord
     this.view = view ?? materialize(this.record.document)
   }
 }

@@ -3,17 +3,17 @@ import type {
   ActorId,
   Cutoff,
   End,
-  Exception,
   Fold,
   Identity,
   IdleDeadline,
-  Limit,
+  LifetimeLimit,
   LiveRecord,
   Registers,
   SessionRecord,
+  SparedSession,
   Stamp,
 } from '@sojourn/core/internal'
-import { END_REASONS, encodeDetails, isMap, openLease, withCutoff } from '@sojourn/core/internal'
+import { END_REASONS, encodeDetails, isMap, newIdleDeadline, withCutoff } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { mapWorlds } from './map-worlds.js'
 import { type World, worlds } from './worlds.js'
@@ -33,7 +33,7 @@ export const newRecordOf = (
 ): LiveRecord => ({
   kind: 'live',
   document,
-  lease: openLease(idleMs, now, actor),
+  idle: newIdleDeadline(idleMs, now, actor),
   limit: { createdAt: now, deadline: now + lifeMs, horizon: now + lifeMs },
 })
 
@@ -51,7 +51,7 @@ export const leases: fc.Arbitrary<IdleDeadline> = fc.tuple(stamps, fc.nat(300)).
   return { stamp, idleTimeoutMs: 1_000 + drawnFrom(stamp), deadline, horizon: deadline + beyond }
 })
 
-export const limits: fc.Arbitrary<Limit> = fc
+export const limits: fc.Arbitrary<LifetimeLimit> = fc
   .record({ createdAt: fc.nat(50), lifetime: fc.integer({ min: 1, max: 5_000 }), more: fc.nat(100) })
   .map(({ createdAt, lifetime, more }) => ({
     createdAt,
@@ -111,7 +111,7 @@ export const identities: fc.Arbitrary<Identity | undefined> = fc
   })
 
 /** Sessions as known to their regions. @param keys in order */
-export const exceptions = (keys: readonly string[], since: fc.Arbitrary<Stamp>): fc.Arbitrary<Exception[]> =>
+export const exceptions = (keys: readonly string[], since: fc.Arbitrary<Stamp>): fc.Arbitrary<SparedSession[]> =>
   fc
     .subarray([...keys])
     .chain((some) =>
@@ -158,9 +158,9 @@ export const records: fc.Arbitrary<Records> = fc
   .map(([world, lives, mostlyLive]) => ({
     world,
     list: world.states.map(({ fold }, index): SessionRecord => {
-      const [lease, limit, end, identity] = lives[index % lives.length]!
+      const [idle, limit, end, identity] = lives[index % lives.length]!
       return end === undefined || mostlyLive > 2
-        ? { kind: 'live', document: fold, lease, limit, ...(identity && { identity }) }
+        ? { kind: 'live', document: fold, idle, limit, ...(identity && { identity }) }
         : { kind: 'ended', end }
     }),
   }))

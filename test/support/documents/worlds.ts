@@ -23,9 +23,9 @@ import {
   isSojournError,
   joinFolds,
   materialize,
+  mutableCopy,
   mutate,
-  readiness,
-  thaw,
+  readinessOf,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 
@@ -107,7 +107,7 @@ export const pointerTo = (path: readonly string[]): string => path.map((segment)
 
 /** A copy of `data` with a field set. Values on the path that are not objects become objects. */
 export const withField = (data: Data, path: readonly string[], value: Value): Data => {
-  const copy = thaw(data) as Record<string, Value>
+  const copy = mutableCopy(data) as Record<string, Value>
   const [segment, ...rest] = path as [string, ...string[]]
   const inner = Object.hasOwn(copy, segment) && isPlainObject(copy[segment]) ? (copy[segment] as Data) : {}
   copy[segment] = rest.length === 0 ? value : withField(inner, rest, value)
@@ -115,7 +115,7 @@ export const withField = (data: Data, path: readonly string[], value: Value): Da
 }
 
 export const withoutField = (data: Data, path: readonly string[]): Data => {
-  const copy = thaw(data) as Record<string, Value>
+  const copy = mutableCopy(data) as Record<string, Value>
   const [segment, ...rest] = path as [string, ...string[]]
   if (rest.length === 0) delete copy[segment]
   else if (isPlainObject(copy[segment])) copy[segment] = withoutField(copy[segment] as Data, rest)
@@ -209,7 +209,7 @@ export const createdFold = (data: Data, actor: ActorId): Fold =>
 /** Decodes a change, and applies it if it is next. An author's changes must be valid. */
 export const receive = (fold: Fold, delta: ChangeDelta): Fold => {
   const { change, hash } = decodeChange(delta.bytes, CHANGE_LIMITS)
-  if (readiness(fold, change, delta.context) !== 'ready') return fold
+  if (readinessOf(fold, change, delta.context) !== 'ready') return fold
   const fault = changeFault(fold, change)
   if (fault !== undefined) throw new Error(fault)
   return applyChange(fold, change, hash)

@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import type { Replica } from '@sojourn/replica'
 import {
+  computeProof,
   decodeMessage,
   encodeMessage,
   type Hello,
@@ -11,7 +12,6 @@ import {
   type Message,
   type ProtocolOffer,
   protocolOfferOf,
-  prove,
 } from '@sojourn/wire'
 import { WebSocket } from 'ws'
 import { SECRET } from '../regions/region.js'
@@ -104,7 +104,7 @@ export const authenticate = async (
   const greet = { ...greeting(region), ...protocolOffer }
   remote.send(greet)
   const transcript = { dialer: greet, listener: await remote.next('prove') }
-  remote.send({ type: 'accept', proof: prove(secret, 'dialer', transcript) })
+  remote.send({ type: 'accept', proof: computeProof(secret, 'dialer', transcript) })
   return remote
 }
 

@@ -12,7 +12,7 @@ import {
   type Item,
   type LiveRecord,
   mutate,
-  openLease,
+  newIdleDeadline,
   sessionKey,
 } from '@sojourn/core/internal'
 import { type LinkChange, openReplica, type Replica, type ReplicaOptions } from '@sojourn/replica'
@@ -160,7 +160,7 @@ export const items = (...list: Item[]) => segment(list.map(encodeItem))
 export const liveRecord = (more: Partial<LiveRecord> = {}, now = Date.now()): LiveRecord => ({
   kind: 'live',
   document: mutate(EMPTY_FOLD, ACTOR, [{ kind: 'set', path: '/by', value: 'b' }])!.fold,
-  lease: openLease(60_000, now, ACTOR),
+  idle: newIdleDeadline(60_000, now, ACTOR),
   limit: { createdAt: now, deadline: now + 120_000, horizon: now + 120_000 },
   ...more,
 })
@@ -184,6 +184,6 @@ export const changesOf = (...list: ChangeDelta[]): Item => ({
   type: 'changes',
   key: sessionKey(ID),
   changes: list,
-  lease: undefined,
+  idle: undefined,
 })
 export const refused = (codes: string | readonly string[], act: () => unknown) => expectRefusal(peer, codes, act)

@@ -1,6 +1,6 @@
 /** Generates the tables of options in the documentation from their declarations (ADR 17). */
 import { CLIENT_OPTIONS } from '@sojourn/client'
-import { CALL_OPTIONS, insideOf, LIMITS, type Option, type Options } from '@sojourn/core/internal'
+import { CALL_OPTIONS, LIMITS, type Option, type Options, optionsOfGroup } from '@sojourn/core/internal'
 import { POSTGRES_OPTIONS } from '@sojourn/engines/postgres'
 import { STORE_OPTIONS } from '@sojourn/express'
 import * as identity from '@sojourn/identity'
@@ -37,7 +37,7 @@ type Row = readonly [name: string, fallback: string, text: string]
 
 const rowsOf = (options: Options, prefix = ''): Row[] =>
   Object.entries(options).flatMap(([name, option]) => {
-    const inside = option.type === 'object' ? insideOf(option) : undefined
+    const inside = option.type === 'object' ? optionsOfGroup(option) : undefined
     const row: Row = [`\`${prefix}${name}\`${option.isShared ? ' †' : ''}`, choiceOf(option), shortTextOf(option)]
     if (inside === undefined) return [row]
     return [...(option.fallback === undefined ? [row] : []), ...rowsOf(inside, `${prefix}${name}.`)]
@@ -134,7 +134,7 @@ const LISTENERS = 6
  * The many limits of listeners are only printed by `sojourn settings`.
  */
 const serverTable = (): string => {
-  const events = rowsOf(insideOf(REPLICA_OPTIONS.events)!, 'events.')
+  const events = rowsOf(optionsOfGroup(REPLICA_OPTIONS.events)!, 'events.')
   const shared = new Set([...rowsOf(REPLICA_OPTIONS), ...rowsOf(REGION_OPTIONS), ...events].map(([name]) => name))
   const isShared = (name: string) => shared.has(name.replace(/^`\w+\.tls/, '`tls'))
   const own = rowsOf(SERVER_OPTIONS).filter(([name]) => !isShared(name) && !name.includes('.limits.'))
@@ -152,7 +152,7 @@ const serverTable = (): string => {
 export const TABLES: { readonly [name: string]: () => string } = {
   region: () => tableOfRows(mainRows),
   'region in depth': () => tableOfRows(regionRows.filter((row) => !mainRows.includes(row))),
-  events: () => tableOf(insideOf(REPLICA_OPTIONS.events)!),
+  events: () => tableOf(optionsOfGroup(REPLICA_OPTIONS.events)!),
   limits: () => tableOf(LIMITS),
   client: () => tableOf(CLIENT_OPTIONS.ClientOptions),
   'client over fetch': () => tableOf({ limits: CLIENT_OPTIONS.FetchOptions.limits }),

@@ -3,14 +3,14 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { pageAnswer } from '@sojourn/console'
-import { answerHttp } from '@sojourn/net'
+import { sendHttpResponse } from '@sojourn/net'
 import { onTestFinished } from 'vitest'
 
 /** @returns the origin */
 export const servePages = async (): Promise<string> => {
   const server = createServer((request, response) => {
     const answer = pageAnswer(request.url!, request.headers['accept-encoding']) ?? { status: 404, text: '' }
-    answerHttp(response, answer).catch(() => response.destroy())
+    sendHttpResponse(response, answer).catch(() => response.destroy())
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => server.close().closeAllConnections())

@@ -7,7 +7,7 @@ import {
   joinRecords,
   type LiveRecord,
   mutate,
-  renewLease,
+  renewIdleDeadline,
 } from '@sojourn/core/internal'
 import { newRecordOf } from '../documents/records.js'
 
@@ -35,13 +35,13 @@ export class StorePeer {
     const before = this.#records.get(key) ?? this.#newRecord(now)
     if (before.kind === 'ended') return { type: 'end', key, end: before.end }
     const renewal = { idleTimeoutMs: this.#lifetimes.idleMs + 2_000_000 + this.#sequence }
-    const lease = renewLease(before.lease, now, PEER_FEED, renewal)
+    const idle = renewIdleDeadline(before.idle, now, PEER_FEED, renewal)
     const mutation = mutate(before.document, PEER_FEED, [{ kind: 'set', path: '/peer', value }])
     const document = mutation?.fold ?? before.document
-    const record = { ...before, document, lease: kind === 'lease' ? lease : before.lease }
+    const record = { ...before, document, idle: kind === 'lease' ? idle : before.idle }
     this.#records.set(key, record)
-    if (kind === 'lease') return { type: 'lease', key, lease }
-    if (kind === 'changes' && mutation) return { type: 'changes', key, changes: mutation.changes, lease: undefined }
+    if (kind === 'lease') return { type: 'lease', key, idle }
+    if (kind === 'changes' && mutation) return { type: 'changes', key, changes: mutation.changes, idle: undefined }
     return { type: 'record', key, record: encodeRecord(record) }
   }
 

@@ -1,6 +1,16 @@
 /** A record store on a simulated disk whose process dies and restarts, with its callers and its invariants. */
-import type { ActorId, Data, Decided, Edit, Item, Limits, SessionKey, SessionRecord } from '@sojourn/core/internal'
+import type {
+  ActorId,
+  Data,
+  DecisionOrRefusal,
+  Edit,
+  Item,
+  Limits,
+  SessionKey,
+  SessionRecord,
+} from '@sojourn/core/internal'
 import {
+  applyItem,
   changeSession,
   createDocument,
   createSession,
@@ -13,7 +23,6 @@ import {
   recordVersion,
   SojournError,
   sessionKey,
-  takeItem,
   touchSession,
 } from '@sojourn/core/internal'
 import { type Commit, type Committed, type Fsync, type Reading, RecordStore } from '@sojourn/store'
@@ -206,7 +215,7 @@ export class StoreWorld extends StoreMachine {
   #take(key: SessionKey, item: Item, origin: { readonly feed: string; readonly sequence: number }) {
     const bytes = encodeItem(item)
     const limits = { ...DEFAULT_LIMITS, ...this.#options.limits }
-    return this.#transact(key, (record) => takeItem(record, decodeItem(bytes), { limits, now: this.clock.wall }), {
+    return this.#transact(key, (record) => applyItem(record, decodeItem(bytes), { limits, now: this.clock.wall }), {
       source: 'b',
       origin,
       bytes,
@@ -215,13 +224,13 @@ export class StoreWorld extends StoreMachine {
 
   async #transact(
     key: SessionKey,
-    decide: (record: SessionRecord | undefined) => Decided,
+    decide: (record: SessionRecord | undefined) => DecisionOrRefusal,
     options: Parameters<RecordStore['transact']>[2] = {},
     alsoCorrupt = false,
   ): Promise<Committed | undefined> {
     let made: Committed | undefined
     let before: SessionRecord | undefined
-    const look = (reading: Reading): Decided => {
+    const look = (reading: Reading): DecisionOrRefusal => {
       if (reading.state === 'corrupt' && !alsoCorrupt)
         return { refusal: new SojournError('STORE_CORRUPT', 'it cannot be read') }
       before = reading.state === 'held' ? reading.record : undefined

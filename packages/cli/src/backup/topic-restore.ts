@@ -5,12 +5,12 @@
 import {
   type CloudEvent,
   decodeRecord,
-  dueAt,
   encodeRecord,
+  invisibleEverywhereAt,
   isEndedRecord,
   isHandle,
   joinRecords,
-  OWN_LIMITS,
+  NO_RECORD_LIMITS,
   refuseOption,
   type SessionKey,
   SojournError,
@@ -41,11 +41,12 @@ const mergeEvent = (
       'STORE_CORRUPT',
       'the topic has an event without a record. Give a topic that only `sojourn events snapshot` and sinks with `records: true` write',
     )
-  const record = decodeRecord(Buffer.from(data.record, 'base64'), OWN_LIMITS, 'STORE_CORRUPT')
+  const record = decodeRecord(Buffer.from(data.record, 'base64'), NO_RECORD_LIMITS, 'STORE_CORRUPT')
   const existing = records.get(key)
   // Skip a record that is due for purging: a region would have deleted it, and a new session may reuse its key.
-  if (existing !== undefined) records.set(key, encodeRecord(joinRecords(decodeRecord(existing, OWN_LIMITS), record)))
-  else if (dueAt(record) > now) records.set(key, encodeRecord(record))
+  if (existing !== undefined)
+    records.set(key, encodeRecord(joinRecords(decodeRecord(existing, NO_RECORD_LIMITS), record)))
+  else if (invisibleEverywhereAt(record) > now) records.set(key, encodeRecord(record))
 }
 
 /** Groups the records by shard, and yields them as the rows of a backup. */

@@ -6,7 +6,7 @@
 import { refuseOption, systemClock } from '@sojourn/core/internal'
 import { type Archive, type ArchiveEntry, openArchive } from '@sojourn/events'
 import { loadArchiveUrl } from '@sojourn/server/parts'
-import { timeIn } from '@sojourn/wire'
+import { parseTime } from '@sojourn/wire'
 import { EXIT } from '../exit-codes.js'
 import { countFlag, handleFlag, invalidFlagError, JSON_FLAG, secretFlag, textFlag } from '../flags/flags.js'
 import { CONFIG_FLAG, configInput } from '../flags/settings-flags.js'
@@ -27,7 +27,7 @@ const timeFlag = (about: string): Flag<Date | undefined> => ({
   placeholder: '<time>',
   read(given, name) {
     if (typeof given !== 'string') return undefined
-    const time = timeIn(given.trim(), systemClock.now())
+    const time = parseTime(given.trim(), systemClock.now())
     if (time === undefined)
       throw invalidFlagError(name, given, '2026-03-01, 2026-03-01T12:00:00Z, or an age such as 7d')
     return new Date(time)

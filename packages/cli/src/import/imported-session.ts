@@ -12,7 +12,7 @@ import {
   SUBJECT_RULE,
 } from '@sojourn/core/internal'
 import { toPlain } from '@sojourn/middleware'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 import type { ForeignSession } from './source.js'
 
 export interface ImportedSession {
@@ -44,7 +44,7 @@ export const normalizeSession = (
   const { id, fault } = foreign
   if (fault !== undefined) return refuse(fault)
   // `toPlain` converts MongoDB's own types, such as ObjectId.
-  const data = toPlain(typeof foreign.data === 'string' ? jsonIn(foreign.data) : foreign.data)
+  const data = toPlain(typeof foreign.data === 'string' ? tryParseJson(foreign.data) : foreign.data)
   if (id === undefined) return refuse('it has no id')
   if (typeof id !== 'string' || boundedId(id) !== id)
     return refuse(`its id is not a string of 1 to ${MAX_ID_CHARS} characters`)

@@ -7,7 +7,7 @@ import { pipeline, Readable } from 'node:stream'
 import { TextDecoder } from 'node:util'
 import { createGunzip } from 'node:zlib'
 import { isPlainObject, SojournError } from '@sojourn/core/internal'
-import { encodingOf, jsonIn } from '@sojourn/net'
+import { encodingOf, tryParseJson } from '@sojourn/net'
 import { STANDARD_INPUT } from '../flags/flags.js'
 import { rethrowIoError } from '../terminal/counted.js'
 import type { ForeignSession, ImportSource } from './source.js'
@@ -76,7 +76,7 @@ const splitLines = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGene
 }
 
 const parseLine = (line: string, position: string): ForeignSession => {
-  const value = jsonIn(line)
+  const value = tryParseJson(line)
   const fields = isPlainObject(value) ? value : {}
   const find = (names: readonly string[]) => fields[names.find((name) => fields[name] !== undefined) ?? '']
   const fault = fields === value ? undefined : explainInvalidLine(line)

@@ -7,8 +7,8 @@ import {
   messageOf,
   nearestName,
   type SojournError,
-  shortPeriod,
-  shortTimeout,
+  shortPeriodWarning,
+  shortTimeoutWarning,
   withoutPassword,
 } from '@sojourn/core/internal'
 import {
@@ -98,9 +98,9 @@ const startupWarnings = (config: Config): string[] => {
     warnings.push(typeof about === 'string' ? about : `${Object.values(about).join()} ${message}`)
   }
   warnOfRiskySettings(config, { info: () => {}, warn })
-  const timeoutWarning = shortTimeout(config.settings.session)
+  const timeoutWarning = shortTimeoutWarning(config.settings.session)
   if (timeoutWarning !== undefined) warnings.push(`session.${timeoutWarning}`)
-  const periodWarning = shortPeriod(config.settings)
+  const periodWarning = shortPeriodWarning(config.settings)
   if (periodWarning !== undefined) warnings.push(periodWarning)
   return [...warnings, ...LISTENERS.flatMap((name) => loadCertificates(config.settings, name).warning ?? [])]
 }

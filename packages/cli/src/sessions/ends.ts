@@ -3,7 +3,7 @@
  * ended, the regions that have received the logout (`held`), and those that have not yet (`pending`).
  */
 import { SojournError } from '@sojourn/core/internal'
-import { type AdminReceipt, type AdminRequest, fillReceipt } from '@sojourn/wire'
+import { type AdminReceipt, type AdminRequest, updateReceipt } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
 import type { Output } from '../terminal/output.js'
@@ -47,7 +47,7 @@ const awaitAndPrintReceipt = async (
   try {
     if (waitMs !== undefined && exitCodeOfReceipt(initialReceipt) !== EXIT.ok)
       for await (const line of client.askLines('receipt', { waitMs })) {
-        receipt = fillReceipt(receipt, line)
+        receipt = updateReceipt(receipt, line)
         if (exitCodeOfReceipt(receipt) === EXIT.ok) break
         progress.report(() => `waiting for ${regionsWith(receipt, 'pending')}`)
       }

@@ -105,7 +105,7 @@ export class BatchSender {
   #startTimers(): Timer[] {
     const { clock } = this.#options.settings
     return [...this.#pending].flatMap(([index, { call, deadline }]) => {
-      if (call.lasts) return []
+      if (call.ignoresTimeout) return []
       const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => this.#expire(index))
       timer.hold()
       return timer

@@ -30,8 +30,8 @@ const sessionOf = (id: string, json: JsonSession, now: Now): Session<object> => 
  * Converts the result of a call.
  * @param id the id that the call was made with
  */
-export const resultOf = ({ gives }: CallDeclaration, result: unknown, id: unknown, now: Now): unknown => {
-  if (gives !== 'session' && gives !== 'session?' && gives !== 'new session') return result
+export const resultOf = ({ returns }: CallDeclaration, result: unknown, id: unknown, now: Now): unknown => {
+  if (returns !== 'session' && returns !== 'session?' && returns !== 'new session') return result
   if (typeof result !== 'object' || result === null) return undefined
   const json = result as JsonSession
   return sessionOf(json.id ?? (id as string), json, now)

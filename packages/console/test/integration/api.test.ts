@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { connect } from '@sojourn/client'
 import { type Clock, systemClock } from '@sojourn/core/internal'
-import { askHttp, readLines } from '@sojourn/net'
+import { readLines, sendHttpRequest } from '@sojourn/net'
 import { Prng } from '@sojourn/sim'
 import {
   type Activity,
@@ -85,7 +85,13 @@ const bearer = (token: string) => ({ authorization: `Bearer ${token}` })
 
 const send = async (server: Server, method: string, path: string, headers: Flags) => {
   const body = method === 'POST' ? '{}' : undefined
-  const answer = await askHttp(new URL(server.url('admin')), { method, path, headers, body, timeoutMs: 2 * MINUTE })
+  const answer = await sendHttpRequest(new URL(server.url('admin')), {
+    method,
+    path,
+    headers,
+    body,
+    timeoutMs: 2 * MINUTE,
+  })
   onTestFinished(() => void answer.destroy())
   return answer
 }

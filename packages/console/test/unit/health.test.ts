@@ -1,7 +1,7 @@
 /** The console's verdict about a cluster, and the figures behind its charts. */
 
 import { joinActivities } from '@sojourn/region/admin'
-import { type AdminStatus, callRate, fillReceipt } from '@sojourn/wire'
+import { type AdminStatus, callRate, updateReceipt } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 import { findingsOf, type Region } from '../../web/console/health.js'
 
@@ -75,7 +75,7 @@ it("[CON-3] the console's call rates include seconds without a sample, and its q
 })
 
 it('[CON-6] a receipt keeps a region confirmed while later commits are still in flight', () => {
-  const filled = fillReceipt(
+  const filled = updateReceipt(
     { ended: 1, regions: { us: 'held', ap: 'pending' } },
     { regions: { us: 'pending', ap: 'held' } },
   )

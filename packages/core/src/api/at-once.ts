@@ -33,10 +33,10 @@ export const andThen = <T, U>(value: MaybePromise<T>, next: (value: T) => MaybeP
   types.isPromise(value) ? value.then(next) : next(value)
 
 /** Calls a function and returns a promise. An async function would do the same, but allocates three more promises. */
-export const promised = <T>(call: () => MaybePromise<T>): Promise<T> => Promise.resolve(attempt(call))
+export const callAsPromise = <T>(call: () => MaybePromise<T>): Promise<T> => Promise.resolve(rejectOnThrow(call))
 
 /** Calls a function, and turns an exception into a rejected promise. */
-export const attempt = <T>(call: () => MaybePromise<T>): MaybePromise<T> => {
+export const rejectOnThrow = <T>(call: () => MaybePromise<T>): MaybePromise<T> => {
   try {
     return call()
   } catch (error) {

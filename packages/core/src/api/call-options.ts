@@ -21,12 +21,12 @@ import {
   secretOption,
   textRule,
   typedOption,
-  wholeRule,
+  wholeNumberRule,
 } from '../options/option-rules.js'
 import { defaultsOf, option, optional, optionalGroup, required } from '../options/option-table.js'
 import { END_REASONS, type EndReason } from '../record/lifetime.js'
 import { HANDLE_RULE, ID_RULE } from './session-id.js'
-import { WRITTEN_RULE } from './write-position.js'
+import { WRITE_POSITION_RULE } from './write-position.js'
 
 const TIMEOUT = {
   timeout: optional(DURATION_RULE, 'How long to wait for other regions', '`consistency.timeout`'),
@@ -47,13 +47,13 @@ const DATA = {
     'none',
   ),
 }
-const RENEWED = {
+const RENEWAL = {
   idleTimeout: optional(DURATION_RULE, 'A new idle timeout, if the call renews the session', 'unchanged'),
 }
 const UPDATE = {
   ...WRITE,
   touch: option(FLAG_RULE, true, 'Also renew the idle deadline'),
-  ...RENEWED,
+  ...RENEWAL,
   ...DATA,
 }
 const END = {
@@ -124,7 +124,7 @@ const LIFETIMES = {
 
 export const LOCK_STEPS = ['take', 'keep', 'leave'] as const
 /** Must be shorter than the time after which a silent ticket loses its position in the lock queue. */
-const MAX_TURN_WAIT_MS = 1_000
+const MAX_LOCK_POLL_MS = 1_000
 
 /** The default reason for ending a session. */
 export const DEFAULT_END_REASON = defaultsOf(END).reason
@@ -133,7 +133,7 @@ export const DEFAULT_END_REASON = defaultsOf(END).reason
 export const CALL_OPTIONS = {
   ReadOptions: {
     read: optional(LEVEL_RULE, 'How many regions are asked', '`consistency.read`'),
-    after: optional(WRITTEN_RULE, 'Wait until the region has this write: the `written` of a session', 'none'),
+    after: optional(WRITE_POSITION_RULE, 'Wait until the region has this write: the `written` of a session', 'none'),
     ...TIMEOUT,
   },
   WriteOptions: WRITE,
@@ -205,7 +205,7 @@ export const CALL_OPTIONS = {
       'none',
     ),
   },
-  TouchOptions: { ...WRITE, ...RENEWED },
+  TouchOptions: { ...WRITE, ...RENEWAL },
   EndOptions: END,
   TurnOptions: {
     step: required(choiceRule(LOCK_STEPS), 'Asks for the lock, renews it, or gives it up'),
@@ -213,8 +213,8 @@ export const CALL_OPTIONS = {
       textRule('32 lower-case hex digits', (ticket) => /^[0-9a-f]{32}$/.test(ticket)),
       'The random name of the request',
     ),
-    place: optional(wholeRule(1), 'The answer to the previous `take`', 'the end of the queue'),
-    pollMs: optional(wholeRule(0, MAX_TURN_WAIT_MS), 'Milliseconds that `take` may wait', 'none'),
+    place: optional(wholeNumberRule(1), 'The answer to the previous `take`', 'the end of the queue'),
+    pollMs: optional(wholeNumberRule(0, MAX_LOCK_POLL_MS), 'Milliseconds that `take` may wait', 'none'),
   },
   RecentEndsOptions: {
     since: optional(

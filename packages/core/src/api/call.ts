@@ -47,29 +47,29 @@ export class Call {
    */
   get key(): SessionKey | undefined {
     if (this.#key !== undefined) return this.#key
-    const [first] = this.declaration.takes
-    const given = this.name === 'create' ? this.options?.id : this.args[0]
-    if (typeof given !== 'string' || first === 'subject') return undefined
-    if (first !== 'handle') this.#key = sessionKey(given)
-    else if (hasHandleForm(given)) this.#key = given
+    const [firstParameter] = this.declaration.takes
+    const idOrHandle = this.name === 'create' ? this.options?.id : this.args[0]
+    if (typeof idOrHandle !== 'string' || firstParameter === 'subject') return undefined
+    if (firstParameter !== 'handle') this.#key = sessionKey(idOrHandle)
+    else if (hasHandleForm(idOrHandle)) this.#key = idOrHandle
     return this.#key
   }
 
   /** The user who logs in, or whose sessions are listed or ended. */
   get subject(): string | undefined {
-    const { takes, gives } = this.declaration
+    const { takes, returns } = this.declaration
     if (takes[0] === 'subject') return this.args[0] as string | undefined
-    return gives === 'new session' ? this.options?.subject : undefined
+    return returns === 'new session' ? this.options?.subject : undefined
   }
 
   /**
    * Returns the same call with additional options. Options that are not an object are kept, so that validation fails.
    */
-  with(more: object): Call {
+  with(added: object): Call {
     const { options, declaration } = this
     if (options !== undefined && (typeof options !== 'object' || options === null)) return this
     const args = [...this.args]
-    args[declaration.takes.length] = Object.assign({}, options, more)
+    args[declaration.takes.length] = Object.assign({}, options, added)
     const call = new Call(this.name, args, this.#isAssigned)
     call.#key = this.#key
     return call
@@ -77,7 +77,7 @@ export class Call {
 
   /** Executes the call on `sessions`. */
   on(sessions: SessionApi): unknown {
-    return Calls.make(sessions, this)
+    return ForwardingCalls.execute(sessions, this)
   }
 
   /** Executes the call synchronously if `sessions` can answer at once. In that case it throws instead of rejecting. */
@@ -94,7 +94,7 @@ export class Call {
   /** Returns the result of a call that fails before it starts: a rejected promise, or a list that throws when read. */
   refused(error: unknown): unknown {
     const refuse = () => Promise.reject(error)
-    return this.declaration.gives === 'list' ? { [Symbol.asyncIterator]: () => ({ next: refuse }) } : refuse()
+    return this.declaration.returns === 'list' ? { [Symbol.asyncIterator]: () => ({ next: refuse }) } : refuse()
   }
 }
 
@@ -103,7 +103,7 @@ export type Perform = (call: Call) => unknown
 
 type Methods = { readonly [name in CallName]: (...args: readonly unknown[]) => unknown }
 
-class Calls {
+class ForwardingCalls {
   static readonly #methods = {} as { -readonly [name in CallName]: Methods[name] }
   readonly #perform: Perform
 
@@ -111,34 +111,36 @@ class Calls {
     this.#perform = perform
   }
 
-  #answer(call: Call): unknown {
+  #dispatch(call: Call): unknown {
     try {
       const result = this.#perform(call)
-      return call.declaration.gives === 'list' ? result : Promise.resolve(result)
+      return call.declaration.returns === 'list' ? result : Promise.resolve(result)
     } catch (error) {
       return call.refused(error)
     }
   }
 
   /** Executes a call, reusing the `Call` object unless `sessions` has overridden the method. */
-  static make(sessions: object, call: Call): unknown {
+  static execute(sessions: object, call: Call): unknown {
     const method = (sessions as Methods)[call.name]
-    const isPassed = method === Calls.#methods[call.name] && #perform in sessions
-    return isPassed ? sessions.#answer(call) : method.apply(sessions, call.args as unknown[])
+    const isInherited = method === ForwardingCalls.#methods[call.name] && #perform in sessions
+    return isInherited ? sessions.#dispatch(call) : method.apply(sessions, call.args as unknown[])
   }
 
   static {
     for (const name of CALL_NAMES) {
       const { [name]: value } = {
-        [name](this: Calls, ...args: readonly unknown[]) {
-          return this.#answer(new Call(name, args))
+        [name](this: ForwardingCalls, ...args: readonly unknown[]) {
+          return this.#dispatch(new Call(name, args))
         },
       }
-      Calls.#methods[name] = value!
-      Object.defineProperty(Calls.prototype, name, { value, writable: true, configurable: true })
+      ForwardingCalls.#methods[name] = value!
+      Object.defineProperty(ForwardingCalls.prototype, name, { value, writable: true, configurable: true })
     }
   }
 }
 
 /** A base class that forwards every method of the session API to one function. Subclasses add `lifetimes`. */
-export const SessionCalls = Calls as unknown as new (perform: Perform) => SessionApi & LockCalls & RecentEndsCall
+export const SessionCalls = ForwardingCalls as unknown as new (
+  perform: Perform,
+) => SessionApi & LockCalls & RecentEndsCall

@@ -3,7 +3,7 @@
  * retry rule here, so a new call is declared in one place (ADR 24).
  */
 
-import { shortTimeout, warnOfShort } from '../options/duration.js'
+import { printShortWarning, shortTimeoutWarning } from '../options/duration.js'
 import type { Options } from '../options/option-table.js'
 import { checkOptions, type OptionTable, optionTable } from '../options/options.js'
 import { CALL_OPTIONS } from './call-options.js'
@@ -16,13 +16,13 @@ export type CallName = Exclude<keyof (SessionApi & LockCalls & RecentEndsCall), 
 /** The parameters before the options. A `patch` is a merge patch; within one process it can be a function. */
 export type Parameter = 'id' | 'handle' | 'subject' | 'data' | 'patch' | 'next' | 'path' | 'by'
 
-interface Declared {
+interface CallTraits {
   /** The parameters in order. The options follow them. */
   readonly takes: readonly Parameter[]
   /** The type of its options, if it has any. */
   readonly options?: keyof typeof CALL_OPTIONS
   /** The result. `session?` may be undefined, and a `new session` has a new id. */
-  readonly gives: 'session' | 'session?' | 'new session' | 'boolean' | 'number' | 'receipt' | 'ends' | 'list'
+  readonly returns: 'session' | 'session?' | 'new session' | 'boolean' | 'number' | 'receipt' | 'ends' | 'list'
   /** `one`: one session. `many`: all sessions, or those of a subject. */
   readonly about: 'one' | 'many'
   readonly changes: boolean
@@ -37,57 +37,72 @@ interface Declared {
   /** The regions that it may wait for: as many as its option `read` or `write` asks for, `any`, or `none`. */
   readonly waits: 'read' | 'write' | 'any' | 'none'
   /** True if the call ignores the timeout for as long as it makes progress. */
-  readonly lasts?: boolean
+  readonly ignoresTimeout?: boolean
 }
 
-export interface CallDeclaration extends Omit<Declared, 'options'> {
+export interface CallDeclaration extends Omit<CallTraits, 'options'> {
   readonly name: CallName
   readonly options: OptionTable
 }
 
-const READ = { gives: 'boolean', about: 'one', changes: false, scope: 'read', repeat: 'freely', waits: 'none' } as const
+const READ = {
+  returns: 'boolean',
+  about: 'one',
+  changes: false,
+  scope: 'read',
+  repeat: 'freely',
+  waits: 'none',
+} as const
 /** Writes must not run twice: an increment would count double, and a login would create two ids. */
 const WRITE = { about: 'one', changes: true, scope: 'write', repeat: 'same server', waits: 'write' } as const
 /** Ends are idempotent. They ask other regions about unknown sessions, and report which regions have stored the end. */
-const END = { ...WRITE, gives: 'receipt', repeat: 'anywhere', waits: 'any' } as const
-const LIST = { ...READ, gives: 'list', about: 'many', repeat: 'never' } as const
+const END = { ...WRITE, returns: 'receipt', repeat: 'anywhere', waits: 'any' } as const
+const LIST = { ...READ, returns: 'list', about: 'many', repeat: 'never' } as const
 
 /**
  * Listing or ending all sessions requires no id, so it needs the scope `admin`. The calls for one subject need only
  * `write`, because a caller with that scope could create a session of the subject and end the others anyway.
  */
-const DECLARED: { readonly [name in CallName]: Declared } = {
-  create: { ...WRITE, takes: ['data'], options: 'CreateOptions', gives: 'new session' },
-  get: { ...READ, takes: ['id'], options: 'ReadOptions', gives: 'session?', waits: 'read' },
-  update: { ...WRITE, takes: ['id', 'patch'], options: 'UpdateOptions', gives: 'session' },
-  replace: { ...WRITE, takes: ['id', 'next'], options: 'ReplaceOptions', gives: 'session' },
-  increment: { ...WRITE, takes: ['id', 'path', 'by'], options: 'UpdateOptions', gives: 'session' },
-  touch: { ...WRITE, takes: ['id'], options: 'TouchOptions', gives: 'session?', repeat: 'freely' },
-  end: { ...END, takes: ['id'], options: 'EndOptions', gives: 'boolean' },
-  elevate: { ...WRITE, takes: ['id'], options: 'ElevateOptions', gives: 'new session' },
-  rotate: { ...WRITE, takes: ['id'], options: 'RotateOptions', gives: 'new session' },
+const TRAITS: { readonly [name in CallName]: CallTraits } = {
+  create: { ...WRITE, takes: ['data'], options: 'CreateOptions', returns: 'new session' },
+  get: { ...READ, takes: ['id'], options: 'ReadOptions', returns: 'session?', waits: 'read' },
+  update: { ...WRITE, takes: ['id', 'patch'], options: 'UpdateOptions', returns: 'session' },
+  replace: { ...WRITE, takes: ['id', 'next'], options: 'ReplaceOptions', returns: 'session' },
+  increment: { ...WRITE, takes: ['id', 'path', 'by'], options: 'UpdateOptions', returns: 'session' },
+  touch: { ...WRITE, takes: ['id'], options: 'TouchOptions', returns: 'session?', repeat: 'freely' },
+  end: { ...END, takes: ['id'], options: 'EndOptions', returns: 'boolean' },
+  elevate: { ...WRITE, takes: ['id'], options: 'ElevateOptions', returns: 'new session' },
+  rotate: { ...WRITE, takes: ['id'], options: 'RotateOptions', returns: 'new session' },
   sessionsOf: { ...LIST, takes: ['subject'], scope: 'write' },
   isLive: { ...READ, takes: ['handle'] },
   endHandle: { ...END, takes: ['handle'], options: 'EndHandleOptions' },
   endOthers: { ...END, takes: ['id'], options: 'EndHandleOptions', about: 'many' },
   endSubject: { ...END, takes: ['subject'], options: 'EndSubjectOptions', about: 'many' },
   sessions: { ...LIST, takes: [], scope: 'admin' },
-  count: { ...READ, takes: [], gives: 'number', about: 'many' },
-  endAll: { ...WRITE, takes: [], options: 'EndOptions', gives: 'number', about: 'many', scope: 'admin', lasts: true },
-  turn: { ...READ, takes: ['handle'], options: 'TurnOptions', gives: 'number', scope: 'write' },
-  recentEnds: { ...READ, takes: [], options: 'RecentEndsOptions', gives: 'ends', about: 'many' },
+  count: { ...READ, takes: [], returns: 'number', about: 'many' },
+  endAll: {
+    ...WRITE,
+    takes: [],
+    options: 'EndOptions',
+    returns: 'number',
+    about: 'many',
+    scope: 'admin',
+    ignoresTimeout: true,
+  },
+  turn: { ...READ, takes: ['handle'], options: 'TurnOptions', returns: 'number', scope: 'write' },
+  recentEnds: { ...READ, takes: [], options: 'RecentEndsOptions', returns: 'ends', about: 'many' },
 }
 
-export const CALL_NAMES = Object.keys(DECLARED) as readonly CallName[]
+export const CALL_NAMES = Object.keys(TRAITS) as readonly CallName[]
 
 /** Gives all declarations the same hidden class, because every call reads one. */
-const callOf = (name: CallName): CallDeclaration => {
-  const { takes, options, gives, about, changes, scope, repeat, waits, lasts = false } = DECLARED[name]
+const declarationOf = (name: CallName): CallDeclaration => {
+  const { takes, options, returns, about, changes, scope, repeat, waits, ignoresTimeout = false } = TRAITS[name]
   const table = optionTable<Options>(options === undefined ? {} : CALL_OPTIONS[options])
-  return { name, takes, options: table, gives, about, changes, scope, repeat, waits, lasts }
+  return { name, takes, options: table, returns, about, changes, scope, repeat, waits, ignoresTimeout }
 }
 
-export const CALLS = Object.fromEntries(CALL_NAMES.map((name) => [name, callOf(name)])) as {
+export const CALLS = Object.fromEntries(CALL_NAMES.map((name) => [name, declarationOf(name)])) as {
   readonly [name in CallName]: CallDeclaration
 }
 
@@ -100,7 +115,7 @@ export const checkCall = (name: CallName, options: object | undefined): void => 
   if (options !== undefined) {
     checkOptions(options, table, name)
     // A remote client has already warned its caller.
-    if (callerOf(options) === undefined) warnOfShort(shortTimeout(options))
+    if (callerOf(options) === undefined) printShortWarning(shortTimeoutWarning(options))
   } else if (table.required.length > 0) checkOptions({}, table, name)
 }
 
@@ -108,16 +123,16 @@ export const checkCall = (name: CallName, options: object | undefined): void => 
 export const CALLER: unique symbol = Symbol('sojourn.caller')
 
 /** The value may be any object, and is only compared by identity. */
-export interface CalledFor {
+export interface TaggedWithCaller {
   readonly [CALLER]?: object
 }
 
 /** Returns the client that a call is tagged with, if any. */
 export const callerOf = (options: object | undefined): object | undefined =>
-  (options as CalledFor | undefined)?.[CALLER]
+  (options as TaggedWithCaller | undefined)?.[CALLER]
 
 /** The option that names the shard for which another process ends many sessions. Not for applications. */
 export const SHARD: unique symbol = Symbol('sojourn.shard')
 
-export const shardIn = (options: object | undefined): number | undefined =>
+export const shardOptionOf = (options: object | undefined): number | undefined =>
   (options as { readonly [SHARD]?: number } | undefined)?.[SHARD]

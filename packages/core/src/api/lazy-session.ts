@@ -9,7 +9,7 @@ import { type SessionKey, sessionKey } from './session-id.js'
 const INSPECT = Symbol.for('nodejs.util.inspect.custom')
 
 /** The login of a session, as callers see it. */
-export interface ShownIdentity {
+export interface LoginInfo {
   readonly subject: string | undefined
   readonly device: string | undefined
   readonly auth: Authenticated | undefined
@@ -28,7 +28,7 @@ export interface SessionSource {
   /** Called until it succeeds, then never again. */
   data(): unknown
   /** Called once, and only if {@link isNamed}. */
-  identity(): ShownIdentity
+  identity(): LoginInfo
   written(): string | undefined
   /** The time by the store's clock, if it is known. */
   now?(): number | undefined
@@ -59,7 +59,7 @@ export class LazySession<T extends object> implements Session<T> {
   #handle: SessionKey | undefined
   /** Undefined until the first access. */
   #data: unknown
-  #identity: ShownIdentity | undefined
+  #identity: LoginInfo | undefined
 
   constructor(source: SessionSource) {
     this.#source = source
@@ -99,7 +99,7 @@ export class LazySession<T extends object> implements Session<T> {
   }
 
   /**
-   * @internal True if a touch would write nothing, because the last renewal still lasts long enough (see `renewLease`).
+   * @internal True if a touch would write nothing, because the last renewal still lasts long enough (see `renewIdleDeadline`).
    * @param idleTimeoutMs the idle timeout that the touch asks for. Default: the current one
    */
   isRenewed(idleTimeoutMs = this.idleTimeoutMs): boolean {
@@ -110,7 +110,7 @@ export class LazySession<T extends object> implements Session<T> {
     return leftMs >= idleTimeoutMs && leftMs <= 2 * idleTimeoutMs
   }
 
-  get #login(): ShownIdentity {
+  get #login(): LoginInfo {
     this.#identity ??= this.#source.identity()
     return this.#identity
   }

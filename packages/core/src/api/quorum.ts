@@ -3,7 +3,7 @@
  * functions are pure; the replica sends the requests and waits.
  */
 import { SojournError } from '../errors/errors.js'
-import { quotedList, shownValue } from '../errors/wording.js'
+import { formatValue, quotedList } from '../errors/wording.js'
 
 /** How many regions must store a write or answer a read, including this one. */
 export type Level = 'local' | 'majority' | 'all' | number
@@ -16,7 +16,7 @@ export const regionsNeeded = (level: Level, members: number, option: string): nu
   if (Number.isInteger(level) && level >= 1 && level <= members) return level
   throw new SojournError(
     'INVALID_OPTION',
-    `${option} is ${shownValue(level)}; give 'local', 'majority', 'all', or a number of regions from 1 to ${members}`,
+    `${option} is ${formatValue(level)}; give 'local', 'majority', 'all', or a number of regions from 1 to ${members}`,
     { option },
   )
 }
@@ -43,18 +43,18 @@ export const startTally = (need: number, members: number, self: string, isCorrup
 })
 
 /** Counts the answer of a region. Repeated answers are ignored. */
-export const answer = (tally: Tally, region: string): Tally =>
+export const withAnswer = (tally: Tally, region: string): Tally =>
   tally.answered.includes(region)
     ? tally
     : { ...tally, answered: [...tally.answered, region], failed: tally.failed.filter((r) => r !== region) }
 
 /** Marks a region as unable to answer. */
-export const fail = (tally: Tally, region: string): Tally =>
+export const withFailure = (tally: Tally, region: string): Tally =>
   tally.answered.includes(region) || tally.failed.includes(region)
     ? tally
     : { ...tally, failed: [...tally.failed, region] }
 
-export const verdict = (tally: Tally): Verdict =>
+export const verdictOf = (tally: Tally): Verdict =>
   tally.answered.length >= tally.need ? 'met' : tally.members - tally.failed.length < tally.need ? 'unmet' : 'open'
 
 /**

@@ -32,13 +32,13 @@ const GENERATED_ID = /^[\w-]{22}\.[\w-]{22}$/
 const NO_ID = '\0'
 
 /** Lone surrogates are refused, because they would all hash to the same value. */
-const canBeId = (id: string): boolean => id !== '' && id.length <= MAX_ID_CHARS && id !== NO_ID && id.isWellFormed()
+const isValidId = (id: string): boolean => id !== '' && id.length <= MAX_ID_CHARS && id !== NO_ID && id.isWellFormed()
 
 /** The rule for ids that a caller chooses. */
-export const ID_RULE = secretOption(textRule(`a string of 1 to ${MAX_ID_CHARS} characters`, canBeId))
+export const ID_RULE = secretOption(textRule(`a string of 1 to ${MAX_ID_CHARS} characters`, isValidId))
 
 /** Replaces an invalid or overlong id, such as one from a forged cookie, before it is hashed or sent. */
-export const boundedId = (id: string): string => (canBeId(id) ? id : NO_ID)
+export const boundedId = (id: string): string => (isValidId(id) ? id : NO_ID)
 
 const HANDLE = /^[0-9a-f]{32}$/
 
@@ -80,7 +80,7 @@ export interface ResolvedId {
 const digits = Array.from({ length: 2 * KEY_BYTES }, () => 0)
 
 /** Copies the digits, because a slice would keep the whole hash in memory and make map lookups several times slower. */
-const digest = (text: string): string => {
+const shortHash = (text: string): string => {
   const hash = sha256Of(text)
   for (let at = 0; at < digits.length; at++) digits[at] = hash.charCodeAt(at)
   return String.fromCharCode.apply(undefined, digits)
@@ -93,8 +93,8 @@ const isGenerated = (id: string): boolean =>
 export const resolveId = (given: string): ResolvedId => {
   const id = boundedId(checkId(given))
   return isGenerated(id)
-    ? { key: digest(id.slice(0, PART_CHARS)), secret: digest(id.slice(PART_CHARS + 1)) }
-    : { key: digest(id), secret: undefined }
+    ? { key: shortHash(id.slice(0, PART_CHARS)), secret: shortHash(id.slice(PART_CHARS + 1)) }
+    : { key: shortHash(id), secret: undefined }
 }
 
 /**
@@ -105,20 +105,20 @@ export const resolveId = (given: string): ResolvedId => {
  */
 export const sessionKey = (given: string): SessionKey => {
   const id = boundedId(checkId(given))
-  return digest(isGenerated(id) ? id.slice(0, PART_CHARS) : id)
+  return shortHash(isGenerated(id) ? id.slice(0, PART_CHARS) : id)
 }
 
-const partOf = (bytes: Buffer, from: number): string => bytes.toString('base64url', from, from + PART_BYTES)
+const encodeIdPart = (bytes: Buffer, from: number): string => bytes.toString('base64url', from, from + PART_BYTES)
 
-const bytesOf = (random: Random, count: number): Buffer => Buffer.from(random.bytes(count))
+const randomBuffer = (random: Random, count: number): Buffer => Buffer.from(random.bytes(count))
 
 /**
  * Creates an id: a locator and a secret of 128 random bits each, separated by a dot, in URL-safe Base64 (RFC 4648), 45
  * characters in all.
  */
 export const newSessionId = (random: Random): string => {
-  const bytes = bytesOf(random, 2 * PART_BYTES)
-  return `${partOf(bytes, 0)}.${partOf(bytes, PART_BYTES)}`
+  const bytes = randomBuffer(random, 2 * PART_BYTES)
+  return `${encodeIdPart(bytes, 0)}.${encodeIdPart(bytes, PART_BYTES)}`
 }
 
 /**
@@ -127,4 +127,4 @@ export const newSessionId = (random: Random): string => {
  * @param other another such id, whose secret is used. Default: a random secret
  */
 export const withNewSecret = (id: string, random: Random, other?: string): string =>
-  `${id.slice(0, PART_CHARS)}.${other?.slice(PART_CHARS + 1) ?? partOf(bytesOf(random, PART_BYTES), 0)}`
+  `${id.slice(0, PART_CHARS)}.${other?.slice(PART_CHARS + 1) ?? encodeIdPart(randomBuffer(random, PART_BYTES), 0)}`

@@ -17,7 +17,7 @@ interface TracedCall {
 const channel = node?.getBuiltinModule?.('node:diagnostics_channel')?.tracingChannel?.<unknown, TracedCall>('sojourn')
 
 /** A list lasts as long as its reader likes, and `recentEnds` is a poll that belongs to no request. */
-const TRACED = CALL_NAMES.filter((name) => CALLS[name].gives !== 'list' && name !== 'recentEnds')
+const TRACED = CALL_NAMES.filter((name) => CALLS[name].returns !== 'list' && name !== 'recentEnds')
 
 export const hasTracer = (): boolean => channel?.hasSubscribers === true
 

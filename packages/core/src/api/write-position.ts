@@ -6,36 +6,36 @@ import { SojournError } from '../errors/errors.js'
 import { secretOption, textRule } from '../options/option-rules.js'
 import type { FeedId } from '../record/vector.js'
 
-const FORM = /^([0-9a-f]{32})\.([0-9a-z]{1,11})$/
+const TOKEN_PATTERN = /^([0-9a-f]{32})\.([0-9a-z]{1,11})$/
 
-export const isWritten = (text: string): boolean => FORM.test(text)
+export const isPositionToken = (text: string): boolean => TOKEN_PATTERN.test(text)
 
 /** The option rule for position tokens. Errors do not show the value, because it may be an id. */
-export const WRITTEN_RULE = secretOption(textRule('the `written` of a session', isWritten))
+export const WRITE_POSITION_RULE = secretOption(textRule('the `written` of a session', isPositionToken))
 
 /** A commit, by its original feed and sequence. */
-export interface Written {
+export interface WritePosition {
   readonly feed: FeedId
   readonly sequence: number
 }
 
-/** @example writtenToken({ feed, sequence: 71 }) // '0f3c….1z' */
-export const writtenToken = ({ feed, sequence }: Written): string => `${feed}.${sequence.toString(36)}`
+/** @example formatWritePosition({ feed, sequence: 71 }) // '0f3c….1z' */
+export const formatWritePosition = ({ feed, sequence }: WritePosition): string => `${feed}.${sequence.toString(36)}`
 
 /** @throws INVALID_OPTION */
-export const parseWritten = (token: string): Written => {
-  const [, feed, digits] = FORM.exec(token) ?? []
+export const parseWritePosition = (token: string): WritePosition => {
+  const [, feed, digits] = TOKEN_PATTERN.exec(token) ?? []
   const sequence = Number.parseInt(digits ?? '', 36)
   if (feed === undefined || !Number.isSafeInteger(sequence))
-    throw new SojournError('INVALID_OPTION', `after: it is ${WRITTEN_RULE.allowed}`, { option: 'after' })
+    throw new SojournError('INVALID_OPTION', `after: it is ${WRITE_POSITION_RULE.allowed}`, { option: 'after' })
   return { feed, sequence }
 }
 
 /** True if a session read at `written` includes the write `after`. Only tokens of the same feed can be compared. */
-export const hasWrite = (written: string, after: string): boolean => {
-  const [, feed, digits = ''] = FORM.exec(written) ?? []
-  const [, wanted, wantedDigits = ''] = FORM.exec(after) ?? []
-  return feed !== undefined && feed === wanted && Number.parseInt(digits, 36) >= Number.parseInt(wantedDigits, 36)
+export const includesWrite = (written: string, after: string): boolean => {
+  const [, feed, digits = ''] = TOKEN_PATTERN.exec(written) ?? []
+  const [, wantedFeed, wantedDigits = ''] = TOKEN_PATTERN.exec(after) ?? []
+  return feed !== undefined && feed === wantedFeed && Number.parseInt(digits, 36) >= Number.parseInt(wantedDigits, 36)
 }
 
 /** The option by which a server passes on the position at which its client read the session. Not for applications. */

@@ -10,13 +10,13 @@ export const FIELD_BYTES = 5
  * Leaves a margin, because the estimate may exceed the encoded size. Data that is only slightly too large is refused
  * later, with an error that names its largest fields.
  */
-const SLACK = 2
+const MARGIN_FACTOR = 2
 
 export class Allowance {
   readonly #maxBytes: number
   readonly #sizeBefore: () => number
-  #limit: number
-  #spent = 0
+  #limitBytes: number
+  #spentBytes = 0
 
   /**
    * @param sizeBefore returns the size of the data that was read, because a write that does not grow the data is always
@@ -25,18 +25,18 @@ export class Allowance {
   constructor(maxBytes: number, sizeBefore: () => number) {
     this.#maxBytes = maxBytes
     this.#sizeBefore = sizeBefore
-    this.#limit = SLACK * maxBytes
+    this.#limitBytes = MARGIN_FACTOR * maxBytes
   }
 
   /** @throws SESSION_TOO_LARGE */
   spend(bytes: number): void {
-    this.#spent += bytes
-    if (this.#spent <= this.#limit) return
-    this.#limit = SLACK * Math.max(this.#maxBytes, this.#sizeBefore())
-    if (this.#spent <= this.#limit) return
+    this.#spentBytes += bytes
+    if (this.#spentBytes <= this.#limitBytes) return
+    this.#limitBytes = MARGIN_FACTOR * Math.max(this.#maxBytes, this.#sizeBefore())
+    if (this.#spentBytes <= this.#limitBytes) return
     throw new SojournError(
       'SESSION_TOO_LARGE',
-      `the data has more than ${this.#limit} bytes, and limits.maxSessionBytes is ${this.#maxBytes}. Keep large values elsewhere`,
+      `the data has more than ${this.#limitBytes} bytes, and limits.maxSessionBytes is ${this.#maxBytes}. Keep large values elsewhere`,
       { limit: this.#maxBytes },
     )
   }

@@ -5,15 +5,15 @@
 import { isConversion, isConvertedList } from './arrays/conversion.js'
 import { keysIn, POSITION, registersOf, VALUE } from './arrays/list.js'
 import { type Change, compareOpIds, NO_TIME, type OpId } from './automerge/op.js'
-import { type Edit, isBookkeeping } from './edit.js'
-import { type EditScope, fieldSlotOf, patternOf, ROOT } from './field-slot.js'
+import { type Edit, isMiddlewareField } from './edit.js'
+import { type EditScope, fieldSlotOf, patternOf, ROOT_SCOPE } from './field-slot.js'
 import { type Fold, hasSeen, maxOpOf } from './fold.js'
 import { FoldDraft } from './fold-draft.js'
 import { isList, isMap, type LiveOp, latestTimeIn, type Register, type Registers } from './live.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
-import { MAX_AS_ONE, type Shown, shownAt } from './shown.js'
 import { contentToValue, isContentMap, isPlainObject, isWholeData, sameValue } from './value.js'
 import { valueIn } from './view.js'
+import { MAX_MERGED_MAPS, type VisibleContent, visibleAt } from './visible.js'
 
 /** A lost edit. It never includes the lost value. */
 export interface Conflict {
@@ -27,24 +27,24 @@ const MAX_CONFLICTS = 16
 
 /** Collects the conflicts of one write or merge, at most one for each pointer. */
 export class ConflictSet {
-  #found: Map<Pointer, Conflict> | undefined
+  #byPointer: Map<Pointer, Conflict> | undefined
 
   /** Undefined if there are none. */
   get list(): readonly Conflict[] | undefined {
-    return this.#found && [...this.#found.values()]
+    return this.#byPointer && [...this.#byPointer.values()]
   }
 
   add(pointer: Pointer, kind: Conflict['kind']): void {
-    if (isBookkeeping(pointer)) return
-    this.#found ??= new Map()
-    if (this.#found.size < MAX_CONFLICTS) this.#found.set(pointer, { pointer, kind })
+    if (isMiddlewareField(pointer)) return
+    this.#byPointer ??= new Map()
+    if (this.#byPointer.size < MAX_CONFLICTS) this.#byPointer.set(pointer, { pointer, kind })
   }
 
   /**
    * Records the local edits that overwrite a value which their author has not read.
    * @param current the value of the scope before the edits
    */
-  ofEdits(edits: readonly Edit[], current: unknown, scope: EditScope): void {
+  detectInEdits(edits: readonly Edit[], current: unknown, scope: EditScope): void {
     for (const edit of edits) {
       if (edit.kind === 'increment' || edit.kind === 'list') continue
       let value = current
@@ -55,43 +55,45 @@ export class ConflictSet {
   }
 
   /** Records the objects that a local write has replaced or hidden, although the field was empty when it was read. */
-  ofCreations(edits: readonly Edit[], before: Registers, after: Registers): void {
+  detectInCreations(edits: readonly Edit[], before: Registers, after: Registers): void {
     for (const edit of edits) {
       if (edit.kind !== 'set' || !edit.isNew || !isContentMap(edit.value)) continue
-      const [was, now] = [before, after].map((root) => fieldSlotOf(edit, (map) => map?.value.registers ?? root, ROOT))
-      if (!was?.shown?.maps?.some((map) => !includes(now?.shown?.maps, map))) continue
+      const [previous, merged] = [before, after].map((root) =>
+        fieldSlotOf(edit, (map) => map?.value.registers ?? root, ROOT_SCOPE),
+      )
+      if (!previous?.visible?.maps?.some((map) => !includesOp(merged?.visible?.maps, map))) continue
       const hidden = valueIn(
-        was.objects.map((map) => map?.value.registers ?? before),
-        was.key,
+        previous.objects.map((map) => map?.value.registers ?? before),
+        previous.key,
       )
       if (!sameValue(hidden, contentToValue(edit.value))) this.add(edit.path, 'overwritten')
     }
   }
 
   /** Records the edits lost when a peer's change is applied: local ones that it overrides unseen, and its own. */
-  ofChange(before: Fold, after: Fold, { actor: author, deps, startOp, ops, time = NO_TIME }: Change): void {
-    const missed = before.heads.filter(({ hash }) => !deps.includes(hash))
+  detectInChange(before: Fold, after: Fold, { actor: author, deps, startOp, ops, time = NO_TIME }: Change): void {
+    const unseenHeads = before.heads.filter(({ hash }) => !deps.includes(hash))
     // Counter creations and array conversions have no dependencies, and overwrite nothing.
-    if (missed.length === 0 || (deps.length === 0 && time === NO_TIME)) return
+    if (unseenHeads.length === 0 || (deps.length === 0 && time === NO_TIME)) return
     // The document keeps no history, so only these operations are provably concurrent with the change.
     const isUnseen = (op: LiveOp) =>
       op.counter >= startOp ||
       (time > 0 && op.time > time) ||
-      missed.some(({ actor }) => actor === op.actor && before.seen.get(actor)!.maxOp === op.counter)
+      unseenHeads.some(({ actor }) => actor === op.actor && before.seen.get(actor)!.maxOp === op.counter)
     const overwrites = (op: LiveOp) => op.actor === author && ops[op.counter - startOp]?.pred[0] !== undefined
     this.#compare([before.registers], [after.registers], '', 'object', { isUnseen, overwrites })
     // Normally the author's region reports a dropped edit, with its field. It cannot if the edit left no operation or
     // looks older than the write that drops it, so those cases are reported here.
     const draft = new FoldDraft(before.registers, { actor: author, startOp })
-    const isOld = (obj: OpId) => obj.actor !== author || obj.counter < startOp
-    const lost = ops.filter(({ obj }) => obj && isOld(obj) && !draft.registersOf(obj))
+    const isExistingMap = (obj: OpId) => obj.actor !== author || obj.counter < startOp
+    const lost = ops.filter(({ obj }) => obj && isExistingMap(obj) && !draft.registersOf(obj))
     const isBehind = maxOpOf(before) >= startOp + ops.length && latestTimeIn(before.registers) >= time
     if (lost.length > 0 && (isBehind || lost.every(({ action }) => action === 'del' || action === 'inc')))
       this.add('/*', 'dropped')
   }
 
   /** Records the edits of either side that are lost when two documents are joined. */
-  ofJoin(ours: Fold, theirs: Fold, joined: Fold): void {
+  detectInJoin(ours: Fold, theirs: Fold, joined: Fold): void {
     for (const side of [ours, theirs]) {
       const isUnseen = (op: LiveOp) => !hasSeen(side === ours ? theirs : ours, op)
       this.#compare([side.registers], [joined.registers], '', 'object', { isUnseen })
@@ -103,18 +105,20 @@ export class ConflictSet {
     if (before.length === after.length && before.every((registers, at) => registers === after[at])) return
     for (const key of keysIn([...before, ...after])) {
       if (kind === 'element' && key === POSITION) continue
-      const [was, now] = [shownAt(before, key), shownAt(after, key)]
-      const isWhole = was?.live.some(({ value }) => isWholeData(value))
+      const [previous, merged] = [visibleAt(before, key), visibleAt(after, key)]
+      const isWhole = previous?.live.some(({ value }) => isWholeData(value))
       const at = kind === 'element' || isWhole ? path : childOf(path, kind === 'list' ? '*' : key)
       // A deletion has lost against a concurrent value.
-      if (!was && now && other.overwrites?.(now.top)) this.add(at, 'overwritten')
-      if (was && now && hasNewRival(was, now, after, key, kind)) this.add(at, 'overwritten')
-      if (!was?.maps) continue
-      const inner = kind === 'list' ? 'element' : isList(was.maps[0]!) ? 'list' : 'object'
-      if (was.maps.some((map) => includes(now?.maps, map)))
-        this.#compare(registersOf(was.maps), registersOf(now!.maps!), at, inner, other)
-      const isGone = (map: LiveOp) => !after.some((registers) => includes(registers.get(key), map))
-      const isDropped = was.maps.some((map) => isGone(map) && holdsUnseen(map, inner === 'element', other.isUnseen))
+      if (!previous && merged && other.overwrites?.(merged.top)) this.add(at, 'overwritten')
+      if (previous && merged && hasNewRival(previous, merged, after, key, kind)) this.add(at, 'overwritten')
+      if (!previous?.maps) continue
+      const inner = kind === 'list' ? 'element' : isList(previous.maps[0]!) ? 'list' : 'object'
+      if (previous.maps.some((map) => includesOp(merged?.maps, map)))
+        this.#compare(registersOf(previous.maps), registersOf(merged!.maps!), at, inner, other)
+      const isRemoved = (map: LiveOp) => !after.some((registers) => includesOp(registers.get(key), map))
+      const isDropped = previous.maps.some(
+        (map) => isRemoved(map) && containsUnseenEdit(map, inner === 'element', other.isUnseen),
+      )
       if (isDropped && !sameValue(valueIn(before, key), valueIn(after, key))) this.add(at, 'dropped')
     }
   }
@@ -130,7 +134,7 @@ interface OtherSide {
   readonly overwrites?: (op: LiveOp) => boolean
 }
 
-const includes = (ops: Register | undefined, op: OpId): boolean =>
+const includesOp = (ops: Register | undefined, op: OpId): boolean =>
   ops?.some((one) => compareOpIds(one, op) === 0) === true
 
 const overwrites = (edit: Edit & { readonly kind: 'set' | 'delete' | 'whole' }, current: unknown): boolean => {
@@ -138,39 +142,52 @@ const overwrites = (edit: Edit & { readonly kind: 'set' | 'delete' | 'whole' }, 
   if (sameValue(current, edit.was)) return false
   if (edit.kind === 'delete') return edit.was !== undefined && current !== undefined
   const value = contentToValue(edit.value)
-  if (edit.isNew) return !agree(current, value, edit.path, edit.joins)
+  if (edit.isNew) return !areBothKept(current, value, edit.path, edit.joins)
   return edit.was !== undefined && !sameValue(current, value)
 }
 
 const appFieldsOf = (data: unknown): object =>
-  Object.fromEntries(Object.entries(data ?? {}).filter(([key]) => !isBookkeeping(childOf('', key))))
+  Object.fromEntries(Object.entries(data ?? {}).filter(([key]) => !isMiddlewareField(childOf('', key))))
 
 /** True if two values that were created concurrently are both kept. */
-const agree = (a: unknown, b: unknown, path: Pointer, joins: ((path: Pointer) => boolean) | undefined): boolean => {
+const areBothKept = (
+  a: unknown,
+  b: unknown,
+  path: Pointer,
+  joins: ((path: Pointer) => boolean) | undefined,
+): boolean => {
   if (Array.isArray(a) && Array.isArray(b) && joins?.(path)) return true
   if (!isPlainObject(a) || !isPlainObject(b)) return sameValue(a, b)
-  return Object.keys(b).every((key) => !Object.hasOwn(a, key) || agree(a[key], b[key], childOf(path, key), joins))
+  return Object.keys(b).every((key) => !Object.hasOwn(a, key) || areBothKept(a[key], b[key], childOf(path, key), joins))
 }
 
 /** True if a key has gained a concurrent value next to an existing one, and only one of the two is visible. */
-const hasNewRival = (was: Shown, { live, top, maps }: Shown, after: Objects, key: string, kind: MapKind): boolean => {
-  const rivals = live.slice(-MAX_AS_ONE)
-  const isKept = (op: LiveOp) => includes(was.live, op)
+const hasNewRival = (
+  previous: VisibleContent,
+  { live, top, maps }: VisibleContent,
+  after: Objects,
+  key: string,
+  kind: MapKind,
+): boolean => {
+  const rivals = live.slice(-MAX_MERGED_MAPS)
+  const isKept = (op: LiveOp) => includesOp(previous.live, op)
   if (!rivals.some(isKept) || rivals.every(isKept)) return false
   const lists = after.flatMap((registers) => registers.get(key)?.filter(isConvertedList) ?? [])
-  const shownFor = (op: LiveOp) =>
+  const valueOfOp = (op: LiveOp) =>
     kind === 'list' && isMap(op) ? valueIn(registersOf([op]), VALUE) : valueIn([new Map([[key, [op, ...lists]]])], key)
-  const visible = shownFor(top)
+  const visibleValue = valueOfOp(top)
   // Counters that start at the same number add up if their maps are merged.
-  const isShown = (op: LiveOp) => op === top || includes(maps, op) || (after.length > 1 && op.value === top.value)
-  return rivals.some((op) => !isShown(op) && !sameValue(shownFor(op), visible))
+  const isVisibleOp = (op: LiveOp) => op === top || includesOp(maps, op) || (after.length > 1 && op.value === top.value)
+  return rivals.some((op) => !isVisibleOp(op) && !sameValue(valueOfOp(op), visibleValue))
 }
 
 /** True if a map contains an edit that the other side has not seen. Moving an element does not count. */
-const holdsUnseen = (op: LiveOp, isElement: boolean, isUnseen: IsUnseen): boolean =>
+const containsUnseenEdit = (op: LiveOp, isElement: boolean, isUnseen: IsUnseen): boolean =>
   isMap(op) &&
   [...op.value.registers].some(
     ([key, register]) =>
       !(isElement && key === POSITION) &&
-      register.some((inner) => (!isConversion(inner) && isUnseen(inner)) || holdsUnseen(inner, isList(op), isUnseen)),
+      register.some(
+        (inner) => (!isConversion(inner) && isUnseen(inner)) || containsUnseenEdit(inner, isList(op), isUnseen),
+      ),
   )

@@ -9,25 +9,25 @@ import { isThenable } from '../errors/wording.js'
 import { Allowance } from './allowance.js'
 import { isConversion } from './arrays/conversion.js'
 import { fitsList } from './arrays/list.js'
-import { holdsDeclared, isUnchanged, simpleOrigins } from './arrays/simple-edit.js'
+import { hasMergingField, isUnchanged, simpleOrigins } from './arrays/simple-edit.js'
 import { isInteger } from './automerge/op.js'
-import { asOneValue, type Edit, type ElementEdit, isBookkeeping, type ListEdit } from './edit.js'
+import { asOneValue, type Edit, type ElementEdit, isMiddlewareField, type ListEdit } from './edit.js'
 import { elementIdsOf, identityOf, type ObjectIdentity } from './identity.js'
-import { assignedBy, type IsAssigned, itemIdOf, itself, matchElements, NEW, type Origins } from './lineage.js'
+import { assignedBy, type IsAssigned, itemIdOf, matchElements, NEW, type Origins, selfAsSource } from './lineage.js'
 import { childOf, isAtOrBelow, type Pointer, type PointerSet } from './pointer.js'
 import {
   type ContentOptions,
-  checkTop,
+  checkTopLevel,
   contentOf,
   type Data,
   dataKeys,
+  estimateBytes,
   isContentMap,
   isPlainObject,
+  mutableCopy,
   sameValue,
-  thaw,
   toScalar,
   type Value,
-  weightOf,
 } from './value.js'
 
 export interface DiffOptions extends Pick<ContentOptions, 'maxDepth' | 'maxKeyBytes' | 'atomic'> {
@@ -49,40 +49,42 @@ export interface DiffOptions extends Pick<ContentOptions, 'maxDepth' | 'maxKeyBy
 export const diff = (base: unknown, next: unknown, options: DiffOptions): Edit[] => {
   const edits: Edit[] = []
   const { maxDepth, maxBytes, maxKeyBytes, counters, atomic, merge, isAssigned } = options
-  const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => weightOf(base))
+  const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => estimateBytes(base))
   // This object always has the same shape, which keeps the property reads for each key fast.
-  const bounded = { maxKeyBytes, counters, atomic, merge, isAssigned, allowance, original: undefined, isInItem: false }
-  diffObjects(isPlainObject(base) ? base : {}, checkTop(next), '', maxDepth, bounded, edits)
+  const context = { maxKeyBytes, counters, atomic, merge, isAssigned, allowance, original: undefined, isInItem: false }
+  diffObjects(isPlainObject(base) ? base : {}, checkTopLevel(next), '', maxDepth, context, edits)
   // A renewed cookie alone must not undo the writes of others.
-  if (atomic?.has('') && !edits.every(({ path }) => isBookkeeping(path)))
+  if (atomic?.has('') && !edits.every(({ path }) => isMiddlewareField(path)))
     return [{ kind: 'whole', path: '', value: toScalar(next, '', maxDepth), was: base }]
   // A second change may depend on an array, as a total does, and would not match the merged array. So arrays are
   // written as one value if anything else has changed.
-  if (edits.length < 2 || edits.filter(isChange).length < 2) return edits
-  return edits.map((edit) => unlessDeclared(edit, options))
+  if (edits.length < 2 || edits.filter(isDependentEdit).length < 2) return edits
+  return edits.map((edit) => asOneValueUnlessMerging(edit, options))
 }
 
 /** False for edits that do not depend on other data: counters, and the fields of session middleware. */
-const isChange = (edit: Edit): boolean =>
+const isDependentEdit = (edit: Edit): boolean =>
   edit.kind !== 'increment' &&
-  !isBookkeeping(edit.path) &&
-  (edit.kind !== 'list' || !changesOnly(edit, (inner) => !isChange(inner)))
+  !isMiddlewareField(edit.path) &&
+  (edit.kind !== 'list' || !hasOnlyInnerEdits(edit, (inner) => !isDependentEdit(inner)))
 
 /** True if no element of an array was added, removed or moved, and all edits inside elements pass a test. */
-const changesOnly = ({ was, elements }: ListEdit, passes: (edit: Edit) => boolean): boolean =>
+const hasOnlyInnerEdits = ({ was, elements }: ListEdit, passes: (edit: Edit) => boolean): boolean =>
   (was as unknown[] | undefined)?.length === elements.length &&
-  elements.every((one, index) => one.from === index && one.edits.every(passes))
+  elements.every((each, index) => each.from === index && each.edits.every(passes))
 
 /** Writes an array as one value, unless all its changes are declared to merge. */
-const unlessDeclared = (edit: Edit, options: Pick<DiffOptions, 'merge' | 'atomic'>): Edit => {
-  const isDeclared = (one: Edit): boolean =>
-    one.kind === 'increment' || isMerged(options, one.path) || (one.kind === 'list' && changesOnly(one, isDeclared))
+const asOneValueUnlessMerging = (edit: Edit, options: Pick<DiffOptions, 'merge' | 'atomic'>): Edit => {
+  const isDeclared = (each: Edit): boolean =>
+    each.kind === 'increment' ||
+    isMerged(options, each.path) ||
+    (each.kind === 'list' && hasOnlyInnerEdits(each, isDeclared))
   return edit.kind === 'list' && !isDeclared(edit) ? asOneValue(edit) : edit
 }
 
-type Plain = Record<string, unknown>
+type PlainObject = Record<string, unknown>
 
-interface Bounded extends Omit<DiffOptions, 'maxDepth' | 'maxBytes'> {
+interface DiffContext extends Omit<DiffOptions, 'maxDepth' | 'maxBytes'> {
   readonly allowance: Allowance | undefined
   /** Inside an array that was read as one value: the identity of all objects and arrays there. */
   readonly original: ObjectIdentity | undefined
@@ -90,7 +92,7 @@ interface Bounded extends Omit<DiffOptions, 'maxDepth' | 'maxBytes'> {
 }
 
 /** A value that differs from the one that was read. */
-interface Field {
+interface ChangedField {
   readonly was: unknown
   readonly value: unknown
   readonly path: Pointer
@@ -102,20 +104,20 @@ const isMerged = ({ merge, atomic }: Pick<DiffOptions, 'merge' | 'atomic'>, path
   merge !== undefined && isAtOrBelow(merge, path) && !atomic?.has(path)
 
 const diffObjects = (
-  base: Plain,
-  next: Plain,
+  base: PlainObject,
+  next: PlainObject,
   path: Pointer,
   maxDepth: number,
-  options: Bounded,
+  options: DiffContext,
   edits: Edit[],
 ): void => {
   const { maxKeyBytes, allowance, atomic, isAssigned, original } = options
   const keys = dataKeys(next, path, maxKeyBytes, allowance)
-  let kept = 0
+  let keptKeys = 0
   for (const key of keys) {
     const value = next[key]
     const isKept = Object.hasOwn(base, key)
-    if (isKept) kept++
+    if (isKept) keptKeys++
     const old = isKept ? base[key] : undefined
     // Fast path: most fields of most updates are unchanged.
     if (Object.is(old, value) && old !== undefined) continue
@@ -129,14 +131,14 @@ const diffObjects = (
     }
   }
   const before = Object.keys(base)
-  if (kept === before.length) return
+  if (keptKeys === before.length) return
   for (const key of before) {
     if (!Object.hasOwn(next, key))
       edits.push({ kind: 'delete', path: childOf(path, key), within: original ?? identityOf(base), was: base[key] })
   }
 }
 
-const diffValues = (field: Field, options: Bounded, edits: Edit[]): void => {
+const diffValues = (field: ChangedField, options: DiffContext, edits: Edit[]): void => {
   const { was, value, path, within } = field
   const list = Array.isArray(value) ? listEdit(field, value, options) : undefined
   if (list) edits.push(list)
@@ -154,47 +156,47 @@ const diffValues = (field: Field, options: Bounded, edits: Edit[]): void => {
  * regions create it. In `merge`, the fields next to a new object's arrays go into a second change, because different
  * values in them would keep the two objects, and so their arrays, from merging.
  */
-const assign = ({ was, value, path, maxDepth, within }: Field, options: Bounded, edits: Edit[]): void => {
+const assign = ({ was, value, path, maxDepth, within }: ChangedField, options: DiffContext, edits: Edit[]): void => {
   const { maxKeyBytes, allowance, counters, atomic, merge } = options
-  const after: Edit[] = []
-  const isJoined = was === undefined && !options.isInItem && isMerged(options, path) && holdsArray(value, maxDepth)
+  const followUps: Edit[] = []
+  const isJoined = was === undefined && !options.isInItem && isMerged(options, path) && containsArray(value, maxDepth)
   const skips = (at: Pointer, item: unknown, depth: number): boolean => {
-    if (isInteger(item) && counters?.has(at)) return after.push({ kind: 'increment', path: at, by: item }) > 0
-    if (!isJoined || holdsArray(item, depth)) return false
+    if (isInteger(item) && counters?.has(at)) return followUps.push({ kind: 'increment', path: at, by: item }) > 0
+    if (!isJoined || containsArray(item, depth)) return false
     const late: Edit[] = []
     assign({ was: undefined, value: item, path: at, maxDepth: depth, within: undefined }, options, late)
-    return after.push(...late.map((edit) => ({ ...edit, isLate: true }))) > 0
+    return followUps.push(...late.map((edit) => ({ ...edit, isLate: true }))) > 0
   }
   const content = contentOf(value, path, { maxDepth, maxKeyBytes, allowance, atomic, skips })
   const joins = merge && isContentMap(content) ? (at: Pointer) => isMerged(options, at) : undefined
-  edits.push({ kind: 'set', path, value: content, within, was, isNew: was === undefined, joins }, ...after)
+  edits.push({ kind: 'set', path, value: content, within, was, isNew: was === undefined, joins }, ...followUps)
 }
 
-const holdsArray = (value: unknown, depth: number): boolean =>
+const containsArray = (value: unknown, depth: number): boolean =>
   Array.isArray(value) ||
-  (depth > 0 && isPlainObject(value) && Object.values(value).some((inner) => holdsArray(inner, depth - 1)))
+  (depth > 0 && isPlainObject(value) && Object.values(value).some((inner) => containsArray(inner, depth - 1)))
 
 const NO_EDITS: readonly Edit[] = []
 
 /** Returns the edit of an array by element, or undefined if the array must be written as one value. */
-const listEdit = (field: Field, next: readonly unknown[], options: Bounded): ListEdit | undefined => {
+const listEdit = (field: ChangedField, next: readonly unknown[], options: DiffContext): ListEdit | undefined => {
   const { was, path, maxDepth, within } = field
   if (options.atomic?.has(path)) return undefined
   const isDeclared = isMerged(options, path)
   const base = Array.isArray(was) ? was : undefined
-  const known = base && options.isAssigned?.originsOf?.(next, base, path)
-  if (!(known || isDeclared) || !fitsList(next, path, options.maxKeyBytes)) return undefined
+  const knownOrigins = base && options.isAssigned?.originsOf?.(next, base, path)
+  if (!(knownOrigins || isDeclared) || !fitsList(next, path, options.maxKeyBytes)) return undefined
   // The array is too deep or has holes. Writing it as one value raises the error.
   if (maxDepth === 0 || Object.keys(next).length !== next.length) return undefined
-  const equals = new Array<number>(next.length)
+  const equalOrigins = new Array<number>(next.length)
   // Caches its results, because both the search for origins and the edits need them.
   const isEqual = (from: number, index: number): boolean => {
-    if (equals[index] !== from && sameValue(base![from], next[index])) equals[index] = from
-    return equals[index] === from
+    if (equalOrigins[index] !== from && sameValue(base![from], next[index])) equalOrigins[index] = from
+    return equalOrigins[index] === from
   }
   const origins = isDeclared
-    ? declaredOrigins(base ?? [], next, known)
-    : simpleOrigins(base!, next, known!, isEqual, path, options)
+    ? declaredOrigins(base ?? [], next, knownOrigins)
+    : simpleOrigins(base!, next, knownOrigins!, isEqual, path, options)
   if (origins === undefined) return undefined
   const list = base && (options.original ?? identityOf(base))
   const inner = {
@@ -211,7 +213,8 @@ const listEdit = (field: Field, next: readonly unknown[], options: Bounded): Lis
       maxDepth: maxDepth - 1,
       within: undefined,
     }
-    if (from !== NEW) return { from, edits: itemEdits(item, known !== undefined && known[index] !== from, inner) }
+    if (from !== NEW)
+      return { from, edits: itemEdits(item, knownOrigins !== undefined && knownOrigins[index] !== from, inner) }
     return { from: undefined, value: contentOf(item.value, item.path, { ...options, maxDepth: item.maxDepth }) }
   })
   return { kind: 'list', path, within, was, next: next as Value[], list, elements, isDeclared }
@@ -221,10 +224,14 @@ const listEdit = (field: Field, next: readonly unknown[], options: Bounded): Lis
  * Matches the elements of an array in `merge`. A new value at a removed one's index counts as an assignment, because
  * two concurrent insertions would shift the other elements.
  */
-const declaredOrigins = (base: readonly unknown[], next: readonly unknown[], known: Origins | undefined): Origins => {
-  const origins = matchElements(base, next, known)
-  const kept = new Set(origins)
-  const isAssignment = (at: number) => !kept.has(at) && itemIdOf(next[at]) === itemIdOf(base[at])
+const declaredOrigins = (
+  base: readonly unknown[],
+  next: readonly unknown[],
+  knownOrigins: Origins | undefined,
+): Origins => {
+  const origins = matchElements(base, next, knownOrigins)
+  const keptKeys = new Set(origins)
+  const isAssignment = (at: number) => !keptKeys.has(at) && itemIdOf(next[at]) === itemIdOf(base[at])
   return origins.map((from, at) => (from === NEW && base.length === next.length && isAssignment(at) ? at : from))
 }
 
@@ -232,29 +239,30 @@ const declaredOrigins = (base: readonly unknown[], next: readonly unknown[], kno
  * Returns the edits of one array item. An item is written as one value unless `merge` names it. Its declared fields
  * still merge, unless the item was assigned with other changes.
  */
-const itemEdits = (item: Field, isCopy: boolean, options: Bounded): Edit[] => {
+const itemEdits = (item: ChangedField, isCopy: boolean, options: DiffContext): Edit[] => {
   const { was, value, path, maxDepth } = item
   const edits: Edit[] = []
   if (!isPlainObject(was) || !isPlainObject(value) || options.atomic?.has(path)) diffValues(item, options, edits)
   else if (isUnchanged(was, value, path, options)) diffObjects(was, value, path, maxDepth, options, edits)
   else if (isCopy || options.isAssigned?.(value, was, path)) assign(item, options, edits)
   else if (isMerged(options, path)) diffObjects(was, value, path, maxDepth, options, edits)
-  else if (holdsDeclared(value, path, options)) {
+  else if (hasMergingField(value, path, options)) {
     // Keep the object, so that its counters add up. Rewrite all its other fields, so that they win or lose together.
     diffObjects(was, value, path, maxDepth, options, edits)
-    for (const [key, same] of Object.entries(value)) {
-      const field = { was: same, value: same, path: childOf(path, key), maxDepth, within: undefined }
-      if (sameValue(was[key], same) && !holdsDeclared(same, field.path, options)) assign(field, options, edits)
+    for (const [key, fieldValue] of Object.entries(value)) {
+      const field = { was: fieldValue, value: fieldValue, path: childOf(path, key), maxDepth, within: undefined }
+      if (sameValue(was[key], fieldValue) && !hasMergingField(fieldValue, field.path, options))
+        assign(field, options, edits)
     }
   } else assign(item, options, edits)
-  return edits.map((edit) => unlessDeclared(edit, options))
+  return edits.map((edit) => asOneValueUnlessMerging(edit, options))
 }
 
 /** The edits that create `data` in an empty document. */
 export const editsFor = (data: unknown, options: DiffOptions): Edit[] => diff({}, data, options)
 
 /** The result of a draft function. */
-export interface Drafted {
+export interface DraftResult {
   readonly next: Record<string, unknown>
   /** Distinguishes assigned objects from changed ones. */
   readonly isAssigned: IsAssigned
@@ -265,16 +273,16 @@ export interface Drafted {
  * @throws INVALID_OPTION for an async function, because data could change between its read and its write; INVALID_DATA
  * if it does not return a plain object; and the function's own errors
  */
-export const runDraft = <T extends object>(data: Data, change: (draft: T) => unknown): Drafted => {
+export const runDraft = <T extends object>(data: Data, change: (draft: T) => unknown): DraftResult => {
   const originals = new Map<object, object>()
-  const draft = thaw(data, (copy, original) => originals.set(copy, original)) as T
+  const draft = mutableCopy(data, (copy, original) => originals.set(copy, original)) as T
   const result = change(draft)
   if (isThenable(result))
     throw new SojournError('INVALID_OPTION', 'update: the draft function must not be async. Read first, then update', {
       option: 'update',
     })
   return {
-    next: checkTop(result === undefined ? draft : result),
-    isAssigned: assignedBy((copy) => originals.get(copy), itself),
+    next: checkTopLevel(result === undefined ? draft : result),
+    isAssigned: assignedBy((copy) => originals.get(copy), selfAsSource),
   }
 }

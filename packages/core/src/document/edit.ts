@@ -10,7 +10,7 @@ import { asScalar, type Content, type Value } from './value.js'
 
 export type Edit = SetEdit | DeleteEdit | Increment | ListEdit | WholeEdit
 
-interface Placed {
+interface EditBase {
   /** The field. Inside an array, the pointer has the element's index in the new data. */
   readonly path: Pointer
   /**
@@ -24,7 +24,7 @@ interface Placed {
   readonly isLate?: boolean
 }
 
-export interface SetEdit extends Placed {
+export interface SetEdit extends EditBase {
   readonly kind: 'set'
   readonly value: Content
   /** True if the field did not exist when it was read. */
@@ -33,17 +33,17 @@ export interface SetEdit extends Placed {
   readonly joins?: ((path: Pointer) => boolean) | undefined
 }
 
-interface DeleteEdit extends Placed {
+interface DeleteEdit extends EditBase {
   readonly kind: 'delete'
 }
 
-export interface Increment extends Placed {
+export interface Increment extends EditBase {
   readonly kind: 'increment'
   readonly by: number
 }
 
 /** Edits an array element by element. */
-export interface ListEdit extends Placed {
+export interface ListEdit extends EditBase {
   readonly kind: 'list'
   /** The new array, used if it has to be written as one value. */
   readonly next: readonly Value[]
@@ -61,7 +61,7 @@ export type ElementEdit =
   | { readonly from: undefined; readonly value: Content }
 
 /** Replaces all data with one value. */
-export interface WholeEdit extends Placed {
+export interface WholeEdit extends EditBase {
   readonly kind: 'whole'
   /** All data, encoded as an atomic object. */
   readonly value: Scalar
@@ -77,7 +77,7 @@ export const asOneValue = ({ path, within, was, next }: ListEdit): SetEdit => ({
   isNew: was === undefined,
 })
 
-const BOOKKEEPING = /^\/(?:cookie|_expire|_maxAge|_flash)(?:\/|$)/
+const MIDDLEWARE_FIELDS = /^\/(?:cookie|_expire|_maxAge|_flash)(?:\/|$)/
 
 /** True for the fields that session middleware maintains. They never depend on the app's data. */
-export const isBookkeeping = (path: Pointer): boolean => BOOKKEEPING.test(path)
+export const isMiddlewareField = (path: Pointer): boolean => MIDDLEWARE_FIELDS.test(path)

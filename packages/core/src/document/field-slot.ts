@@ -7,17 +7,17 @@ import { type Element, VALUE } from './arrays/list.js'
 import type { Edit, ListEdit } from './edit.js'
 import { isList, type LiveMap, type Registers } from './live.js'
 import { keysOf, type Pointer } from './pointer.js'
-import { type Shown, shownAt } from './shown.js'
 import { isArrayScalar, isAtomicObject, isConverted } from './value.js'
+import { type VisibleContent, visibleAt } from './visible.js'
 
 /** The maps that are merged into one object, the visible one first. Undefined stands for the root. */
-export type Objects = readonly (LiveMap | undefined)[]
+export type MergedMaps = readonly (LiveMap | undefined)[]
 
 export type ReadRegisters = (map: LiveMap | undefined) => Registers
 
 /** The root, or the list element, from which the paths of edits are resolved. */
 export interface EditScope {
-  readonly objects: Objects
+  readonly objects: MergedMaps
   /** The prefix of the edits' paths. */
   readonly path: Pointer
   /** The same prefix with `*` for each array index, as conflicts report it. */
@@ -26,7 +26,7 @@ export interface EditScope {
   readonly isByValue?: boolean
 }
 
-export const ROOT: EditScope = { objects: [undefined], path: '', pattern: '' }
+export const ROOT_SCOPE: EditScope = { objects: [undefined], path: '', pattern: '' }
 
 /** The pointer of an edit, with `*` for each element. */
 export const patternOf = (edit: Edit, scope: EditScope): Pointer => scope.pattern + edit.path.slice(scope.path.length)
@@ -35,49 +35,51 @@ export const patternOf = (edit: Edit, scope: EditScope): Pointer => scope.patter
 export const scopeOf = (
   edit: ListEdit,
   outer: EditScope,
-  shown: Shown,
+  visible: VisibleContent,
   index: number,
   { maps }: Element,
 ): EditScope => ({
   objects: maps,
   path: `${edit.path}/${index}`,
   pattern: `${patternOf(edit, outer)}/*`,
-  isByValue: !wasRead(edit, shown),
+  isByValue: !isArrayThatWasRead(edit, visible),
 })
 
 /** The location of a field, which may be inside an atomic object. */
 export interface FieldSlot {
-  readonly objects: Objects
+  readonly objects: MergedMaps
   readonly key: string
   /** The content of the key. */
-  readonly shown: Shown | undefined
+  readonly visible: VisibleContent | undefined
   /** The rest of the path, inside the atomic object. */
   readonly rest: readonly string[]
 }
 
 /** Finds the field of an edit. Returns undefined if its object no longer exists or has been replaced. */
 export const fieldSlotOf = ({ path, within }: Edit, read: ReadRegisters, scope: EditScope): FieldSlot | undefined => {
-  const segments = scope === ROOT ? keysOf(path) : [VALUE, ...keysOf(path.slice(scope.path.length))]
+  const segments = scope === ROOT_SCOPE ? keysOf(path) : [VALUE, ...keysOf(path.slice(scope.path.length))]
   let { objects } = scope
   for (const [index, key] of segments.slice(0, -1).entries()) {
-    const shown = shownAt(objects.map(read), key)
-    if (shown === undefined || showsArray(shown)) return undefined
-    if (shown.maps) objects = shown.maps
-    else return isAtomicObject(shown.top.value) ? { objects, key, shown, rest: segments.slice(index + 1) } : undefined
+    const visible = visibleAt(objects.map(read), key)
+    if (visible === undefined || isVisibleArray(visible)) return undefined
+    if (visible.maps) objects = visible.maps
+    else
+      return isAtomicObject(visible.top.value) ? { objects, key, visible, rest: segments.slice(index + 1) } : undefined
   }
   if (within && !objects.some((map) => map && within(map)) && !scope.isByValue) return undefined
   const key = segments.at(-1)!
-  return { objects, key, shown: shownAt(objects.map(read), key), rest: [] }
+  return { objects, key, visible: visibleAt(objects.map(read), key), rest: [] }
 }
 
-export const showsArray = ({ top }: Shown): boolean => isList(top) || isArrayScalar(top.value) || isConverted(top.value)
+export const isVisibleArray = ({ top }: VisibleContent): boolean =>
+  isList(top) || isArrayScalar(top.value) || isConverted(top.value)
 
 /** True if the key provably still holds the array that the edit was made on. */
-export const wasRead = ({ list }: ListEdit, { top, maps }: Shown): boolean =>
+export const isArrayThatWasRead = ({ list }: ListEdit, { top, maps }: VisibleContent): boolean =>
   list !== undefined && (list(top) || maps?.some(list) === true)
 
 /** The map that holds the visible value; the first one if there is no value. */
 export const containingMapOf = (
-  { objects, key, shown }: Omit<FieldSlot, 'rest'>,
+  { objects, key, visible }: Omit<FieldSlot, 'rest'>,
   read: ReadRegisters,
-): LiveMap | undefined => (shown ? objects.find((map) => read(map).get(key)?.includes(shown.top)) : objects[0])
+): LiveMap | undefined => (visible ? objects.find((map) => read(map).get(key)?.includes(visible.top)) : objects[0])

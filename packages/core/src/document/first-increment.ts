@@ -6,23 +6,23 @@ import { hash } from 'node:crypto'
 import { encodeChange } from './automerge/change.js'
 import type { ActorId, Change, ChangeHash, OpId } from './automerge/op.js'
 import type { Increment } from './edit.js'
-import { fieldSlotOf, ROOT } from './field-slot.js'
+import { fieldSlotOf, ROOT_SCOPE } from './field-slot.js'
 import type { Fold } from './fold.js'
-import { checkCount } from './increment.js'
-import { idOf, nameOf } from './live.js'
+import { checkIncrementable } from './increment.js'
+import { formatOpId, idOf } from './live.js'
 
 /**
  * Returns the change that creates a counter of 0 in an existing object, or undefined if none is needed or possible. The
  * change depends only on the object, the key, and the number of earlier creations. Its actor is derived from the field,
  * and each creation after a deletion is that actor's next change.
  */
-export const makeCounter = (fold: Fold, edit: Increment): Change | undefined => {
-  const place = fieldSlotOf(edit, (map) => map?.value.registers ?? fold.registers, ROOT)
-  if (place === undefined || place.shown !== undefined) return undefined
-  const { objects, key } = place
-  checkCount([], key, undefined, edit.path, edit.by)
+export const counterCreationFor = (fold: Fold, edit: Increment): Change | undefined => {
+  const slot = fieldSlotOf(edit, (map) => map?.value.registers ?? fold.registers, ROOT_SCOPE)
+  if (slot === undefined || slot.visible !== undefined) return undefined
+  const { objects, key } = slot
+  checkIncrementable([], key, undefined, edit.path, edit.by)
   const obj = objects[0] && idOf(objects[0])
-  const actor = hash('sha256', `sojourn counter\0${obj ? nameOf(obj) : ''}\0${key}`, 'hex').slice(0, 32)
+  const actor = hash('sha256', `sojourn counter\0${obj ? formatOpId(obj) : ''}\0${key}`, 'hex').slice(0, 32)
   const seq = (fold.seen.get(actor)?.seq ?? 0) + 1
   return seq <= MAX_CREATIONS
     ? counterChange({ actor, obj, key }, seq, counterHash({ actor, obj, key }, seq - 1))
@@ -51,19 +51,19 @@ const counterChange = ({ actor, obj, key }: CounterField, seq: number, previous:
 })
 
 /** Caches the last change of each field, so that repeated creations do not hash the whole chain again. */
-const chains = new Map<ActorId, { readonly seq: number; readonly hash: ChangeHash }>()
-const MAX_CHAINS = 1_024
+const lastCreations = new Map<ActorId, { readonly seq: number; readonly hash: ChangeHash }>()
+const MAX_CACHED_FIELDS = 1_024
 
 const counterHash = (field: CounterField, through: number): ChangeHash => {
   if (through === 0) return ''
-  const known = chains.get(field.actor)
-  let seq = known && known.seq <= through ? known.seq : 0
-  let last = seq > 0 ? known!.hash : ''
+  const cached = lastCreations.get(field.actor)
+  let seq = cached && cached.seq <= through ? cached.seq : 0
+  let lastHash = seq > 0 ? cached!.hash : ''
   while (seq < through) {
     seq++
-    last = encodeChange(counterChange(field, seq, last)).hash
+    lastHash = encodeChange(counterChange(field, seq, lastHash)).hash
   }
-  if (chains.size >= MAX_CHAINS) chains.clear()
-  chains.set(field.actor, { seq, hash: last })
-  return last
+  if (lastCreations.size >= MAX_CACHED_FIELDS) lastCreations.clear()
+  lastCreations.set(field.actor, { seq, hash: lastHash })
+  return lastHash
 }

@@ -2,10 +2,10 @@
  * Applies the operations of one change to the registers of a document. An operation names its map only by id, so the
  * draft searches the document for that map. It then copies the map and its ancestors, and shares all others.
  */
-import { isConversion, settled, withConverted } from './arrays/conversion.js'
+import { isConversion, reconcileConversions, withConverted } from './arrays/conversion.js'
 import { type ActorId, type Change, compareOpIds, NO_TIME, type Op, type OpId } from './automerge/op.js'
-import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from './live.js'
-import { indexIn, isCounter, isInitialOp, isMap, liveOp, lostOf, MapNode, nameOf } from './live.js'
+import type { LiveMap, LiveOp, Register, Registers, SummaryMap, ValueSummary } from './live.js'
+import { formatOpId, indexIn, isCounter, isInitialOp, isMap, liveOp, MapNode, summarize } from './live.js'
 
 /** A map that the search has found, or that the change has made. */
 interface DraftMap {
@@ -16,31 +16,31 @@ interface DraftMap {
   readonly key: string
   /** A writable copy of its registers, once an operation has opened it. */
   registers: Map<string, Register> | undefined
-  lost: Map<string, Lost> | undefined
+  overwritten: Map<string, ValueSummary> | undefined
 }
 
 export class FoldDraft {
-  readonly #before: Registers
+  readonly #original: Registers
   readonly #actor: ActorId
   readonly #time: number
   readonly #startOp: number
   /** The first operation, if the change is a conversion. */
-  readonly #converting: number | undefined
+  readonly #conversionOp: number | undefined
   /** The number of the next operation. */
   #next: number
   #root: Map<string, Register> | undefined
   /** The maps with copied registers. Each comes after its parent. */
-  readonly #open: DraftMap[] = []
+  readonly #writableMaps: DraftMap[] = []
   /** The known maps, by actor and counter. */
   readonly #maps = new Map<ActorId, Map<number, DraftMap>>()
   /** The known maps whose children are still unknown. Searching an encoded one decodes it, so those come last. */
   #unsearched: { readonly decoded: DraftMap[]; readonly encoded: DraftMap[] } | undefined
 
   constructor(registers: Registers, { actor, startOp, time = NO_TIME }: Pick<Change, 'actor' | 'startOp' | 'time'>) {
-    this.#before = registers
+    this.#original = registers
     this.#actor = actor
     this.#time = time
-    this.#converting = isConversion({ actor }) ? startOp : undefined
+    this.#conversionOp = isConversion({ actor }) ? startOp : undefined
     this.#startOp = startOp
     this.#next = startOp
   }
@@ -52,14 +52,14 @@ export class FoldDraft {
 
   /** The current registers of a map; undefined if it no longer exists. */
   registersOf(map: OpId | undefined): Registers | undefined {
-    if (map === undefined) return this.#root ?? this.#before
+    if (map === undefined) return this.#root ?? this.#original
     const found = this.#find(map)
     return found && (found.registers ?? found.live.value.registers)
   }
 
   /** The current registers of an existing or new map. */
   registersIn(map: LiveMap): Registers {
-    return this.#known(map)?.registers ?? map.value.registers
+    return this.#lookUp(map)?.registers ?? map.value.registers
   }
 
   /** True if this change creates the map. */
@@ -80,28 +80,28 @@ export class FoldDraft {
    */
   apply(op: Op): OpId {
     const id: OpId = { counter: this.#next++, actor: this.#actor }
-    const map = op.obj && this.#opened(this.#find(op.obj))
+    const map = op.obj && this.#makeWritable(this.#find(op.obj))
     if (op.obj && map === undefined) return id
-    this.#root ??= new Map(this.#before)
+    this.#root ??= new Map(this.#original)
     const registers = map?.registers ?? this.#root
-    const held = registers.get(op.key) ?? NOTHING
-    const register = id.counter === this.#converting ? withConverted(held, id) : held
+    const existing = registers.get(op.key) ?? EMPTY_REGISTER
+    const register = id.counter === this.#conversionOp ? withConverted(existing, id) : existing
     if (register === undefined) return id
-    const after = op.action === 'inc' ? incremented(register, op, id) : this.#overwritten(register, op, id, map)
+    const after = op.action === 'inc' ? applyIncrement(register, op, id) : this.#overwrite(register, op, id, map)
     if (after.length === 0) registers.delete(op.key)
     else registers.set(op.key, after)
     return id
   }
 
-  #overwritten(register: Register, op: Op & { action: 'make' | 'set' | 'del' }, id: OpId, map: DraftMap | undefined) {
+  #overwrite(register: Register, op: Op & { action: 'make' | 'set' | 'del' }, id: OpId, map: DraftMap | undefined) {
     const rest: LiveOp[] = []
-    const isNamed = membershipTest(op.pred)
+    const isPredecessor = membershipTest(op.pred)
     for (const live of register) {
-      if (!isNamed(live)) rest.push(live)
+      if (!isPredecessor(live)) rest.push(live)
       // Remember an overwritten initial value, except in converted lists, whose initial content is never compared.
       else if (map && !this.isNew(map.live) && isInitialOp(map.live, live) && !isConversion(live)) {
-        map.lost ??= new Map(map.live.value.lost)
-        map.lost.set(op.key, lostOf(live))
+        map.overwritten ??= new Map(map.live.value.overwritten)
+        map.overwritten.set(op.key, summarize(live))
       }
     }
     if (op.action === 'set') rest.push(liveOp(id.counter, id.actor, op.value, undefined, this.#time))
@@ -109,23 +109,25 @@ export class FoldDraft {
       const node = new MapNode(NO_REGISTERS, op.pred.length === 0, id.counter)
       const live = liveOp(id.counter, id.actor, node, undefined, this.#time) as LiveMap
       rest.push(live)
-      this.#open.push(this.#add({ live, parent: map, key: op.key, registers: new Map(), lost: undefined }))
+      this.#writableMaps.push(
+        this.#add({ live, parent: map, key: op.key, registers: new Map(), overwritten: undefined }),
+      )
     }
-    return settled(rest.length < 2 ? rest : rest.sort(compareOpIds))
+    return reconcileConversions(rest.length < 2 ? rest : rest.sort(compareOpIds))
   }
 
   /** Copies the registers of a map and of its ancestors. Returns undefined if this change has overwritten one of them. */
-  #opened(map: DraftMap | undefined): DraftMap | undefined {
+  #makeWritable(map: DraftMap | undefined): DraftMap | undefined {
     if (map === undefined || map.registers) return map
     const { live, parent, key } = map
-    const around = parent ? this.#opened(parent)?.registers : (this.#root ?? this.#before)
-    if (!around?.get(key)?.includes(live)) return undefined
+    const parentRegisters = parent ? this.#makeWritable(parent)?.registers : (this.#root ?? this.#original)
+    if (!parentRegisters?.get(key)?.includes(live)) return undefined
     map.registers = new Map(live.value.registers)
-    this.#open.push(map)
+    this.#writableMaps.push(map)
     return map
   }
 
-  #known({ actor, counter }: OpId): DraftMap | undefined {
+  #lookUp({ actor, counter }: OpId): DraftMap | undefined {
     return this.#maps.get(actor)?.get(counter)
   }
 
@@ -139,23 +141,23 @@ export class FoldDraft {
     if (this.#unsearched === undefined) this.#addChildren(undefined)
     const { decoded, encoded } = this.#unsearched!
     // The original document cannot have a map of this change.
-    while (!this.#known(id) && !this.isNew(id)) {
+    while (!this.#lookUp(id) && !this.isNew(id)) {
       const next = decoded.pop() ?? encoded.pop()
       if (next === undefined) break
       this.#addChildren(next)
     }
-    return this.#known(id)
+    return this.#lookUp(id)
   }
 
   #addChildren(parent: DraftMap | undefined): void {
     this.#unsearched ??= { decoded: [], encoded: [] }
     const { decoded, encoded } = this.#unsearched
-    const original = parent?.live.value.registers ?? this.#before
+    const original = parent?.live.value.registers ?? this.#original
     original.forEach((register, key) => {
       for (const live of register) {
         if (!isMap(live)) continue
         const stack = live.value.isDecoded ? decoded : encoded
-        stack.push(this.#add({ live, parent, key, registers: undefined, lost: undefined }))
+        stack.push(this.#add({ live, parent, key, registers: undefined, overwritten: undefined }))
       }
     })
   }
@@ -163,35 +165,37 @@ export class FoldDraft {
   /** Returns the registers after all operations. */
   finish(): Registers {
     const end = this.#next - 1
-    for (const open of this.#open.toReversed()) {
-      const { live, registers, parent, key } = open
+    for (const writable of this.#writableMaps.toReversed()) {
+      const { live, registers, parent, key } = writable
       const within = parent?.registers ?? this.#root!
       const register = within.get(key)
       if (!register?.includes(live)) continue
-      const lost: LostMap = open.lost ?? live.value.lost
-      const node = new MapNode(registers, live.value.isFresh, this.isNew(live) ? end : live.value.end, lost)
+      const overwritten: SummaryMap = writable.overwritten ?? live.value.overwritten
+      const node = new MapNode(registers, live.value.isFresh, this.isNew(live) ? end : live.value.end, overwritten)
       within.set(
         key,
-        register.map((one) => (one === live ? liveOp(live.counter, live.actor, node, undefined, live.time) : one)),
+        register.map((other) =>
+          other === live ? liveOp(live.counter, live.actor, node, undefined, live.time) : other,
+        ),
       )
     }
-    return this.#root ?? this.#before
+    return this.#root ?? this.#original
   }
 }
 
-const NOTHING: Register = []
+const EMPTY_REGISTER: Register = []
 const NO_REGISTERS: Registers = new Map()
 
 /** Returns a test for membership in `preds`. It uses a set for long lists, which a peer can send. */
 const membershipTest = (preds: readonly OpId[]): ((op: OpId) => boolean) => {
-  if (preds.length <= FEW)
+  if (preds.length <= MAX_LINEAR_SEARCH)
     return (op) => preds.some(({ counter, actor }) => counter === op.counter && actor === op.actor)
-  const names = new Set(preds.map(nameOf))
-  return (op) => names.has(nameOf(op))
+  const names = new Set(preds.map(formatOpId))
+  return (op) => names.has(formatOpId(op))
 }
-const FEW = 8
+const MAX_LINEAR_SEARCH = 8
 
-const incremented = (register: Register, op: Op & { action: 'inc' }, id: OpId): Register => {
+const applyIncrement = (register: Register, op: Op & { action: 'inc' }, id: OpId): Register => {
   const after = [...register]
   for (const pred of op.pred) {
     const at = indexIn(register, pred)

@@ -3,11 +3,11 @@
  * changes that they came from. This file applies a change to a fold, and joins two folds. Both give the same result in
  * any order, which is why regions converge.
  */
-import { isConversion, settled } from './arrays/conversion.js'
+import { isConversion, reconcileConversions } from './arrays/conversion.js'
 import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './automerge/op.js'
 import { FoldDraft } from './fold-draft.js'
-import type { LiveOp, Lost, LostMap, Register, Registers } from './live.js'
-import { indexIn, isMap, liveOp, MapNode, nameOf, TAG_KEY } from './live.js'
+import type { LiveOp, Register, Registers, SummaryMap, ValueSummary } from './live.js'
+import { formatOpId, indexIn, isMap, liveOp, MapNode, TAG_KEY } from './live.js'
 import { isListTag } from './value.js'
 
 /** The changes of an actor that a document includes: all up to `seq`, with operations up to `maxOp`. */
@@ -43,15 +43,15 @@ export const EMPTY_FOLD: Fold = { seen: new Map(), heads: [], registers: new Map
 export const MAX_MAP_DEPTH = 256
 
 /** The author and sequence of each change on which a change builds. */
-export type Context = readonly { readonly actor: ActorId; readonly seq: number }[]
+export type ChangeContext = readonly { readonly actor: ActorId; readonly seq: number }[]
 
 export type ChangeReadiness = 'ready' | 'known' | 'missing'
 
 /** `ready`: the change can be applied. `known`: it is already included. `missing`: changes that it needs are absent. */
-export const readiness = (
+export const readinessOf = (
   fold: Fold,
   change: Pick<Change, 'actor' | 'seq' | 'ops'>,
-  context: Context,
+  context: ChangeContext,
 ): ChangeReadiness => {
   const seq = fold.seen.get(change.actor)?.seq ?? 0
   if (change.seq <= seq) return 'known'
@@ -75,11 +75,11 @@ export const changeFault = (fold: Fold, change: Change): string | undefined => {
   const draft = new FoldDraft(fold.registers, change)
   const depths = new Map<number, number>()
   for (const [index, op] of change.ops.entries()) {
-    const place = `${op.obj ? nameOf(op.obj) : ''} ${op.key}`
-    if (op.action !== 'inc' && written.size === written.add(place).size) return 'a change writes one key twice'
+    const fieldKey = `${op.obj ? formatOpId(op.obj) : ''} ${op.key}`
+    if (op.action !== 'inc' && written.size === written.add(fieldKey).size) return 'a change writes one key twice'
     if (op.action === 'make') {
-      const isOurs = op.obj?.actor === change.actor && depths.get(op.obj.counter)
-      const depth = (isOurs || draft.depthOf(op.obj)) + 1
+      const newParentDepth = op.obj?.actor === change.actor && depths.get(op.obj.counter)
+      const depth = (newParentDepth || draft.depthOf(op.obj)) + 1
       if (depth > MAX_MAP_DEPTH) return `maps are nested deeper than ${MAX_MAP_DEPTH}`
       depths.set(change.startOp + index, depth)
     }
@@ -93,25 +93,25 @@ export const changeFault = (fold: Fold, change: Change): string | undefined => {
   return undefined
 }
 
-const makesList = ({ actor, seq, startOp, ops: [make, mark] }: Change): boolean =>
+const makesList = ({ actor, seq, startOp, ops: [make, tag] }: Change): boolean =>
   seq === 1 &&
   make?.action === 'make' &&
   make.pred.length === 0 &&
-  mark?.action === 'set' &&
-  mark.obj?.actor === actor &&
-  mark.obj.counter === startOp &&
-  mark.key === TAG_KEY &&
-  isListTag(mark.value)
+  tag?.action === 'set' &&
+  tag.obj?.actor === actor &&
+  tag.obj.counter === startOp &&
+  tag.key === TAG_KEY &&
+  isListTag(tag.value)
 
 /** Applies a change that is `ready`. */
 export const applyChange = (fold: Fold, change: Change, hash: ChangeHash): Fold => {
   const draft = new FoldDraft(fold.registers, change)
   for (const op of change.ops) draft.apply(op)
-  return advanced(fold, change, hash, draft.finish())
+  return foldAfterChange(fold, change, hash, draft.finish())
 }
 
 /** Returns the fold after a change, given its new registers. */
-export const advanced = (fold: Fold, change: Change, hash: ChangeHash, registers: Registers): Fold => {
+export const foldAfterChange = (fold: Fold, change: Change, hash: ChangeHash, registers: Registers): Fold => {
   const seen = new Map(fold.seen)
   seen.set(change.actor, { seq: change.seq, maxOp: change.startOp + change.ops.length - 1 })
   const head: Head = { hash, actor: change.actor, seq: change.seq }
@@ -134,9 +134,11 @@ export const joinFolds = (a: Fold, b: Fold): Fold => {
     const ours = seen.get(actor)
     if (ours === undefined || ours.seq < theirs.seq) seen.set(actor, theirs)
   }
-  const missedBy = (other: Fold) => (head: Head) =>
+  const staysHeadWith = (other: Fold) => (head: Head) =>
     (other.seen.get(head.actor)?.seq ?? 0) < head.seq || other.heads.some((h) => h.hash === head.hash)
-  const heads = new Map([...a.heads.filter(missedBy(b)), ...b.heads.filter(missedBy(a))].map((h) => [h.hash, h]))
+  const heads = new Map(
+    [...a.heads.filter(staysHeadWith(b)), ...b.heads.filter(staysHeadWith(a))].map((h) => [h.hash, h]),
+  )
   return { seen, registers: joinMaps(a.registers, a, b.registers, b), heads: sortHeads([...heads.values()]) }
 }
 
@@ -163,29 +165,29 @@ const joinMaps = (ours: Registers, a: Fold, theirs: Registers, b: Fold): Registe
 const joinRegisters = (ours: Register, a: Fold, theirs: Register, b: Fold): Register => {
   const joined: LiveOp[] = []
   for (const op of ours) {
-    const twin = theirs.find((other) => compareOpIds(op, other) === 0)
-    if (twin) joined.push(joinTwins(op, a, twin, b))
+    const counterpart = theirs.find((other) => compareOpIds(op, other) === 0)
+    if (counterpart) joined.push(joinSameOp(op, a, counterpart, b))
     else if (!hasSeen(b, op)) joined.push(op)
   }
   for (const op of theirs) {
     if (!hasSeen(a, op)) joined.push(op)
   }
-  return settled(joined.sort(compareOpIds))
+  return reconcileConversions(joined.sort(compareOpIds))
 }
 
-const joinTwins = (ours: LiveOp, a: Fold, twin: LiveOp, b: Fold): LiveOp => {
-  if (!isMap(ours) || !isMap(twin)) return joinIncrements(ours, a, twin, b)
-  const { isFresh, end, registers, lost } = ours.value
-  const joined = joinMaps(registers, a, twin.value.registers, b)
-  const node = new MapNode(joined, isFresh, end, joinLost(lost, twin.value.lost))
+const joinSameOp = (ours: LiveOp, a: Fold, counterpart: LiveOp, b: Fold): LiveOp => {
+  if (!isMap(ours) || !isMap(counterpart)) return joinIncrements(ours, a, counterpart, b)
+  const { isFresh, end, registers, overwritten } = ours.value
+  const joined = joinMaps(registers, a, counterpart.value.registers, b)
+  const node = new MapNode(joined, isFresh, end, joinInitialValues(overwritten, counterpart.value.overwritten))
   return liveOp(ours.counter, ours.actor, node, undefined, ours.time)
 }
 
 /** Joins the overwritten initial values of one map. An entry that both sides have is equal on both. */
-const joinLost = (ours: LostMap, theirs: LostMap): LostMap => {
+const joinInitialValues = (ours: SummaryMap, theirs: SummaryMap): SummaryMap => {
   if (theirs.size === 0) return ours
-  const joined = new Map<string, Lost>(theirs)
-  for (const [key, lost] of ours) joined.set(key, lost)
+  const joined = new Map<string, ValueSummary>(theirs)
+  for (const [key, overwritten] of ours) joined.set(key, overwritten)
   return joined
 }
 

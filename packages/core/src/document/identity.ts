@@ -7,7 +7,7 @@
  */
 import { sha256Of } from '../ports/platform.js'
 import type { OpId } from './automerge/op.js'
-import { nameOf } from './live.js'
+import { formatOpId } from './live.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
 import { type Data, isPlainObject } from './value.js'
 
@@ -15,25 +15,25 @@ import { type Data, isPlainObject } from './value.js'
 export type ObjectIdentity = (map: OpId) => boolean
 
 /** The operations that each object was read from. An entry is collected with its object. */
-const maps = new WeakMap<object, readonly OpId[]>()
+const sourceOpsByObject = new WeakMap<object, readonly OpId[]>()
 
-/** Records where an object of a view was read from. @param shown its maps, the latest first, or an array's operation */
-export const identify = (object: object, shown: readonly OpId[]): void =>
-  void maps.set(
+/** Records where an object of a view was read from. @param sourceOps its maps, the latest first, or an array's operation */
+export const setIdentity = (object: object, sourceOps: readonly OpId[]): void =>
+  void sourceOpsByObject.set(
     object,
-    shown.map(({ counter, actor }) => ({ counter, actor })),
+    sourceOps.map(({ counter, actor }) => ({ counter, actor })),
   )
 
 /** Gives an object the identity of another. */
-export const identifyAs = (object: object, other: object): void => {
-  const shown = maps.get(other)
-  if (shown) maps.set(object, shown)
+export const copyIdentity = (object: object, other: object): void => {
+  const sourceOps = sourceOpsByObject.get(other)
+  if (sourceOps) sourceOpsByObject.set(object, sourceOps)
   else if (tokens.has(other)) tokens.set(object, tokens.get(other)!)
 }
 
 /** True if two objects of views have the same token. */
 export const isSameObject = (one: object, other: object): boolean => {
-  const [a, b] = [maps.get(one)?.[0], maps.get(other)?.[0]]
+  const [a, b] = [sourceOpsByObject.get(one)?.[0], sourceOpsByObject.get(other)?.[0]]
   return a?.counter === b?.counter && a?.actor === b?.actor
 }
 
@@ -44,14 +44,14 @@ const tokens = new WeakMap<object, string>()
 export const tokenFor = (object: object): string | undefined => {
   const received = tokens.get(object)
   if (received !== undefined) return received
-  const top = maps.get(object)?.[0]
+  const top = sourceOpsByObject.get(object)?.[0]
   return top && tokenOf(top)
 }
 
 /** Returns undefined for a copy, for the root of the data, and for an atomic object. */
 export const identityOf = (object: object): ObjectIdentity | undefined => {
-  const shown = maps.get(object)
-  if (shown) return (map) => shown.some(({ counter, actor }) => counter === map.counter && actor === map.actor)
+  const sourceOps = sourceOpsByObject.get(object)
+  if (sourceOps) return (map) => sourceOps.some(({ counter, actor }) => counter === map.counter && actor === map.actor)
   const token = tokens.get(object)
   return token === undefined || token === NO_TOKEN ? undefined : (map) => tokenOf(map) === token
 }
@@ -62,7 +62,7 @@ export const TOKEN_BYTES = TOKEN_DIGITS / 2
 /** Stands for an object without an identity. */
 const NO_TOKEN = '0'.repeat(TOKEN_DIGITS)
 
-export const tokenOf = (map: OpId): string => sha256Of(nameOf(map)).slice(0, TOKEN_DIGITS)
+export const tokenOf = (map: OpId): string => sha256Of(formatOpId(map)).slice(0, TOKEN_DIGITS)
 
 /**
  * Lists the tokens of all objects in the data, in the order of {@link objectsIn}, and then those of its arrays. They
@@ -140,34 +140,34 @@ export const arrayTokensOf = (value: unknown, out: string[] = [], isInList = fal
 }
 
 /** The reverse of {@link arrayTokensOf}. If the tokens run out, the remaining arrays get no identity. */
-export const identifyArrays = (data: object, given: readonly string[], from = 0): void => {
+export const identifyArrays = (data: object, received: readonly string[], from = 0): void => {
   let at = from
   const visit = (value: unknown, isInList: boolean): void => {
-    if (at >= given.length) return
+    if (at >= received.length) return
     if (isPlainObject(value)) {
-      if (isInList) tokens.set(value, given[at++]!)
+      if (isInList) tokens.set(value, received[at++]!)
       for (const inner of innerValues(value)) visit(inner, isInList)
     } else if (Array.isArray(value)) {
-      const token = given[at++]!
-      if (value.length > 0 && given[at] === NO_TOKEN) at++
+      const token = received[at++]!
+      if (value.length > 0 && received[at] === NO_TOKEN) at++
       else {
         const ids = value.map((element) => {
-          const id = elementIdOf(given[at++] ?? UNKNOWN_ELEMENT)
+          const id = elementIdOf(received[at++] ?? UNKNOWN_ELEMENT)
           visit(element, true)
           return id
         })
         identifyElements(value, ids)
       }
-      if (at <= given.length) tokens.set(value, token)
+      if (at <= received.length) tokens.set(value, token)
     }
   }
   visit(data, false)
 }
 
 /** The reverse of {@link tokensOf}. An older server sends no tokens of arrays. */
-export const identifyAll = (data: object, given: readonly string[]): void => {
-  if (given.length === 0) return
+export const identifyAll = (data: object, received: readonly string[]): void => {
+  if (received.length === 0) return
   const objects = objectsIn(data)
-  for (const [index, object] of objects.entries()) tokens.set(object, given[index] ?? NO_TOKEN)
-  identifyArrays(data, given, objects.length)
+  for (const [index, object] of objects.entries()) tokens.set(object, received[index] ?? NO_TOKEN)
+  identifyArrays(data, received, objects.length)
 }

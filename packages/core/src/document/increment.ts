@@ -1,13 +1,12 @@
 /** Validates calls of `increment`, and converts them to edits. */
 import { SojournError } from '../errors/errors.js'
-import { shownValue } from '../errors/wording.js'
+import { formatValue } from '../errors/wording.js'
 import { isBytes, isDate } from '../ports/platform.js'
 import { isInteger } from './automerge/op.js'
 import { MAX_COUNT } from './count.js'
 import type { Edit } from './edit.js'
 import type { Registers } from './live.js'
 import { childOf, keysOf, type Pointer } from './pointer.js'
-import { type Shown, scalarAt } from './shown.js'
 import {
   type ContentMap,
   type ContentOptions,
@@ -17,12 +16,13 @@ import {
   lengthFault,
   type Value,
 } from './value.js'
+import { scalarAt, type VisibleContent } from './visible.js'
 
 /** Checks the amount of an increment. @throws INVALID_OPTION if it is not an integer */
 export const checkIncrement = (by: number): number => {
   if (isInteger(by)) return by
   const hint = typeof by === 'object' && by !== null ? ', and the options after it' : ''
-  throw new SojournError('INVALID_OPTION', `by is ${shownValue(by)}; give an integer below 2^53${hint}`, {
+  throw new SojournError('INVALID_OPTION', `by is ${formatValue(by)}; give an integer below 2^53${hint}`, {
     option: 'by',
   })
 }
@@ -33,25 +33,25 @@ export const checkIncrement = (by: number): number => {
  * too long
  */
 export const incrementEdits = (data: Data, path: Pointer, by: number, bounds: Bounds = NO_BOUNDS): Edit[] => {
-  checkPlace(path, bounds)
-  let around: Value | undefined = data
+  checkPathLimits(path, bounds)
+  let container: Value | undefined = data
   let at: Pointer = ''
   const edits: Edit[] = [{ kind: 'increment', path, by }]
   const keys = keysOf(path)
   for (const [depth, segment] of keys.entries()) {
-    if (around === undefined) {
+    if (container === undefined) {
       // Nested objects down to the one that contains the field.
       const value = keys.slice(depth, -1).reduceRight<ContentMap>((inner, key) => new Map([[key, inner]]), new Map())
       edits.unshift({ kind: 'set', path: at, value })
       break
     }
-    if (!isPlainObject(around))
+    if (!isPlainObject(container))
       throw new SojournError(
         'INVALID_DATA',
-        `${shownValue(path)} cannot be incremented: ${shownValue(at)} holds ${kindOfData(around)} instead of an object`,
+        `${formatValue(path)} cannot be incremented: ${formatValue(at)} holds ${kindOfData(container)} instead of an object`,
         { path },
       )
-    around = Object.hasOwn(around, segment) ? (around as Data)[segment] : undefined
+    container = Object.hasOwn(container, segment) ? (container as Data)[segment] : undefined
     at = childOf(at, segment)
   }
   return edits
@@ -60,33 +60,33 @@ export const incrementEdits = (data: Data, path: Pointer, by: number, bounds: Bo
 type Bounds = Pick<ContentOptions, 'maxDepth' | 'maxKeyBytes'>
 const NO_BOUNDS: Bounds = { maxDepth: Number.POSITIVE_INFINITY }
 
-const checkPlace = (path: Pointer, { maxDepth, maxKeyBytes = Number.POSITIVE_INFINITY }: Bounds): void => {
+const checkPathLimits = (path: Pointer, { maxDepth, maxKeyBytes = Number.POSITIVE_INFINITY }: Bounds): void => {
   const keys = keysOf(path)
   const tooDeep = keys.length > maxDepth ? 'a field nested too deep (limits.maxDepth)' : undefined
   const fault = tooDeep ?? keys.map((key) => lengthFault(key, maxKeyBytes)).find(Boolean)
-  if (fault) throw new SojournError('INVALID_DATA', `${shownValue(path)} names ${fault}`, { path })
+  if (fault) throw new SojournError('INVALID_DATA', `${formatValue(path)} names ${fault}`, { path })
 }
 
 /** @throws INVALID_DATA if the current value is not an integer, or the result would not be a safe integer */
-export const checkCount = (
+export const checkIncrementable = (
   registers: readonly Registers[],
   key: string,
-  shown: Shown | undefined,
+  visible: VisibleContent | undefined,
   path: Pointer,
   by: number,
 ): void => {
-  const value = shown === undefined ? 0 : shown.maps ? undefined : scalarAt(registers, key, shown.top)
+  const value = visible === undefined ? 0 : visible.maps ? undefined : scalarAt(registers, key, visible.top)
   if (value === undefined || !isInteger(value))
     throw new SojournError(
       'INVALID_DATA',
-      `${shownValue(path)} holds ${kindOfData(value === undefined ? undefined : fromScalar(value))}, so it cannot be incremented`,
+      `${formatValue(path)} holds ${kindOfData(value === undefined ? undefined : fromScalar(value))}, so it cannot be incremented`,
       { path },
     )
   // This checks the visible value, even if the exact sum is out of range, so that a counter can return into range.
   if (!Number.isSafeInteger(value + by))
     throw new SojournError(
       'INVALID_DATA',
-      `${shownValue(path)} would exceed 2^53, the limit of a counter. Only steps towards 0 are allowed`,
+      `${formatValue(path)} would exceed 2^53, the limit of a counter. Only steps towards 0 are allowed`,
       { path, limit: MAX_COUNT },
     )
 }

@@ -27,23 +27,31 @@ type SourceOf = (copy: object) => object | undefined
 export const isContainer = (value: unknown): value is object => Array.isArray(value) || isPlainObject(value)
 
 /** Builds an {@link IsAssigned} that compares the originals of objects by reference. */
-export const assignedBy = (ofNext: SourceOf, ofBase: SourceOf): IsAssigned => {
-  const isAssigned = (next: object, base: object) => ofNext(next) !== ofBase(base)
-  isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[]) => originsBy(next, ofNext, base, ofBase)
+export const assignedBy = (sourceOfNext: SourceOf, sourceOfBase: SourceOf): IsAssigned => {
+  const isAssigned = (next: object, base: object) => sourceOfNext(next) !== sourceOfBase(base)
+  isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[]) =>
+    originsBy(next, sourceOfNext, base, sourceOfBase)
   return isAssigned
 }
 
-const originsBy = (next: readonly unknown[], ofNext: SourceOf, base: readonly unknown[], ofBase: SourceOf) => {
+const originsBy = (
+  next: readonly unknown[],
+  sourceOfNext: SourceOf,
+  base: readonly unknown[],
+  sourceOfBase: SourceOf,
+) => {
   const indexes = new Map<object | undefined, number>()
-  for (let index = 0; index < base.length; index++) indexes.set(ofBase(base[index] as object), index)
+  for (let index = 0; index < base.length; index++) indexes.set(sourceOfBase(base[index] as object), index)
   indexes.delete(undefined)
   const origins: number[] = []
-  for (const element of next) origins.push(indexes.get(ofNext(element as object)) ?? NEW)
-  const own = ofNext(next)
-  return (own !== undefined && own === ofBase(base)) || origins.some((from) => from !== NEW) ? origins : undefined
+  for (const element of next) origins.push(indexes.get(sourceOfNext(element as object)) ?? NEW)
+  const arraySource = sourceOfNext(next)
+  return (arraySource !== undefined && arraySource === sourceOfBase(base)) || origins.some((from) => from !== NEW)
+    ? origins
+    : undefined
 }
 
-export const itself: SourceOf = (value) => (isContainer(value) ? value : undefined)
+export const selfAsSource: SourceOf = (value) => (isContainer(value) ? value : undefined)
 
 /** The option by which a server passes on the origins that its client has found. Not for applications. */
 export const ORIGINS: unique symbol = Symbol('sojourn.origins')
@@ -59,7 +67,11 @@ export const assignedFor = (options: { readonly assigned?: readonly Pointer[] | 
 const assignedAt = (paths: ReadonlySet<Pointer>, clientOrigins?: ReadonlyMap<Pointer, Origins>): IsAssigned => {
   const isAssigned = (_next: object, _base: object, path: Pointer) => paths.has(path)
   isAssigned.originsOf = (next: readonly unknown[], base: readonly unknown[], path: Pointer) =>
-    clientOrigins ? clientOrigins.get(path) : paths.has(path) ? undefined : originsBy(next, itself, base, itself)
+    clientOrigins
+      ? clientOrigins.get(path)
+      : paths.has(path)
+        ? undefined
+        : originsBy(next, selfAsSource, base, selfAsSource)
   return isAssigned
 }
 
@@ -79,30 +91,31 @@ export const traceLineage = (
   isAssigned: IsAssigned,
   into: Lineage,
 ): Lineage => {
-  const trace = (was: unknown, is: unknown, key: string): void => {
-    if (!isContainer(was) || sameValue(was, is)) return
+  const trace = (was: unknown, current: unknown, key: string): void => {
+    if (!isContainer(was) || sameValue(was, current)) return
     const at = childOf(path, key)
-    if (isPlainObject(was) && isPlainObject(is) && isAssigned(is, was, at)) into.assigned.push(at)
-    traceLineage(was, is, at, isAssigned, into)
+    if (isPlainObject(was) && isPlainObject(current) && isAssigned(current, was, at)) into.assigned.push(at)
+    traceLineage(was, current, at, isAssigned, into)
   }
   if (isPlainObject(base) && isPlainObject(next)) {
     for (const key of Object.keys(next)) if (Object.hasOwn(base, key)) trace(base[key], next[key], key)
   } else if (Array.isArray(base) && Array.isArray(next)) {
-    const known = isAssigned.originsOf?.(next, base, path)
-    if (known) into.origins.push([path, known])
-    for (const [index, from] of matchElements(base, next, known).entries()) trace(base[from], next[index], `${index}`)
+    const knownOrigins = isAssigned.originsOf?.(next, base, path)
+    if (knownOrigins) into.origins.push([path, knownOrigins])
+    for (const [index, from] of matchElements(base, next, knownOrigins).entries())
+      trace(base[from], next[index], `${index}`)
   }
   return into
 }
 
 /**
  * Completes the origins of an array's elements: by equal values, and then by equal ids. Each origin is used once.
- * @param known origins found by reference. They may come from a client, so invalid ones are ignored
+ * @param knownOrigins origins found by reference. They may come from a client, so invalid ones are ignored
  */
 export const matchElements = (
   base: readonly unknown[],
   next: readonly unknown[],
-  known: Origins = [],
+  knownOrigins: Origins = [],
   byIds = true,
 ): number[] => {
   const origins = new Array<number>(next.length).fill(NEW)
@@ -117,34 +130,34 @@ export const matchElements = (
     origins[index] === from || (isTaken[from] === false && sameValue(base[from], next[index]) && take(index, from))
   const takeBy = (nameOf: (element: unknown) => string | undefined, match: typeof takeEqual) => {
     if (!origins.includes(NEW)) return
-    const free = new Map<string | undefined, number[]>()
+    const unmatched = new Map<string | undefined, number[]>()
     for (let from = base.length - 1; from >= 0; from--) {
       const name = isTaken[from] ? undefined : nameOf(base[from])
-      if (name !== undefined) free.get(name)?.push(from) ?? free.set(name, [from])
+      if (name !== undefined) unmatched.get(name)?.push(from) ?? unmatched.set(name, [from])
     }
-    for (let index = 0; index < next.length && free.size > 0; index++) {
-      const named = origins[index] === NEW ? free.get(nameOf(next[index])) : undefined
-      if (named?.length && match(index, named.at(-1)!)) named.pop()
+    for (let index = 0; index < next.length && unmatched.size > 0; index++) {
+      const candidates = origins[index] === NEW ? unmatched.get(nameOf(next[index])) : undefined
+      if (candidates?.length && match(index, candidates.at(-1)!)) candidates.pop()
     }
   }
-  for (let index = 0; index < next.length; index++) take(index, known[index])
+  for (let index = 0; index < next.length; index++) take(index, knownOrigins[index])
   // Among equal values, prefer those at the same distance from the start or the end.
   const shift = base.length - next.length
   for (let index = 0; index < next.length; index++) if (!takeEqual(index, index) && shift !== 0) break
   for (let index = next.length - 1; index >= 0 && takeEqual(index, index + shift); index--);
-  takeBy(digestOf, takeEqual)
+  takeBy(lookupKeyOf, takeEqual)
   if (byIds) takeBy(itemIdOf, take)
   return origins
 }
 
-const DIGEST_DEPTH = 4
+const LOOKUP_KEY_DEPTH = 4
 
 /** Returns a lookup key that is the same for equal values. Different values may share one. */
-const digestOf = (value: unknown, depth = 0): string => {
+const lookupKeyOf = (value: unknown, depth = 0): string => {
   if (isDate(value)) return `@${value.getTime()}`
   if (!isContainer(value)) return typeof value === 'object' && value !== null ? '' : `${typeof value}${String(value)}`
-  if (depth === DIGEST_DEPTH) return ''
-  const fields = Object.entries(value).map(([key, item]) => `${key}:${digestOf(item, depth + 1)}`)
+  if (depth === LOOKUP_KEY_DEPTH) return ''
+  const fields = Object.entries(value).map(([key, item]) => `${key}:${lookupKeyOf(item, depth + 1)}`)
   return `{${fields.sort()}}`
 }
 
@@ -154,5 +167,5 @@ const ID_FIELD = /^(?:id|sku|key|uuid)$|_id$|[a-z]I[dD]$/
 export const itemIdOf = (element: unknown): string | undefined => {
   if (!isPlainObject(element)) return undefined
   const ids = Object.entries(element).filter(([key]) => ID_FIELD.test(key))
-  return ids.length === 0 ? undefined : digestOf(Object.fromEntries(ids))
+  return ids.length === 0 ? undefined : lookupKeyOf(Object.fromEntries(ids))
 }

@@ -2,12 +2,12 @@
  * The in-memory structure of a document. A map holds a register for each key, and a register holds the key's live
  * operations: those that nothing has overwritten. There are several after concurrent writes.
  *
- * Each map also remembers its initial content, the values that it was created with. shown.ts compares these to decide
+ * Each map also remembers its initial content, the values that it was created with. visible.ts compares these to decide
  * whether concurrently created maps merge.
  */
 import { sha256Of } from '../ports/platform.js'
 import { type ActorId, compareOpIds, isInteger, NO_TIME, type OpId, type Scalar } from './automerge/op.js'
-import { shownCount } from './count.js'
+import { clampCount } from './count.js'
 import { isConverted, isListTag, isWholeData } from './value.js'
 
 /** An operation that has not been overwritten. The latest one of a key is visible. */
@@ -46,12 +46,12 @@ export type Registers = ReadonlyMap<string, Register>
  * An initial value of a map that has been overwritten since: the short hash of a scalar, or the same for each key of a
  * nested map.
  */
-export type Lost = string | LostMap
-export type LostMap = ReadonlyMap<string, Lost>
+export type ValueSummary = string | SummaryMap
+export type SummaryMap = ReadonlyMap<string, ValueSummary>
 
-export const NOTHING_LOST: LostMap = new Map()
+export const NOTHING_OVERWRITTEN: SummaryMap = new Map()
 
-/** A map, with the facts about its creation that the merge rule in shown.ts needs, regardless of later edits. */
+/** A map, with the facts about its creation that the merge rule in visible.ts needs, regardless of later edits. */
 export class MapNode {
   declare readonly registers: Registers
   /** True if the key was empty for the author that created the map. */
@@ -59,14 +59,19 @@ export class MapNode {
   /** The last operation of the change that created it. Operations up to this one set its initial content. */
   readonly end: number
   /** The initial values that have been overwritten since. */
-  readonly lost: LostMap
+  readonly overwritten: SummaryMap
 
   /** @param registers undefined for a subclass that decodes them on demand */
-  constructor(registers: Registers | undefined, isFresh: boolean, end: number, lost: LostMap = NOTHING_LOST) {
+  constructor(
+    registers: Registers | undefined,
+    isFresh: boolean,
+    end: number,
+    overwritten: SummaryMap = NOTHING_OVERWRITTEN,
+  ) {
     if (registers) this.registers = registers
     this.isFresh = isFresh
     this.end = end
-    this.lost = lost
+    this.overwritten = overwritten
   }
 
   /** False while reading its registers would decode them. */
@@ -101,7 +106,7 @@ export const isList = (live: LiveOp): boolean => isMap(live) && hasListTag(live.
 /** Returns the data of a session that is stored as one value, which hides all other fields. */
 export const singleValueIn = (root: Registers): Uint8Array | undefined => {
   const wholes = root.get(TAG_KEY)?.filter(({ value }) => isWholeData(value))
-  return wholes?.length ? (winner(wholes).value as Uint8Array) : undefined
+  return wholes?.length ? (winnerOf(wholes).value as Uint8Array) : undefined
 }
 
 /** The latest time of the operations in a map; 0 if none has one. */
@@ -115,7 +120,7 @@ export const latestTimeIn = (registers: Registers): number => {
 export const idOf = ({ counter, actor }: OpId): OpId => ({ counter, actor })
 
 /** A string form of an operation id, for use as a key. */
-export const nameOf = ({ counter, actor }: OpId): string => `${counter}@${actor}`
+export const formatOpId = ({ counter, actor }: OpId): string => `${counter}@${actor}`
 
 /** The visible value of a scalar, including a counter's increments. */
 export const liveValue = (live: LiveOp): Scalar => {
@@ -127,17 +132,17 @@ export const liveValue = (live: LiveOp): Scalar => {
     sum += by
     isExact &&= Number.isSafeInteger(sum)
   }
-  return isExact ? sum : shownCount(counterSum(live))
+  return isExact ? sum : clampCount(counterSum(live))
 }
 
 /**
  * The exact sum of a counter. Beyond 2^53, a floating-point sum would depend on the order of its terms, which differs
  * between regions.
  */
-export const counterSum = (live: LiveOp): bigint => BigInt(live.value as number) + addedTo(live)
+export const counterSum = (live: LiveOp): bigint => BigInt(live.value as number) + sumOfIncrements(live)
 
 /** The sum of a counter's increments. */
-export const addedTo = (live: LiveOp): bigint => {
+export const sumOfIncrements = (live: LiveOp): bigint => {
   let sum = 0n
   for (const by of live.increments?.values() ?? []) sum += BigInt(by)
   return sum
@@ -167,24 +172,25 @@ export const compareLive = (a: LiveOp, b: LiveOp): number =>
   a.time - b.time || (a.time === 0 || a.actor === b.actor ? compareOpIds(a, b) : a.actor < b.actor ? -1 : 1)
 
 /** The visible operation. */
-export const winner = (register: Register): LiveOp => register.reduce((a, b) => (compareLive(a, b) < 0 ? b : a))
+export const winnerOf = (register: Register): LiveOp => register.reduce((a, b) => (compareLive(a, b) < 0 ? b : a))
 
 // A map's initial content never changes, so all regions get the same result when they compare two of them. It is cached
 // for each map; otherwise, each level of nested maps would traverse all levels below it.
 
 // Cached per map; otherwise, each level of nested maps would traverse all levels below it.
-const initialContents = new WeakMap<MapNode, LostMap>()
+const initialContents = new WeakMap<MapNode, SummaryMap>()
 
 /** Summarizes a value for the comparison of initial contents, in which overwritten values still count. */
-export const lostOf = (live: LiveOp): Lost => (isMap(live) ? initialContentOf(live) : scalarHash(live.value as Scalar))
+export const summarize = (live: LiveOp): ValueSummary =>
+  isMap(live) ? initialContentOf(live) : scalarHash(live.value as Scalar)
 
 /** Returns the content that a map was created with, including values that have been overwritten since. */
-export const initialContentOf = (map: LiveMap): LostMap => {
-  const known = initialContents.get(map.value)
-  if (known) return known
-  const initial = new Map(map.value.lost)
+export const initialContentOf = (map: LiveMap): SummaryMap => {
+  const cached = initialContents.get(map.value)
+  if (cached) return cached
+  const initial = new Map(map.value.overwritten)
   for (const [key, register] of map.value.registers)
-    for (const live of register) if (isInitialOp(map, live)) initial.set(key, lostOf(live))
+    for (const live of register) if (isInitialOp(map, live)) initial.set(key, summarize(live))
   initialContents.set(map.value, initial)
   return initial
 }
@@ -194,22 +200,24 @@ export const isInitialOp = (map: LiveMap, op: OpId): boolean =>
   op.actor === map.actor && op.counter > map.counter && op.counter <= map.value.end
 
 /** True if no field has different values in the two initial contents. */
-export const initialContentsAgree = (a: Lost, b: Lost): boolean => {
+export const initialContentsAgree = (a: ValueSummary, b: ValueSummary): boolean => {
   if (typeof a === 'string' || typeof b === 'string') return a === b
-  const [few, many] = a.size < b.size ? [a, b] : [b, a]
-  for (const [key, made] of few) {
-    const other = many.get(key)
-    if (other !== undefined && !initialContentsAgree(made, other)) return false
+  const [smaller, larger] = a.size < b.size ? [a, b] : [b, a]
+  for (const [key, summary] of smaller) {
+    const other = larger.get(key)
+    if (other !== undefined && !initialContentsAgree(summary, other)) return false
   }
   return true
 }
 
 /** The length of a scalar's hash in hex digits. A writer that makes two of them collide harms only itself. */
-export const LOST_DIGITS = 16
+export const SCALAR_HASH_DIGITS = 16
 
 /** Returns the short hash of a scalar. An array keeps its hash when it becomes a list. */
 export const scalarHash = (value: Scalar): string =>
-  isConverted(value) ? String.fromCharCode(...value.subarray(1)) : sha256Of(scalarText(value)).slice(0, LOST_DIGITS)
+  isConverted(value)
+    ? String.fromCharCode(...value.subarray(1))
+    : sha256Of(scalarText(value)).slice(0, SCALAR_HASH_DIGITS)
 
 /** Returns a string that is unique to the scalar; -0 differs from 0. */
 const scalarText = (value: Scalar): string => {

@@ -3,10 +3,10 @@
  * paths in encoded/ must produce the same bytes.
  */
 import { SojournError } from '../errors/errors.js'
-import { hasConvertedEnough, MAX_CONVERSIONS } from './arrays/conversion.js'
+import { hasMaxConversions, MAX_CONVERSIONS } from './arrays/conversion.js'
 import { conversionOf, elementsOf, fitsList } from './arrays/list.js'
 import { elementsRead } from './arrays/list-order.js'
-import { Author, edited } from './author.js'
+import { Author, applyEditToData } from './author.js'
 import { encodeChange } from './automerge/change.js'
 import type { ActorId, Change, Scalar } from './automerge/op.js'
 import { MAX_COUNTER } from './automerge/operation-columns.js'
@@ -16,13 +16,13 @@ import {
   containingMapOf,
   type EditScope,
   fieldSlotOf,
+  isVisibleArray,
   type ReadRegisters,
-  ROOT,
+  ROOT_SCOPE,
   scopeOf,
-  showsArray,
 } from './field-slot.js'
-import { makeCounter } from './first-increment.js'
-import { advanced, applyChange, type Context, type Fold, maxOpOf } from './fold.js'
+import { counterCreationFor } from './first-increment.js'
+import { applyChange, type ChangeContext, type Fold, foldAfterChange, maxOpOf } from './fold.js'
 import { idOf, latestTimeIn, type Registers, singleValueIn } from './live.js'
 import { keysOf } from './pointer.js'
 import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
@@ -33,7 +33,7 @@ import { type Data, fromScalar, isArrayScalar, type Value } from './value.js'
  */
 export interface ChangeDelta {
   readonly bytes: Uint8Array
-  readonly context: Context
+  readonly context: ChangeContext
 }
 
 export interface Mutation {
@@ -41,7 +41,7 @@ export interface Mutation {
   readonly changes: readonly ChangeDelta[]
 }
 
-export interface Writing {
+export interface MutateOptions {
   /**
    * Returns the time of the change, given the latest one in the document. Undefined for format 1, which has neither
    * times nor lists: the edits must then write arrays as one value.
@@ -64,47 +64,54 @@ export const mutate = (
   fold: Fold,
   actor: ActorId,
   edits: readonly Edit[],
-  writing: Writing = {},
+  options: MutateOptions = {},
 ): Mutation | undefined => {
   const first = writeChange(
     fold,
     actor,
     edits.filter(({ isLate }) => !isLate),
-    writing,
+    options,
   )
   const late = edits.filter(({ isLate }) => isLate)
-  const second = first && late.length > 0 && writeChange(first.fold, actor, late, writing)
+  const second = first && late.length > 0 && writeChange(first.fold, actor, late, options)
   return second ? { fold: second.fold, changes: [...first.changes, ...second.changes] } : first
 }
 
-const writeChange = (fold: Fold, actor: ActorId, edits: readonly Edit[], writing: Writing): Mutation | undefined => {
-  const { timeAfter, maxKeyBytes, conflicts, isCrowded } = writing
+const writeChange = (
+  fold: Fold,
+  actor: ActorId,
+  edits: readonly Edit[],
+  options: MutateOptions,
+): Mutation | undefined => {
+  const { timeAfter, maxKeyBytes, conflicts, isCrowded } = options
   let current = fold
   const changes: ChangeDelta[] = []
-  const commit = (change: Change, registers?: Registers, needs?: Context) => {
+  const commit = (change: Change, registers?: Registers, needs?: ChangeContext) => {
     const context = needs ?? current.heads.filter((head) => change.deps.includes(head.hash))
     const { bytes, hash: changeHash } = encodeChange(change)
     changes.push({ bytes, context: context.map(({ actor: by, seq }) => ({ actor: by, seq })) })
-    current = registers ? advanced(current, change, changeHash, registers) : applyChange(current, change, changeHash)
+    current = registers
+      ? foldAfterChange(current, change, changeHash, registers)
+      : applyChange(current, change, changeHash)
   }
-  const all = allData(fold, edits)
-  for (const edit of all ? [] : edits) {
-    const creation = edit.kind === 'increment' && makeCounter(current, edit)
+  const wholeData = wholeDataAfter(fold, edits)
+  for (const edit of wholeData ? [] : edits) {
+    const creation = edit.kind === 'increment' && counterCreationFor(current, edit)
     if (creation) commit(creation)
   }
-  for (let left = all || isCrowded ? 0 : MAX_CONVERSIONS; left > 0; left--) {
-    const conversion = nextConversion(current, edits, ROOT, maxKeyBytes)
+  for (let left = wholeData || isCrowded ? 0 : MAX_CONVERSIONS; left > 0; left--) {
+    const conversion = nextConversion(current, edits, ROOT_SCOPE, maxKeyBytes)
     if (conversion === undefined) break
     commit(conversion.change, undefined, conversion.needs)
   }
   const maxOp = maxOpOf(current)
   const head = { actor, startOp: maxOp + 1, time: timeAfter?.(latestTimeIn(fold.registers)) }
-  const prefersLists = timeAfter !== undefined && !isCrowded && hasConvertedEnough(current.seen.keys())
+  const prefersLists = timeAfter !== undefined && !isCrowded && hasMaxConversions(current.seen.keys())
   const author = new Author(current.registers, { ...head, prefersLists, maxKeyBytes, conflicts })
-  if (all) author.writeAll(all, timeAfter !== undefined || singleValueIn(fold.registers) !== undefined)
+  if (wholeData) author.writeAll(wholeData, timeAfter !== undefined || singleValueIn(fold.registers) !== undefined)
   else for (const edit of edits) author.write(edit)
   const registers = author.finish()
-  conflicts?.ofCreations(edits, fold.registers, registers)
+  conflicts?.detectInCreations(edits, fold.registers, registers)
   const { ops } = author
   if (maxOp + ops.length > MAX_COUNTER)
     throw new SojournError('SESSION_TOO_LARGE', `the session has been changed too often: ${MAX_COUNTER} operations`, {
@@ -116,17 +123,19 @@ const writeChange = (fold: Fold, actor: ActorId, edits: readonly Edit[], writing
 }
 
 /** Returns the data after the edits if it must be written whole: an edit asks for that, or it is already one value. */
-const allData = ({ registers }: Fold, edits: readonly Edit[]): Data | undefined => {
+const wholeDataAfter = ({ registers }: Fold, edits: readonly Edit[]): Data | undefined => {
   const [first] = edits
   if (first?.kind === 'whole') return fromScalar(first.value) as Data
   const whole = first && singleValueIn(registers)
-  return whole && edits.reduce((data, edit) => edited(data, keysOf(edit.path), edit), fromScalar(whole) as Data)
+  return (
+    whole && edits.reduce((data, edit) => applyEditToData(data, keysOf(edit.path), edit), fromScalar(whole) as Data)
+  )
 }
 
 interface Conversion {
   readonly change: Change
   /** A receiver must have the array, or it would drop the list. */
-  readonly needs: Context
+  readonly needs: ChangeContext
 }
 
 /** Returns the conversion of the first array that the edits change by element and that is not yet a list. */
@@ -139,25 +148,26 @@ const nextConversion = (
   const read: ReadRegisters = (map) => map?.value.registers ?? fold.registers
   for (const edit of edits) {
     if (edit.kind !== 'list') continue
-    const place = fieldSlotOf(edit, read, scope)
-    if (!place?.shown || place.rest.length > 0 || !showsArray(place.shown)) continue
-    const { top, maps } = place.shown
+    const slot = fieldSlotOf(edit, read, scope)
+    if (!slot?.visible || slot.rest.length > 0 || !isVisibleArray(slot.visible)) continue
+    const { top, maps } = slot.visible
     if (isArrayScalar(top.value)) {
       const values = fromScalar(top.value as Scalar) as readonly Value[]
       if (!fitsList(values, edit.path, maxKeyBytes)) continue
-      const holder = containingMapOf(place, read)
-      const change = conversionOf(holder && idOf(holder), place.key, top, values)
+      const container = containingMapOf(slot, read)
+      const change = conversionOf(container && idOf(container), slot.key, top, values)
       if (fold.seen.has(change.actor)) continue
       return { change, needs: [{ actor: top.actor, seq: fold.seen.get(top.actor)!.seq }] }
     }
     let elements: ReturnType<typeof elementsRead> | undefined
     for (let index = 0; maps && index < edit.elements.length; index++) {
-      const one = edit.elements[index]!
-      if (one.from === undefined || !one.edits.some(({ kind }) => kind === 'list')) continue
-      elements ??= elementsRead(edit, place.shown, elementsOf(maps))
-      const element = elements[one.from]
+      const elementEdit = edit.elements[index]!
+      if (elementEdit.from === undefined || !elementEdit.edits.some(({ kind }) => kind === 'list')) continue
+      elements ??= elementsRead(edit, slot.visible, elementsOf(maps))
+      const element = elements[elementEdit.from]
       const inner =
-        element && nextConversion(fold, one.edits, scopeOf(edit, scope, place.shown, index, element), maxKeyBytes)
+        element &&
+        nextConversion(fold, elementEdit.edits, scopeOf(edit, scope, slot.visible, index, element), maxKeyBytes)
       if (inner) return inner
     }
   }

@@ -1,6 +1,6 @@
 /** Parses, builds and validates JSON pointers (RFC 6901), by which edits and options name the fields of a session. */
 import { SojournError } from '../errors/errors.js'
-import { shownValue } from '../errors/wording.js'
+import { formatValue } from '../errors/wording.js'
 import { utf8Length } from '../ports/platform.js'
 
 /** `''` is the whole data, `/cart/items` a field two levels down. */
@@ -10,11 +10,11 @@ export type Pointer = string
  * Assigning this key replaces an object's prototype. `constructor` and `prototype` are safe, because an assignment
  * creates own properties.
  */
-const RESERVED = '__proto__'
+const RESERVED_KEY = '__proto__'
 
 /** Returns the reason why a key is invalid, or undefined. */
 export const segmentFault = (segment: string): string | undefined =>
-  segment === RESERVED
+  segment === RESERVED_KEY
     ? `the key ${JSON.stringify(segment)} is reserved`
     : segment.isWellFormed()
       ? undefined
@@ -82,8 +82,8 @@ const MAX_INTERNED_CHARS = 64
 
 /** Returns the shared string for a key from a disk or socket; undefined if {@link segmentFault} finds it invalid. */
 export const internSegment = (text: string): string | undefined => {
-  const known = interned.get(text)
-  if (known !== undefined) return known
+  const shared = interned.get(text)
+  if (shared !== undefined) return shared
   if (segmentFault(text) !== undefined) return undefined
   if (text.length <= MAX_INTERNED_CHARS) {
     if (interned.size >= MAX_INTERNED) interned.clear()
@@ -95,6 +95,6 @@ export const internSegment = (text: string): string | undefined => {
 /** @throws INVALID_DATA */
 export const checkPointer = (pointer: string): Pointer => {
   const fault = typeof pointer === 'string' ? pointerFault(pointer) : 'a JSON pointer is a string'
-  if (fault) throw new SojournError('INVALID_DATA', `${shownValue(pointer)}: ${fault}`, { path: String(pointer) })
+  if (fault) throw new SojournError('INVALID_DATA', `${formatValue(pointer)}: ${fault}`, { path: String(pointer) })
   return pointer
 }

@@ -3,7 +3,7 @@
  * from the maps and scalars that a document stores.
  */
 import { SojournError } from '../errors/errors.js'
-import { shownValue } from '../errors/wording.js'
+import { formatValue } from '../errors/wording.js'
 import { base64, fromBase64, isBytes, isDate, utf8, utf8Length } from '../ports/platform.js'
 import { type Allowance, FIELD_BYTES } from './allowance.js'
 import type { Scalar } from './automerge/op.js'
@@ -40,7 +40,7 @@ export const isListTag = hasTag(TAG_LIST)
 export const isWholeData = hasTag(TAG_WHOLE)
 
 /** True for the values that only format 2 has. */
-export const isStructural = (value: unknown): boolean => value instanceof Uint8Array && value[0]! >= TAG_CONVERTED
+export const isFormat2Scalar = (value: unknown): boolean => value instanceof Uint8Array && value[0]! >= TAG_CONVERTED
 
 /** The scalar that remains of an array once it has become a list: only the hash of its content. */
 export const convertedScalar = (hash: string): Scalar => utf8(String.fromCharCode(TAG_CONVERTED) + hash)
@@ -48,8 +48,8 @@ export const listTag = (name: string): Scalar => utf8(String.fromCharCode(TAG_LI
 /** Retags an atomic object as the whole data of a session. */
 export const wholeData = (object: Scalar): Scalar => (object as Uint8Array).with(0, TAG_WHOLE)
 
-const refuse = (path: Pointer, what: string): never => {
-  throw new SojournError('INVALID_DATA', `${what} at ${path === '' ? 'the top level' : shownValue(path)}`, { path })
+const refuse = (path: Pointer, problem: string): never => {
+  throw new SojournError('INVALID_DATA', `${problem} at ${path === '' ? 'the top level' : formatValue(path)}`, { path })
 }
 
 const refuseDepth = (path: Pointer): never =>
@@ -58,18 +58,18 @@ const refuseDepth = (path: Pointer): never =>
 export const isPlainObject = (value: unknown): value is Record<string, unknown> => {
   if (typeof value !== 'object' || value === null) return false
   const prototype = Object.getPrototypeOf(value)
-  return prototype === Object.prototype || prototype === null || isForeignRoot(prototype)
+  return prototype === Object.prototype || prototype === null || isOtherRealmPrototype(prototype)
 }
 
 /**
  * True for the `Object.prototype` of another realm. Jest runs tests in their own realm, but gives them the outer
  * `structuredClone`. It is recognised by its null prototype and its own `isPrototypeOf`.
  */
-const isForeignRoot = (prototype: object): boolean =>
+const isOtherRealmPrototype = (prototype: object): boolean =>
   Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype, 'isPrototypeOf')
 
 /** Checks the top level of a session's data. @throws INVALID_DATA if it is not a plain object */
-export const checkTop = (data: unknown): Record<string, unknown> => {
+export const checkTopLevel = (data: unknown): Record<string, unknown> => {
   if (!isPlainObject(data))
     throw new SojournError('INVALID_DATA', 'the data of a session must be a plain object', { path: '' })
   return data
@@ -100,22 +100,22 @@ export const contentOf = (value: unknown, path: Pointer, options: ContentOptions
   if (!isPlainObject(value) || atomic?.has(path)) return toScalar(value, path, maxDepth, allowance)
   if (maxDepth === 0) refuseDepth(path)
   const content = new Map<string, Content>()
-  const below = { maxDepth: maxDepth - 1, maxKeyBytes, allowance, atomic, skips }
+  const childOptions = { maxDepth: maxDepth - 1, maxKeyBytes, allowance, atomic, skips }
   for (const key of dataKeys(value, path, maxKeyBytes, allowance)) {
     const item = value[key]
-    if (skips === undefined && isSimple(item)) {
+    if (skips === undefined && isValidPrimitive(item)) {
       if (typeof item === 'string') allowance?.spend(item.length)
       content.set(key, item)
       continue
     }
     const child = childOf(path, key)
-    if (!skips?.(child, item, below.maxDepth)) content.set(key, contentOf(item, child, below))
+    if (!skips?.(child, item, childOptions.maxDepth)) content.set(key, contentOf(item, child, childOptions))
   }
   return content
 }
 
 /** True for valid primitives. They take a fast path that builds no pointer for an error message. */
-const isSimple = (value: unknown): value is string | number | boolean | null =>
+const isValidPrimitive = (value: unknown): value is string | number | boolean | null =>
   typeof value === 'string'
     ? value.isWellFormed()
     : typeof value === 'number'
@@ -164,8 +164,8 @@ export const toScalar = (value: unknown, path: Pointer, maxDepth: number, allowa
     tagged.set(value, 1)
     return tagged
   }
-  if (Array.isArray(value)) return asText(TAG_ARRAY, toJson(value, path, maxDepth, allowance))
-  if (isPlainObject(value)) return asText(TAG_OBJECT, fieldsToJson(value, path, maxDepth, allowance))
+  if (Array.isArray(value)) return encodeTaggedJson(TAG_ARRAY, toJson(value, path, maxDepth, allowance))
+  if (isPlainObject(value)) return encodeTaggedJson(TAG_OBJECT, fieldsToJson(value, path, maxDepth, allowance))
   return checkLeaf(value, path)
 }
 
@@ -177,7 +177,8 @@ const lengthOf = (value: unknown): number =>
   typeof value === 'string' || Array.isArray(value) || isBytes(value) ? value.length : 0
 
 /** Encodes tagged JSON. The tag is ASCII, so it takes a single byte. */
-const asText = (tag: number, json: unknown): Uint8Array => utf8(String.fromCharCode(tag) + JSON.stringify(json))
+const encodeTaggedJson = (tag: number, json: unknown): Uint8Array =>
+  utf8(String.fromCharCode(tag) + JSON.stringify(json))
 
 const checkLeaf = (value: unknown, path: Pointer): null | boolean | string | number | Date => {
   switch (typeof value) {
@@ -212,7 +213,9 @@ const toJson = (value: unknown, path: Pointer, maxDepth: number, allowance?: All
       refuse(path, 'an array with holes or with extra keys')
     return value.map((item, index) => {
       allowance?.spend(lengthOf(item))
-      return isSimple(item) && !Object.is(item, -0) ? item : toJson(item, `${path}/${index}`, maxDepth - 1, allowance)
+      return isValidPrimitive(item) && !Object.is(item, -0)
+        ? item
+        : toJson(item, `${path}/${index}`, maxDepth - 1, allowance)
     })
   }
   if (isBytes(value)) return { $bytes: base64(value) }
@@ -238,15 +241,15 @@ const fieldsToJson = (
 }
 
 /** Internal to this file; {@link scalarFault} converts it to text. */
-class Malformed extends Error {}
+class MalformedError extends Error {}
 
 const fromJson = (json: unknown, depth: number): Value => {
-  if (depth > MAX_STORED_DEPTH) throw new Malformed('it is nested too deep')
+  if (depth > MAX_STORED_DEPTH) throw new MalformedError('it is nested too deep')
   if (Array.isArray(json)) return Object.freeze(json.map((item) => fromJson(item, depth + 1)))
   if (typeof json !== 'object' || json === null) return json as Value
   const keys = Object.keys(json)
-  const only = keys.length === 1 ? keys[0]! : ''
-  if (/^\$[^$]/.test(only)) return fromSpecial(only, (json as Record<string, unknown>)[only])
+  const onlyKey = keys.length === 1 ? keys[0]! : ''
+  if (/^\$[^$]/.test(onlyKey)) return fromSpecial(onlyKey, (json as Record<string, unknown>)[onlyKey])
   return fieldsFromJson(json as Record<string, unknown>, depth)
 }
 
@@ -254,10 +257,10 @@ const fieldsFromJson = (json: Record<string, unknown>, depth: number): Data => {
   const out: Record<string, Value> = {}
   // Sorted here, because the stored order is that of the writer.
   for (const key of Object.keys(json).sort()) {
-    const own = key.startsWith('$$') ? key.slice(1) : key
-    const fault = key.startsWith('$') && own === key ? 'it has an unknown special value' : segmentFault(own)
-    if (fault) throw new Malformed(fault)
-    out[own] = fromJson(json[key], depth + 1)
+    const dataKey = key.startsWith('$$') ? key.slice(1) : key
+    const fault = key.startsWith('$') && dataKey === key ? 'it has an unknown special value' : segmentFault(dataKey)
+    if (fault) throw new MalformedError(fault)
+    out[dataKey] = fromJson(json[key], depth + 1)
   }
   return Object.freeze(out)
 }
@@ -266,28 +269,28 @@ const fromSpecial = (kind: string, body: unknown): Value => {
   if (kind === '$date' && typeof body === 'number' && Math.abs(body) <= 8.64e15) return new Date(body)
   if (kind === '$bytes' && typeof body === 'string') return fromBase64(body)
   if (kind === '$number' && body === '-0') return -0
-  throw new Malformed('it has an unknown special value')
+  throw new MalformedError('it has an unknown special value')
 }
 
 /** Deeper than any sensible limits.maxDepth. It protects the stack from malicious input. */
 const MAX_STORED_DEPTH = 256
 
-const storedText = (scalar: Uint8Array): Value => {
+const decodeTaggedJson = (scalar: Uint8Array): Value => {
   const json: unknown = JSON.parse(Buffer.from(scalar.buffer, scalar.byteOffset + 1, scalar.length - 1).toString())
   if (scalar[0] === TAG_ARRAY) return Array.isArray(json) ? fromJson(json, 0) : malformed('it is not an array')
   if (!isPlainObject(json)) return malformed('it is not an object')
   return fieldsFromJson(json, 0)
 }
 
-const malformed = (what: string): never => {
-  throw new Malformed(what)
+const malformed = (problem: string): never => {
+  throw new MalformedError(problem)
 }
 
 /**
  * Converts session data to JSON, with the same special objects as in stored arrays.
  * @throws INVALID_DATA
  */
-export const dataToJson = (data: object): object => fieldsToJson(checkTop(data), '', MAX_STORED_DEPTH)
+export const dataToJson = (data: object): object => fieldsToJson(checkTopLevel(data), '', MAX_STORED_DEPTH)
 
 /**
  * The reverse of {@link dataToJson}. The result is frozen.
@@ -295,9 +298,10 @@ export const dataToJson = (data: object): object => fieldsToJson(checkTop(data),
  */
 export const dataFromJson = (json: unknown): Data => {
   try {
-    return fieldsFromJson(checkTop(json), 0)
+    return fieldsFromJson(checkTopLevel(json), 0)
   } catch (error) {
-    if (error instanceof Malformed) throw new SojournError('INVALID_DATA', `the data is malformed: ${error.message}`)
+    if (error instanceof MalformedError)
+      throw new SojournError('INVALID_DATA', `the data is malformed: ${error.message}`)
     throw error
   }
 }
@@ -313,7 +317,7 @@ export const scalarFault = (scalar: Scalar): string | undefined => {
     return CONVERTED.test(String.fromCharCode(...scalar.subarray(1, 18))) ? undefined : 'a converted array is malformed'
   if (tag !== TAG_ARRAY && tag !== TAG_OBJECT && tag !== TAG_WHOLE) return 'a bytes value has an unknown tag'
   try {
-    storedText(scalar)
+    decodeTaggedJson(scalar)
     return undefined
   } catch (error) {
     return `a stored ${tag === TAG_ARRAY ? 'array' : 'object'} is malformed: ${(error as Error).message}`
@@ -326,7 +330,7 @@ export const fromScalar = (scalar: Scalar): Value => {
   if (!(scalar instanceof Uint8Array)) return scalar
   // These are visible only in a forged document.
   if (scalar[0] === TAG_CONVERTED || scalar[0] === TAG_LIST) return null
-  return scalar[0] === TAG_BYTES ? scalar.slice(1) : storedText(scalar)
+  return scalar[0] === TAG_BYTES ? scalar.slice(1) : decodeTaggedJson(scalar)
 }
 
 /** True if a value can be deeply frozen and so shared between readers, which excludes `Date` and bytes. */
@@ -364,31 +368,36 @@ export const sameValue = (a: unknown, b: unknown, depth = 0): boolean => {
 }
 
 /** The approximate minimum size of data in a record. Values that are nested too deeply count as 0. */
-export const weightOf = (value: unknown, depth = 0): number => {
+export const estimateBytes = (value: unknown, depth = 0): number => {
   if (depth > MAX_STORED_DEPTH) return 0
-  if (Array.isArray(value)) return value.reduce((sum: number, item) => sum + 1 + weightOf(item, depth + 1), 0)
+  if (Array.isArray(value)) return value.reduce((sum: number, item) => sum + 1 + estimateBytes(item, depth + 1), 0)
   if (!isPlainObject(value)) return lengthOf(value)
-  return Object.keys(value).reduce((sum, key) => sum + FIELD_BYTES + key.length + weightOf(value[key], depth + 1), 0)
+  return Object.keys(value).reduce(
+    (sum, key) => sum + FIELD_BYTES + key.length + estimateBytes(value[key], depth + 1),
+    0,
+  )
 }
 
 /**
  * Returns a mutable copy. Invalid values are kept, and refused when the copy is written. A spread copies a frozen object
  * or array several times faster than a loop.
- * @param copied called with each object and array of the copy and its original
+ * @param onCopy called with each object and array of the copy and its original
  */
-export const thaw = <T>(value: T, copied?: Copied): T => {
+export const mutableCopy = <T>(value: T, onCopy?: OnCopy): T => {
   if (Array.isArray(value)) {
     const items = [...value]
-    for (let at = 0; at < items.length; at++) if (typeof items[at] === 'object') items[at] = thaw(items[at], copied)
-    copied?.(items, value)
+    for (let at = 0; at < items.length; at++)
+      if (typeof items[at] === 'object') items[at] = mutableCopy(items[at], onCopy)
+    onCopy?.(items, value)
     return items as T
   }
   if (!isPlainObject(value))
     return (isDate(value) ? new Date(value) : isBytes(value) ? new Uint8Array(value) : value) as T
   const out: Record<string, unknown> = { ...value }
-  for (const key in out) if (typeof out[key] === 'object' && hasKey.call(out, key)) out[key] = thaw(out[key], copied)
-  copied?.(out, value)
+  for (const key in out)
+    if (typeof out[key] === 'object' && hasKey.call(out, key)) out[key] = mutableCopy(out[key], onCopy)
+  onCopy?.(out, value)
   return out as T
 }
 
-export type Copied = (copy: object, original: object) => void
+export type OnCopy = (copy: object, original: object) => void

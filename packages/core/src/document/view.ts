@@ -3,13 +3,13 @@
  * the previous one, so that unchanged objects are shared and not rebuilt.
  */
 
-import { elementsOf, keysIn, registersOf, searchIn, VALUE } from './arrays/list.js'
+import { createIndexFinder, elementsOf, keysIn, registersOf, VALUE } from './arrays/list.js'
 import { compareOpIds, type OpId, type Scalar } from './automerge/op.js'
 import type { Fold } from './fold.js'
-import { elementIdsOf, identify, identifyAs, identifyElements } from './identity.js'
+import { copyIdentity, elementIdsOf, identifyElements, setIdentity } from './identity.js'
 import { isList, isMap, type LiveMap, type Registers, singleValueIn } from './live.js'
-import { type Shown, scalarAt, shownAt } from './shown.js'
-import { type Data, fromScalar, isShareable, thaw, type Value } from './value.js'
+import { type Data, fromScalar, isShareable, mutableCopy, type Value } from './value.js'
+import { scalarAt, type VisibleContent, visibleAt } from './visible.js'
 
 /** The visible data: frozen, with sorted keys, and the same in every region. */
 export interface View {
@@ -25,59 +25,64 @@ export const materialize = (fold: Fold): View => {
     const data = fromScalar(whole) as Data
     return { data, shareable: isShareable(data) }
   }
-  const building = { shareable: true }
-  const data = build([fold.registers], building)
-  return { data, shareable: building.shareable }
+  const state = { shareable: true }
+  const data = buildObject([fold.registers], state)
+  return { data, shareable: state.shareable }
 }
 
 /** Returns a view that a caller may keep: it has its own dates and bytes, so that changing them affects nobody else. */
 export const viewForCaller = (view: View): View =>
-  view.shareable ? view : { data: isolated(view.data) as Data, shareable: false }
+  view.shareable ? view : { data: copyMutableParts(view.data) as Data, shareable: false }
 
 /** Copies the dates and bytes in a value, and the objects and arrays around them, which keep their identities. */
-const isolated = (value: Value): Value => {
+const copyMutableParts = (value: Value): Value => {
   if (typeof value !== 'object' || value === null) return value
-  if (value instanceof Date || value instanceof Uint8Array) return thaw(value)
+  if (value instanceof Date || value instanceof Uint8Array) return mutableCopy(value)
   let copy: object | undefined
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
     const original = (value as Data)[key]!
-    const inner = isolated(original)
+    const inner = copyMutableParts(original)
     if (inner === original) continue
     copy ??= Array.isArray(value) ? [...value] : { ...value }
     ;(copy as Record<string, Value>)[key] = inner
   }
   if (copy === undefined) return value
-  identifyAs(copy, value)
+  copyIdentity(copy, value)
   const ids = elementIdsOf(value)
   if (ids) identifyElements(copy, ids)
   return Object.freeze(copy) as Value
 }
 
-interface Building {
+interface BuildState {
   shareable: boolean
 }
 
 /** @param objects the registers of the merged maps, the latest first */
-const build = (objects: readonly Registers[], building: Building): Data => {
+const buildObject = (objects: readonly Registers[], state: BuildState): Data => {
   const out: Record<string, Value> = {}
   for (const key of [...keysIn(objects)].sort()) {
-    const value = valueAt(objects, key, building)
+    const value = valueAt(objects, key, state)
     if (value !== undefined) out[key] = value
   }
   return Object.freeze(out)
 }
 
 /** Returns an element's value from the previous view, if the element is unchanged. */
-type Known = (id: string, lists: readonly LiveMap[]) => Value | undefined
+type ElementCache = (id: string, lists: readonly LiveMap[]) => Value | undefined
 
-const valueAt = (objects: readonly Registers[], key: string, building: Building, known?: Known): Value | undefined => {
-  const shown = shownAt(objects, key)
-  if (shown === undefined) return undefined
-  if (shown.maps)
-    return isList(shown.maps[0]!) ? arrayOf(shown, shown.maps, building, known) : objectOf(shown.maps, building)
-  const value = fromScalar(scalarAt(objects, key, shown.top))
-  if (Array.isArray(value)) identify(value, [shown.top])
-  building.shareable &&= isShareable(value)
+const valueAt = (
+  objects: readonly Registers[],
+  key: string,
+  state: BuildState,
+  cached?: ElementCache,
+): Value | undefined => {
+  const visible = visibleAt(objects, key)
+  if (visible === undefined) return undefined
+  if (visible.maps)
+    return isList(visible.maps[0]!) ? arrayOf(visible, visible.maps, state, cached) : objectOf(visible.maps, state)
+  const value = fromScalar(scalarAt(objects, key, visible.top))
+  if (Array.isArray(value)) setIdentity(value, [visible.top])
+  state.shareable &&= isShareable(value)
   return value
 }
 
@@ -85,13 +90,18 @@ const valueAt = (objects: readonly Registers[], key: string, building: Building,
 export const valueIn = (objects: readonly Registers[], key: string): Value | undefined =>
   valueAt(objects, key, { shareable: true })
 
-const arrayOf = ({ top }: Shown, lists: readonly LiveMap[], building: Building, known?: Known): readonly Value[] => {
+const arrayOf = (
+  { top }: VisibleContent,
+  lists: readonly LiveMap[],
+  state: BuildState,
+  cached?: ElementCache,
+): readonly Value[] => {
   const elements = elementsOf(lists)
   const array = Object.freeze(
-    elements.map(({ id, maps }) => known?.(id, lists) ?? valueAt(registersOf(maps), VALUE, building)!),
+    elements.map(({ id, maps }) => cached?.(id, lists) ?? valueAt(registersOf(maps), VALUE, state)!),
   )
   // A converted array keeps its identity.
-  identify(array, isMap(top) ? lists : [top])
+  setIdentity(array, isMap(top) ? lists : [top])
   identifyElements(
     array,
     elements.map(({ id }) => id),
@@ -99,48 +109,56 @@ const arrayOf = ({ top }: Shown, lists: readonly LiveMap[], building: Building, 
   return array
 }
 
-const objectOf = (maps: readonly LiveMap[], building: Building): Data => {
-  const data = build(registersOf(maps), building)
-  identify(data, maps)
+const objectOf = (maps: readonly LiveMap[], state: BuildState): Data => {
+  const data = buildObject(registersOf(maps), state)
+  setIdentity(data, maps)
   return data
 }
 
 /** Builds the view of `after` from that of `before`, sharing unchanged parts. Undefined if all data is one value. */
 export const deriveView = (view: View, before: Fold, after: Fold): View | undefined => {
   if (singleValueIn(before.registers) || singleValueIn(after.registers)) return undefined
-  const building = { shareable: true }
-  const data = derive(view.data, before.registers, after.registers, building)
-  return { data, shareable: building.shareable && (view.shareable || isShareable(data)) }
+  const state = { shareable: true }
+  const data = deriveObject(view.data, before.registers, after.registers, state)
+  return { data, shareable: state.shareable && (view.shareable || isShareable(data)) }
 }
 
 /** @param data the data of `before`, which is not merged with other maps */
-const derive = (data: Data, before: Registers, after: Registers, building: Building): Data => {
+const deriveObject = (data: Data, before: Registers, after: Registers, state: BuildState): Data => {
   if (before === after) return data
-  let isSame = before.size === after.size
+  let hasSameKeys = before.size === after.size
   const changed = new Map<string, Value>()
   for (const [key, register] of after) {
     const old = before.get(key)
     if (old === register) continue
-    isSame &&= old !== undefined
-    const [was, is] = [old?.length === 1 ? old[0]! : undefined, register.length === 1 ? register[0]! : undefined]
-    if (was && is && isMap(was) && isMap(is) && !isList(was) && !isList(is) && compareOpIds(was, is) === 0) {
-      const inner = derive(data[key] as Data, was.value.registers, is.value.registers, building)
-      if (inner !== data[key]) identify(inner, [is])
+    hasSameKeys &&= old !== undefined
+    const [was, current] = [old?.length === 1 ? old[0]! : undefined, register.length === 1 ? register[0]! : undefined]
+    if (
+      was &&
+      current &&
+      isMap(was) &&
+      isMap(current) &&
+      !isList(was) &&
+      !isList(current) &&
+      compareOpIds(was, current) === 0
+    ) {
+      const inner = deriveObject(data[key] as Data, was.value.registers, current.value.registers, state)
+      if (inner !== data[key]) setIdentity(inner, [current])
       changed.set(key, inner)
-    } else changed.set(key, valueAt([after], key, building, unchangedIn(data[key], shownAt([before], key)?.maps))!)
+    } else changed.set(key, valueAt([after], key, state, unchangedIn(data[key], visibleAt([before], key)?.maps))!)
   }
-  if (isSame && changed.size === 0) return data
+  if (hasSameKeys && changed.size === 0) return data
   const out: Record<string, Value> = {}
-  for (const key of isSame ? Object.keys(data) : [...after.keys()].sort())
+  for (const key of hasSameKeys ? Object.keys(data) : [...after.keys()].sort())
     out[key] = changed.has(key) ? changed.get(key)! : data[key]!
   return Object.freeze(out)
 }
 
 /** Returns a lookup for the elements of the previous array whose operations have not changed. */
-const unchangedIn = (array: Value | undefined, before: readonly LiveMap[] | undefined): Known | undefined => {
+const unchangedIn = (array: Value | undefined, before: readonly LiveMap[] | undefined): ElementCache | undefined => {
   const ids = Array.isArray(array) ? elementIdsOf(array) : undefined
   if (ids === undefined || before === undefined) return undefined
-  const indexOf = searchIn(ids)
+  const indexOf = createIndexFinder(ids)
   return (id, lists) =>
     lists.length === before.length &&
     lists.every((list, at) => list.value.registers.get(id) === before[at]!.value.registers.get(id))
@@ -161,10 +179,10 @@ export interface FieldSet {
 export const setInView = (view: View, sets: readonly FieldSet[]): View => {
   let { data, shareable } = view
   for (const { path, value, id } of sets) {
-    const shown = fromScalar(value)
-    shareable &&= isShareable(shown)
-    if (id) identify(shown as object, [id])
-    data = withField(data, path, 0, shown)
+    const visible = fromScalar(value)
+    shareable &&= isShareable(visible)
+    if (id) setIdentity(visible as object, [id])
+    data = withField(data, path, 0, visible)
   }
   return { data, shareable: shareable || isShareable(data) }
 }
@@ -175,7 +193,7 @@ const withField = (data: Data, path: readonly string[], depth: number, value: Va
   if (depth < path.length - 1) {
     const old = data[key] as Data
     const object = withField(old, path, depth + 1, value)
-    identifyAs(object, old)
+    copyIdentity(object, old)
     inner = object
   }
   const isNew = !Object.hasOwn(data, key)

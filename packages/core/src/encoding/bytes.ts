@@ -10,7 +10,7 @@ import { nibble } from './hex.js'
  */
 
 /** Up to this length, strings are first tried as ASCII, which is faster than the native UTF-8 codec. */
-const SHORT_TEXT = 48
+const SHORT_TEXT_CHARS = 48
 
 /** A growing buffer. It can be reused after {@link finish}, {@link toPooledBytes} or {@link take}. */
 export class ByteWriter {
@@ -43,8 +43,8 @@ export class ByteWriter {
 
   #grow(count: number): void {
     const content = this.#memory.subarray(this.#start, this.#end)
-    const usual = this.#start === 0 ? 2 * this.#memory.length : this.#initialBytes
-    this.#buffer = new ArrayBuffer(Math.max(content.length + count, usual))
+    const preferredBytes = this.#start === 0 ? 2 * this.#memory.length : this.#initialBytes
+    this.#buffer = new ArrayBuffer(Math.max(content.length + count, preferredBytes))
     this.#bytes = Buffer.from(this.#buffer)
     this.#memory = new Uint8Array(this.#buffer)
     this.#memory.set(content)
@@ -92,7 +92,7 @@ export class ByteWriter {
   /** Writes bytes without a length. */
   raw(bytes: Uint8Array): this {
     const { length } = bytes
-    if (length <= FEW_WHOLE_BYTES) return this.copy(bytes, 0, length)
+    if (length <= MAX_LOOP_RAW_BYTES) return this.copy(bytes, 0, length)
     const at = this.#reserve(length)
     this.#memory.set(bytes, at)
     return this
@@ -102,14 +102,14 @@ export class ByteWriter {
   copy(bytes: Uint8Array, from: number, until: number): this {
     let at = this.#reserve(until - from)
     const memory = this.#memory
-    if (until - from > FEW_BYTES) memory.set(bytes.subarray(from, until), at)
+    if (until - from > MAX_LOOP_COPY_BYTES) memory.set(bytes.subarray(from, until), at)
     else for (let index = from; index < until; index++) memory[at++] = bytes[index]!
     return this
   }
 
   /** Copies a range of another writer's content. */
   part(inner: ByteWriter, from: number, until: number): this {
-    if (until - from <= FEW_BYTES) return this.copy(inner.#memory, inner.#start + from, inner.#start + until)
+    if (until - from <= MAX_LOOP_COPY_BYTES) return this.copy(inner.#memory, inner.#start + from, inner.#start + until)
     return this.raw(new Uint8Array(inner.#buffer, inner.#start + from, until - from))
   }
 
@@ -137,20 +137,22 @@ export class ByteWriter {
 
   /** Writes a string as length-prefixed UTF-8. */
   text(value: string): this {
-    if (value.length <= SHORT_TEXT) {
-      if (this.u8(value.length).#ascii(value)) return this
+    if (value.length <= SHORT_TEXT_CHARS) {
+      if (this.u8(value.length).#tryAscii(value)) return this
       this.#end--
     }
     const size = Buffer.byteLength(value)
-    return this.uint(size).#utf8(value, size)
+    return this.uint(size).#writeUtf8(value, size)
   }
 
   /** Writes a string as UTF-8, without a length. */
   rawText(value: string): this {
-    return value.length <= SHORT_TEXT && this.#ascii(value) ? this : this.#utf8(value, Buffer.byteLength(value))
+    return value.length <= SHORT_TEXT_CHARS && this.#tryAscii(value)
+      ? this
+      : this.#writeUtf8(value, Buffer.byteLength(value))
   }
 
-  #utf8(value: string, size: number): this {
+  #writeUtf8(value: string, size: number): this {
     const at = this.#reserve(size)
     // ASCII can skip the UTF-8 encoder. A lone surrogate takes three bytes, so it is never mistaken for ASCII.
     this.#bytes.write(value, at, size, size === value.length ? 'latin1' : 'utf8')
@@ -158,7 +160,7 @@ export class ByteWriter {
   }
 
   /** Writes a short string if it is ASCII. */
-  #ascii(value: string): boolean {
+  #tryAscii(value: string): boolean {
     const at = this.#reserve(value.length)
     const memory = this.#memory
     for (let index = 0; index < value.length; index++) {
@@ -192,7 +194,7 @@ export class ByteWriter {
   /** Moves the content into other memory, and returns a view of it there. */
   moveTo(target: Uint8Array, at: number): Uint8Array {
     const { length } = this
-    if (length > FEW_BYTES) this.#bytes.copy(target, at, this.#start, this.#end)
+    if (length > MAX_LOOP_COPY_BYTES) this.#bytes.copy(target, at, this.#start, this.#end)
     else for (let index = 0; index < length; index++) target[at + index] = this.#memory[this.#start + index]!
     this.clear()
     return target.subarray(at, at + length)
@@ -228,10 +230,10 @@ const MIN_TAKES_PER_BLOCK = 8
 const MAX_INTEGER_BYTES = 10
 
 /** Up to this length, a loop is faster than creating a view to copy. */
-const FEW_BYTES = 96
+const MAX_LOOP_COPY_BYTES = 96
 
 /** The same for a whole byte string, which needs no view. */
-const FEW_WHOLE_BYTES = 16
+const MAX_LOOP_RAW_BYTES = 16
 
 /** Reads an integer that {@link ByteWriter.uint} wrote. The bytes must be trusted. */
 export const uintAt = (bytes: Uint8Array, at: number): number => {
@@ -279,8 +281,8 @@ export class ByteReader {
     return this.#buffer.length - this.#at
   }
 
-  fail(what: string): never {
-    throw new SojournError(this.#code, `${what} (at byte ${this.#at} of ${this.#buffer.length})`)
+  fail(problem: string): never {
+    throw new SojournError(this.#code, `${problem} (at byte ${this.#at} of ${this.#buffer.length})`)
   }
 
   u8(): number {
@@ -364,8 +366,8 @@ export class ByteReader {
   /** Reads length-prefixed, valid UTF-8 of at most `max` bytes. */
   text(max: number): string {
     const size = this.uint(max)
-    if (size <= SHORT_TEXT && size <= this.left) {
-      const ascii = this.#ascii(size)
+    if (size <= SHORT_TEXT_CHARS && size <= this.left) {
+      const ascii = this.#tryAscii(size)
       if (ascii !== undefined) return ascii
     }
     const bytes = this.raw(size)
@@ -377,7 +379,7 @@ export class ByteReader {
   }
 
   /** Reads the next bytes as a string if they are all ASCII. */
-  #ascii(size: number): string | undefined {
+  #tryAscii(size: number): string | undefined {
     const end = this.#at + size
     for (let at = this.#at; at < end; at++) if (this.#buffer[at]! >= 0x80) return undefined
     const text =

@@ -20,7 +20,7 @@ export const isProduction = (): boolean => node?.env.NODE_ENV === 'production'
 export const isThisMachine = (host: string): boolean => /^(?:localhost|127\.[\d.]+|::1|\[::1\])$/.test(host)
 
 /** True for a URL whose traffic leaves this machine unencrypted. */
-export const isPlainRemote = (url: string): boolean => {
+export const isUnencryptedRemote = (url: string): boolean => {
   const { protocol, hostname } = new URL(url)
   return (protocol === 'ws:' || protocol === 'http:') && !isThisMachine(hostname)
 }
@@ -40,8 +40,8 @@ export const reportUnsafe = (finding: string): void => {
 
 /** Prints the findings that have not been printed yet, if there are any. */
 export const printUnsafe = (): void => {
-  const fresh = [...findings.keys()].filter((finding) => !findings.get(finding))
-  for (const finding of fresh) findings.set(finding, true)
-  if (fresh.length > 0)
-    printWarning('SOJOURN_UNSAFE', ['these settings are unsafe in production:', ...fresh].join('\n- '))
+  const unprinted = [...findings.keys()].filter((finding) => !findings.get(finding))
+  for (const finding of unprinted) findings.set(finding, true)
+  if (unprinted.length > 0)
+    printWarning('SOJOURN_UNSAFE', ['these settings are unsafe in production:', ...unprinted].join('\n- '))
 }

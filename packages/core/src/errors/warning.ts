@@ -1,7 +1,7 @@
 /** Prints warnings for developers. They go through `process.emitWarning`, which Node.js prints by default. */
 import { node } from '../ports/platform.js'
 
-const given = new Set<string>()
+const printedCodes = new Set<string>()
 
 /** Prints a warning. @param code identifies it, and begins with `SOJOURN_` */
 export const printWarning = (code: string, message: string, type = 'SojournWarning'): void => {
@@ -12,8 +12,8 @@ export const printWarning = (code: string, message: string, type = 'SojournWarni
 
 /** Prints the warning with this code once per process. */
 export const warnOnce = (code: string, message: string, type?: string): void => {
-  if (given.has(code)) return
-  given.add(code)
+  if (printedCodes.has(code)) return
+  printedCodes.add(code)
   printWarning(code, message, type)
 }
 

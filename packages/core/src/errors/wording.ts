@@ -13,19 +13,19 @@ export const quoted = (name: string): string => JSON.stringify(name)
 export const quotedList = (names: readonly string[]): string => names.map(quoted).join(', ')
 
 /** Formats a value for an error: scalars with at most 200 characters, everything else by its type. */
-export const shownValue = (value: unknown): string => {
+export const formatValue = (value: unknown): string => {
   if (typeof value === 'string') return JSON.stringify(withoutPassword(value).slice(0, MAX_SHOWN_CHARS))
   if (typeof value === 'bigint') return `${value}n`
   return kindOf(value)
 }
 
-/** Like {@link shownValue}, for values that may be secrets, ids or session data: shows only the length of a string. */
+/** Like {@link formatValue}, for values that may be secrets, ids or session data: shows only the length of a string. */
 export const maskedValue = (value: unknown): string =>
   typeof value === 'string' ? `a string of ${value.length} characters` : kindOf(value)
 
 /** Formats the value of an unknown option. Long strings are masked, because they could be secrets. */
 export const formatUnknownValue = (value: unknown): string =>
-  typeof value === 'string' && value.length > MAX_UNKNOWN_CHARS ? maskedValue(value) : shownValue(value)
+  typeof value === 'string' && value.length > MAX_UNKNOWN_CHARS ? maskedValue(value) : formatValue(value)
 
 const kindOf = (value: unknown): string => {
   if (typeof value === 'function') return 'a function'
@@ -54,13 +54,13 @@ export const withoutPassword = (text: string): string => {
 export const nearestName = (name: string, names: Iterable<string>): string | undefined => {
   const wanted = name.toLowerCase()
   let nearest: string | undefined
-  let fewest = Math.floor(wanted.length / CHARS_PER_TYPO) + 1
-  for (const each of names) {
-    if (Math.abs(each.length - wanted.length) >= fewest) continue
-    const distance = editDistance(wanted, each.toLowerCase())
-    if (distance >= fewest) continue
-    fewest = distance
-    nearest = each
+  let bestDistance = Math.floor(wanted.length / CHARS_PER_TYPO) + 1
+  for (const candidate of names) {
+    if (Math.abs(candidate.length - wanted.length) >= bestDistance) continue
+    const distance = editDistance(wanted, candidate.toLowerCase())
+    if (distance >= bestDistance) continue
+    bestDistance = distance
+    nearest = candidate
   }
   return nearest
 }

@@ -15,10 +15,10 @@ import { nibble } from '../encoding/hex.js'
  */
 export type Credentials = Uint8Array
 
-const ADDED = KEY_BYTES
-const UNTIL = ADDED + 8
+const ADDED_OFFSET = KEY_BYTES
+const UNTIL_OFFSET = ADDED_OFFSET + 8
 const UNTIL_BYTES = 8
-const ENTRY_BYTES = UNTIL + UNTIL_BYTES
+const ENTRY_BYTES = UNTIL_OFFSET + UNTIL_BYTES
 
 /**
  * The number of entries, including the floor, that a rotation usually keeps. Superseded secrets are dropped first,
@@ -29,7 +29,7 @@ const MAX_CREDENTIALS = 32
 export const MAX_FRESH_SECRETS = 128
 const FRESH_MS = 60_000
 /** The maximum number of secrets after a merge of partitioned regions. The next rotation prunes them. */
-const MAX_JOINED = 1_024
+const MAX_MERGED_CREDENTIALS = 1_024
 
 /**
  * The floor is a time before which only the listed secrets are valid. It keeps a dropped secret from coming back from a
@@ -55,20 +55,20 @@ const compareCredentials = (a: Credential, b: Credential): number =>
   a.added - b.added || (a.secret < b.secret ? -1 : a.secret > b.secret ? 1 : 0)
 
 const decode = (credentials: Credentials): Credential[] => {
-  const from = Buffer.from(credentials.buffer, credentials.byteOffset, credentials.byteLength)
+  const buffer = Buffer.from(credentials.buffer, credentials.byteOffset, credentials.byteLength)
   const out: Credential[] = []
-  for (let at = 0; at < from.length; at += ENTRY_BYTES)
+  for (let at = 0; at < buffer.length; at += ENTRY_BYTES)
     out.push({
-      secret: from.toString('hex', at, at + KEY_BYTES),
-      added: from.readDoubleLE(at + ADDED),
-      until: from.readDoubleLE(at + UNTIL),
+      secret: buffer.toString('hex', at, at + KEY_BYTES),
+      added: buffer.readDoubleLE(at + ADDED_OFFSET),
+      until: buffer.readDoubleLE(at + UNTIL_OFFSET),
     })
   return out
 }
 
 /** Sorts and encodes credentials into a new buffer. */
 const encode = (all: readonly Credential[]): Credentials => {
-  const kept = [...all].sort(compareCredentials).slice(-MAX_JOINED)
+  const kept = [...all].sort(compareCredentials).slice(-MAX_MERGED_CREDENTIALS)
   for (const { secret, added, until } of kept) writer.hex(secret).f64(added).f64(until)
   return writer.finish()
 }
@@ -81,17 +81,18 @@ const writer = new ByteWriter(ENTRY_BYTES)
  */
 export const credentialsFault = (bytes: Uint8Array): string | undefined => {
   const count = bytes.length / ENTRY_BYTES
-  if (!Number.isInteger(count) || count === 0 || count > MAX_JOINED) return 'credentials have a wrong length'
-  const from = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-  for (let at = 0; at < from.length; at += ENTRY_BYTES) {
-    const added = from.readDoubleLE(at + ADDED)
-    if (!isTime(added) || !isTime(from.readDoubleLE(at + UNTIL))) return 'a credential has a wrong time'
+  if (!Number.isInteger(count) || count === 0 || count > MAX_MERGED_CREDENTIALS)
+    return 'credentials have a wrong length'
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
+  for (let at = 0; at < buffer.length; at += ENTRY_BYTES) {
+    const added = buffer.readDoubleLE(at + ADDED_OFFSET)
+    if (!isTime(added) || !isTime(buffer.readDoubleLE(at + UNTIL_OFFSET))) return 'a credential has a wrong time'
     for (let other = 0; other < at; other += ENTRY_BYTES)
-      if (compareHashes(from, other, at) === 0) return 'a credential appears twice'
+      if (compareHashes(buffer, other, at) === 0) return 'a credential appears twice'
     if (at === 0) continue
     // The order must be exact, so that equal states have equal bytes.
     const before = at - ENTRY_BYTES
-    const order = from.readDoubleLE(before + ADDED) - added || compareHashes(from, before, at)
+    const order = buffer.readDoubleLE(before + ADDED_OFFSET) - added || compareHashes(buffer, before, at)
     if (order >= 0) return 'credentials are not in order'
   }
   return undefined
@@ -104,7 +105,7 @@ const compareHashes = (bytes: Buffer, a: number, b: number): number =>
   bytes.compare(bytes, b, b + KEY_BYTES, a, a + KEY_BYTES)
 
 /** Splits credentials into two record parts: the latest, as many as earlier versions accept, and the rest, if any. */
-export const partsOfCredentials = (
+export const splitCredentials = (
   credentials: Credentials,
 ): { readonly latest: Credentials; readonly earlier: Credentials | undefined } => {
   const at = credentials.length - MAX_CREDENTIALS * ENTRY_BYTES
@@ -114,10 +115,10 @@ export const partsOfCredentials = (
 }
 
 /** Combines the two parts of a record. An earlier version may have merged each of them separately. */
-export const wholeCredentials = (latest: Credentials, earlier: Credentials): Credentials => {
+export const combineCredentials = (latest: Credentials, earlier: Credentials): Credentials => {
   const all = new Map(decode(earlier).map((each) => [each.secret, each]))
   for (const each of decode(latest)) {
-    const until = sooner(each.until, all.get(each.secret)?.until ?? 0)
+    const until = earlierExpiry(each.until, all.get(each.secret)?.until ?? 0)
     all.set(each.secret, { ...each, until })
   }
   return encode([...all.values()])
@@ -147,7 +148,7 @@ export type SecretMatch = 'open' | 'unknown' | 'reused'
  * Checks if a secret opens a session at `now`. All hashes are compared, in constant time.
  * @param secret undefined for an id without one
  */
-export const opening = (
+export const matchSecret = (
   credentials: Credentials | undefined,
   secret: SecretHash | undefined,
   now: number,
@@ -158,7 +159,7 @@ export const opening = (
   let found = -1
   for (let at = 0; at < credentials.length; at += ENTRY_BYTES) if (differenceAt(credentials, at) === 0) found = at
   if (found < 0) return 'unknown'
-  for (let byte = 0; byte < UNTIL_BYTES; byte++) PRESENTED[byte] = credentials[found + UNTIL + byte]!
+  for (let byte = 0; byte < UNTIL_BYTES; byte++) PRESENTED[byte] = credentials[found + UNTIL_OFFSET + byte]!
   const until = PRESENTED_UNTIL.getFloat64(0, true)
   return until === 0 || now < until ? 'open' : 'reused'
 }
@@ -183,14 +184,14 @@ export const opensUntil = (
   credentials: Credentials | undefined,
   secretOf: () => SecretHash | undefined,
 ): number | undefined => {
-  if (credentials === undefined || !someSuperseded(credentials)) return undefined
+  if (credentials === undefined || !hasSupersededSecret(credentials)) return undefined
   const secret = secretOf()
   const found = decode(credentials).find((each) => each.secret === secret)
   return found === undefined || found.until === 0 ? undefined : found.until
 }
 
-const someSuperseded = (credentials: Credentials): boolean => {
-  for (let at = UNTIL; at < credentials.length; at += ENTRY_BYTES)
+const hasSupersededSecret = (credentials: Credentials): boolean => {
+  for (let at = UNTIL_OFFSET; at < credentials.length; at += ENTRY_BYTES)
     for (let byte = at; byte < at + UNTIL_BYTES; byte++) if (credentials[byte] !== 0) return true
   return false
 }
@@ -198,7 +199,7 @@ const someSuperseded = (credentials: Credentials): boolean => {
 const isJustIssued = ({ added, until }: Credential, now: number): boolean => until === 0 && added > now - FRESH_MS
 
 /** True if the session has the maximum number of fresh secrets, so that another rotation must wait. */
-export const isCrowded = (credentials: Credentials, now: number): boolean =>
+export const hasMaxFreshSecrets = (credentials: Credentials, now: number): boolean =>
   credentials.length >= MAX_FRESH_SECRETS * ENTRY_BYTES &&
   decode(credentials).filter((each) => isJustIssued(each, now)).length >= MAX_FRESH_SECRETS
 
@@ -210,9 +211,9 @@ const PARALLEL_MS = 1_000
  * presented one. A single client continues with one of the latest secrets, even after parallel requests and lost
  * responses.
  */
-export const isForked = (credentials: Credentials, shown: SecretHash, graceMs: number): boolean => {
+export const isForked = (credentials: Credentials, presented: SecretHash, graceMs: number): boolean => {
   const all = decode(credentials)
-  const own = all.find(({ secret }) => secret === shown)
+  const own = all.find(({ secret }) => secret === presented)
   // The secrets after a superseded one may be its own successors.
   return own?.until === 0 && all.some(({ added }) => added > own.added + Math.max(graceMs, PARALLEL_MS))
 }
@@ -223,7 +224,7 @@ export const isForked = (credentials: Credentials, shown: SecretHash, graceMs: n
  */
 export const supersede = (
   credentials: Credentials,
-  shown: SecretHash,
+  presented: SecretHash,
   next: SecretHash,
   now: number,
   graceMs: number,
@@ -233,21 +234,17 @@ export const supersede = (
   const before = decode(credentials)
   const latest = before.reduce((time, { added }) => Math.max(time, added), 0)
   const all = [
-    ...before.map((each) => (each.secret === shown ? { ...each, until: sooner(each.until, until) } : each)),
+    ...before.map((each) => (each.secret === presented ? { ...each, until: earlierExpiry(each.until, until) } : each)),
     // Later than all earlier secrets even if the clock is behind, so that the older ones are dropped first.
     { secret: next, added: Math.max(now, latest + 1), until: 0 },
   ]
   if (all.length <= MAX_CREDENTIALS) return encode(all)
-  const isFresh = (each: Credential) => isJustIssued(each, now) || (each.secret === shown && each.until > now)
-  return encode(pruned(all, now, isFresh))
+  const isFresh = (each: Credential) => isJustIssued(each, now) || (each.secret === presented && each.until > now)
+  return encode(prune(all, now, isFresh))
 }
 
 /** Drops expired secrets first, then those in their grace period, then the rest, oldest first. Fresh ones are kept. */
-const pruned = (
-  all: readonly Credential[],
-  now: number,
-  isFresh: (credential: Credential) => boolean,
-): Credential[] => {
+const prune = (all: readonly Credential[], now: number, isFresh: (credential: Credential) => boolean): Credential[] => {
   const keepPriority = (each: Credential) => (isFresh(each) ? 3 : each.until === 0 ? 2 : now < each.until ? 1 : 0)
   const secrets = all
     .filter(({ secret }) => secret !== FLOOR)
@@ -257,7 +254,7 @@ const pruned = (
 }
 
 /** The earlier of two expiry times, where 0 means never. */
-const sooner = (a: number, b: number): number => (a === 0 ? b : b === 0 ? a : Math.min(a, b))
+const earlierExpiry = (a: number, b: number): number => (a === 0 ? b : b === 0 ? a : Math.min(a, b))
 
 /**
  * Merges credentials: the union without secrets that one side has dropped. A secret that one side has superseded is
@@ -282,7 +279,7 @@ export const joinCredentials = (a: Credentials | undefined, b: Credentials | und
         ? {
             secret: ours.secret,
             added: Math.min(ours.added, theirs.added),
-            until: sooner(ours.until, theirs.until),
+            until: earlierExpiry(ours.until, theirs.until),
           }
         : theirs,
     )

@@ -11,7 +11,7 @@ import { compareStamps, type Stamp, stampText } from '../record/stamp.js'
 import type { Identity, SubjectHash } from './identity.js'
 
 /** A session that a cutoff does not end. */
-export interface Exception {
+export interface SparedSession {
   readonly key: SessionKey
   /**
    * The session's last login as known to the region that wrote the cutoff, so earlier cutoffs do not apply to it.
@@ -24,7 +24,7 @@ export interface CutoffEntry {
   readonly stamp: Stamp
   readonly reason: EndReason
   /** Ordered by key. */
-  readonly except: readonly Exception[]
+  readonly except: readonly SparedSession[]
   /** The time by which all sessions that it can end have expired, in milliseconds since the epoch. */
   readonly horizon: number
 }
@@ -61,15 +61,15 @@ const isCovered = (entry: CutoffEntry, by: CutoffEntry): boolean =>
   by.except.every((exception) => isSparedBy(entry, exception))
 
 /** True if the entry does not end this session either, because it was authenticated later or is an exception. */
-const isSparedBy = ({ stamp, except }: CutoffEntry, { key, since }: Exception): boolean => {
+const isSparedBy = ({ stamp, except }: CutoffEntry, { key, since }: SparedSession): boolean => {
   if (since && compareStamps(since, stamp) > 0) return true
   const own = except.find((each) => each.key === key)
   return own !== undefined && (own.since === undefined || (since !== undefined && compareStamps(since, own.since) >= 0))
 }
 
 /** Removes entries that another one covers, and those whose sessions had expired when the latest one was written. */
-const reduced = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
-  const distinct = new Map(entries.map((entry) => [textOf(entry), entry]))
+const withoutRedundant = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
+  const distinct = new Map(entries.map((entry) => [entryText(entry), entry]))
   const all = [...distinct.values()].sort((a, b) => compareStamps(a.stamp, b.stamp) || compareText(a, b))
   const latest = Math.max(0, ...all.map(({ stamp }) => stamp.time))
   return all.filter(
@@ -79,11 +79,11 @@ const reduced = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
   )
 }
 
-const textOf = ({ stamp, reason, except, horizon }: CutoffEntry): string =>
+const entryText = ({ stamp, reason, except, horizon }: CutoffEntry): string =>
   `${stampText(stamp)} ${reason} ${horizon} ${except.map(({ key, since }) => key + (since ? `@${stampText(since)}` : '')).join(',')}`
 
 const compareText = (a: CutoffEntry, b: CutoffEntry): number => {
-  const [x, y] = [textOf(a), textOf(b)]
+  const [x, y] = [entryText(a), entryText(b)]
   return x < y ? -1 : x > y ? 1 : 0
 }
 
@@ -92,7 +92,7 @@ export const joinCutoffs = (a: Cutoff | undefined, b: Cutoff | undefined): Cutof
   if (a === undefined || b === undefined || a === b) return a ?? b
   // Two subjects under one key are invalid, but all regions must keep the same one.
   if (a.subject !== b.subject) return a.subject > b.subject ? a : b
-  const joined: Cutoff = { subject: a.subject, entries: reduced([...a.entries, ...b.entries]) }
+  const joined: Cutoff = { subject: a.subject, entries: withoutRedundant([...a.entries, ...b.entries]) }
   return sameCutoff(joined, a) ? a : joined
 }
 
@@ -100,7 +100,7 @@ export const sameCutoff = (a: Cutoff | undefined, b: Cutoff | undefined): boolea
 
 /** Serializes a cutoff for the record's version hash. Empty if there is none. */
 export const cutoffText = (cutoff: Cutoff | undefined): string =>
-  cutoff === undefined ? '' : ` cutoff ${cutoff.subject} ${cutoff.entries.map(textOf).join(' ')}`
+  cutoff === undefined ? '' : ` cutoff ${cutoff.subject} ${cutoff.entries.map(entryText).join(' ')}`
 
 /** Returns the first entry that ends the session, if any. */
 export const cutoffThatEnds = (
@@ -111,11 +111,11 @@ export const cutoffThatEnds = (
   const { authentication } = identity ?? {}
   return cutoff === undefined || authentication?.subject !== cutoff.subject
     ? undefined
-    : cutByEntry(cutoff.entries, key, authentication)
+    : entryThatEnds(cutoff.entries, key, authentication)
 }
 
 /** Like {@link cutoffThatEnds}, for a login whose subject is known to match. */
-export const cutByEntry = (
+export const entryThatEnds = (
   entries: readonly CutoffEntry[],
   key: SessionKey,
   authentication: { readonly stamp: Stamp },
@@ -140,32 +140,35 @@ export const writeCutoff = (
   }
 }
 
-export const readCutoff = (from: ByteReader, readStamp: (from: ByteReader) => Stamp): Cutoff => {
-  const subject = from.hex(KEY_BYTES)
+export const readCutoff = (reader: ByteReader, readStamp: (reader: ByteReader) => Stamp): Cutoff => {
+  const subject = reader.hex(KEY_BYTES)
   const entries: CutoffEntry[] = []
-  for (let count = from.uint(MAX_CUTOFF_ENTRIES); count > 0; count--) {
-    const stamp = readStamp(from)
-    const reason = END_REASONS[from.u8()] ?? from.fail('an end has an unknown reason')
-    const horizon = from.uint()
-    const except: Exception[] = []
-    for (let left = from.uint(MAX_EXCEPT); left > 0; left--) except.push(readException(from, readStamp))
+  for (let count = reader.uint(MAX_CUTOFF_ENTRIES); count > 0; count--) {
+    const stamp = readStamp(reader)
+    const reason = END_REASONS[reader.u8()] ?? reader.fail('an end has an unknown reason')
+    const horizon = reader.uint()
+    const except: SparedSession[] = []
+    for (let left = reader.uint(MAX_EXCEPT); left > 0; left--) except.push(readException(reader, readStamp))
     if (except.some(({ key }, index) => index > 0 && except[index - 1]!.key >= key))
-      from.fail('exceptions are not in order')
+      reader.fail('exceptions are not in order')
     entries.push({ stamp, reason, except, horizon })
   }
   // Refuse entries that are not reduced: they would change when merged with themselves, and never converge.
-  if (entries.length === 0 || cutoffText({ subject, entries }) !== cutoffText({ subject, entries: reduced(entries) }))
-    from.fail('cutoffs cover each other, or are not in order')
+  if (
+    entries.length === 0 ||
+    cutoffText({ subject, entries }) !== cutoffText({ subject, entries: withoutRedundant(entries) })
+  )
+    reader.fail('cutoffs cover each other, or are not in order')
   return { subject, entries }
 }
 
-const readException = (from: ByteReader, readStamp: (from: ByteReader) => Stamp): Exception => {
-  const key = from.hex(KEY_BYTES)
-  return { key, since: from.flag() ? readStamp(from) : undefined }
+const readException = (reader: ByteReader, readStamp: (reader: ByteReader) => Stamp): SparedSession => {
+  const key = reader.hex(KEY_BYTES)
+  return { key, since: reader.flag() ? readStamp(reader) : undefined }
 }
 
 /** Adds an entry to the cutoffs of a subject. */
 export const withCutoff = (before: Cutoff | undefined, subject: SubjectHash, entry: CutoffEntry): Cutoff => ({
   subject,
-  entries: reduced([...(before?.entries ?? []), entry]),
+  entries: withoutRedundant([...(before?.entries ?? []), entry]),
 })

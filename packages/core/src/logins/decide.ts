@@ -6,14 +6,14 @@
 import type { SecretHash, SessionKey } from '../api/session-id.js'
 import type { ActorId } from '../document/automerge/op.js'
 import { SojournError } from '../errors/errors.js'
-import { type Decided, type Decision, notFound } from '../record/decide.js'
-import { type End, joinEnds, openLease, type Renewal, renewLease, timeOfUse } from '../record/lifetime.js'
+import { CompactRecord, type RecordParts, withParts } from '../record/compact-record.js'
+import { type Decision, type DecisionOrRefusal, notFound } from '../record/decide.js'
+import { type End, joinEnds, newIdleDeadline, type Renewal, renewIdleDeadline, timeOfUse } from '../record/lifetime.js'
 import { type EndedRecord, isVisible, type LiveRecord, type SessionRecord } from '../record/record.js'
-import { type RecordParts, RestingRecord, withParts } from '../record/resting-record.js'
-import { isCrowded, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
+import { hasMaxFreshSecrets, isForked, MAX_FRESH_SECRETS, newCredentials, supersede } from './credentials.js'
 import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
 import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
-import { fromProvider } from './provider-session.js'
+import { withProviderSession } from './provider-session.js'
 
 /** Logs a user in: a new secret, a subject and a new limit in one commit. All previous secrets become invalid. */
 export const elevateSession = (
@@ -25,18 +25,18 @@ export const elevateSession = (
     readonly renewal: Renewal
     readonly stamps: ActorId
   },
-): Decided => {
+): DecisionOrRefusal => {
   if (current === undefined || !isVisible(current, now)) return notFound()
   const { identity, lifetimeMs, renewal, stamps } = request
   const { createdAt, horizon } = current.limit
-  const deadline = timeOfUse(current.lease, now, renewal) + lifetimeMs
+  const deadline = timeOfUse(current.idle, now, renewal) + lifetimeMs
   const elevated = withParts(current, {
-    lease: renewLease(current.lease, now, stamps, renewal),
+    idle: renewIdleDeadline(current.idle, now, stamps, renewal),
     limit: { createdAt, deadline, horizon: Math.max(horizon, deadline) },
     identity: newIdentity(identity, current.identity?.authentication?.stamp, now, stamps),
     others: current.others,
   })
-  const next = fromProvider(elevated, identity.providerSession)
+  const next = withProviderSession(elevated, identity.providerSession)
   return { next, item: undefined, event: { name: 'elevated' } }
 }
 
@@ -51,45 +51,53 @@ export const rotateSecret = (
     readonly renewal: Renewal
     readonly stamps: ActorId
   },
-): Decided & { readonly isForked?: boolean } => {
+): DecisionOrRefusal & { readonly isForked?: boolean } => {
   if (current === undefined || !isVisible(current, now) || !current.identity?.credentials) return notFound()
   const { shown, next, graceMs, renewal, stamps } = request
   const { authentication, credentials } = current.identity
-  if (isCrowded(credentials, now)) {
-    const why = `the session got ${MAX_FRESH_SECRETS} ids within a minute, which all still work. Use one of them, or rotate later`
-    return { refusal: new SojournError('OVERLOADED', why, { limit: MAX_FRESH_SECRETS }) }
+  if (hasMaxFreshSecrets(credentials, now)) {
+    const message = `the session got ${MAX_FRESH_SECRETS} ids within a minute, which all still work. Use one of them, or rotate later`
+    return { refusal: new SojournError('OVERLOADED', message, { limit: MAX_FRESH_SECRETS }) }
   }
   const identity = { authentication, credentials: supersede(credentials, shown, next, now, graceMs) }
   return {
-    next: withParts(current, { ...partsOf(current), lease: renewLease(current.lease, now, stamps, renewal), identity }),
+    next: withParts(current, {
+      ...partsOf(current),
+      idle: renewIdleDeadline(current.idle, now, stamps, renewal),
+      identity,
+    }),
     item: undefined,
     event: { name: 'rotated' },
     isForked: isForked(credentials, shown, graceMs),
   }
 }
 
-const partsOf = ({ lease, limit, identity, others }: LiveRecord): RecordParts => ({ lease, limit, identity, others })
+const partsOf = ({ idle, limit, identity, others }: LiveRecord): RecordParts => ({ idle, limit, identity, others })
 
 /** The tombstone of a session that a cutoff ends. It is the same in every region. */
-const cutRecord = (record: LiveRecord, { reason, stamp }: CutoffEntry): EndedRecord => ({
+const tombstoneFor = (record: LiveRecord, { reason, stamp }: CutoffEntry): EndedRecord => ({
   kind: 'ended',
   end: { reason, stamp, horizon: record.limit.horizon },
 })
 
 /** Ends a session to which a cutoff applies. */
-export const cutSession = (key: SessionKey, record: LiveRecord, entry: CutoffEntry): Decision => {
-  const next = cutRecord(record, entry)
+export const endByCutoff = (key: SessionKey, record: LiveRecord, entry: CutoffEntry): Decision => {
+  const next = tombstoneFor(record, entry)
   return { next, item: { type: 'end', key, end: next.end }, event: { name: 'ended', reason: entry.reason } }
 }
 
 /** Adds a cutoff to those of a subject. */
-export const cutOff = (current: SessionRecord | undefined, subject: SubjectHash, entry: CutoffEntry): Decided => {
+export const addCutoff = (
+  current: SessionRecord | undefined,
+  subject: SubjectHash,
+  entry: CutoffEntry,
+): DecisionOrRefusal => {
   const before = current?.kind === 'ended' ? current : undefined
   const cutoff = withCutoff(before?.cutoff, subject, entry)
   // The limit blocks only growth: other regions' entries may already exceed it, and a new entry may replace some.
   if (cutoff.entries.length > Math.max(MAX_OWN_ENTRIES, before?.cutoff?.entries.length ?? 0)) {
-    const why = `${MAX_OWN_ENTRIES} cutoffs of this subject have exceptions that were not known. End the subject without exceptions`
-    return { refusal: new SojournError('OVERLOADED', why, { limit: MAX_OWN_ENTRIES }) }
+    const message = `${MAX_OWN_ENTRIES} cutoffs of this subject have exceptions that were not known. End the subject without exceptions`
+    return { refusal: new SojournError('OVERLOADED', message, { limit: MAX_OWN_ENTRIES }) }
   }
   const end = before ? joinEnds(before.end, endOf(entry)) : endOf(entry)
   const next: EndedRecord = { kind: 'ended', end, cutoff, ...(before?.others && { others: before.others }) }
@@ -117,13 +125,13 @@ export const createSuccessorSession = (
       readonly idleTimeoutMs?: number | undefined
     }
   },
-): Decided => {
+): DecisionOrRefusal => {
   if (current === undefined || !isVisible(current, now)) return notFound()
   const { document, stamps, secret, login } = request
   const { authentication } = current.identity ?? {}
   const deadline = now + (login?.lifetimeMs ?? 0)
-  const next = new RestingRecord(document(), {
-    lease: openLease(login?.idleTimeoutMs ?? current.lease.idleTimeoutMs, now, stamps),
+  const next = new CompactRecord(document(), {
+    idle: newIdleDeadline(login?.idleTimeoutMs ?? current.idle.idleTimeoutMs, now, stamps),
     limit: login
       ? { createdAt: current.limit.createdAt, deadline, horizon: deadline + login.prolongedMs }
       : current.limit,
@@ -133,5 +141,9 @@ export const createSuccessorSession = (
     },
     others: current.others,
   })
-  return { next: fromProvider(next, login?.identity.providerSession), item: undefined, event: { name: 'created' } }
+  return {
+    next: withProviderSession(next, login?.identity.providerSession),
+    item: undefined,
+    event: { name: 'created' },
+  }
 }

@@ -20,12 +20,12 @@ export interface Authentication {
   readonly stamp: Stamp
   /** Undefined if nobody logged in, and only the device was named. */
   readonly subject: SubjectHash | undefined
-  /** The {@link Details}, kept encoded because few callers need them. */
+  /** The {@link LoginDetails}, kept encoded because few callers need them. */
   readonly details: Uint8Array
 }
 
 /** The visible details of a login. */
-export interface Details {
+export interface LoginDetails {
   /** The subject, encrypted under a key of the cluster. */
   readonly encryptedSubject: Uint8Array | undefined
   readonly device: string | undefined
@@ -44,12 +44,12 @@ export interface Identity {
   readonly credentials: Credentials | undefined
 }
 
-const MAX_SEALED_BYTES = 1_024
+const MAX_ENCRYPTED_SUBJECT_BYTES = 1_024
 const MAX_REGION_BYTES = 256
 const MAX_DETAILS_BYTES = 4_096
 
 /** Truncates a label, such as a User-Agent, to whole characters within the limit. Returns undefined if it is empty. */
-const labelOf = (text: string | null | undefined, maxBytes: number): string | undefined => {
+const truncateLabel = (text: string | null | undefined, maxBytes: number): string | undefined => {
   // A UTF-16 code unit takes at least one byte, so no more than this can fit.
   const bytes = Buffer.from(text?.slice(0, maxBytes).toWellFormed() ?? '')
   let end = Math.min(bytes.length, maxBytes)
@@ -63,28 +63,28 @@ export interface LoginLabels {
   readonly auth?: { readonly acr?: string | null | undefined; readonly amr?: readonly string[] | undefined } | undefined
 }
 
-interface KeptLabels {
+interface TruncatedLabels {
   readonly device?: string | undefined
   readonly auth?: { readonly acr?: string | undefined } | undefined
 }
 
 /** Returns a login with its labels truncated to their limits. */
-export const withLabels = <L extends LoginLabels>(login: L): L & KeptLabels => {
+export const withTruncatedLabels = <L extends LoginLabels>(login: L): L & TruncatedLabels => {
   const { device, auth } = login
-  if (device === undefined && auth === undefined) return login as L & KeptLabels
-  const amr = auth?.amr?.map((method) => labelOf(method, MAX_AMR_BYTES)).filter((method) => method !== undefined)
+  if (device === undefined && auth === undefined) return login as L & TruncatedLabels
+  const amr = auth?.amr?.map((method) => truncateLabel(method, MAX_AMR_BYTES)).filter((method) => method !== undefined)
   return {
     ...login,
-    device: labelOf(device, MAX_DEVICE_BYTES),
-    auth: auth && { ...auth, acr: labelOf(auth.acr, MAX_ACR_BYTES), amr },
+    device: truncateLabel(device, MAX_DEVICE_BYTES),
+    auth: auth && { ...auth, acr: truncateLabel(auth.acr, MAX_ACR_BYTES), amr },
   }
 }
 
 const writer = new ByteWriter(512)
 
-export const encodeDetails = ({ encryptedSubject, device, time, acr, amr, region }: Details): Uint8Array => {
+export const encodeDetails = ({ encryptedSubject, device, time, acr, amr, region }: LoginDetails): Uint8Array => {
   writer
-    .bytes(encryptedSubject ?? NOTHING)
+    .bytes(encryptedSubject ?? NO_BYTES)
     .text(device ?? '')
     .uint(time)
     .text(acr ?? '')
@@ -93,21 +93,21 @@ export const encodeDetails = ({ encryptedSubject, device, time, acr, amr, region
   return writer.text(region).finish()
 }
 
-const NOTHING = new Uint8Array(0)
+const NO_BYTES = new Uint8Array(0)
 
 /** @throws RECORD_INVALID */
-export const decodeDetails = (bytes: Uint8Array): Details => {
-  const from = new ByteReader(bytes, 'RECORD_INVALID')
-  const sealed = from.bytes(MAX_SEALED_BYTES)
-  const device = from.text(MAX_DEVICE_BYTES)
-  const time = from.uint()
-  const acr = from.text(MAX_ACR_BYTES)
+export const decodeDetails = (bytes: Uint8Array): LoginDetails => {
+  const reader = new ByteReader(bytes, 'RECORD_INVALID')
+  const encrypted = reader.bytes(MAX_ENCRYPTED_SUBJECT_BYTES)
+  const device = reader.text(MAX_DEVICE_BYTES)
+  const time = reader.uint()
+  const acr = reader.text(MAX_ACR_BYTES)
   const amr: string[] = []
-  for (let count = from.uint(MAX_AMR); count > 0; count--) amr.push(from.text(MAX_AMR_BYTES))
-  const region = from.text(MAX_REGION_BYTES)
-  from.end()
+  for (let count = reader.uint(MAX_AMR); count > 0; count--) amr.push(reader.text(MAX_AMR_BYTES))
+  const region = reader.text(MAX_REGION_BYTES)
+  reader.end()
   return {
-    encryptedSubject: sealed.length > 0 ? sealed : undefined,
+    encryptedSubject: encrypted.length > 0 ? encrypted : undefined,
     device: device === '' ? undefined : device,
     time,
     acr: acr === '' ? undefined : acr,
@@ -129,10 +129,10 @@ export const writeAuthentication = (out: ByteWriter, { subject, details }: Authe
   return out.bytes(details)
 }
 
-export const readAuthentication = (from: ByteReader, stamp: Stamp): Authentication => {
-  const subject = from.flag() ? from.hex(KEY_BYTES) : undefined
+export const readAuthentication = (reader: ByteReader, stamp: Stamp): Authentication => {
+  const subject = reader.flag() ? reader.hex(KEY_BYTES) : undefined
   // Copied, so that it does not keep the whole frame in memory.
-  const details = new Uint8Array(from.bytes(MAX_DETAILS_BYTES))
+  const details = new Uint8Array(reader.bytes(MAX_DETAILS_BYTES))
   decodeDetails(details)
   return { stamp, subject, details }
 }
@@ -163,17 +163,17 @@ export const joinIdentities = (a: Identity | undefined, b: Identity | undefined)
 export const sameIdentity = (a: Identity | undefined, b: Identity | undefined): boolean =>
   a === b ||
   (compareAuthentications(a?.authentication, b?.authentication) === 0 &&
-    Buffer.compare(a?.credentials ?? NOTHING, b?.credentials ?? NOTHING) === 0)
+    Buffer.compare(a?.credentials ?? NO_BYTES, b?.credentials ?? NO_BYTES) === 0)
 
-const hex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? NOTHING).toString('hex')
+const hex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? NO_BYTES).toString('hex')
 
 /** Serializes an identity for the record's version hash. Empty if there is none. */
 export const identityText = (identity: Identity | undefined): string => {
   if (identity === undefined) return ''
   const { authentication, credentials } = identity
   const { stamp, subject = '', details } = authentication ?? {}
-  const named = stamp ? `${stampText(stamp)} ${subject} ${hex(details)}` : ''
-  return ` identity ${named} ${hex(credentials)}`
+  const loginText = stamp ? `${stampText(stamp)} ${subject} ${hex(details)}` : ''
+  return ` identity ${loginText} ${hex(credentials)}`
 }
 
 /** The identity of a new login or session. */
@@ -198,10 +198,10 @@ export const newIdentity = (
   actor: ActorId,
 ): Identity | undefined => {
   if (secret === undefined && authentication === undefined) return undefined
-  const overtaken =
+  const needsLaterStamp =
     authentication && before && compareStamps(before, authentication.stamp) >= 0 && !isFarAhead({ stamp: before }, now)
   return {
-    authentication: overtaken ? { ...authentication, stamp: nextStamp(before, now, actor) } : authentication,
+    authentication: needsLaterStamp ? { ...authentication, stamp: nextStamp(before, now, actor) } : authentication,
     credentials: secret === undefined ? undefined : newCredentials(secret, now),
   }
 }

@@ -5,8 +5,8 @@
  */
 
 import { KEY_BYTES } from '../api/session-id.js'
+import { withParts } from '../record/compact-record.js'
 import type { EndedRecord, LiveRecord, OtherParts, SessionRecord } from '../record/record.js'
-import { withParts } from '../record/resting-record.js'
 import type { Stamp } from '../record/stamp.js'
 import type { Identity, SubjectHash } from './identity.js'
 
@@ -16,15 +16,16 @@ import type { Identity, SubjectHash } from './identity.js'
  */
 export const IF_KNOWN: unique symbol = Symbol('sojourn.if-known')
 
-export const isIfKnown = (options: object): boolean => (options as { readonly [IF_KNOWN]?: boolean })[IF_KNOWN] === true
+export const requiresKnownSid = (options: object): boolean =>
+  (options as { readonly [IF_KNOWN]?: boolean })[IF_KNOWN] === true
 
 /** The `sid` of a provider, hashed like a subject, but under its own key. */
 export type ProviderSession = SubjectHash
 
 /** The tag of the part in a session's record: the login's stamp, which decides merges, and then the hashed `sid`. */
-const LOGIN = 8
+const LOGIN_TAG = 8
 /** The tag of the part in a `sid`'s tombstone: the subject, by which the index finds the sessions. */
-const HOLDER = 9
+const SUBJECT_TAG = 9
 
 const COUNT_AT = 8
 const ACTOR_AT = COUNT_AT + 4
@@ -43,15 +44,15 @@ const withPart = (others: OtherParts | undefined, tag: number, bytes: Uint8Array
   new Map([...(others ?? []), [tag, bytes] as const].sort(([a], [b]) => a - b))
 
 /** Adds the provider's session of the login to a record. */
-export const fromProvider = (record: LiveRecord, session: ProviderSession | undefined): LiveRecord => {
-  const { lease, limit, identity, others } = record
+export const withProviderSession = (record: LiveRecord, session: ProviderSession | undefined): LiveRecord => {
+  const { idle, limit, identity, others } = record
   const { authentication } = identity ?? {}
   if (session === undefined || authentication === undefined) return record
   return withParts(record, {
-    lease,
+    idle,
     limit,
     identity,
-    others: withPart(others, LOGIN, loginPart(authentication.stamp, session)),
+    others: withPart(others, LOGIN_TAG, loginPart(authentication.stamp, session)),
   })
 }
 
@@ -63,7 +64,7 @@ export const providerSessionOf = ({
   readonly identity?: Identity
   readonly others?: OtherParts
 }): ProviderSession | undefined => {
-  const part = others?.get(LOGIN)
+  const part = others?.get(LOGIN_TAG)
   const { authentication } = identity ?? {}
   if (part?.length !== SESSION_AT + KEY_BYTES || authentication === undefined) return undefined
   const session = Buffer.from(part.buffer, part.byteOffset + SESSION_AT, KEY_BYTES).toString('hex')
@@ -72,13 +73,13 @@ export const providerSessionOf = ({
 
 /** The subject of a provider's session, from the record under its key. */
 export const providerSubjectOf = (record: SessionRecord): SubjectHash | undefined => {
-  const part = record.kind === 'ended' ? record.others?.get(HOLDER) : undefined
+  const part = record.kind === 'ended' ? record.others?.get(SUBJECT_TAG) : undefined
   return part?.length === KEY_BYTES ? Buffer.from(part).toString('hex') : undefined
 }
 
 /** The tombstone that stores the subject of a provider's session. Every region with the login creates the same one. */
-export const providerSubjectRecord = (holder: SubjectHash, stamp: Stamp, horizon: number): EndedRecord => ({
+export const providerSubjectRecord = (subject: SubjectHash, stamp: Stamp, horizon: number): EndedRecord => ({
   kind: 'ended',
   end: { reason: 'logout', stamp, horizon },
-  others: withPart(undefined, HOLDER, new Uint8Array(Buffer.from(holder, 'hex'))),
+  others: withPart(undefined, SUBJECT_TAG, new Uint8Array(Buffer.from(subject, 'hex'))),
 })

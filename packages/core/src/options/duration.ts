@@ -3,7 +3,7 @@
  */
 import { SojournError } from '../errors/errors.js'
 import { warnOnce } from '../errors/warning.js'
-import { shownValue } from '../errors/wording.js'
+import { formatValue } from '../errors/wording.js'
 
 const SECOND = 1_000
 const MINUTE = 60 * SECOND
@@ -39,7 +39,7 @@ export const DURATION_ALLOWED =
 const PARTS = /(\d+(?:\.\d+)?)\s*([a-z]+)\s*/giy
 const MAX_CHARS = 100
 
-const msOf = (text: string): number | undefined => {
+const parseDurationText = (text: string): number | undefined => {
   const trimmed = text.trim()
   if (trimmed.length > MAX_CHARS) return undefined
   let [ms, end] = [0, 0]
@@ -55,7 +55,7 @@ const msOf = (text: string): number | undefined => {
 
 /** Returns the duration in whole milliseconds, at least 1, or undefined if it is invalid. */
 export const durationMs = (value: unknown): number | undefined => {
-  const ms = typeof value === 'string' ? msOf(value) : value
+  const ms = typeof value === 'string' ? parseDurationText(value) : value
   return typeof ms === 'number' && ms >= 1 && ms <= MAX_MS ? Math.round(ms) : undefined
 }
 
@@ -67,7 +67,7 @@ export const durationMs = (value: unknown): number | undefined => {
 export const parseDuration = (value: unknown, option: string): number => {
   const ms = durationMs(value)
   if (ms === undefined)
-    throw new SojournError('INVALID_OPTION', `${option} is ${shownValue(value)}; give ${DURATION_ALLOWED}`, { option })
+    throw new SojournError('INVALID_OPTION', `${option} is ${formatValue(value)}; give ${DURATION_ALLOWED}`, { option })
   return ms
 }
 
@@ -84,9 +84,9 @@ interface Timeouts {
 }
 
 /** Returns a warning for a timeout of a few milliseconds, which would silently log everybody out. */
-export const shortTimeout = ({ idleTimeout, maxLifetime }: Timeouts): string | undefined => {
-  if (isShort(idleTimeout)) return shortText('idleTimeout', idleTimeout)
-  return isShort(maxLifetime) ? shortText('maxLifetime', maxLifetime) : undefined
+export const shortTimeoutWarning = ({ idleTimeout, maxLifetime }: Timeouts): string | undefined => {
+  if (isShort(idleTimeout)) return warningText('idleTimeout', idleTimeout)
+  return isShort(maxLifetime) ? warningText('maxLifetime', maxLifetime) : undefined
 }
 
 interface Periods {
@@ -94,20 +94,20 @@ interface Periods {
   readonly erasureInterval?: unknown
 }
 
-/** Like {@link shortTimeout}, for options that would make a region constantly drop events or rewrite files. */
-export const shortPeriod = ({ events, erasureInterval }: Periods): string | undefined => {
+/** Like {@link shortTimeoutWarning}, for options that would make a region constantly drop events or rewrite files. */
+export const shortPeriodWarning = ({ events, erasureInterval }: Periods): string | undefined => {
   const { retainFor, takeoverAfter } = Object(events)
   const periods = { erasureInterval, 'events.retainFor': retainFor, 'events.takeoverAfter': takeoverAfter }
   const short = Object.entries(periods).find(([, value]) => isShort(value))
-  return short && shortText(...short)
+  return short && warningText(...short)
 }
 
-/** Prints the warning of {@link shortTimeout} or {@link shortPeriod} once per process. */
-export const warnOfShort = (warning: string | undefined): void => {
+/** Prints the warning of {@link shortTimeoutWarning} or {@link shortPeriodWarning} once per process. */
+export const printShortWarning = (warning: string | undefined): void => {
   if (warning !== undefined) warnOnce('SOJOURN_SHORT_TIMEOUT', warning)
 }
 
 const isShort = (value: unknown): value is number => typeof value === 'number' && value < SHORT_MS
 
-const shortText = (option: string, value: number): string =>
+const warningText = (option: string, value: number): string =>
   `${option}: ${value} is ${value} milliseconds; for ${value} minutes write '${value}m'`

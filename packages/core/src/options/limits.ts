@@ -73,10 +73,10 @@ export const limitsFault = ({
       option: 'limits.maxRecordBytes',
       what: `is ${maxRecordBytes}. The edits of several regions add up: give at least twice limits.maxSessionBytes, ${2 * maxSessionBytes}, in all regions`,
     }
-  const least = Math.max(MIN_FRAME_BYTES, maxRecordBytes + FRAME_OVERHEAD)
-  if (maxFrameBytes >= least) return undefined
+  const minFrameBytes = Math.max(MIN_FRAME_BYTES, maxRecordBytes + FRAME_OVERHEAD)
+  if (maxFrameBytes >= minFrameBytes) return undefined
   return {
     option: 'limits.maxFrameBytes',
-    what: `is ${maxFrameBytes}. A record must fit, with ${FRAME_OVERHEAD} bytes beside it: give at least ${least} in all regions`,
+    what: `is ${maxFrameBytes}. A record must fit, with ${FRAME_OVERHEAD} bytes beside it: give at least ${minFrameBytes} in all regions`,
   }
 }

@@ -37,7 +37,7 @@ export const textRule = (
 export const isAddress = (url: unknown, protocols: RegExp): boolean =>
   typeof url === 'string' && URL.canParse(url) && protocols.test(new URL(url).protocol)
 
-export const wholeRule = (min: number, max = Number.MAX_SAFE_INTEGER): OptionRule<number, number> => ({
+export const wholeNumberRule = (min: number, max = Number.MAX_SAFE_INTEGER): OptionRule<number, number> => ({
   allowed: max === Number.MAX_SAFE_INTEGER ? `a whole number, ${min} or more` : `a whole number from ${min} to ${max}`,
   type: 'number',
   kind: 'integer',
@@ -56,10 +56,10 @@ export const DURATION_RULE: OptionRule<Duration, number> = {
 /**
  * Like {@link DURATION_RULE}, but refuses a small number without a unit, which was probably meant as seconds or days.
  */
-export const longDurationRule = (leastMs: number, example: string): OptionRule<Duration, number> => ({
+export const longDurationRule = (minMs: number, example: string): OptionRule<Duration, number> => ({
   ...DURATION_RULE,
-  allowed: `a number with a unit, such as '${example}', or ${leastMs} milliseconds or more`,
-  takes: (value) => durationMs(value) !== undefined && (typeof value !== 'number' || value >= leastMs),
+  allowed: `a number with a unit, such as '${example}', or ${minMs} milliseconds or more`,
+  takes: (value) => durationMs(value) !== undefined && (typeof value !== 'number' || value >= minMs),
 })
 
 /** Like {@link DURATION_RULE}, with 0 for none. */
@@ -156,9 +156,12 @@ export const listRule = <Given>(
 /**
  * Accepts an array of JSON pointers.
  * @throws INVALID_DATA for an invalid one, like all calls that take a pointer
- * @param takesRoot true if `''`, the whole session, is allowed
+ * @param acceptsRoot true if `''`, the whole session, is allowed
  */
-export const pointersRule = (example: string, takesRoot = false): OptionRule<readonly string[], readonly string[]> => ({
+export const pointersRule = (
+  example: string,
+  acceptsRoot = false,
+): OptionRule<readonly string[], readonly string[]> => ({
   allowed: `an array of JSON pointers, such as ['${example}']`,
   allowedText: `JSON pointers, such as ${example}, separated by commas`,
   type: 'readonly string[]',
@@ -167,7 +170,7 @@ export const pointersRule = (example: string, takesRoot = false): OptionRule<rea
     if (!Array.isArray(value)) return false
     const at = value.findIndex(
       (pointer) =>
-        typeof pointer !== 'string' || (pointerFault(pointer) !== undefined && !(takesRoot && pointer === '')),
+        typeof pointer !== 'string' || (pointerFault(pointer) !== undefined && !(acceptsRoot && pointer === '')),
     )
     if (at < 0) return true
     const fault = typeof value[at] === 'string' ? pointerFault(value[at])! : 'a JSON pointer is a string'

@@ -3,7 +3,7 @@
  * environment variable, flag, help and documentation are all derived from that declaration (ADR 17).
  */
 
-import { tableRule, wholeRule } from './option-rules.js'
+import { tableRule, wholeNumberRule } from './option-rules.js'
 import { checkOptions, type OptionRule, type OptionTable, optionTable } from './options.js'
 
 /** A declared option. Its unit is part of its name, or of its value (`'30m'`). */
@@ -27,15 +27,15 @@ export interface Options {
   readonly [name: string]: Option
 }
 
-type RequiredIn<T extends Options> = {
+type RequiredKeys<T extends Options> = {
   [K in keyof T]: T[K] extends Option<never, unknown, infer R> ? (R extends true ? K : never) : never
 }[keyof T]
 
 type Given<O> = O extends OptionRule<infer G, unknown> ? G : never
 
 /** The type of the options that a caller gives. */
-export type GivenOf<T extends Options> = { readonly [K in RequiredIn<T>]: Given<T[K]> } & {
-  readonly [K in Exclude<keyof T, RequiredIn<T>>]?: Given<T[K]> | undefined
+export type GivenOf<T extends Options> = { readonly [K in RequiredKeys<T>]: Given<T[K]> } & {
+  readonly [K in Exclude<keyof T, RequiredKeys<T>>]?: Given<T[K]> | undefined
 }
 
 /** The type of the resulting settings: complete, with durations in milliseconds. */
@@ -85,7 +85,7 @@ export const shared = <Given, Set, R extends boolean>(option: Option<Given, Set,
 
 /** Declares a limit: a whole number in the unit of its name. */
 export const limit = (fallback: number, about: string, max?: number): Option<number, number, false> =>
-  option(wholeRule(1, max), fallback, about)
+  option(wholeNumberRule(1, max), fallback, about)
 
 const groupRule = <T extends Options>(options: T): OptionRule<GivenOf<T>, SettingsOf<T>> => ({
   ...tableRule<GivenOf<T>>(optionTable<Options>(options)),
@@ -114,7 +114,7 @@ export const optionalGroup = <T extends Options>(
 ): Option<GivenOf<T>, SettingsOf<T> | undefined, false> => optional(groupRule(options), about, otherwise)
 
 /** The options of a group, if this is one. */
-export const insideOf = ({ inside }: Option): Options | undefined =>
+export const optionsOfGroup = ({ inside }: Option): Options | undefined =>
   inside && (Object.fromEntries(inside.rules) as unknown as Options)
 
 /** Converts checked options to settings. */

@@ -3,7 +3,7 @@
  * correction for a misspelt name. option-table.ts builds the tables from declarations.
  */
 import { SojournError } from '../errors/errors.js'
-import { formatUnknownValue, maskedValue, nearestName, shownValue } from '../errors/wording.js'
+import { formatUnknownValue, formatValue, maskedValue, nearestName } from '../errors/wording.js'
 
 /**
  * Refuses a valid value that contradicts another one.
@@ -21,7 +21,7 @@ export interface OptionFault {
 }
 
 /** @throws INVALID_OPTION for the first fault */
-export const refuseFaults = ([fault]: readonly OptionFault[]): void => {
+export const throwFirstFault = ([fault]: readonly OptionFault[]): void => {
   if (fault === undefined) return
   throw new SojournError('INVALID_OPTION', `${fault.option} ${fault.what}`, { option: fault.option })
 }
@@ -87,11 +87,11 @@ export const optionTable = <T extends object>(
  * @throws INVALID_OPTION, with the name, the value, the allowed values, and a suggestion for a misspelt name
  */
 export const checkOptions = (given: unknown, table: OptionTable, owner: string, at = ''): void => {
-  if (typeof given !== 'object' || given === null || Array.isArray(given)) throw notOptions(given, table, owner)
+  if (typeof given !== 'object' || given === null || Array.isArray(given)) throw notAnObjectError(given, table, owner)
   const options = given as { readonly [name: string]: unknown }
   for (const name in options) {
     const rule = table.rules.get(name)
-    if (rule === undefined) throw unknownName(name, options[name], table, owner, at)
+    if (rule === undefined) throw unknownOptionError(name, options[name], table, owner, at)
     const value = options[name]
     if (value !== undefined) checkOption(value, at === '' ? name : `${at}.${name}`, rule, owner)
   }
@@ -108,16 +108,16 @@ const checkRequired = (options: { readonly [name: string]: unknown }, table: Opt
 /** Checks one value. @throws INVALID_OPTION */
 export const checkOption = (value: unknown, option: string, rule: OptionRule, owner = option): void => {
   if (rule.takes(value, option, owner)) return
-  const shown = rule.isSecret ? maskedValue(value) : shownValue(value)
-  const near = typeof value === 'string' && rule.words ? nearestName(value, rule.words) : undefined
+  const valueText = rule.isSecret ? maskedValue(value) : formatValue(value)
+  const suggestion = typeof value === 'string' && rule.words ? nearestName(value, rule.words) : undefined
   throw new SojournError(
     'INVALID_OPTION',
-    `${option} is ${shown}${near === undefined ? '' : ` (did you mean ${JSON.stringify(near)}?)`}; give ${rule.allowed}`,
+    `${option} is ${valueText}${suggestion === undefined ? '' : ` (did you mean ${JSON.stringify(suggestion)}?)`}; give ${rule.allowed}`,
     { option },
   )
 }
 
-const notOptions = (given: unknown, { rules }: OptionTable, owner: string): SojournError =>
+const notAnObjectError = (given: unknown, { rules }: OptionTable, owner: string): SojournError =>
   new SojournError(
     'INVALID_OPTION',
     `the options of ${owner} are ${maskedValue(given)}; give an object with any of ${[...rules.keys()].join(', ')}`,
@@ -127,27 +127,33 @@ const notOptions = (given: unknown, { rules }: OptionTable, owner: string): Sojo
 /** Names under which other libraries take secrets. */
 const SECRET_NAME = /secret|pass(word|wd|phrase|$)|token|keys?$/i
 
-const unknownName = (name: string, value: unknown, table: OptionTable, owner: string, at: string): SojournError => {
+const unknownOptionError = (
+  name: string,
+  value: unknown,
+  table: OptionTable,
+  owner: string,
+  at: string,
+): SojournError => {
   const prefix = at === '' ? '' : `${at}.`
   const names = [...table.rules.keys()]
   const hint = table.elsewhere.get(name)
-  const near = hint === undefined ? (nearestName(name, names) ?? nameBelow(name, table)) : undefined
-  const isSecret = SECRET_NAME.test(name) || (near !== undefined && table.rules.get(near)?.isSecret)
+  const suggestion = hint === undefined ? (nearestName(name, names) ?? findInGroups(name, table)) : undefined
+  const isSecret = SECRET_NAME.test(name) || (suggestion !== undefined && table.rules.get(suggestion)?.isSecret)
   const option = `${prefix}${name}`
   return new SojournError(
     'INVALID_OPTION',
     `${option} is not an option of ${owner}. It is ${isSecret ? maskedValue(value) : formatUnknownValue(value)}. ${
-      hint === undefined ? (near === undefined ? '' : `Did you mean ${prefix}${near}? `) : `${hint}. `
+      hint === undefined ? (suggestion === undefined ? '' : `Did you mean ${prefix}${suggestion}? `) : `${hint}. `
     }${at === '' ? 'There are' : `In ${at} there are`} ${names.join(', ')}`,
     { option },
   )
 }
 
 /** Finds the group of an option that was given outside of it: `idleTimeout` → `session.idleTimeout`. */
-const nameBelow = (name: string, { rules }: OptionTable): string | undefined => {
+const findInGroups = (name: string, { rules }: OptionTable): string | undefined => {
   for (const [group, { inside }] of rules) {
-    const near = inside && nearestName(name, inside.rules.keys())
-    if (near !== undefined) return `${group}.${near}`
+    const suggestion = inside && nearestName(name, inside.rules.keys())
+    if (suggestion !== undefined) return `${group}.${suggestion}`
   }
   return undefined
 }

@@ -24,15 +24,15 @@ const DATA_RULE = typedOption<NonNullable<EventSink['data']>>("readonly string[]
   allowedText: `all, none, or ${POINTERS.allowedText}`,
   kind: 'list',
   words: ['all', 'none'],
-  takes: (value, ...place) => value === 'all' || value === 'none' || POINTERS.takes(value, ...place),
+  takes: (value, ...context) => value === 'all' || value === 'none' || POINTERS.takes(value, ...context),
 })
 
 const NAME = textRule('1 to 40 letters, digits, "_" or "-"', (name) => /^[\w-]{1,40}$/.test(name))
 const TYPES = listRule(choiceRule(EVENT_KINDS), { allowed: "an array such as ['ended', 'expired']", min: 1 })
 
 /** Errors do not show a URL, because it may contain a password. */
-export const urlRule = (example: string, begins: RegExp): OptionRule<string, string> =>
-  secretOption(textRule(`a URL such as ${example}`, (url) => begins.test(url)))
+export const urlRule = (example: string, prefixPattern: RegExp): OptionRule<string, string> =>
+  secretOption(textRule(`a URL such as ${example}`, (url) => prefixPattern.test(url)))
 
 export const SINK_OPTIONS = {
   name: optional(
@@ -62,7 +62,7 @@ export const ARCHIVE_OPTIONS = {
   to: required(
     typedOption<string | (() => string | Promise<string>)>('string | (() => string | Promise<string>)', {
       ...ARCHIVE_URL,
-      takes: (value, ...place) => typeof value === 'function' || ARCHIVE_URL.takes(value, ...place),
+      takes: (value, ...context) => typeof value === 'function' || ARCHIVE_URL.takes(value, ...context),
     }),
     'The database or directory of the archive',
   ),

@@ -12,9 +12,10 @@ const hash = node?.getBuiltinModule?.('node:crypto')?.hash
 const types = node?.getBuiltinModule?.('node:util')?.types
 const { Buffer } = globalThis
 
-const tagOf = Object.getOwnPropertyDescriptor(Object.getPrototypeOf(Uint8Array.prototype), Symbol.toStringTag)!.get!
+const typedArrayName = Object.getOwnPropertyDescriptor(Object.getPrototypeOf(Uint8Array.prototype), Symbol.toStringTag)!
+  .get!
 
-const hasTime = (value: unknown): boolean => {
+const isDateFallback = (value: unknown): boolean => {
   try {
     Date.prototype.getTime.call(value)
     return true
@@ -24,10 +25,10 @@ const hasTime = (value: unknown): boolean => {
 }
 
 /** True for a `Date` of any realm. */
-export const isDate = (types?.isDate ?? hasTime) as (value: unknown) => value is Date
+export const isDate = (types?.isDate ?? isDateFallback) as (value: unknown) => value is Date
 
 /** True for a `Uint8Array` of any realm, and so for a `Buffer`. */
-export const isBytes = (types?.isUint8Array ?? ((value) => tagOf.call(value) === 'Uint8Array')) as (
+export const isBytes = (types?.isUint8Array ?? ((value) => typedArrayName.call(value) === 'Uint8Array')) as (
   value: unknown,
 ) => value is Uint8Array
 

@@ -40,20 +40,20 @@ export const systemPause = (ms: number): Promise<void> => new Promise((resolve) 
 /** Each system call takes microseconds regardless of its size, so the bytes for many ids are fetched at once. */
 const POOL_BYTES = 4_096
 let pool = new Uint8Array()
-let taken = 0
+let usedBytes = 0
 
 /** Randomness from the operating system. Each byte is used once, and then removed from the pool. */
 export const systemRandom: Random = {
   bytes(count) {
     if (count > POOL_BYTES) return randomBytes(count)
-    if (pool.length < taken + count) {
+    if (pool.length < usedBytes + count) {
       pool = randomBytes(POOL_BYTES)
-      taken = 0
+      usedBytes = 0
     }
     const bytes = new Uint8Array(count)
     for (let index = 0; index < count; index++) {
-      bytes[index] = pool[taken]!
-      pool[taken++] = 0
+      bytes[index] = pool[usedBytes]!
+      pool[usedBytes++] = 0
     }
     return bytes
   },

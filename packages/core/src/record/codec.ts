@@ -7,25 +7,25 @@ import type { ActorId } from '../document/automerge/op.js'
 import { readDocument, writeDocument } from '../document/encoded/codec.js'
 import { afterUint, ByteReader, ByteWriter, uintAt } from '../encoding/bytes.js'
 import type { ErrorCode } from '../errors/errors.js'
-import { type Credentials, credentialsFault, partsOfCredentials, wholeCredentials } from '../logins/credentials.js'
+import { type Credentials, combineCredentials, credentialsFault, splitCredentials } from '../logins/credentials.js'
 import { type Cutoff, readCutoff, writeCutoff } from '../logins/cutoff.js'
 import { type Authentication, type Identity, readAuthentication, writeAuthentication } from '../logins/identity.js'
 import type { Limits } from '../options/limits.js'
-import type { End, IdleDeadline, Limit } from './lifetime.js'
+import type { End, IdleDeadline, LifetimeLimit } from './lifetime.js'
 import { END_REASONS } from './lifetime.js'
 import type { OtherParts, SessionRecord } from './record.js'
 import { MAX_STAMP_COUNT, type Stamp } from './stamp.js'
 
 const KIND = { ended: 0, live: 1 } as const
 /** A record is a kind byte and then parts, each with a tag and a length, ordered by tag. Unknown parts are kept. */
-const PART = { lease: 1, limit: 2, document: 3, end: 4, authentication: 5, credentials: 6, cutoff: 7 } as const
+const PART = { idle: 1, limit: 2, document: 3, end: 4, authentication: 5, credentials: 6, cutoff: 7 } as const
 /** The tag for the credentials beyond those that earlier versions accept. Those versions keep it in `others`. */
 const EARLIER_CREDENTIALS = 10
 
 export type RecordLimits = Pick<Limits, 'maxRecordBytes' | 'maxKeyBytes'>
 
 /** No limits for a store's own data, so that accepted records stay readable after limits are lowered. */
-export const OWN_LIMITS: RecordLimits = {
+export const NO_RECORD_LIMITS: RecordLimits = {
   maxRecordBytes: Number.POSITIVE_INFINITY,
   maxKeyBytes: Number.POSITIVE_INFINITY,
 }
@@ -49,33 +49,33 @@ export const writeRecord = (out: ByteWriter, record: SessionRecord, document?: U
 const encodeIntoWriter = (record: SessionRecord, document: Uint8Array | undefined): ByteWriter => {
   // A failed call may have left partial output.
   writer.clear()
-  part.clear()
+  partWriter.clear()
   if (record.kind === 'ended') {
-    writeEnd(part, record.end)
-    writer.u8(KIND.ended).uint(PART.end).nested(part)
+    writeEnd(partWriter, record.end)
+    writer.u8(KIND.ended).uint(PART.end).nested(partWriter)
     if (record.cutoff) {
-      writeCutoff(part, record.cutoff, writeStamp)
-      writer.uint(PART.cutoff).nested(part)
+      writeCutoff(partWriter, record.cutoff, writeStamp)
+      writer.uint(PART.cutoff).nested(partWriter)
     }
   } else {
-    const { lease, limit } = record
-    writeLease(part, lease)
-    writer.u8(KIND.live).uint(PART.lease).nested(part)
-    part.uint(limit.createdAt).uint(limit.deadline).uint(limit.horizon)
-    writer.uint(PART.limit).nested(part).uint(PART.document)
+    const { idle, limit } = record
+    writeIdleDeadline(partWriter, idle)
+    writer.u8(KIND.live).uint(PART.idle).nested(partWriter)
+    partWriter.uint(limit.createdAt).uint(limit.deadline).uint(limit.horizon)
+    writer.uint(PART.limit).nested(partWriter).uint(PART.document)
     if (document) writer.bytes(document)
     else {
-      writeDocument(part, record.document)
-      writer.nested(part)
+      writeDocument(partWriter, record.document)
+      writer.nested(partWriter)
     }
     if (record.identity) writeIdentity(writer, record.identity)
   }
-  writeOthers(writer, othersOf(record))
+  writeOthers(writer, otherPartsToWrite(record))
   return writer
 }
 
 /** Returns views of the document and of the credentials, if any, inside an encoded live record. */
-export const restIn = (
+export const sliceEncodedParts = (
   encoded: Uint8Array,
 ): { readonly document: Uint8Array; readonly credentials: Credentials | undefined } => {
   let document: Uint8Array | undefined
@@ -92,11 +92,11 @@ export const restIn = (
   return { document: document!, credentials }
 }
 
-const part = new ByteWriter(1024)
+const partWriter = new ByteWriter(1024)
 
-const othersOf = (record: SessionRecord): OtherParts | undefined => {
+const otherPartsToWrite = (record: SessionRecord): OtherParts | undefined => {
   const credentials = record.kind === 'live' ? record.identity?.credentials : undefined
-  const earlier = credentials && partsOfCredentials(credentials).earlier
+  const earlier = credentials && splitCredentials(credentials).earlier
   if (earlier === undefined) return record.others
   return new Map([...(record.others ?? []), [EARLIER_CREDENTIALS, earlier] as const].sort(([a], [b]) => a - b))
 }
@@ -119,17 +119,21 @@ export const decodeRecord = (
   const kind = reader.u8()
   let record: SessionRecord
   if (kind === KIND.ended)
-    record = { kind: 'ended', end: readPart(reader, PART.end, code, readEnd), ...readTail(reader, code, ENDED_TAIL) }
+    record = {
+      kind: 'ended',
+      end: readPart(reader, PART.end, code, readEnd),
+      ...readOptionalParts(reader, code, ENDED_PART_READERS),
+    }
   else if (kind === KIND.live) {
-    const lease = readPart(reader, PART.lease, code, readLease)
+    const idle = readPart(reader, PART.idle, code, readIdleDeadline)
     const limit = readPart(reader, PART.limit, code, readLimit)
     const document = readPart(reader, PART.document, code, (from) => readDocument(from, limits))
-    record = { kind: 'live', lease, limit, document, ...identityIn(readTail(reader, code, LIVE_TAIL)) }
+    record = { kind: 'live', idle, limit, document, ...identityIn(readOptionalParts(reader, code, LIVE_PART_READERS)) }
   } else return reader.fail('a record has an unknown kind')
   return record
 }
 
-const readLimit = (from: ByteReader): Limit => ({
+const readLimit = (from: ByteReader): LifetimeLimit => ({
   createdAt: from.uint(MAX_TIME),
   deadline: from.uint(MAX_TIME),
   horizon: from.uint(MAX_TIME),
@@ -144,7 +148,7 @@ const readPart = <T>(from: ByteReader, tag: number, code: ErrorCode, read: (from
 }
 
 /** The optional parts of a record. */
-interface Tail {
+interface OptionalParts {
   authentication?: Authentication
   credentials?: Credentials
   cutoff?: Cutoff
@@ -152,10 +156,10 @@ interface Tail {
   others?: OtherParts
 }
 
-type ReadTail = { readonly [tag: number]: (from: ByteReader) => Tail }
+type PartReaders = { readonly [tag: number]: (from: ByteReader) => OptionalParts }
 
-const ENDED_TAIL: ReadTail = { [PART.cutoff]: (from) => ({ cutoff: readCutoff(from, readStamp) }) }
-const LIVE_TAIL: ReadTail = {
+const ENDED_PART_READERS: PartReaders = { [PART.cutoff]: (from) => ({ cutoff: readCutoff(from, readStamp) }) }
+const LIVE_PART_READERS: PartReaders = {
   [PART.authentication]: (from) => ({ authentication: readAuthentication(from, readStamp(from)) }),
   [PART.credentials]: (from) => {
     // Copied, so that the part does not keep the whole frame in memory.
@@ -165,8 +169,8 @@ const LIVE_TAIL: ReadTail = {
   },
 }
 
-const readTail = (from: ByteReader, code: ErrorCode, known: ReadTail): Tail => {
-  const tail: Tail = {}
+const readOptionalParts = (from: ByteReader, code: ErrorCode, readers: PartReaders): OptionalParts => {
+  const parts: OptionalParts = {}
   let others: Map<number, Uint8Array> | undefined
   for (let last: number = PART.end; from.left > 0; ) {
     const tag = from.uint(MAX_TAG)
@@ -176,36 +180,40 @@ const readTail = (from: ByteReader, code: ErrorCode, known: ReadTail): Tail => {
     if (tag > PART.cutoff) others = (others ?? new Map<number, Uint8Array>()).set(tag, new Uint8Array(bytes))
     else {
       const inner = new ByteReader(bytes, code)
-      const read = known[tag] ?? from.fail('a part belongs to another kind of record')
-      Object.assign(tail, read(inner))
+      const read = readers[tag] ?? from.fail('a part belongs to another kind of record')
+      Object.assign(parts, read(inner))
       inner.end()
     }
   }
-  if (others) tail.others = others
-  return tail
+  if (others) parts.others = others
+  return parts
 }
 
-const identityIn = (tail: Tail): Pick<Tail, 'others'> & { identity?: Identity } => {
-  const { authentication, credentials, ...rest } = withEarlier(tail)
+const identityIn = (parts: OptionalParts): Pick<OptionalParts, 'others'> & { identity?: Identity } => {
+  const { authentication, credentials, ...rest } = withEarlierCredentials(parts)
   return authentication || credentials ? { identity: { authentication, credentials }, ...rest } : rest
 }
 
-const withEarlier = (tail: Tail): Tail => {
-  const { credentials, others } = tail
+const withEarlierCredentials = (parts: OptionalParts): OptionalParts => {
+  const { credentials, others } = parts
   const earlier = others?.get(EARLIER_CREDENTIALS)
-  if (others === undefined || earlier === undefined || credentials === undefined) return tail
-  if (credentialsFault(earlier) !== undefined) return tail
-  const { others: _, ...rest } = tail
-  const left = new Map([...others].filter(([tag]) => tag !== EARLIER_CREDENTIALS))
-  return { ...rest, credentials: wholeCredentials(credentials, earlier), ...(left.size > 0 && { others: left }) }
+  if (others === undefined || earlier === undefined || credentials === undefined) return parts
+  if (credentialsFault(earlier) !== undefined) return parts
+  const { others: _, ...rest } = parts
+  const remaining = new Map([...others].filter(([tag]) => tag !== EARLIER_CREDENTIALS))
+  return {
+    ...rest,
+    credentials: combineCredentials(credentials, earlier),
+    ...(remaining.size > 0 && { others: remaining }),
+  }
 }
 
 const writeIdentity = (out: ByteWriter, { authentication, credentials }: Identity): void => {
   if (authentication) {
-    writeAuthentication(writeStamp(part, authentication.stamp), authentication)
-    out.uint(PART.authentication).nested(part)
+    writeAuthentication(writeStamp(partWriter, authentication.stamp), authentication)
+    out.uint(PART.authentication).nested(partWriter)
   }
-  if (credentials) out.uint(PART.credentials).bytes(partsOfCredentials(credentials).latest)
+  if (credentials) out.uint(PART.credentials).bytes(splitCredentials(credentials).latest)
 }
 
 const MAX_TAG = 255
@@ -218,23 +226,23 @@ const writeStamp = (out: ByteWriter, stamp: Stamp): ByteWriter =>
 const readStamp = (from: ByteReader): Stamp => ({
   time: from.uint(MAX_TIME),
   count: from.uint(MAX_STAMP_COUNT),
-  actor: sharedActor(from.hex(16)),
+  actor: internActor(from.hex(16)),
 })
 
 /** The last actor that was read. Most records have one of a few actors, so they can share the string. */
 let lastActor: ActorId = ''
 
-const sharedActor = (actor: ActorId): ActorId => {
+const internActor = (actor: ActorId): ActorId => {
   if (actor !== lastActor) lastActor = actor
   return lastActor
 }
 
-export const writeLease = (out: ByteWriter, lease: IdleDeadline): ByteWriter =>
-  writeStamp(out, lease.stamp)
-    .uint(lease.idleTimeoutMs)
-    .uint(lease.deadline)
-    .uint(lease.horizon - lease.deadline)
-export const readLease = (from: ByteReader): IdleDeadline => {
+export const writeIdleDeadline = (out: ByteWriter, idle: IdleDeadline): ByteWriter =>
+  writeStamp(out, idle.stamp)
+    .uint(idle.idleTimeoutMs)
+    .uint(idle.deadline)
+    .uint(idle.horizon - idle.deadline)
+export const readIdleDeadline = (from: ByteReader): IdleDeadline => {
   const stamp = readStamp(from)
   const idleTimeoutMs = from.uint(MAX_TIME)
   const deadline = from.uint(MAX_TIME)

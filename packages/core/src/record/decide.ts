@@ -9,19 +9,26 @@ import { type Conflict, ConflictSet } from '../document/conflict.js'
 import { asOneValue, type Edit } from '../document/edit.js'
 import { spliceEdits } from '../document/encoded/splice.js'
 import { spliceText } from '../document/encoded/text.js'
-import { ROOT } from '../document/field-slot.js'
-import { type ChangeDelta, mutate, type Writing } from '../document/mutate.js'
+import { ROOT_SCOPE } from '../document/field-slot.js'
+import { type ChangeDelta, type MutateOptions, mutate } from '../document/mutate.js'
 import type { Data } from '../document/value.js'
 import type { FieldSet } from '../document/view.js'
 import { SojournError } from '../errors/errors.js'
 import { compareAuthentications, type NewIdentity, newIdentity, sameIdentity } from '../logins/identity.js'
-import { fromProvider, providerSubjectOf } from '../logins/provider-session.js'
+import { providerSubjectOf, withProviderSession } from '../logins/provider-session.js'
 import { encodeRecord } from './codec.js'
+import { CompactRecord, sharesDocument, withIdleDeadline } from './compact-record.js'
 import type { Item } from './item.js'
-import { changeTime, type EndReason, longestLifeMs, openLease, type Renewal, renewLease } from './lifetime.js'
+import {
+  changeTime,
+  type EndReason,
+  longestLifeMs,
+  newIdleDeadline,
+  type Renewal,
+  renewIdleDeadline,
+} from './lifetime.js'
 import { type Merge, type MergeContext, mergeItem, mergeRecord } from './merge.js'
 import { type DocumentFormat, frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads } from './record.js'
-import { RestingRecord, sharesDocument, withLease } from './resting-record.js'
 import { nextStamp } from './stamp.js'
 
 /** What happened to a session, as reported to event listeners. */
@@ -59,7 +66,7 @@ export interface Refusal {
   readonly refusal: SojournError
 }
 
-export type Decided = Decision | Refusal
+export type DecisionOrRefusal = Decision | Refusal
 
 /** The writer ids (actors) of this region. */
 export interface Writer {
@@ -74,7 +81,7 @@ export interface Writer {
 export const UNCHANGED: Decision = { next: undefined, item: undefined, event: undefined }
 
 /** The session does not exist, and the call returns that as a result instead of failing. */
-export const GONE: Decision = { ...UNCHANGED, wasVisible: false }
+export const NO_SESSION: Decision = { ...UNCHANGED, wasVisible: false }
 
 export const notFound = (): Refusal => ({
   refusal: new SojournError('SESSION_NOT_FOUND', 'no live session has this id here'),
@@ -93,23 +100,23 @@ export const createSession = (
     readonly identity?: NewIdentity
     readonly stamps: ActorId
   },
-): Decided => {
+): DecisionOrRefusal => {
   if (current !== undefined) {
     const state = current.kind === 'ended' ? 'ended' : isVisible(current, now) ? 'live' : 'expired'
-    const why =
+    const message =
       state === 'live'
         ? 'a session lives under this id. Read it, or give another id'
         : `the session of this id has ${state}, and no session can use its id again. Give a new id`
-    return { refusal: new SojournError('SESSION_EXISTS', why, { state }) }
+    return { refusal: new SojournError('SESSION_EXISTS', message, { state }) }
   }
   const { document, idleTimeoutMs, lifetimeMs, prolongedMs = 0, identity, stamps } = request
   const deadline = now + lifetimeMs
-  const next = new RestingRecord(document, {
-    lease: openLease(idleTimeoutMs, now, stamps),
+  const next = new CompactRecord(document, {
+    idle: newIdleDeadline(idleTimeoutMs, now, stamps),
     limit: { createdAt: now, deadline, horizon: deadline + prolongedMs },
     identity: identity && newIdentity(identity, undefined, now, stamps),
   })
-  return { next: fromProvider(next, identity?.providerSession), item: undefined, event: { name: 'created' } }
+  return { next: withProviderSession(next, identity?.providerSession), item: undefined, event: { name: 'created' } }
 }
 
 /** Changes a session's data, for `update`, `replace` and `increment`. Also renews it, unless `touch` is false. */
@@ -130,27 +137,27 @@ export const changeSession = (
     /** Arrays stay one value if their lists would take the record beyond half of this. */
     readonly maxRecordBytes?: number
   },
-): Decided => {
+): DecisionOrRefusal => {
   if (current === undefined || !isVisible(current, now)) return notFound()
   const { key, edit, view, touch, renewal, writer, maxKeyBytes, maxRecordBytes = Number.POSITIVE_INFINITY } = request
   const data = view()
   const timeAfter = writer.format === 2 ? (latest: number) => changeTime(latest, now) : undefined
   const edits = timeAfter ? edit(data) : edit(data).map(inFormat1)
-  const lost = new ConflictSet()
-  lost.ofEdits(edits, data, ROOT)
-  let edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: lost })
-  if (edited && isCrowded(edited, maxRecordBytes))
-    edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: lost, isCrowded: true })
-  const conflicts = lost.list
-  const lease = touch ? renewLease(current.lease, now, writer.stamps, renewal) : current.lease
-  const renewed = lease === current.lease ? undefined : lease
+  const conflictSet = new ConflictSet()
+  conflictSet.detectInEdits(edits, data, ROOT_SCOPE)
+  let edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: conflictSet })
+  if (edited && exceedsHalfOfLimit(edited, maxRecordBytes))
+    edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: conflictSet, isCrowded: true })
+  const conflicts = conflictSet.list
+  const idle = touch ? renewIdleDeadline(current.idle, now, writer.stamps, renewal) : current.idle
+  const renewed = idle === current.idle ? undefined : idle
   if (edited) {
     const { record, changes, sets } = edited
-    const item: Item = { type: 'changes', key, changes, lease: renewed }
-    return { next: withLease(record, lease), item, event: { name: 'updated' }, sets, conflicts }
+    const item: Item = { type: 'changes', key, changes, idle: renewed }
+    return { next: withIdleDeadline(record, idle), item, event: { name: 'updated' }, sets, conflicts }
   }
   if (renewed === undefined) return conflicts ? { ...UNCHANGED, conflicts } : UNCHANGED
-  return { next: withLease(current, lease), item: { type: 'lease', key, lease }, event: undefined, conflicts }
+  return { next: withIdleDeadline(current, idle), item: { type: 'lease', key, idle }, event: undefined, conflicts }
 }
 
 const inFormat1 = (edit: Edit): Edit => {
@@ -158,7 +165,7 @@ const inFormat1 = (edit: Edit): Edit => {
   return edit.kind === 'set' && edit.joins ? { ...edit, joins: undefined } : edit
 }
 
-interface Edited {
+interface EditedRecord {
   readonly record: LiveRecord
   readonly changes: readonly ChangeDelta[]
   readonly sets?: readonly FieldSet[]
@@ -168,7 +175,7 @@ interface Edited {
 const LARGE_CHANGE_BYTES = 1_024
 
 /** True if new lists take the record beyond half of the peers' limit. Merged edits need the other half. */
-const isCrowded = ({ record, changes, sets }: Edited, maxRecordBytes: number): boolean =>
+const exceedsHalfOfLimit = ({ record, changes, sets }: EditedRecord, maxRecordBytes: number): boolean =>
   sets === undefined &&
   changes.some(({ bytes }) => bytes.length > LARGE_CHANGE_BYTES) &&
   encodeRecord(record).length > maxRecordBytes / 2
@@ -178,16 +185,16 @@ const editRecord = (
   current: LiveRecord,
   { actorFor }: Writer,
   edits: readonly Edit[],
-  writing: Writing,
-): Edited | undefined => {
+  writing: MutateOptions,
+): EditedRecord | undefined => {
   const { timeAfter } = writing
   const spliced =
-    current instanceof RestingRecord &&
+    current instanceof CompactRecord &&
     ((edits.length === 1 && spliceText(current.bytes, actorFor, edits[0]!, timeAfter)) ||
       spliceEdits(current.bytes, actorFor, edits, timeAfter))
   if (spliced) {
     const { document, change, sets } = spliced
-    return { record: new RestingRecord(document, current), changes: [change], sets }
+    return { record: new CompactRecord(document, current), changes: [change], sets }
   }
   const { document } = current
   const mutation = edits.length === 0 ? undefined : mutate(document, actorFor(document.seen.keys()), edits, writing)
@@ -198,11 +205,11 @@ export const touchSession = (
   current: SessionRecord | undefined,
   now: number,
   request: { readonly key: SessionKey; readonly renewal: Renewal; readonly stamps: ActorId },
-): Decided => {
+): DecisionOrRefusal => {
   if (current === undefined || !isVisible(current, now)) return notFound()
-  const lease = renewLease(current.lease, now, request.stamps, request.renewal)
-  if (lease === current.lease) return UNCHANGED
-  return { next: withLease(current, lease), item: { type: 'lease', key: request.key, lease }, event: undefined }
+  const idle = renewIdleDeadline(current.idle, now, request.stamps, request.renewal)
+  if (idle === current.idle) return UNCHANGED
+  return { next: withIdleDeadline(current, idle), item: { type: 'lease', key: request.key, idle }, event: undefined }
 }
 
 /** Ends a session, even if it is unknown here, because it may exist elsewhere. The end is final in every region. */
@@ -233,7 +240,7 @@ export const endSession = (
  * Applies an item from a peer or from the journal.
  * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID for an invalid item
  */
-export const takeItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): Decision => {
+export const applyItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): Decision => {
   const merge = mergeItem(current, item, context)
   if (merge.kind === 'missing') return { ...UNCHANGED, isMissing: true }
   if (merge.kind === 'refused') return { ...UNCHANGED, isRefused: true }
@@ -242,7 +249,7 @@ export const takeItem = (current: SessionRecord | undefined, item: Item, context
 }
 
 /** Applies a whole record that a peer sent outside its feed, such as in a repair. @throws FRAME_INVALID */
-export const takeRecord = (
+export const applyRecord = (
   current: SessionRecord | undefined,
   theirs: SessionRecord,
   context: MergeContext,
@@ -262,7 +269,7 @@ const decisionAfterMerge = (
   return {
     next,
     item: isRevived ? undefined : item,
-    event: isRevived || sets ? { name: 'updated' } : transition(current, next),
+    event: isRevived || sets ? { name: 'updated' } : transitionBetween(current, next),
     encoded,
     sets,
     isRevived,
@@ -270,14 +277,15 @@ const decisionAfterMerge = (
   }
 }
 
-const transition = (before: SessionRecord | undefined, after: SessionRecord): Transition | undefined => {
+const transitionBetween = (before: SessionRecord | undefined, after: SessionRecord): Transition | undefined => {
   if (after.kind === 'ended')
     return before?.kind === 'ended' || after.cutoff || providerSubjectOf(after)
       ? undefined
       : { name: 'ended', reason: after.end.reason }
   if (before?.kind !== 'live') return { name: 'created' }
-  const [was, is] = [before.identity, after.identity]
-  if (compareAuthentications(was?.authentication, is?.authentication) !== 0) return { name: 'elevated' }
+  const [oldIdentityPart, newIdentityPart] = [before.identity, after.identity]
+  if (compareAuthentications(oldIdentityPart?.authentication, newIdentityPart?.authentication) !== 0)
+    return { name: 'elevated' }
   if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return { name: 'updated' }
-  return sameIdentity(was, is) ? undefined : { name: 'rotated' }
+  return sameIdentity(oldIdentityPart, newIdentityPart) ? undefined : { name: 'rotated' }
 }

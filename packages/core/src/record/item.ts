@@ -7,7 +7,7 @@ import type { SessionKey } from '../api/session-id.js'
 import { KEY_BYTES } from '../api/session-id.js'
 import type { ChangeDelta } from '../document/mutate.js'
 import { ByteReader, ByteWriter } from '../encoding/bytes.js'
-import { readEnd, readLease, writeEnd, writeLease, writeRecord } from './codec.js'
+import { readEnd, readIdleDeadline, writeEnd, writeIdleDeadline, writeRecord } from './codec.js'
 import type { End, IdleDeadline } from './lifetime.js'
 import type { SessionRecord } from './record.js'
 
@@ -18,18 +18,18 @@ export type Item =
       readonly type: 'changes'
       readonly key: SessionKey
       readonly changes: readonly ChangeDelta[]
-      readonly lease: IdleDeadline | undefined
+      readonly idle: IdleDeadline | undefined
     }
-  | { readonly type: 'lease'; readonly key: SessionKey; readonly lease: IdleDeadline }
+  | { readonly type: 'lease'; readonly key: SessionKey; readonly idle: IdleDeadline }
   | { readonly type: 'end'; readonly key: SessionKey; readonly end: End }
 
 const TYPES = ['record', 'changes', 'lease', 'end'] as const
 const ACTOR_BYTES = 16
 const MAX_CHANGES = 64
-const MAX_CONTEXT = 1_024
+const MAX_CONTEXT_ENTRIES = 1_024
 
 /** A smaller change is always within a receiver's limits for operations, predecessors and dependencies. */
-const FEW_CHANGE_BYTES = 16_384
+const SMALL_CHANGE_BYTES = 16_384
 
 /**
  * True if the item is within the limits of receivers. Otherwise, the caller sends the whole record.
@@ -39,7 +39,8 @@ export const fitsReceiver = (item: Item, isAccepted: (change: Uint8Array) => boo
   item.type !== 'changes' ||
   (item.changes.length <= MAX_CHANGES &&
     item.changes.every(
-      ({ bytes, context }) => context.length <= MAX_CONTEXT && (bytes.length < FEW_CHANGE_BYTES || isAccepted(bytes)),
+      ({ bytes, context }) =>
+        context.length <= MAX_CONTEXT_ENTRIES && (bytes.length < SMALL_CHANGE_BYTES || isAccepted(bytes)),
     ))
 
 const writer = new ByteWriter(1024)
@@ -53,14 +54,14 @@ export const writeItem = (out: ByteWriter, item: Item): ByteWriter => {
   out.clear()
   out.u8(TYPES.indexOf(item.type)).hex(item.key)
   if (item.type === 'record') return out.bytes(item.record)
-  if (item.type === 'lease') return writeLease(out, item.lease)
+  if (item.type === 'lease') return writeIdleDeadline(out, item.idle)
   if (item.type === 'end') return writeEnd(out, item.end)
   out.uint(item.changes.length)
   for (const { bytes, context } of item.changes) {
     out.bytes(bytes).uint(context.length)
     for (const { actor, seq } of context) out.hex(actor).uint(seq)
   }
-  return item.lease ? writeLease(out.u8(1), item.lease) : out.u8(0)
+  return item.idle ? writeIdleDeadline(out.u8(1), item.idle) : out.u8(0)
 }
 
 /**
@@ -84,27 +85,27 @@ export const keyOfItem = (bytes: Uint8Array): SessionKey =>
 
 /** Decodes an item. Its byte strings are views of `bytes`. @throws FRAME_INVALID */
 export const decodeItem = (bytes: Uint8Array): Item => {
-  const from = new ByteReader(bytes, 'FRAME_INVALID')
-  const type = TYPES[from.u8()] ?? from.fail('an unknown type')
-  const key = from.hex(KEY_BYTES)
-  const item = readBody(from, type, key)
-  from.end()
+  const reader = new ByteReader(bytes, 'FRAME_INVALID')
+  const type = TYPES[reader.u8()] ?? reader.fail('an unknown type')
+  const key = reader.hex(KEY_BYTES)
+  const item = readBody(reader, type, key)
+  reader.end()
   return item
 }
 
-const readBody = (from: ByteReader, type: Item['type'], key: SessionKey): Item => {
-  if (type === 'record') return { type, key, record: from.bytes(from.left) }
-  if (type === 'lease') return { type, key, lease: readLease(from) }
-  if (type === 'end') return { type, key, end: readEnd(from) }
+const readBody = (reader: ByteReader, type: Item['type'], key: SessionKey): Item => {
+  if (type === 'record') return { type, key, record: reader.bytes(reader.left) }
+  if (type === 'lease') return { type, key, idle: readIdleDeadline(reader) }
+  if (type === 'end') return { type, key, end: readEnd(reader) }
   const changes: ChangeDelta[] = []
-  for (let count = from.uint(Math.min(MAX_CHANGES, from.left)); count > 0; count--) changes.push(readChange(from))
-  return { type, key, changes, lease: from.flag() ? readLease(from) : undefined }
+  for (let count = reader.uint(Math.min(MAX_CHANGES, reader.left)); count > 0; count--) changes.push(readChange(reader))
+  return { type, key, changes, idle: reader.flag() ? readIdleDeadline(reader) : undefined }
 }
 
-const readChange = (from: ByteReader): ChangeDelta => {
-  const bytes = from.bytes(from.left)
+const readChange = (reader: ByteReader): ChangeDelta => {
+  const bytes = reader.bytes(reader.left)
   const context: { actor: string; seq: number }[] = []
-  for (let count = from.uint(Math.min(MAX_CONTEXT, from.left)); count > 0; count--)
-    context.push({ actor: from.hex(ACTOR_BYTES), seq: from.uint() })
+  for (let count = reader.uint(Math.min(MAX_CONTEXT_ENTRIES, reader.left)); count > 0; count--)
+    context.push({ actor: reader.hex(ACTOR_BYTES), seq: reader.uint() })
   return { bytes, context }
 }

@@ -6,25 +6,32 @@
 import { covers, joinFolds } from '../document/fold.js'
 import { joinCutoffs } from '../logins/cutoff.js'
 import { compareAuthentications, joinIdentities, sameIdentity } from '../logins/identity.js'
-import { type End, type IdleDeadline, joinEnds, joinLeases, joinLimits, type Limit } from './lifetime.js'
-import { frontierOf, type LiveRecord, type OtherParts, type SessionRecord, sameLimit, sameOthers } from './record.js'
-import { liveRecord, type RecordParts, withParts } from './resting-record.js'
+import { liveRecord, type RecordParts, withParts } from './compact-record.js'
+import { type End, type IdleDeadline, joinEnds, joinIdleDeadlines, joinLimits, type LifetimeLimit } from './lifetime.js'
+import {
+  frontierOf,
+  type LiveRecord,
+  type OtherParts,
+  type SessionRecord,
+  sameLimit,
+  sameOtherParts,
+} from './record.js'
 import { compareStamps } from './stamp.js'
 
 /** An end always wins. It keeps the latest horizon, so that the tombstone outlives every live copy. */
 export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord => {
   if (a.kind === 'ended' && b.kind === 'ended') {
     const cutoff = joinCutoffs(a.cutoff, b.cutoff)
-    const others = joinOthers(a.others, b.others)
+    const others = joinOtherParts(a.others, b.others)
     return { kind: 'ended', end: joinEnds(a.end, b.end), ...(cutoff && { cutoff }), ...(others && { others }) }
   }
-  if (a.kind === 'ended') return { ...a, end: outlive(a.end, b as LiveRecord) }
-  if (b.kind === 'ended') return { ...b, end: outlive(b.end, a) }
+  if (a.kind === 'ended') return { ...a, end: withLaterHorizon(a.end, b as LiveRecord) }
+  if (b.kind === 'ended') return { ...b, end: withLaterHorizon(b.end, a) }
   const parts: RecordParts = {
-    lease: joinLeases(a.lease, b.lease),
+    idle: joinIdleDeadlines(a.idle, b.idle),
     limit: joinedLimit(a, b),
     identity: joinIdentities(a.identity, b.identity),
-    others: joinOthers(a.others, b.others),
+    others: joinOtherParts(a.others, b.others),
   }
   // If one document includes the other, it is kept as it is, without decoding or encoding it again.
   const [ours, theirs] = [frontierOf(a), frontierOf(b)]
@@ -35,25 +42,25 @@ export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord =
 
 /** Returns the record with these parts, or the same object if they are unchanged. */
 const withPartsIfChanged = (record: LiveRecord, parts: RecordParts): LiveRecord =>
-  sameLease(record.lease, parts.lease) &&
+  sameIdleDeadline(record.idle, parts.idle) &&
   sameLimit(record.limit, parts.limit) &&
   sameIdentity(record.identity, parts.identity) &&
-  sameOthers(record.others, parts.others)
+  sameOtherParts(record.others, parts.others)
     ? record
     : withParts(record, parts)
 
 /** Renewals with equal stamps can still differ in their horizon. */
-const sameLease = (a: IdleDeadline, b: IdleDeadline): boolean =>
+const sameIdleDeadline = (a: IdleDeadline, b: IdleDeadline): boolean =>
   a === b || (a.horizon === b.horizon && compareStamps(a.stamp, b.stamp) === 0)
 
 /** A login starts a new lifetime, so the deadline of the later login wins. */
-const joinedLimit = (a: LiveRecord, b: LiveRecord): Limit => {
+const joinedLimit = (a: LiveRecord, b: LiveRecord): LifetimeLimit => {
   const limit = joinLimits(a.limit, b.limit)
   const order = compareAuthentications(a.identity?.authentication, b.identity?.authentication)
   return order === 0 ? limit : { ...limit, deadline: (order > 0 ? a : b).limit.deadline }
 }
 
-const joinOthers = (a: OtherParts | undefined, b: OtherParts | undefined): OtherParts | undefined => {
+const joinOtherParts = (a: OtherParts | undefined, b: OtherParts | undefined): OtherParts | undefined => {
   if (a === undefined || b === undefined) return a ?? b
   const joined = new Map(a)
   for (const [tag, bytes] of b) {
@@ -63,5 +70,5 @@ const joinOthers = (a: OtherParts | undefined, b: OtherParts | undefined): Other
   return new Map([...joined].sort(([x], [y]) => x - y))
 }
 
-const outlive = (end: End, live: LiveRecord): End =>
+const withLaterHorizon = (end: End, live: LiveRecord): End =>
   end.horizon >= live.limit.horizon ? end : { ...end, horizon: live.limit.horizon }

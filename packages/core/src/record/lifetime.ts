@@ -9,7 +9,7 @@ import { compareStamps, MAX_STAMP_COUNT, nextStamp } from './stamp.js'
 
 /** The idle timeout and its deadline. Each use renews it; in a merge, the later stamp wins. */
 export interface IdleDeadline {
-  /** The time of the last use. Its count encodes when the idle timeout was chosen: see {@link chosenAt}. */
+  /** The time of the last use. Its count encodes when the idle timeout was chosen: see {@link timeoutChosenAt}. */
   readonly stamp: Stamp
   /** The time from a use to the deadline, in milliseconds. */
   readonly idleTimeoutMs: number
@@ -26,7 +26,7 @@ export interface IdleDeadline {
  * The absolute lifetime, set at creation and at each login. If two regions created the same id, the stricter values
  * win.
  */
-export interface Limit {
+export interface LifetimeLimit {
   /** Milliseconds since the epoch. In a merge, the smaller value wins. */
   readonly createdAt: number
   /**
@@ -48,7 +48,7 @@ export type EndReason = (typeof END_REASONS)[number]
 export interface End {
   readonly reason: EndReason
   readonly stamp: Stamp
-  /** See {@link Limit.horizon}. In a merge, the larger value wins. */
+  /** See {@link LifetimeLimit.horizon}. In a merge, the larger value wins. */
   readonly horizon: number
 }
 
@@ -77,7 +77,7 @@ export const changeTime = (latest: number, now: number): number =>
 export const isFarAhead = ({ stamp }: { readonly stamp: Stamp }, now: number): boolean =>
   stamp.time > now + MAX_STAMP_AHEAD_MS
 
-export const openLease = (idleTimeoutMs: number, now: number, actor: ActorId): IdleDeadline => ({
+export const newIdleDeadline = (idleTimeoutMs: number, now: number, actor: ActorId): IdleDeadline => ({
   stamp: nextStamp(undefined, now, actor),
   idleTimeoutMs,
   deadline: now + idleTimeoutMs,
@@ -101,8 +101,8 @@ export interface Renewal {
 }
 
 /** Returns the time of a use. If the clock may be behind, it is no earlier than the last recorded use. */
-export const timeOfUse = (lease: IdleDeadline, now: number, { isClockVerified = true }: Renewal): number =>
-  isClockVerified ? now : Math.max(now, lease.stamp.time)
+export const timeOfUse = (idle: IdleDeadline, now: number, { isClockVerified = true }: Renewal): number =>
+  isClockVerified ? now : Math.max(now, idle.stamp.time)
 
 /** About 12 days. An idle timeout that was chosen earlier counts as this old. */
 const MAX_CHOICE_AGE_MS = MAX_STAMP_COUNT / 2
@@ -112,13 +112,13 @@ const MAX_CHOICE_AGE_MS = MAX_STAMP_COUNT / 2
  * keeps the timeout stores the maximum count minus the age of the choice. A low count means that the timeout was chosen
  * at the stamp's time, or that an earlier version wrote the renewal.
  */
-const chosenAt = ({ stamp: { time, count } }: IdleDeadline): number =>
+const timeoutChosenAt = ({ stamp: { time, count } }: IdleDeadline): number =>
   count < MAX_CHOICE_AGE_MS ? time + Math.min(count, 1) : time - (MAX_STAMP_COUNT - count)
 
 /** Returns the stamp of a later use that keeps the idle timeout of `lease`. */
-const stampKeepingTimeout = (lease: IdleDeadline, time: number, actor: ActorId): Stamp => ({
+const stampKeepingTimeout = (idle: IdleDeadline, time: number, actor: ActorId): Stamp => ({
   time,
-  count: MAX_STAMP_COUNT - Math.min(time - chosenAt(lease), MAX_CHOICE_AGE_MS),
+  count: MAX_STAMP_COUNT - Math.min(time - timeoutChosenAt(idle), MAX_CHOICE_AGE_MS),
   actor,
 })
 
@@ -129,23 +129,28 @@ const stampKeepingTimeout = (lease: IdleDeadline, time: number, actor: ActorId):
  * A deadline from a wrong clock, which other regions refuse, is replaced by a valid one, unless this region's clock may
  * be the wrong one.
  */
-export const renewLease = (lease: IdleDeadline, now: number, actor: ActorId, renewal: Renewal = {}): IdleDeadline => {
-  const { idleTimeoutMs = lease.idleTimeoutMs, granularityMs = Math.floor(idleTimeoutMs * TOUCH_GRANULARITY) } = renewal
-  const usedAt = timeOfUse(lease, now, renewal)
-  if (isFarAhead(lease, usedAt)) return openLease(idleTimeoutMs, now, actor)
-  if (idleTimeoutMs === lease.idleTimeoutMs && lease.deadline >= usedAt + idleTimeoutMs) return lease
+export const renewIdleDeadline = (
+  idle: IdleDeadline,
+  now: number,
+  actor: ActorId,
+  renewal: Renewal = {},
+): IdleDeadline => {
+  const { idleTimeoutMs = idle.idleTimeoutMs, granularityMs = Math.floor(idleTimeoutMs * TOUCH_GRANULARITY) } = renewal
+  const usedAt = timeOfUse(idle, now, renewal)
+  if (isFarAhead(idle, usedAt)) return newIdleDeadline(idleTimeoutMs, now, actor)
+  if (idleTimeoutMs === idle.idleTimeoutMs && idle.deadline >= usedAt + idleTimeoutMs) return idle
   const deadline = usedAt + idleTimeoutMs + Math.min(granularityMs, idleTimeoutMs)
-  const isKept = idleTimeoutMs === lease.idleTimeoutMs && now > lease.stamp.time
+  const keepsTimeout = idleTimeoutMs === idle.idleTimeoutMs && now > idle.stamp.time
   return {
-    stamp: isKept ? stampKeepingTimeout(lease, now, actor) : nextStamp(lease.stamp, now, actor),
+    stamp: keepsTimeout ? stampKeepingTimeout(idle, now, actor) : nextStamp(idle.stamp, now, actor),
     idleTimeoutMs,
     deadline,
-    horizon: Math.max(lease.horizon, deadline),
+    horizon: Math.max(idle.horizon, deadline),
   }
 }
 
 /** Returns `a` itself if `b` adds nothing. */
-export const joinLeases = (a: IdleDeadline, b: IdleDeadline): IdleDeadline => {
+export const joinIdleDeadlines = (a: IdleDeadline, b: IdleDeadline): IdleDeadline => {
   const later = compareStamps(a.stamp, b.stamp) >= 0 ? a : b
   const horizon = Math.max(a.horizon, b.horizon)
   if (later.horizon === horizon) return later
@@ -157,16 +162,20 @@ export const joinLeases = (a: IdleDeadline, b: IdleDeadline): IdleDeadline => {
  * Returns the renewal that restores a chosen idle timeout, if a merge has replaced it with a renewal that predates the
  * choice in its own region. This is a separate write, so that the merge stays the same in every version (ADR 5).
  */
-export const restoreChoice = (before: IdleDeadline, merged: IdleDeadline, actor: ActorId): IdleDeadline | undefined => {
+export const restoreIdleTimeout = (
+  before: IdleDeadline,
+  merged: IdleDeadline,
+  actor: ActorId,
+): IdleDeadline | undefined => {
   const { idleTimeoutMs } = before
-  if (idleTimeoutMs === merged.idleTimeoutMs || chosenAt(before) <= chosenAt(merged)) return undefined
+  if (idleTimeoutMs === merged.idleTimeoutMs || timeoutChosenAt(before) <= timeoutChosenAt(merged)) return undefined
   const { time } = merged.stamp
   // Never later than both deadlines, because that could revive the session.
   const deadline = Math.max(before.deadline, Math.min(merged.deadline, time + idleTimeoutMs))
   return { stamp: stampKeepingTimeout(before, time + 1, actor), idleTimeoutMs, deadline, horizon: merged.horizon }
 }
 
-export const joinLimits = (a: Limit, b: Limit): Limit => ({
+export const joinLimits = (a: LifetimeLimit, b: LifetimeLimit): LifetimeLimit => ({
   createdAt: Math.min(a.createdAt, b.createdAt),
   deadline: Math.min(a.deadline, b.deadline),
   horizon: Math.max(a.horizon, b.horizon),

@@ -6,18 +6,18 @@ import { decodeChange } from '../document/automerge/change.js'
 import type { Change, ChangeLimits, Op } from '../document/automerge/op.js'
 import { type Conflict, ConflictSet } from '../document/conflict.js'
 import { spliceChange } from '../document/encoded/splice.js'
-import { applyChange, changeFault, covers, readiness } from '../document/fold.js'
+import { applyChange, changeFault, covers, readinessOf } from '../document/fold.js'
 import type { ChangeDelta } from '../document/mutate.js'
 import { segmentFault } from '../document/pointer.js'
 import { scalarFault } from '../document/value.js'
 import type { FieldSet } from '../document/view.js'
 import { isSojournError, SojournError } from '../errors/errors.js'
 import { decodeRecord, type RecordLimits } from './codec.js'
+import { CompactRecord, withIdleDeadline } from './compact-record.js'
 import type { Item } from './item.js'
 import { joinRecords } from './join.js'
-import { isFarAhead, joinLeases } from './lifetime.js'
+import { isFarAhead, joinIdleDeadlines } from './lifetime.js'
 import { frontierOf, type LiveRecord, type SessionRecord, sameRecord } from './record.js'
-import { RestingRecord, withLease } from './resting-record.js'
 import type { Stamp } from './stamp.js'
 
 /**
@@ -65,15 +65,15 @@ export const mergeItem = (current: SessionRecord | undefined, item: Item, contex
     return merge.kind === 'merged' && merge.record === theirs ? { ...merge, encoded: item.record } : merge
   }
   if (item.type === 'end') return mergeRecord(current, { kind: 'ended', end: item.end }, context)
-  if (item.lease && isFarAhead(item.lease, context.now)) return REFUSED
+  if (item.idle && isFarAhead(item.idle, context.now)) return REFUSED
   if (current === undefined) return MISSING
   if (current.kind === 'ended') return KNOWN
   const merged = item.type === 'changes' ? mergeChanges(current, item.changes, context.limits) : { record: current }
   if (merged === undefined) return MISSING
   const { record } = merged
-  const lease = item.lease ? joinLeases(record.lease, item.lease) : record.lease
-  if (record === current && lease === record.lease) return KNOWN
-  return { kind: 'merged', record: withLease(record, lease), sets: merged.sets, conflicts: merged.conflicts }
+  const idle = item.idle ? joinIdleDeadlines(record.idle, item.idle) : record.idle
+  if (record === current && idle === record.idle) return KNOWN
+  return { kind: 'merged', record: withIdleDeadline(record, idle), sets: merged.sets, conflicts: merged.conflicts }
 }
 
 /** Merges a whole record into an existing one. */
@@ -87,16 +87,22 @@ export const mergeRecord = (
   // again. The reaper purges them soon.
   if (current === undefined) return { kind: 'merged', record: theirs }
   const record = joinRecords(current, theirs)
-  return sameRecord(record, current) ? KNOWN : { kind: 'merged', record, conflicts: lostIn(current, theirs, record) }
+  return sameRecord(record, current)
+    ? KNOWN
+    : { kind: 'merged', record, conflicts: conflictsOfJoin(current, theirs, record) }
 }
 
-const lostIn = (ours: SessionRecord, theirs: SessionRecord, joined: SessionRecord): readonly Conflict[] | undefined => {
+const conflictsOfJoin = (
+  ours: SessionRecord,
+  theirs: SessionRecord,
+  joined: SessionRecord,
+): readonly Conflict[] | undefined => {
   if (ours.kind === 'ended' || theirs.kind === 'ended' || joined.kind === 'ended') return undefined
   const [a, b] = [frontierOf(ours), frontierOf(theirs)]
   if (covers(a, b) || covers(b, a)) return undefined
-  const lost = new ConflictSet()
-  lost.ofJoin(ours.document, theirs.document, joined.document)
-  return lost.list
+  const conflictSet = new ConflictSet()
+  conflictSet.detectInJoin(ours.document, theirs.document, joined.document)
+  return conflictSet.list
 }
 
 /**
@@ -106,10 +112,10 @@ const lostIn = (ours: SessionRecord, theirs: SessionRecord, joined: SessionRecor
 const stampsOf = (record: SessionRecord): readonly { readonly stamp: Stamp }[] => {
   if (record.kind === 'ended') return record.cutoff?.entries ?? []
   const { authentication } = record.identity ?? {}
-  return authentication ? [record.lease, authentication] : [record.lease]
+  return authentication ? [record.idle, authentication] : [record.idle]
 }
 
-interface Changed {
+interface ChangedRecord {
   readonly record: LiveRecord
   readonly sets?: readonly FieldSet[]
   readonly conflicts?: readonly Conflict[] | undefined
@@ -120,33 +126,33 @@ const mergeChanges = (
   current: LiveRecord,
   changes: readonly ChangeDelta[],
   limits: RecordLimits,
-): Changed | undefined => {
+): ChangedRecord | undefined => {
   const decoded = changes.map(({ bytes }) => decodeChange(bytes, changeLimits(limits)))
   const [only] = decoded
-  if (current instanceof RestingRecord && only && decoded.length === 1 && !faultIn(only.change)) {
+  if (current instanceof CompactRecord && only && decoded.length === 1 && !contentFault(only.change)) {
     const spliced = spliceChange(current.bytes, only.change, only.hash, changes[0]!.context)
-    if (spliced) return { record: new RestingRecord(spliced.document, current), sets: spliced.sets }
+    if (spliced) return { record: new CompactRecord(spliced.document, current), sets: spliced.sets }
   }
   const before = current.document
   let document = before
-  const lost = new ConflictSet()
+  const conflictSet = new ConflictSet()
   for (const [index, { change, hash }] of decoded.entries()) {
-    const state = readiness(document, change, changes[index]!.context)
+    const state = readinessOf(document, change, changes[index]!.context)
     if (state === 'missing') return undefined
     if (state === 'known') continue
-    const fault = changeFault(document, change) ?? faultIn(change)
+    const fault = changeFault(document, change) ?? contentFault(change)
     if (fault) throw new SojournError('CHANGE_INVALID', fault)
     const after = applyChange(document, change, hash)
-    lost.ofChange(document, after, change)
+    conflictSet.detectInChange(document, after, change)
     document = after
   }
-  return { record: document === before ? current : { ...current, document }, conflicts: lost.list }
+  return { record: document === before ? current : { ...current, document }, conflicts: conflictSet.list }
 }
 
 /** True if a receiver with these limits accepts the encoded change. */
-export const isTaken = (change: Uint8Array, limits: RecordLimits): boolean => {
+export const isChangeAccepted = (change: Uint8Array, limits: RecordLimits): boolean => {
   try {
-    return faultIn(decodeChange(change, changeLimits(limits)).change) === undefined
+    return contentFault(decodeChange(change, changeLimits(limits)).change) === undefined
   } catch (error) {
     if (isSojournError(error, 'CHANGE_INVALID')) return false
     throw error
@@ -162,7 +168,7 @@ const changeLimits = ({ maxRecordBytes, maxKeyBytes }: RecordLimits): ChangeLimi
 })
 
 /** Returns the reason why a key or value of a change is invalid, or undefined. */
-const faultIn = ({ ops }: Change): string | undefined => {
+const contentFault = ({ ops }: Change): string | undefined => {
   for (const op of ops) {
     const fault = opFault(op)
     if (fault) return fault

@@ -5,10 +5,10 @@
 import { hash } from 'node:crypto'
 import type { Fold } from '../document/fold.js'
 import { isMap, type Registers } from '../document/live.js'
-import { isStructural } from '../document/value.js'
+import { isFormat2Scalar } from '../document/value.js'
 import { type Cutoff, cutoffText, sameCutoff } from '../logins/cutoff.js'
 import { type Identity, identityText, sameIdentity } from '../logins/identity.js'
-import type { End, IdleDeadline, Limit } from './lifetime.js'
+import type { End, IdleDeadline, LifetimeLimit } from './lifetime.js'
 import { compareStamps, stampText } from './stamp.js'
 
 /** Parts that a newer version wrote, ordered by tag. They are kept unread; in a merge, the larger bytes win. */
@@ -21,12 +21,12 @@ export type Frontier = Pick<Fold, 'seen' | 'heads'>
 export interface LiveRecord {
   readonly kind: 'live'
   readonly others?: OtherParts
-  /** In a {@link RestingRecord}, this is a getter that a spread does not copy: use `withParts`. */
+  /** In a {@link CompactRecord}, this is a getter that a spread does not copy: use `withParts`. */
   readonly document: Fold
   /** Set if it is cheaper to read than the document. */
   readonly frontier?: Frontier
-  readonly lease: IdleDeadline
-  readonly limit: Limit
+  readonly idle: IdleDeadline
+  readonly limit: LifetimeLimit
   /** Undefined if middleware chose the id and nobody logged in. */
   readonly identity?: Identity
 }
@@ -42,21 +42,21 @@ export interface EndedRecord {
 
 export type SessionRecord = LiveRecord | EndedRecord
 
-export const sameOthers = (a: OtherParts | undefined, b: OtherParts | undefined): boolean =>
+export const sameOtherParts = (a: OtherParts | undefined, b: OtherParts | undefined): boolean =>
   a === b || (a?.size === b?.size && [...(a ?? [])].every(([tag, bytes]) => equals(bytes, b?.get(tag))))
 
 const equals = (a: Uint8Array, b: Uint8Array | undefined): boolean => b !== undefined && Buffer.compare(a, b) === 0
 
 /** Serializes unknown parts for the record's version hash. Empty if there are none. */
-export const othersText = (others: OtherParts | undefined): string =>
+export const otherPartsText = (others: OtherParts | undefined): string =>
   [...(others ?? [])].map(([tag, bytes]) => ` ${tag}:${Buffer.from(bytes).toString('hex')}`).join('')
 
-export const sameLimit = (a: Limit, b: Limit): boolean =>
+export const sameLimit = (a: LifetimeLimit, b: LifetimeLimit): boolean =>
   a.createdAt === b.createdAt && a.deadline === b.deadline && a.horizon === b.horizon
 
 /** The first millisecond at which the session is expired. */
-export const expiresAt = ({ lease, limit }: Pick<LiveRecord, 'lease' | 'limit'>): number =>
-  Math.min(lease.deadline, limit.deadline)
+export const expiresAt = ({ idle, limit }: Pick<LiveRecord, 'lease' | 'limit'>): number =>
+  Math.min(idle.deadline, limit.deadline)
 
 /** True if the session is live: not ended, and before both deadlines. */
 export const isVisible = (record: SessionRecord, now: number): record is LiveRecord =>
@@ -66,9 +66,9 @@ export const isVisible = (record: SessionRecord, now: number): record is LiveRec
  * The time from which no region can show the session, even one that lacks the latest changes. The store purges the
  * record a grace period later. For most sessions, this is when they expire.
  */
-export const dueAt = (record: SessionRecord): number =>
+export const invisibleEverywhereAt = (record: SessionRecord): number =>
   record.kind === 'live'
-    ? Math.max(expiresAt(record), Math.min(record.lease.horizon, record.limit.horizon))
+    ? Math.max(expiresAt(record), Math.min(record.idle.horizon, record.limit.horizon))
     : record.end.horizon
 
 /**
@@ -82,20 +82,20 @@ export const recordVersion = (record: SessionRecord): string => {
       : [
           'live',
           ...frontierOf(record).heads.map((head) => head.hash),
-          stampText(record.lease.stamp),
-          record.lease.idleTimeoutMs,
-          record.lease.deadline,
-          record.lease.horizon,
+          stampText(record.idle.stamp),
+          record.idle.idleTimeoutMs,
+          record.idle.deadline,
+          record.idle.horizon,
           record.limit.createdAt,
           record.limit.deadline,
           record.limit.horizon,
         ].join(' ') + identityText(record.identity)
-  return hash('sha256', text + othersText(record.others), 'hex').slice(0, 32)
+  return hash('sha256', text + otherPartsText(record.others), 'hex').slice(0, 32)
 }
 
 /** Compares two records like {@link recordVersion}, but without hashing. */
 export const sameRecord = (a: SessionRecord, b: SessionRecord): boolean => {
-  if (!sameOthers(a.others, b.others)) return false
+  if (!sameOtherParts(a.others, b.others)) return false
   if (a.kind === 'ended')
     return (
       b.kind === 'ended' &&
@@ -107,10 +107,10 @@ export const sameRecord = (a: SessionRecord, b: SessionRecord): boolean => {
   return (
     b.kind === 'live' &&
     sameHeads(frontierOf(a), frontierOf(b)) &&
-    sameStamp(a.lease, b.lease) &&
-    a.lease.idleTimeoutMs === b.lease.idleTimeoutMs &&
-    a.lease.deadline === b.lease.deadline &&
-    a.lease.horizon === b.lease.horizon &&
+    sameStamp(a.idle, b.idle) &&
+    a.idle.idleTimeoutMs === b.idle.idleTimeoutMs &&
+    a.idle.deadline === b.idle.deadline &&
+    a.idle.horizon === b.idle.horizon &&
     sameLimit(a.limit, b.limit) &&
     sameIdentity(a.identity, b.identity)
   )
@@ -125,7 +125,7 @@ export const documentFormatOf = (record: SessionRecord): DocumentFormat =>
 
 const needsFormat2 = (registers: Registers): boolean =>
   [...registers.values()].some((register) =>
-    register.some((op) => op.time > 0 || isStructural(op.value) || (isMap(op) && needsFormat2(op.value.registers))),
+    register.some((op) => op.time > 0 || isFormat2Scalar(op.value) || (isMap(op) && needsFormat2(op.value.registers))),
   )
 
 export const frontierOf = (record: LiveRecord): Frontier => record.frontier ?? record.document

@@ -20,7 +20,7 @@ export const heldThrough = (vector: Vector, feed: FeedId): number => vector.get(
  * Raises an entry, and returns true if it changed. It moves the entry to the end, so that the first entry is the least
  * recently raised one.
  */
-export const raise = (vector: Map<FeedId, number>, feed: FeedId, through: number): boolean => {
+export const raiseEntry = (vector: Map<FeedId, number>, feed: FeedId, through: number): boolean => {
   if (through <= heldThrough(vector, feed)) return false
   vector.delete(feed)
   vector.set(feed, through)

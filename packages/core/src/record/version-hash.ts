@@ -1,13 +1,13 @@
 /** A cheap hash of a record's version. Regions compare sums of these hashes to find records that differ. */
 import { hash } from 'node:crypto'
 import type { SessionKey } from '../api/session-id.js'
-import { eachHeadWord } from '../document/encoded/codec.js'
+import { forEachHeadWord } from '../document/encoded/codec.js'
 import { WORD_DIGITS, wordOf } from '../encoding/hex.js'
 import { cutoffText } from '../logins/cutoff.js'
 import type { Identity } from '../logins/identity.js'
+import { CompactRecord } from './compact-record.js'
 import { END_REASONS } from './lifetime.js'
-import { othersText, type SessionRecord } from './record.js'
-import { RestingRecord } from './resting-record.js'
+import { otherPartsText, type SessionRecord } from './record.js'
 
 /**
  * Hashes a key and the version of its record into two 32-bit halves. It must be fast, because it runs at every commit.
@@ -20,7 +20,7 @@ export const versionHash = (
   high = 0x9e3779b1
   low = 0x85ebca6b
   for (let at = 0; at < key.length; at += WORD_DIGITS) mix(wordOf(key, at))
-  const stamped = record.kind === 'ended' ? record.end : record.lease
+  const stamped = record.kind === 'ended' ? record.end : record.idle
   const { time, count, actor } = stamped.stamp
   for (let at = 0; at < actor.length; at += WORD_DIGITS) mix(wordOf(actor, at))
   mix(count)
@@ -28,24 +28,24 @@ export const versionHash = (
   mixNumber(stamped.horizon)
   if (record.kind === 'ended') mix(END_REASONS.indexOf(record.end.reason))
   else {
-    const { lease, limit } = record
+    const { idle, limit } = record
     // Read the heads from the encoded document without decoding it, because most writes are only renewals.
-    if (record instanceof RestingRecord) eachHeadWord(record.bytes, mix)
+    if (record instanceof CompactRecord) forEachHeadWord(record.bytes, mix)
     else
       for (const { hash: head } of record.document.heads) {
         mix(wordOf(head, 0))
         mix(wordOf(head, WORD_DIGITS))
       }
-    mixNumber(lease.idleTimeoutMs)
-    mixNumber(lease.deadline)
+    mixNumber(idle.idleTimeoutMs)
+    mixNumber(idle.deadline)
     mixNumber(limit.createdAt)
     mixNumber(limit.deadline)
     mixNumber(limit.horizon)
     if (record.identity) mixIdentity(record.identity)
   }
   if (record.kind === 'ended' && record.cutoff) mix(wordOf(hash('sha256', cutoffText(record.cutoff), 'hex'), 0))
-  if (record.others) mix(wordOf(hash('sha256', othersText(record.others), 'hex'), 0))
-  return { high: finished(high), low: finished(low) }
+  if (record.others) mix(wordOf(hash('sha256', otherPartsText(record.others), 'hex'), 0))
+  return { high: finalizeHash(high), low: finalizeHash(low) }
 }
 
 /** A login is identified by its stamp. */
@@ -80,7 +80,7 @@ const mixNumber = (value: number): void => {
   mix(Math.floor(value / 2 ** 32))
 }
 
-const finished = (state: number): number => {
+const finalizeHash = (state: number): number => {
   let hash = Math.imul(state ^ (state >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
   return (hash ^ (hash >>> 16)) >>> 0

@@ -8,10 +8,10 @@ import {
   incrementEdits,
   isSojournError,
   materialize,
+  mutableCopy,
   mutate,
   runDraft,
   sameValue,
-  thaw,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -98,7 +98,7 @@ const refusal = (data: unknown): unknown => {
 /** The data with `value` added at `path`; the last `inArrays` segments of the path are array indexes. */
 const planted = (data: Data, path: readonly string[], inArrays: number, value: unknown): unknown => {
   const arrays = new Array(inArrays).fill(0).reduce((inner) => [inner], value)
-  const copy = thaw(data) as Record<string, unknown>
+  const copy = mutableCopy(data) as Record<string, unknown>
   let at = copy
   for (const segment of path.slice(0, -1)) at = at[segment] = {} as Record<string, unknown>
   at[path.at(-1)!] = arrays

@@ -9,13 +9,13 @@ import {
   encodeRecord,
   incrementEdits,
   isSojournError,
-  joinLeases,
+  joinIdleDeadlines,
   joinRecords,
   mutate,
   nextStamp,
-  readiness,
+  readinessOf,
   recordVersion,
-  renewLease,
+  renewIdleDeadline,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -40,7 +40,7 @@ import { runs } from '../../../../test/support/runs.js'
 
 type Delta =
   | { readonly kind: 'change'; readonly change: ChangeDelta }
-  | { readonly kind: 'lease'; readonly lease: IdleDeadline }
+  | { readonly kind: 'lease'; readonly idle: IdleDeadline }
   | { readonly kind: 'end'; readonly end: End }
 
 type Step =
@@ -112,11 +112,11 @@ class Replica {
     if (record === undefined) return false
     if (record.kind === 'ended' || delta.kind === 'end') return true
     if (delta.kind === 'lease') {
-      this.record = { ...record, lease: joinLeases(record.lease, delta.lease) }
+      this.record = { ...record, idle: joinIdleDeadlines(record.idle, delta.idle) }
       return true
     }
     const { change, hash } = decodeChange(delta.change.bytes, CHANGE_LIMITS)
-    const state = readiness(record.document, change, delta.change.context)
+    const state = readinessOf(record.document, change, delta.change.context)
     if (state === 'ready') {
       expect(changeFault(record.document, change)).toBeUndefined()
       this.record = { ...record, document: applyChange(record.document, change, hash) }
@@ -148,9 +148,9 @@ const write = (replica: Replica, step: Step, now: number): Delta[] => {
   const { record, actor } = replica
   if (record?.kind !== 'live') return []
   if (step.kind === 'touch') {
-    const lease = renewLease(record.lease, now, actor)
-    replica.record = { ...record, lease }
-    return [{ kind: 'lease', lease }]
+    const idle = renewIdleDeadline(record.idle, now, actor)
+    replica.record = { ...record, idle }
+    return [{ kind: 'lease', idle }]
   }
   if (step.kind === 'end') {
     const end: End = { reason: 'logout', stamp: nextStamp(undefined, now, actor), horizon: record.limit.horizon }
@@ -237,7 +237,7 @@ describe('a received change', () => {
   ] as const)(
     '[CONV-2] is ready only if it is new and no predecessor is missing: actor %s, number %d, context %j is %s',
     (actor, seq, context, state) => {
-      expect(readiness(fold, { actor, seq, ops: [] }, context)).toBe(state)
+      expect(readinessOf(fold, { actor, seq, ops: [] }, context)).toBe(state)
     },
   )
 
@@ -251,9 +251,9 @@ describe('a received change', () => {
     '[CONV-2] is ready only if the maps that it edits are known: an operation in %s is %s',
     (_, obj, state) => {
       const inRoot: Op = { action: 'set', obj: undefined, key: 'k', value: 1, pred: [] }
-      expect(readiness(fold, { actor: c, seq: 1, ops: [inRoot, { ...inRoot, obj }] }, [])).toBe(state)
+      expect(readinessOf(fold, { actor: c, seq: 1, ops: [inRoot, { ...inRoot, obj }] }, [])).toBe(state)
       // A known change stays known, whatever it refers to.
-      expect(readiness(fold, { actor: b, seq: 1, ops: [{ ...inRoot, obj }] }, [])).toBe('known')
+      expect(readinessOf(fold, { actor: b, seq: 1, ops: [{ ...inRoot, obj }] }, [])).toBe('known')
     },
   )
 })

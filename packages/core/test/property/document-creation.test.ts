@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest'
 import { newRecordOf } from '../../../../test/support/documents/records.js'
 import { awkwardKey, dataTrees, MAX_DEPTH, pathsOf, pointerTo } from '../../../../test/support/documents/worlds.js'
 import { runs } from '../../../../test/support/runs.js'
-import { restIn } from '../../src/record/codec.js'
+import { sliceEncodedParts } from '../../src/record/codec.js'
 
 const ACTOR = '0a'.repeat(16)
 
@@ -13,7 +13,7 @@ const ACTOR = '0a'.repeat(16)
 const plainly = (data: unknown, options: DiffOptions, time?: number): Uint8Array => {
   const fold =
     mutate(EMPTY_FOLD, ACTOR, editsFor(data, options), { timeAfter: time ? () => time : undefined })?.fold ?? EMPTY_FOLD
-  return restIn(encodeRecord(newRecordOf(fold, ACTOR))).document
+  return sliceEncodedParts(encodeRecord(newRecordOf(fold, ACTOR))).document
 }
 
 const outcome = (make: () => Uint8Array): unknown => {

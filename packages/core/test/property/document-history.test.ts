@@ -1,6 +1,6 @@
 /** A fold (the merged state of a document) depends only on the set of its changes, not on how they arrived. */
 import type { ChangeDelta, Fold } from '@sojourn/core/internal'
-import { decodeChange, EMPTY_FOLD, joinFolds, MapNode, readiness } from '@sojourn/core/internal'
+import { decodeChange, EMPTY_FOLD, joinFolds, MapNode, readinessOf } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { foldByDefinition } from '../../../../test/support/documents/fold-definition.js'
@@ -90,7 +90,7 @@ describe("a fold (the compacted state of a document's history)", () => {
     const met = { replaced: 0, beside: 0, besideScalar: 0, lost: 0, lostMap: 0, twoOfOneKey: 0, deep: 0 }
     for (const { states } of fc.sample(worlds(40), { numRuns: 300, seed: 5 })) {
       const nodes = states.flatMap(({ fold }) => nodesOf(fold.registers))
-      const lost = nodes.flatMap((node) => [...node.lost.values()])
+      const lost = nodes.flatMap((node) => [...node.overwritten.values()])
       const registers = states.flatMap(({ fold }) => [
         fold.registers,
         ...nodesOf(fold.registers).map((n) => n.registers),
@@ -111,4 +111,4 @@ describe("a fold (the compacted state of a document's history)", () => {
 })
 
 const isReady = (fold: Fold, { bytes, context }: ChangeDelta): boolean =>
-  readiness(fold, decodeChange(bytes, CHANGE_LIMITS).change, context) === 'ready'
+  readinessOf(fold, decodeChange(bytes, CHANGE_LIMITS).change, context) === 'ready'

@@ -11,14 +11,14 @@ import {
   MapNode,
   materialize,
   mutate,
-  openLease,
+  newIdleDeadline,
 } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 import { cpuMs } from '../../../../test/support/cpu-time.js'
 import { MAX_DEPTH, RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
 
 const [A, B] = ['0a'.repeat(16), '0b'.repeat(16)] as const
-const LIFE = { lease: openLease(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 } }
+const LIFE = { idle: newIdleDeadline(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 } }
 const MANY = 2 ** 24
 
 const scalar = (counter: number, value: string | number): LiveOp => ({

@@ -33,11 +33,11 @@ import { runs } from '../../../../test/support/runs.js'
 import { decodeDocument } from '../../src/document/encoded/codec.js'
 import { spliceText } from '../../src/document/encoded/text.js'
 import { tokensOf } from '../../src/document/identity.js'
-import { restIn } from '../../src/record/codec.js'
+import { sliceEncodedParts } from '../../src/record/codec.js'
 
 const ACTOR = '0a'.repeat(16)
 
-const bytesOf = (document: Fold): Uint8Array => restIn(encodeRecord(newRecordOf(document, ACTOR))).document
+const bytesOf = (document: Fold): Uint8Array => sliceEncodedParts(encodeRecord(newRecordOf(document, ACTOR))).document
 
 /** The document after loading it from disk: its fields are in the order of its bytes. */
 const rested = (fold: Fold): Fold => decodeDocument(bytesOf(fold))

@@ -3,17 +3,17 @@ import type { Cutoff, CutoffEntry, LiveRecord, SessionRecord, Stamp } from '@soj
 import {
   compareStamps,
   cutoffThatEnds,
-  cutSession,
   decodeRecord,
   elevateSession,
   encodeRecord,
+  endByCutoff,
   isSojournError,
   isVisible,
   joinCredentials,
   joinCutoffs,
   joinRecords,
+  matchSecret,
   newCredentials,
-  opening,
   recordVersion,
   rotateSecret,
   sameRecord,
@@ -67,7 +67,7 @@ describe('the secrets of a session id', () => {
         continue
       }
       const secret = open[at]![shown % open[at]!.length]!
-      if (opening(regions[at], secretOf(secret), now) !== 'open') continue
+      if (matchSecret(regions[at], secretOf(secret), now) !== 'open') continue
       regions[at] = supersede(regions[at]!, secretOf(secret), secretOf(++last), now, graceMs)
       open[at] = [...open[at]!.filter((each) => each !== secret || graceMs > 0), last]
     }
@@ -111,9 +111,9 @@ describe('the secrets of a session id', () => {
     }
     for (const late of [busy, ...before.map((each) => joinCredentials(each, busy)!)]) {
       expect(late).toEqual(busy)
-      expect([opening(late, secretOf(2), 1e6), opening(late, secretOf(299), 1e6)]).toEqual(['open', 'open'])
-      for (let n = 3; n < 299; n++) expect(opening(late, secretOf(n), 1e6)).not.toBe('open')
-      expect(opening(late, secretOf(298), 1e6)).toBe('reused')
+      expect([matchSecret(late, secretOf(2), 1e6), matchSecret(late, secretOf(299), 1e6)]).toEqual(['open', 'open'])
+      for (let n = 3; n < 299; n++) expect(matchSecret(late, secretOf(n), 1e6)).not.toBe('open')
+      expect(matchSecret(late, secretOf(298), 1e6)).toBe('reused')
     }
   })
 
@@ -122,7 +122,7 @@ describe('the secrets of a session id', () => {
     // Each tab rotates the first secret within its grace period.
     for (let n = 1; n <= 40; n++) many = supersede(many, secretOf(0), secretOf(n), n, 1_000)
     const open = (now: number) =>
-      Array.from({ length: 42 }, (_, n) => n).filter((n) => opening(many, secretOf(n), now) === 'open')
+      Array.from({ length: 42 }, (_, n) => n).filter((n) => matchSecret(many, secretOf(n), now) === 'open')
     expect(open(50)).toEqual(Array.from({ length: 41 }, (_, n) => n))
     many = supersede(many, secretOf(40), secretOf(41), 70_000, 0)
     expect(open(70_000)).toEqual([...Array.from({ length: 30 }, (_, n) => n + 10), 41])
@@ -130,19 +130,19 @@ describe('the secrets of a session id', () => {
 
   test('[CRED-1] open a session until they are superseded and their grace period ends', () => {
     const made = newCredentials(secretOf(1), 100)
-    expect(opening(made, secretOf(1), 1e15)).toBe('open')
-    expect(opening(made, secretOf(2), 100)).toBe('unknown')
-    expect(opening(made, undefined, 100)).toBe('unknown')
-    expect(opening(undefined, secretOf(1), 100)).toBe('unknown')
-    expect(opening(undefined, undefined, 100)).toBe('open')
+    expect(matchSecret(made, secretOf(1), 1e15)).toBe('open')
+    expect(matchSecret(made, secretOf(2), 100)).toBe('unknown')
+    expect(matchSecret(made, undefined, 100)).toBe('unknown')
+    expect(matchSecret(undefined, secretOf(1), 100)).toBe('unknown')
+    expect(matchSecret(undefined, undefined, 100)).toBe('open')
     const rotated = supersede(made, secretOf(1), secretOf(2), 200, 50)
-    expect(opening(rotated, secretOf(1), 249)).toBe('open')
-    expect(opening(rotated, secretOf(1), 250)).toBe('reused')
-    expect(opening(rotated, secretOf(2), 250)).toBe('open')
+    expect(matchSecret(rotated, secretOf(1), 249)).toBe('open')
+    expect(matchSecret(rotated, secretOf(1), 250)).toBe('reused')
+    expect(matchSecret(rotated, secretOf(2), 250)).toBe('open')
     // A second rotation of the same secret cannot extend its grace period.
     const twice = supersede(rotated, secretOf(1), secretOf(3), 240, 500)
-    expect(opening(twice, secretOf(1), 250)).toBe('reused')
-    expect(opening(supersede(made, secretOf(1), secretOf(2), 200, 0), secretOf(1), 200)).toBe('reused')
+    expect(matchSecret(twice, secretOf(1), 250)).toBe('reused')
+    expect(matchSecret(supersede(made, secretOf(1), secretOf(2), 200, 0), secretOf(1), 200)).toBe('reused')
   })
 
   test('[CRED-2] open a session after any rotations and joins only if they were not superseded', () => {
@@ -173,7 +173,7 @@ describe('the secrets of a session id', () => {
         for (const [place, { all, old }] of known.entries())
           for (const secret of all) {
             const { credentials } = regions[place]!.identity!
-            expect(opening(credentials, secretOf(secret), now)).toBe(old.has(secret) ? 'reused' : 'open')
+            expect(matchSecret(credentials, secretOf(secret), now)).toBe(old.has(secret) ? 'reused' : 'open')
           }
       }),
       { numRuns: runs(200) },
@@ -209,9 +209,9 @@ describe('the secrets of a session id', () => {
       const rotated = nextOf(rotateSecret(before, now, request))
       for (const joined of [joinRecords(login, rotated), joinRecords(rotated, login)] as LiveRecord[]) {
         const { credentials } = joined.identity!
-        expect(opening(credentials, secretOf(1), now)).toBe('open')
-        expect(opening(credentials, secretOf(0), now)).toBe('unknown')
-        expect(opening(credentials, secretOf(9), now)).toBe('unknown')
+        expect(matchSecret(credentials, secretOf(1), now)).toBe('open')
+        expect(matchSecret(credentials, secretOf(0), now)).toBe('unknown')
+        expect(matchSecret(credentials, secretOf(9), now)).toBe('unknown')
         expect(joined.limit.deadline).toBe(NOW + 50_000)
       }
     }
@@ -219,8 +219,8 @@ describe('the secrets of a session id', () => {
     const second = elevated(before, 2, NOW + 1, ACTORS[2]!)
     const both = joinRecords(login, second) as LiveRecord
     expect(both).toEqual(joinRecords(second, login))
-    expect(opening(both.identity!.credentials, secretOf(2), NOW)).toBe('open')
-    expect(opening(both.identity!.credentials, secretOf(1), NOW)).toBe('unknown')
+    expect(matchSecret(both.identity!.credentials, secretOf(2), NOW)).toBe('open')
+    expect(matchSecret(both.identity!.credentials, secretOf(1), NOW)).toBe('unknown')
   })
 })
 
@@ -229,7 +229,7 @@ test('[EXP-3] a login or rotation in a region whose clock is days behind does no
   const later = NOW + 3 * day
   const record: LiveRecord = {
     ...base(0),
-    lease: {
+    idle: {
       stamp: { time: later, count: 0, actor: ACTORS[0]! },
       idleTimeoutMs: day,
       deadline: later + day,
@@ -339,9 +339,9 @@ describe("cutoffs (records that end a subject's earlier logins)", () => {
     const before = { time: NOW, count: 0, actor: ACTORS[0]! }
     const cut: CutoffEntry = { stamp: { ...before, time: NOW + 1 }, reason: 'revoked', except: [], horizon: 1e6 }
     const record = loggedIn(1, before)
-    const here = cutSession(KEY, record, cut).next!
+    const here = endByCutoff(KEY, record, cut).next!
     const rotated = nextOf(rotateSecret(record, NOW, { shown: secretOf(1), next: secretOf(2), graceMs: 0, ...USE }))
-    const there = cutSession(KEY, rotated as LiveRecord, cut).next!
+    const there = endByCutoff(KEY, rotated as LiveRecord, cut).next!
     expect(there).toEqual(here)
     expect(joinRecords(here, rotated)).toEqual(here)
   })

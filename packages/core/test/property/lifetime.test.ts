@@ -3,16 +3,16 @@ import { isDeepStrictEqual } from 'node:util'
 import type { LiveRecord, SessionRecord } from '@sojourn/core/internal'
 import {
   compareStamps,
-  dueAt,
   EMPTY_FOLD,
   expiresAt,
   type IdleDeadline,
+  invisibleEverywhereAt,
   isVisible,
-  joinLeases,
+  joinIdleDeadlines,
   joinRecords,
+  newIdleDeadline,
   nextStamp,
-  openLease,
-  renewLease,
+  renewIdleDeadline,
   type Stamp,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
@@ -65,8 +65,7 @@ const take = (replica: Replica, record: SessionRecord): void => {
   if (replica.record.kind === 'ended') replica.ended = true
   for (const part of [before, record]) {
     if (part?.kind !== 'live' || replica.record.kind !== 'live') continue
-    if (compareStamps(part.lease.stamp, replica.record.lease.stamp) < 0)
-      replica.replaced.add(stampName(part.lease.stamp))
+    if (compareStamps(part.idle.stamp, replica.record.idle.stamp) < 0) replica.replaced.add(stampName(part.idle.stamp))
   }
 }
 
@@ -80,12 +79,15 @@ const act = (replicas: readonly Replica[], step: Exclude<Step, { kind: 'wait' }>
   else if (step.kind === 'touch') {
     // Only a visible session can be used; a touch changes its lease.
     if (isVisible(record, now))
-      take(replica, { ...record, lease: renewLease(record.lease, now, ACTORS[step.at]!, { idleTimeoutMs: step.idle }) })
+      take(replica, {
+        ...record,
+        idle: renewIdleDeadline(record.idle, now, ACTORS[step.at]!, { idleTimeoutMs: step.idle }),
+      })
   } else if (step.kind === 'end') {
     if (record.kind === 'ended') return
     const stamp = nextStamp(undefined, now, ACTORS[step.at]!)
     take(replica, { kind: 'ended', end: { reason: 'logout', stamp, horizon: record.limit.horizon } })
-  } else if (now >= dueAt(record)) replica.record = undefined
+  } else if (now >= invisibleEverywhereAt(record)) replica.record = undefined
 }
 
 /** Runs the steps, and checks after each one that no ended or expired session is visible. */
@@ -102,7 +104,7 @@ const live = (list: readonly Step[]): void => {
     for (const { ended, record, replaced } of showing) {
       expect(ended, 'shows after its end').toBe(false)
       expect(now, 'shows past its limit').toBeLessThan(limit)
-      const { stamp } = (record as LiveRecord).lease
+      const { stamp } = (record as LiveRecord).idle
       expect(replaced.has(stampName(stamp)), 'shows by a lease that was replaced here').toBe(false)
     }
     if (isGone) expect(showing, 'shows after it showed nowhere').toEqual([])
@@ -115,7 +117,7 @@ describe('expiry', () => {
     fc.assert(
       fc.property(records, fc.nat(999), fc.nat(12_000), ({ list }, pick, now) => {
         const record = list[pick % list.length]!
-        const shows = record.kind === 'live' && now < record.lease.deadline && now < record.limit.deadline
+        const shows = record.kind === 'live' && now < record.idle.deadline && now < record.limit.deadline
         expect(isVisible(record, now)).toBe(shows)
         if (record.kind === 'ended') return
         expect(isVisible(record, expiresAt(record) - 1)).toBe(true)
@@ -143,7 +145,7 @@ describe('expiry', () => {
           const counted = lives.filter(({ identity }) => isDeepStrictEqual(identity?.authentication?.stamp, latest))
           if (parts.length > lives.length || counted.some(({ limit }) => now >= limit.deadline))
             expect(isVisible(joined, now)).toBe(false)
-          if (lives.every(({ lease }) => now >= lease.deadline)) expect(isVisible(joined, now)).toBe(false)
+          if (lives.every(({ idle }) => now >= idle.deadline)) expect(isVisible(joined, now)).toBe(false)
         },
       ),
       { numRuns: runs(500) },
@@ -175,7 +177,7 @@ describe('expiry', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: IDLE - 1 }), fc.boolean(), (use, purged) => {
         const session = created(0)
-        const renewed: LiveRecord = { ...session, lease: renewLease(session.lease, use, ACTORS[1]!) }
+        const renewed: LiveRecord = { ...session, idle: renewIdleDeadline(session.idle, use, ACTORS[1]!) }
         const now = IDLE
         expect(isVisible(session, now)).toBe(false)
         // The region where it expired may have purged it by now.
@@ -202,15 +204,15 @@ describe('the idle deadline', () => {
       fc.property(usage, set, ({ idle, gaps }, granularityMs) => {
         const longest = Math.min(granularityMs ?? idle / 20, idle)
         let now = 1_000
-        let lease = openLease(idle, now, ACTORS[0]!)
+        let idle = newIdleDeadline(idle, now, ACTORS[0]!)
         for (const gap of gaps) {
           now += gap
-          expect(now).toBeLessThan(lease.deadline)
-          const renewed = renewLease(lease, now, ACTORS[0]!, { granularityMs })
+          expect(now).toBeLessThan(idle.deadline)
+          const renewed = renewIdleDeadline(idle, now, ACTORS[0]!, { granularityMs })
           expect(renewed.deadline).toBeGreaterThanOrEqual(now + idle)
           expect(renewed.deadline).toBeLessThanOrEqual(now + idle + longest)
-          if (renewed !== lease) expect(compareStamps(renewed.stamp, lease.stamp)).toBeGreaterThan(0)
-          lease = renewed
+          if (renewed !== idle) expect(compareStamps(renewed.stamp, idle.stamp)).toBeGreaterThan(0)
+          idle = renewed
         }
       }),
       { numRuns: runs(500) },
@@ -223,19 +225,19 @@ describe('the idle deadline', () => {
     fc.assert(
       fc.property(rounds, (list) => {
         let last = 0
-        let lease = openLease(IDLE, last, ACTORS[0]!)
+        let idle = newIdleDeadline(IDLE, last, ACTORS[0]!)
         for (const round of list) {
           // Each region begins a round with the same lease, and then uses the session without news from the others.
           const start = last
-          const leases: IdleDeadline[] = [lease, lease, lease]
+          const leases: IdleDeadline[] = [idle, idle, idle]
           for (const [who, offset] of round.toSorted((a, b) => a[1] - b[1])) {
             last = start + offset
             expect(last).toBeLessThan(leases[who]!.deadline)
-            leases[who] = renewLease(leases[who]!, last, ACTORS[who]!)
+            leases[who] = renewIdleDeadline(leases[who]!, last, ACTORS[who]!)
           }
-          lease = leases.reduce(joinLeases)
-          expect(leases.reduceRight(joinLeases)).toEqual(lease)
-          expect(lease.deadline).toBeGreaterThanOrEqual(last + IDLE)
+          idle = leases.reduce(joinIdleDeadlines)
+          expect(leases.reduceRight(joinIdleDeadlines)).toEqual(idle)
+          expect(idle.deadline).toBeGreaterThanOrEqual(last + IDLE)
         }
       }),
       { numRuns: runs(400) },
@@ -249,10 +251,12 @@ describe('the idle deadline', () => {
         fc.nat(10 ** 6),
         fc.option(fc.nat(10 ** 9), { nil: undefined }),
         (idle, start, granularityMs) => {
-          const written = renewLease(openLease(idle, start, ACTORS[0]!), start + 1, ACTORS[0]!, { granularityMs })
+          const written = renewIdleDeadline(newIdleDeadline(idle, start, ACTORS[0]!), start + 1, ACTORS[0]!, {
+            granularityMs,
+          })
           const reach = Math.min(granularityMs ?? Math.floor(idle / 20), idle)
-          expect(renewLease(written, start + 1 + reach, ACTORS[1]!, { granularityMs })).toBe(written)
-          expect(renewLease(written, start + 2 + reach, ACTORS[1]!, { granularityMs })).not.toBe(written)
+          expect(renewIdleDeadline(written, start + 1 + reach, ACTORS[1]!, { granularityMs })).toBe(written)
+          expect(renewIdleDeadline(written, start + 2 + reach, ACTORS[1]!, { granularityMs })).not.toBe(written)
         },
       ),
       { numRuns: runs(200) },

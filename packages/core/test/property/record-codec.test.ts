@@ -7,7 +7,7 @@ import {
   joinRecords,
   MapNode,
   mutate,
-  openLease,
+  newIdleDeadline,
 } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -26,7 +26,7 @@ import {
 import { runs } from '../../../../test/support/runs.js'
 
 const liveOf = (document: Fold): fc.Arbitrary<SessionRecord> =>
-  fc.record({ kind: fc.constant('live' as const), document: fc.constant(document), lease: leases, limit: limits })
+  fc.record({ kind: fc.constant('live' as const), document: fc.constant(document), idle: leases, limit: limits })
 
 const fresh: fc.Arbitrary<SessionRecord> = fc
   .tuple(dataTrees(awkwardKey), actorIds)
@@ -46,14 +46,14 @@ const keysIn = (registers: Registers): string[] =>
   [...registers].flatMap(([key, register]) => [
     key,
     ...register.flatMap(({ value }) =>
-      value instanceof MapNode ? [...keysIn(value.registers), ...lostKeys(value.lost)] : [],
+      value instanceof MapNode ? [...keysIn(value.registers), ...lostKeys(value.overwritten)] : [],
     ),
   ])
-const lostKeys = (lost: MapNode['lost']): string[] =>
+const lostKeys = (lost: MapNode['overwritten']): string[] =>
   [...lost].flatMap(([key, one]) => (typeof one === 'string' ? [key] : [key, ...lostKeys(one)]))
 
 const LIFE = {
-  lease: openLease(1_000, 0, '0a'.repeat(16)),
+  idle: newIdleDeadline(1_000, 0, '0a'.repeat(16)),
   limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 },
 }
 

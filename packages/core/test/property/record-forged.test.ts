@@ -1,13 +1,13 @@
 /** The decoder refuses records that no replica writes. Each case has exactly one fault. */
 import type { Fold, LiveOp, Register } from '@sojourn/core/internal'
-import { ByteWriter, decodeRecord, encodeRecord, MapNode, openLease } from '@sojourn/core/internal'
+import { ByteWriter, decodeRecord, encodeRecord, MapNode, newIdleDeadline } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 import { RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
-import type { Lost } from '../../src/document/live.js'
-import { restIn } from '../../src/record/codec.js'
+import type { ValueSummary } from '../../src/document/live.js'
+import { sliceEncodedParts } from '../../src/record/codec.js'
 
 const [A, B] = ['0a'.repeat(16), '0b'.repeat(16)] as const
-const LIFE = { lease: openLease(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 } }
+const LIFE = { idle: newIdleDeadline(1_000, 0, A), limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 } }
 
 const op = (actor: string, counter: number, more: Partial<LiveOp> = {}): LiveOp => ({
   actor,
@@ -21,7 +21,7 @@ interface Parts {
   readonly registers?: Readonly<Record<string, Register>>
   readonly isFresh?: boolean
   readonly end?: number
-  readonly lost?: Readonly<Record<string, Lost>>
+  readonly lost?: Readonly<Record<string, ValueSummary>>
 }
 const mapOf = (object: object) => new Map(Object.entries(object))
 const node = ({ registers = {}, isFresh = true, end = 20, lost = {} }: Parts = {}): MapNode =>
@@ -56,7 +56,7 @@ const sound: Fold = {
           fx: [op(A, 6), op(B, 7)],
           fy: [map(A, 8, { isFresh: false, end: 9, registers: { fz: [op(A, 9)] } }), map(B, 8, { end: 8 })],
         },
-        lost: { fx: HASH, fq: mapOf({ fw: HASH, fe: new Map() }) as Lost },
+        lost: { fx: HASH, fq: mapOf({ fw: HASH, fe: new Map() }) as ValueSummary },
       }),
     ],
   }),
@@ -80,7 +80,7 @@ const textHex = (text: string): string => Buffer.from(text).toString('hex')
 const LAST_DATE = new Date(8.64e15)
 const intHex = (value: number): string => Buffer.from(new ByteWriter().int(value).finish()).toString('hex')
 
-const lostIn = (depth: number): Lost => (depth === 0 ? HASH : (mapOf({ k: lostIn(depth - 1) }) as Lost))
+const lostIn = (depth: number): ValueSummary => (depth === 0 ? HASH : (mapOf({ k: lostIn(depth - 1) }) as ValueSummary))
 /** Nested maps, each newer than its parent. */
 const deep = (depth: number, innermost: Parts = {}): Buffer => {
   let inner: LiveOp | undefined
@@ -95,7 +95,7 @@ const around = (inner: Uint8Array): Buffer => {
     heads: [],
     registers: mapOf({ k: [op(A, 1, { value: null })] }),
   }
-  const known = restIn(encodeRecord({ kind: 'live', ...LIFE, document })).document
+  const known = sliceEncodedParts(encodeRecord({ kind: 'live', ...LIFE, document })).document
   // Replaces the last value, which consists of its actor's index, its number and its type.
   return withDocument(Buffer.concat([known.subarray(0, -3), inner]))
 }
@@ -139,7 +139,7 @@ describe('the decoder of records', () => {
     expect(decode(encoded(sound))).toEqual({ kind: 'live', ...LIFE, document: sound })
     expect(encoded((decode(encoded(sound)) as { document: Fold }).document).equals(encoded(sound))).toBe(true)
     for (const [, at] of BOTH) decode(at('fd', [op(A, 12), op(B, 12, { value: LAST_DATE })]))
-    decode(withLost({ fa: HASH, fb: mapOf({ fc: HASH }) as Lost, fd: new Map() }))
+    decode(withLost({ fa: HASH, fb: mapOf({ fc: HASH }) as ValueSummary, fd: new Map() }))
     decode(headed({}))
     decode(seenAs(1, 1))
   })
@@ -207,13 +207,18 @@ describe('the decoder of records', () => {
     [
       'an overwritten field twice, in a map',
       'appears twice',
-      () => swapped(withLost({ fd: mapOf({ fg: HASH, fh: HASH }) as Lost }), textHex('\u0002fh'), textHex('\u0002fg')),
+      () =>
+        swapped(
+          withLost({ fd: mapOf({ fg: HASH, fh: HASH }) as ValueSummary }),
+          textHex('\u0002fh'),
+          textHex('\u0002fg'),
+        ),
     ],
     ['an overwritten field of a reserved name', 'is reserved', () => withLost(JSON.parse(`{"__proto__": "${HASH}"}`))],
     [
       'an overwritten field of a reserved name, in a map',
       'is reserved',
-      () => withLost({ fd: mapOf(JSON.parse(`{"__proto__": "${HASH}"}`)) as Lost }),
+      () => withLost({ fd: mapOf(JSON.parse(`{"__proto__": "${HASH}"}`)) as ValueSummary }),
     ],
     [
       'an overwritten field with a name beyond maxKeyBytes',

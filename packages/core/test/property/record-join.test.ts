@@ -66,12 +66,12 @@ describe('joining records', () => {
 
   test('[CONV-1] gives a different version whenever any field of a record differs', () => {
     const stamp: Stamp = { time: 1, count: 1, actor: '0a'.repeat(16) }
-    const lease: IdleDeadline = { stamp, idleTimeoutMs: 5, deadline: 6, horizon: 7 }
+    const idle: IdleDeadline = { stamp, idleTimeoutMs: 5, deadline: 6, horizon: 7 }
     const end: End = { reason: 'logout', stamp, horizon: 9 }
     const live: LiveRecord = {
       kind: 'live',
       document: createdFold({ a: 1 }, stamp.actor),
-      lease,
+      idle,
       limit: { createdAt: 1, deadline: 8, horizon: 9 },
     }
     const otherStamps: Stamp[] = [
@@ -85,10 +85,10 @@ describe('joining records', () => {
     const all: SessionRecord[] = [
       live,
       { ...live, document: createdFold({ a: 2 }, stamp.actor) },
-      ...otherStamps.map((other): SessionRecord => ({ ...live, lease: { ...lease, stamp: other } })),
-      { ...live, lease: { ...lease, idleTimeoutMs: 6 } },
-      { ...live, lease: { ...lease, deadline: 7 } },
-      { ...live, lease: { ...lease, horizon: 8 } },
+      ...otherStamps.map((other): SessionRecord => ({ ...live, idle: { ...idle, stamp: other } })),
+      { ...live, idle: { ...idle, idleTimeoutMs: 6 } },
+      { ...live, idle: { ...idle, deadline: 7 } },
+      { ...live, idle: { ...idle, horizon: 8 } },
       { ...live, limit: { ...live.limit, createdAt: 0 } },
       { ...live, limit: { ...live.limit, deadline: 7 } },
       { ...live, limit: { ...live.limit, horizon: 10 } },

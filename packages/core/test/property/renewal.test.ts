@@ -1,5 +1,5 @@
 /** The idle deadline after a renewal, with arbitrary clocks. */
-import { type IdleDeadline, joinLeases, renewLease } from '@sojourn/core/internal'
+import { type IdleDeadline, joinIdleDeadlines, renewIdleDeadline } from '@sojourn/core/internal'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 
@@ -8,7 +8,7 @@ const HOUR = 3_600_000
 const time = fc.integer({ min: 0, max: 1_000 * HOUR })
 const idleTimeoutMs = fc.integer({ min: 0, max: 100 * HOUR })
 
-const lease = fc
+const idle = fc
   .record({ time, count: fc.nat(3), actor: fc.constantFrom(...ACTORS), idleTimeoutMs, more: idleTimeoutMs })
   .map(({ time, count, actor, idleTimeoutMs, more }): IdleDeadline => {
     const deadline = time + idleTimeoutMs
@@ -17,18 +17,12 @@ const lease = fc
 
 it('[EXP-3] a renewal with an unverified clock never shortens a session, and wins a merge against the deadline that it replaces', () => {
   fc.assert(
-    fc.property(
-      lease,
-      time,
-      fc.constantFrom(...ACTORS),
-      fc.option(idleTimeoutMs),
-      (lease, now, actor, granularityMs) => {
-        const renewal = { granularityMs: granularityMs ?? undefined, isClockVerified: false }
-        const renewed = renewLease(lease, now, actor, renewal)
-        expect(renewed.deadline).toBeGreaterThanOrEqual(Math.max(lease.deadline, now + lease.idleTimeoutMs))
-        expect(joinLeases(lease, renewed)).toEqual(renewed)
-        expect(joinLeases(renewed, lease)).toEqual(renewed)
-      },
-    ),
+    fc.property(idle, time, fc.constantFrom(...ACTORS), fc.option(idleTimeoutMs), (idle, now, actor, granularityMs) => {
+      const renewal = { granularityMs: granularityMs ?? undefined, isClockVerified: false }
+      const renewed = renewIdleDeadline(idle, now, actor, renewal)
+      expect(renewed.deadline).toBeGreaterThanOrEqual(Math.max(idle.deadline, now + idle.idleTimeoutMs))
+      expect(joinIdleDeadlines(idle, renewed)).toEqual(renewed)
+      expect(joinIdleDeadlines(renewed, idle)).toEqual(renewed)
+    }),
   )
 })

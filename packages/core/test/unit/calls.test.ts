@@ -1,6 +1,6 @@
 /** The table of session calls, from which methods and requests are derived. */
 import { CALL_NAMES, CALLS, Call, type CallName, type Lifetimes, SessionCalls } from '@sojourn/core/internal'
-import { callIn, callOf, requestOf } from '@sojourn/wire'
+import { callFromRequest, callOf, requestOf } from '@sojourn/wire'
 import { describe, expect, it } from 'vitest'
 
 const HANDLE = 'ab'.repeat(16)
@@ -54,19 +54,19 @@ describe('the table of session calls', () => {
     expect(calls).toEqual([[name, ...args]])
   })
 
-  it.each(CALL_NAMES.filter((name) => CALLS[name].gives !== 'list'))(
+  it.each(CALL_NAMES.filter((name) => CALLS[name].returns !== 'list'))(
     'sends each call with all its arguments and options: %s',
     (name) => {
       const options = OPTIONS[name]
       const request = requestOf(CALLS[name], argumentsFor(name), options)
       expect(callOf(request).name).toBe(name)
-      expect(callIn(request, undefined).args).toEqual([...argumentsFor(name), ...(options ? [options] : [])])
+      expect(callFromRequest(request, undefined).args).toEqual([...argumentsFor(name), ...(options ? [options] : [])])
     },
   )
 
   it('sends empty options if the caller gives none', () => {
     const request = requestOf(CALLS.rotate, ['an-id'])
     expect(request).toEqual({ type: 'rotate', number: 0, id: 'an-id', choices: {} })
-    expect(callIn(request, undefined).args).toEqual(['an-id', {}])
+    expect(callFromRequest(request, undefined).args).toEqual(['an-id', {}])
   })
 })

@@ -1,8 +1,8 @@
 /** The pure functions that decide what a call or a peer's item does to a record. */
 import type {
   Data,
-  Decided,
   Decision,
+  DecisionOrRefusal,
   Edit,
   Item,
   LiveRecord,
@@ -10,6 +10,8 @@ import type {
   SessionRecord,
 } from '@sojourn/core/internal'
 import {
+  applyItem,
+  applyRecord,
   changeSession,
   createDocument,
   createSession,
@@ -19,8 +21,6 @@ import {
   encodeRecord,
   endSession,
   materialize,
-  takeItem,
-  takeRecord,
   touchSession,
 } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
@@ -40,7 +40,7 @@ const CONTEXT: MergeContext = { limits: DEFAULT_LIMITS, now: T }
 const set = (path: string, value: string | number): Edit => ({ kind: 'set', path, value })
 const dataOf = (record: SessionRecord | undefined): Data => materialize((record as LiveRecord).document).data
 
-const decided = (made: Decided): Decision => {
+const decided = (made: DecisionOrRefusal): Decision => {
   if ('refusal' in made) throw made.refusal
   return made
 }
@@ -75,7 +75,7 @@ describe('creating a session', () => {
     expect(decision).toMatchObject({ item: undefined, event: { name: 'created' } })
     expect(decision.next).toMatchObject({
       kind: 'live',
-      lease: { idleTimeoutMs: 30 * MINUTE, deadline: T + 30 * MINUTE, horizon: T + 30 * MINUTE },
+      idle: { idleTimeoutMs: 30 * MINUTE, deadline: T + 30 * MINUTE, horizon: T + 30 * MINUTE },
       limit: { createdAt: T, deadline: T + 24 * HOUR, horizon: T + 24 * HOUR },
     })
     expect(dataOf(decision.next)).toEqual({ n: 1 })
@@ -97,21 +97,21 @@ describe('changing a session', () => {
     const decision = decided(changed(created(), now, [set('/n', 2)]))
     expect(dataOf(decision.next)).toEqual({ n: 2 })
     expect(decision.event).toEqual({ name: 'updated' })
-    expect(decision.item).toMatchObject({ type: 'changes', key: KEY, lease: { deadline: now + REACH } })
+    expect(decision.item).toMatchObject({ type: 'changes', key: KEY, idle: { deadline: now + REACH } })
     expect((decision.item as Item & { type: 'changes' }).changes).toHaveLength(1)
   })
 
   test('[EXP-3] keeps the idle deadline if `touch` is false', () => {
     const decision = decided(changed(created(), T + 10 * MINUTE, [set('/n', 2)], false))
-    expect(decision.item).toMatchObject({ type: 'changes', lease: undefined })
-    expect((decision.next as LiveRecord).lease.deadline).toBe(T + 30 * MINUTE)
+    expect(decision.item).toMatchObject({ type: 'changes', idle: undefined })
+    expect((decision.next as LiveRecord).idle.deadline).toBe(T + 30 * MINUTE)
   })
 
   test('[EXP-3] without edits only renews it, and writes nothing if it was just renewed', () => {
     const record = created()
     const now = T + 10 * MINUTE
     expect(decided(changed(record, now, []))).toMatchObject({
-      item: { type: 'lease', key: KEY, lease: { deadline: now + REACH } },
+      item: { type: 'lease', key: KEY, idle: { deadline: now + REACH } },
       event: undefined,
     })
     expect(decided(changed(record, T, [])).next).toBeUndefined()
@@ -142,23 +142,23 @@ describe('touching a session', () => {
 
   test('[EXP-3] adds a twentieth of the idle timeout, and writes again only when that margin is used up', () => {
     const first = touched(T + 1)
-    expect(first).toMatchObject({ item: { type: 'lease', lease: { deadline: T + 1 + REACH } }, event: undefined })
+    expect(first).toMatchObject({ item: { type: 'lease', idle: { deadline: T + 1 + REACH } }, event: undefined })
     const again = (now: number, renewal = {}) =>
       decided(touchSession(first.next, now, { key: KEY, renewal, stamps: OURS }))
     const granularity = REACH - 30 * MINUTE
     expect(again(T + 1 + granularity).next).toBeUndefined()
-    expect(again(T + 2 + granularity)).toMatchObject({ item: { lease: { deadline: T + 2 + granularity + REACH } } })
+    expect(again(T + 2 + granularity)).toMatchObject({ item: { idle: { deadline: T + 2 + granularity + REACH } } })
     // A different timeout is written at once.
-    expect(again(T + 2, { idleTimeoutMs: HOUR })).toMatchObject({ item: { lease: { idleTimeoutMs: HOUR } } })
+    expect(again(T + 2, { idleTimeoutMs: HOUR })).toMatchObject({ item: { idle: { idleTimeoutMs: HOUR } } })
   })
 
   test('[EXP-5] sets the exact deadline if the granularity is 0', () => {
-    expect(touched(T + 1, { granularityMs: 0 })).toMatchObject({ item: { lease: { deadline: T + 1 + 30 * MINUTE } } })
+    expect(touched(T + 1, { granularityMs: 0 })).toMatchObject({ item: { idle: { deadline: T + 1 + 30 * MINUTE } } })
   })
 
   test('[EXP-2] with a shorter idle timeout keeps its purge horizon, so that a stale copy cannot revive it', () => {
     const { next } = touched(T + 2 * MINUTE, { idleTimeoutMs: MINUTE, granularityMs: 0 })
-    expect((next as LiveRecord).lease).toMatchObject({ deadline: T + 3 * MINUTE, horizon: T + 30 * MINUTE })
+    expect((next as LiveRecord).idle).toMatchObject({ deadline: T + 3 * MINUTE, horizon: T + 30 * MINUTE })
   })
 })
 
@@ -195,7 +195,7 @@ test('[API-1] a rotation keeps the lifetime and the idle timeout, and stores the
   )
   expect(event).toEqual({ name: 'created' })
   expect(next).toMatchObject({
-    lease: { idleTimeoutMs: 30 * MINUTE, deadline: now + 30 * MINUTE },
+    idle: { idleTimeoutMs: 30 * MINUTE, deadline: now + 30 * MINUTE },
     limit: { createdAt: T, deadline: T + 24 * HOUR },
   })
   expect(dataOf(next)).toEqual({ role: 'admin' })
@@ -218,53 +218,53 @@ describe('a replication item from a peer', () => {
 
   test('[CONV-1] is applied once, and is forwarded unchanged', () => {
     const { item } = theirs(record, T + 10 * MINUTE, [set('/n', 2)])
-    const first = takeItem(record, item!, { ...CONTEXT, now: T + 10 * MINUTE })
+    const first = applyItem(record, item!, { ...CONTEXT, now: T + 10 * MINUTE })
     expect(dataOf(first.next)).toEqual({ n: 2 })
     expect(first).toMatchObject({ event: { name: 'updated' }, isRevived: false })
     expect(first.item).toBe(item)
-    expect(takeItem(first.next, item!, CONTEXT)).toMatchObject({ next: undefined, event: undefined })
+    expect(applyItem(first.next, item!, CONTEXT)).toMatchObject({ next: undefined, event: undefined })
   })
 
   test('[SYNC-1] requires the whole record to be fetched if an earlier change is missing', () => {
     const first = theirs(record, T + 1, [set('/n', 2)])
     const second = theirs(first.next as LiveRecord, T + 2, [set('/n', 3)])
-    expect(takeItem(record, second.item!, CONTEXT)).toMatchObject({ isMissing: true, next: undefined })
-    expect(takeItem(undefined, first.item!, CONTEXT)).toMatchObject({ isMissing: true, next: undefined })
+    expect(applyItem(record, second.item!, CONTEXT)).toMatchObject({ isMissing: true, next: undefined })
+    expect(applyItem(undefined, first.item!, CONTEXT)).toMatchObject({ isMissing: true, next: undefined })
   })
 
   test('[END-1] cannot change a session that has ended', () => {
     const { item, next } = theirs(record, T + 1, [set('/n', 2)])
-    expect(takeItem(ended(), item!, CONTEXT).next).toBeUndefined()
-    expect(takeRecord(ended(), next!, CONTEXT).next).toBeUndefined()
+    expect(applyItem(ended(), item!, CONTEXT).next).toBeUndefined()
+    expect(applyRecord(ended(), next!, CONTEXT).next).toBeUndefined()
   })
 
   test("[END-1] that ends a session emits one event with the peer's reason", () => {
     const { item } = endSession(record, T, { ...END, reason: 'revoked', stamps: THEIRS })
-    expect(takeItem(record, item!, CONTEXT)).toMatchObject({
+    expect(applyItem(record, item!, CONTEXT)).toMatchObject({
       next: { kind: 'ended' },
       event: { name: 'ended', reason: 'revoked' },
     })
-    expect(takeItem(ended(), item!, CONTEXT).event).toBeUndefined()
+    expect(applyItem(ended(), item!, CONTEXT).event).toBeUndefined()
   })
 
   test('[EXP-2] with a late renewal revives an expired session, which is then forwarded as a whole record', () => {
     const { item, next } = theirs(record, T + 29 * MINUTE, [])
     const late = { ...CONTEXT, now: T + 40 * MINUTE }
     const revived = { isRevived: true, item: undefined, event: { name: 'updated' } }
-    expect(takeItem(record, item!, late)).toMatchObject(revived)
-    expect(takeRecord(record, next!, late)).toMatchObject(revived)
+    expect(applyItem(record, item!, late)).toMatchObject(revived)
+    expect(applyRecord(record, next!, late)).toMatchObject(revived)
   })
 
   test('[CLOCK-2] is refused if its renewal was stamped by a clock that is far ahead', () => {
     const { item, next } = theirs(record, T + 10 * MINUTE, [])
     const early = { ...CONTEXT, now: T - 48 * HOUR }
-    expect(takeItem(record, item!, early)).toMatchObject({ isRefused: true, next: undefined })
-    expect(takeRecord(record, next!, early)).toMatchObject({ isRefused: true, next: undefined })
+    expect(applyItem(record, item!, early)).toMatchObject({ isRefused: true, next: undefined })
+    expect(applyRecord(record, next!, early)).toMatchObject({ isRefused: true, next: undefined })
   })
 
   test('[CONV-1] with an unknown record is stored in the bytes in which it arrived', () => {
     const encoded = encodeRecord(record)
-    const taken = takeItem(undefined, { type: 'record', key: KEY, record: encoded }, CONTEXT)
+    const taken = applyItem(undefined, { type: 'record', key: KEY, record: encoded }, CONTEXT)
     expect(taken).toMatchObject({ event: { name: 'created' } })
     expect(taken.encoded).toBe(encoded)
     expect(dataOf(taken.next)).toEqual({ n: 1 })

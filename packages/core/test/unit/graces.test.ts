@@ -1,7 +1,14 @@
 /** Grace periods of superseded secrets, and comparisons of write positions. */
-import { hasWrite, newSessionId, opensUntil, resolveId, systemRandom, writtenToken } from '@sojourn/core/internal'
+import {
+  formatWritePosition,
+  includesWrite,
+  newSessionId,
+  opensUntil,
+  resolveId,
+  systemRandom,
+} from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
-import { newCredentials, opening, supersede } from '../../src/logins/credentials.js'
+import { matchSecret, newCredentials, supersede } from '../../src/logins/credentials.js'
 
 const secrets = [0, 1, 2].map(() => resolveId(newSessionId(systemRandom)).secret!)
 const [first, second, third] = secrets as [string, string, string]
@@ -17,28 +24,32 @@ describe('the time until which a secret opens a session', () => {
     expect(secrets.map((secret) => opensUntil(twice, () => secret))).toEqual([2_500, 2_200, undefined])
     for (const secret of secrets) {
       const until = opensUntil(twice, () => secret)
-      expect(opening(twice, secret, (until ?? 9_000) - 1)).toBe('open')
-      if (until !== undefined) expect(opening(twice, secret, until)).toBe('reused')
+      expect(matchSecret(twice, secret, (until ?? 9_000) - 1)).toBe('open')
+      if (until !== undefined) expect(matchSecret(twice, secret, until)).toBe('reused')
     }
     expect(opensUntil(twice, () => undefined)).toBeUndefined()
   })
 
   it('[CRED-2] has passed at once without a grace period, even in a region whose clock is behind', () => {
     const rotated = supersede(newCredentials(first, 1_000), first, second, 5_000, 0)
-    expect([first, second].map((secret) => opening(rotated, secret, 4_000))).toEqual(['reused', 'open'])
+    expect([first, second].map((secret) => matchSecret(rotated, secret, 4_000))).toEqual(['reused', 'open'])
   })
 })
 
-describe('hasWrite', () => {
+describe('includesWrite', () => {
   const [feed, other] = ['a'.repeat(32), 'b'.repeat(32)]
-  const at = (sequence: number, of = feed) => writtenToken({ feed: of, sequence })
+  const at = (sequence: number, of = feed) => formatWritePosition({ feed: of, sequence })
 
   it('[API-1] compares positions of the same feed by number, and is false for other feeds and malformed tokens', () => {
-    expect([hasWrite(at(36), at(35)), hasWrite(at(35), at(35)), hasWrite(at(35), at(36))]).toEqual([true, true, false])
-    expect(hasWrite(at(9), at(5, other))).toBe(false)
+    expect([includesWrite(at(36), at(35)), includesWrite(at(35), at(35)), includesWrite(at(35), at(36))]).toEqual([
+      true,
+      true,
+      false,
+    ])
+    expect(includesWrite(at(9), at(5, other))).toBe(false)
     for (const odd of ['', 'no token', `${feed}.`, `${feed}.-1`, feed]) {
-      expect(hasWrite(odd, at(1))).toBe(false)
-      expect(hasWrite(at(1), odd)).toBe(false)
+      expect(includesWrite(odd, at(1))).toBe(false)
+      expect(includesWrite(at(1), odd)).toBe(false)
     }
   })
 })

@@ -6,7 +6,7 @@ import { EVERYTHING } from '../../../../test/support/runs.js'
 import { seeded } from '../../../../test/support/seeded.js'
 import { elementsOf } from '../../src/document/arrays/list.js'
 import { tokensOf } from '../../src/document/identity.js'
-import { shownAt } from '../../src/document/shown.js'
+import { visibleAt } from '../../src/document/visible.js'
 
 const lines = (count: number) => Array.from({ length: count }, (_, id) => ({ id, quantity: 1 }))
 
@@ -67,7 +67,7 @@ test('[LIST-5] an edit of an array decodes only the elements that it changes', (
   const decodedBy = ({ record }: typeof region, act: () => void): number => {
     // Only the last document is cached, so new regions make this record decode its bytes again.
     listRegions({})
-    const elements = elementsOf(shownAt([record.document.registers], 'cart')!.maps!)
+    const elements = elementsOf(visibleAt([record.document.registers], 'cart')!.maps!)
     act()
     return elements.filter(({ maps }) => maps[0]!.value.isDecoded).length
   }

@@ -1,6 +1,6 @@
 /** How many regions a consistency level needs, and when a quorum is met. */
 import type { Level, Verdict } from '@sojourn/core/internal'
-import { answer, fail, quorumUnmet, regionsNeeded, startTally, verdict } from '@sojourn/core/internal'
+import { quorumUnmet, regionsNeeded, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 
 describe('the number of regions that a consistency level needs', () => {
@@ -65,25 +65,25 @@ describe('a quorum', () => {
       let tally = startTally(need, members, 'a')
       for (const event of events.split(' ').filter(Boolean)) {
         const before = structuredClone(tally)
-        const next = (event[0] === '+' ? answer : fail)(tally, event[1]!)
+        const next = (event[0] === '+' ? withAnswer : withFailure)(tally, event[1]!)
         expect(tally).toEqual(before)
         tally = next
       }
-      expect(verdict(tally)).toBe(after)
+      expect(verdictOf(tally)).toBe(after)
     },
   )
 
   test('[QUO-1] does not count a region whose own copy is corrupt, until it is repaired', () => {
     const asking = startTally(2, 3, 'a', true)
-    expect(verdict(answer(asking, 'b'))).toBe('open')
-    expect(verdict(fail(asking, 'b'))).toBe('unmet')
-    expect(answer(answer(asking, 'b'), 'c')).toMatchObject({ answered: ['b', 'c'], failed: ['a'] })
-    expect(answer(asking, 'a')).toEqual(startTally(2, 3, 'a'))
-    expect(verdict(startTally(1, 3, 'a', true))).toBe('open')
+    expect(verdictOf(withAnswer(asking, 'b'))).toBe('open')
+    expect(verdictOf(withFailure(asking, 'b'))).toBe('unmet')
+    expect(withAnswer(withAnswer(asking, 'b'), 'c')).toMatchObject({ answered: ['b', 'c'], failed: ['a'] })
+    expect(withAnswer(asking, 'a')).toEqual(startTally(2, 3, 'a'))
+    expect(verdictOf(startTally(1, 3, 'a', true))).toBe('open')
   })
 
   test('[QUO-1] that is not met reports `mayHaveApplied` for a write, but not for a read', () => {
-    const tally = answer(startTally(3, 4, 'a'), 'b')
+    const tally = withAnswer(startTally(3, 4, 'a'), 'b')
     const details = { code: 'QUORUM_UNMET', need: 3, got: 2, regions: ['a', 'b'] }
     expect(quorumUnmet(tally, true)).toMatchObject({ ...details, mayHaveApplied: true })
     expect(quorumUnmet(tally, false)).toMatchObject({ ...details, mayHaveApplied: false })

@@ -6,8 +6,8 @@ import {
   encodeRecord,
   isSojournError,
   mutate,
+  newIdleDeadline,
   nextStamp,
-  openLease,
 } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 import { createdFold, RECORD_LIMITS } from '../../../../test/support/documents/worlds.js'
@@ -34,7 +34,7 @@ describe('the next hybrid clock stamp', () => {
   })
 })
 
-const live = { lease: openLease(1_000, 0, ACTOR), limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 } }
+const live = { idle: newIdleDeadline(1_000, 0, ACTOR), limit: { createdAt: 0, deadline: 1_000, horizon: 1_000 } }
 const read = (change: Partial<typeof live>) =>
   decodeRecord(
     encodeRecord({ kind: 'live', ...live, ...change, document: createdFold({ a: 1 }, ACTOR) }),
@@ -53,8 +53,8 @@ describe('a session record', () => {
 
   it.each(['time', 'count'] as const)('[HOST-10] is refused if the %s of a stamp exceeds its maximum', (name) => {
     const most = name === 'time' ? LATEST : MOST
-    const at = (value: number) => ({ lease: { ...live.lease, stamp: { ...live.lease.stamp, [name]: value } } })
-    expect(read(at(most))).toMatchObject({ lease: { stamp: { [name]: most } } })
+    const at = (value: number) => ({ idle: { ...live.idle, stamp: { ...live.idle.stamp, [name]: value } } })
+    expect(read(at(most))).toMatchObject({ idle: { stamp: { [name]: most } } })
     expect(() => read(at(most + 1))).toThrow(refused)
   })
 })

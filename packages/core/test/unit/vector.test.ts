@@ -1,5 +1,5 @@
 /** Version vectors, and the position from which a peer resumes a feed. */
-import { type Ancestor, heldThrough, raise, resumeFrom } from '@sojourn/core/internal'
+import { type Ancestor, heldThrough, raiseEntry, resumeFrom } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 
 describe('version vectors', () => {
@@ -17,7 +17,7 @@ describe('version vectors', () => {
     ]
     for (const [feed, through, moved, order] of moves) {
       const before = heldThrough(vector, feed)
-      expect(raise(vector, feed, through)).toBe(moved)
+      expect(raiseEntry(vector, feed, through)).toBe(moved)
       expect(heldThrough(vector, feed)).toBe(Math.max(before, through))
       expect([...vector.keys()].join(' ')).toBe(order)
     }

@@ -1,5 +1,5 @@
 /** The options of `postgresEngine`: those of all engines, plus the number of connections. */
-import { option, settingsReader, wholeRule } from '@sojourn/core/internal'
+import { option, settingsReader, wholeNumberRule } from '@sojourn/core/internal'
 import { ENGINE_OPTIONS, type EngineSettings, toEngineSettings } from '../shared/options.js'
 
 export type { PostgresOptions } from './options.generated.js'
@@ -8,7 +8,7 @@ const MAX_CONNECTIONS = 3
 
 export const POSTGRES_OPTIONS = {
   connections: option(
-    wholeRule(1, MAX_CONNECTIONS),
+    wholeNumberRule(1, MAX_CONNECTIONS),
     MAX_CONNECTIONS,
     'Connections of a process to each server: one for writes, one for reads and leases, one for checkpoints',
   ),

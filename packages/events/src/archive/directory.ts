@@ -4,7 +4,7 @@
  */
 import { access, type FileHandle, readdir, readFile, rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 import { appendLines, ignoreMissing, makeDirectory, NEWLINE, withFile } from '../sinks/json-lines.js'
 import type { ArchiveEntry, ArchiveQuery, ArchiveStore, ErasureRecord } from './store.js'
 
@@ -29,7 +29,7 @@ const linesWith = async function* (file: FileHandle, text: string): AsyncGenerat
 }
 
 /** Parses a line. Returns undefined if it was erased or is incomplete. */
-const parseEntry = (line: Buffer) => jsonIn(line.toString()) as ArchiveEntry | undefined
+const parseEntry = (line: Buffer) => tryParseJson(line.toString()) as ArchiveEntry | undefined
 
 const subjectField = (subject: string): string => `"subject":${JSON.stringify(subject)}`
 
@@ -114,7 +114,7 @@ export class DirectoryStore implements ArchiveStore {
   async findErasures(hashes: readonly string[]): Promise<ErasureRecord[]> {
     const read = async (hash: string): Promise<ErasureRecord[]> => {
       const text = await readFile(join(this.#erasuresDirectory, hash), 'utf8').catch(ignoreMissing)
-      const time = text?.split('\n').map(jsonIn).findLast(Boolean)
+      const time = text?.split('\n').map(tryParseJson).findLast(Boolean)
       return time ? [{ hash, time: new Date(time as string) }] : []
     }
     return (await Promise.all(hashes.map(read))).flat()

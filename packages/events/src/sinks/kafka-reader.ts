@@ -1,7 +1,7 @@
 /** Reads a Kafka topic from its beginning to its current end. `sojourn restore` rebuilds a store from it. */
 import type * as Kafka from '@platformatic/kafka'
 import { type CloudEvent, SojournError, systemClock } from '@sojourn/core/internal'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 import { Destination } from './destination.js'
 import { addSnappyFraming } from './kafka-snappy.js'
 import { kafkaTopic, loadKafka } from './kafka-topic.js'
@@ -15,7 +15,7 @@ const eventsIn = ({ attributes, firstOffset, records }: Kafka.RecordsBatch, from
   records.flatMap(({ value, offsetDelta }): CloudEvent[] => {
     const offset = firstOffset + BigInt(offsetDelta)
     if (attributes & CONTROL_BATCH_BIT || offset < fromOffset || !value?.length) return []
-    const event = jsonIn(value.toString()) as CloudEvent | null | undefined
+    const event = tryParseJson(value.toString()) as CloudEvent | null | undefined
     if (event?.specversion === '1.0' && event.data) return [event]
     throw new SojournError('SINK_FAILED', `the message at offset ${offset} of partition ${partition} is not an event`)
   })

@@ -19,7 +19,7 @@ import {
   textRule,
   typedOption,
   urlRule,
-  wholeRule,
+  wholeNumberRule,
 } from '@sojourn/core/internal'
 
 /** These tables are declared in core, because replicas validate them too. */
@@ -115,7 +115,7 @@ export const WEBHOOK_OPTIONS = {
   timeout: option(DURATION_RULE, '10s', 'How long a request may take'),
   concurrency: limit(8, 'Requests at the same time, each for another session', 256),
   maxAttempts: optional(
-    wholeRule(1),
+    wholeNumberRule(1),
     'Error responses to one event after which it is rejected. 429 and 502 to 504 do not count',
     'no limit',
   ),
@@ -126,7 +126,7 @@ export const FILE_OPTIONS = {
   path: required(FILE, 'The file. Its directory is created if it is missing'),
   ...SINK_OPTIONS,
   maxFileBytes: limit(128 * 1024 * 1024, 'Bytes after which the file is rotated'),
-  maxFiles: optional(wholeRule(1), 'Rotated files to keep', 'all'),
+  maxFiles: optional(wholeNumberRule(1), 'Rotated files to keep', 'all'),
 }
 
 const DATE = typedOption<Date>('Date', {

@@ -1,5 +1,5 @@
 /** The HTTP endpoint `POST /calls` of the client listener: tokens, validation, limits and shutdown. */
-import { askHttp, readLines } from '@sojourn/net'
+import { readLines, sendHttpRequest } from '@sojourn/net'
 import { parseTokens, Tokens } from '@sojourn/region/clients'
 import { afterEach, describe, expect, it } from 'vitest'
 import { Gate, Opened, type Served, type ServeOptions } from '../../../../test/support/regions/serve.js'
@@ -13,7 +13,7 @@ const serve = (options: ServeOptions = {}) => opened.serve({ tokens: TOKENS, ...
 
 /** Each request has its own connection, because the server may close idle ones to make room. */
 const post = async ({ listener }: Served, body: unknown, given: Record<string, string> = {}) => {
-  const answer = await askHttp(new URL(`http://127.0.0.1:${listener.address.port}`), {
+  const answer = await sendHttpRequest(new URL(`http://127.0.0.1:${listener.address.port}`), {
     method: 'POST',
     path: '/calls',
     headers: { authorization: 'Bearer a-token-for-admins', ...given },

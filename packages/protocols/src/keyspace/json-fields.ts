@@ -3,7 +3,7 @@
  * JSON text. Leaf values stay text, because parsing and printing would alter numbers such as `10.0` and 64-bit ids.
  */
 import { type Data, isPlainObject, sameValue } from '@sojourn/core/internal'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 
 /** Objects nested deeper are treated as one value, which bounds the recursion in this file. */
 const MAX_DEPTH = 16
@@ -27,7 +27,7 @@ interface SourceValue {
 
 /** Returns undefined unless the text is a JSON object. */
 const parse = (json: string): SourceValue | undefined => {
-  if (!/^\s*\{/.test(json) || jsonIn(json) === undefined) return undefined
+  if (!/^\s*\{/.test(json) || tryParseJson(json) === undefined) return undefined
   const tokens = [...json.matchAll(TOKENS)]
   let tokenIndex = 0
   const endOfLastToken = () => tokens[tokenIndex - 1]!.index + tokens[tokenIndex - 1]![0].length

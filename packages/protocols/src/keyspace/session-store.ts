@@ -5,15 +5,15 @@
  */
 import {
   andThen,
-  attempt,
   type Data,
   type Duration,
   isPlainObject,
   isSojournError,
   type MaybePromise,
+  rejectOnThrow,
   SojournError,
   sameValue,
-  shortTimeout,
+  shortTimeoutWarning,
 } from '@sojourn/core/internal'
 import {
   type EntryStore,
@@ -183,7 +183,7 @@ export class SessionStore implements EntryStore<SessionEntry> {
     isMerged: boolean,
   ): MaybePromise<boolean> {
     const next = toStored(write, this.#keyspace.listing.labelOf(key), isMerged)
-    const written = attempt<KeySession | boolean>(() =>
+    const written = rejectOnThrow<KeySession | boolean>(() =>
       entry === undefined ? this.#create(key, next, write) : this.#replace(entry.session, next, write, base),
     )
     const onWritten = (result: KeySession | boolean) =>
@@ -238,6 +238,6 @@ export class SessionStore implements EntryStore<SessionEntry> {
   #toIdleTimeout(ttlMs: number): Duration {
     const { maxLifetimeMs } = this.#keyspace
     const ms = ttlMs === FOREVER ? maxLifetimeMs : Math.min(ttlMs, maxLifetimeMs - 1)
-    return shortTimeout({ idleTimeout: ms }) === undefined ? ms : `${ms}ms`
+    return shortTimeoutWarning({ idleTimeout: ms }) === undefined ? ms : `${ms}ms`
   }
 }

@@ -1,6 +1,6 @@
 /** Routes an operator's calls to all shards or processes of a region, and answers such calls from other processes. */
 import { ByteReader, ByteWriter, isSojournError, type Member, type Row, SojournError } from '@sojourn/core/internal'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 import { endsCopy } from '@sojourn/store'
 import type { Region } from '../region.js'
 import { type AskOwner, isOwnerGone, prefetchFirst } from '../routing/router.js'
@@ -140,7 +140,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   }
 
   async #askProcess(id: string, request: Request): Promise<unknown> {
-    for await (const part of this.#send(id, request)) return jsonIn(Buffer.from(part).toString())
+    for await (const part of this.#send(id, request)) return tryParseJson(Buffer.from(part).toString())
     throw new SojournError('CONNECTION_LOST', 'a process of the region sent an empty answer')
   }
 

@@ -7,9 +7,9 @@ import type { Connection, ConnectionHandler, Transport } from '@sojourn/core/int
 import type { ReplicaOptions } from '@sojourn/replica'
 import {
   type LinkShard,
-  linkShard,
-  refusingShards,
+  parseLinkShard,
   sameProof,
+  shardCountInRefusal,
   shardRefusal,
   shardUrl,
   splitProofIn,
@@ -132,7 +132,7 @@ export class RegionLinks {
       received: (frame) => handler.received(frame),
       drained: () => handler.drained(),
       closed: (reason, code, fault) => {
-        const shards = refusingShards(reason)
+        const shards = shardCountInRefusal(reason)
         if (shards !== undefined) this.#hooks.onOtherShardCount(shards)
         handler.closed(reason, code, fault)
       },
@@ -149,7 +149,7 @@ export class RegionLinks {
   /** Accepts a connection from another region. */
   acceptLink(connection: Connection): ConnectionHandler {
     const { count } = this.#shards()
-    const dialed = linkShard(connection.url)
+    const dialed = parseLinkShard(connection.url)
     if (dialed.shards > count && this.#provesSplit(connection.url, dialed.shards))
       this.#hooks.onOtherShardCount(dialed.shards)
     const refusal = shardRefusal(dialed, { shard: 0, shards: count })

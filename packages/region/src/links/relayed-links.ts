@@ -1,6 +1,6 @@
 /** The owner's side of a relayed link (see `incoming-link.ts`). It arrives on the socket for calls, behind a header. */
 import type { Connection } from '@sojourn/core/internal'
-import { jsonIn, type SocketConnection, type SocketHandler } from '@sojourn/net'
+import { type SocketConnection, type SocketHandler, tryParseJson } from '@sojourn/net'
 import type { ProcessSockets } from '../process-sockets.js'
 import { dispatchByFirstFrame } from '../routing/process-requests.js'
 
@@ -22,7 +22,7 @@ export const encodeHeader = (header: RelayHeader): Uint8Array =>
 export const decodeHeader = (frame: Uint8Array): RelayHeader | undefined => {
   const bytes = Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength)
   if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return undefined
-  const { token, shard, refusal } = (jsonIn(bytes.toString('utf8', MAGIC.length)) ?? {}) as Partial<RelayHeader>
+  const { token, shard, refusal } = (tryParseJson(bytes.toString('utf8', MAGIC.length)) ?? {}) as Partial<RelayHeader>
   const isHeader =
     typeof token === 'string' && Number.isInteger(shard) && ['string', 'undefined'].includes(typeof refusal)
   return isHeader ? { token, shard: shard!, refusal } : undefined

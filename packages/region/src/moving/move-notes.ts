@@ -3,7 +3,7 @@
  * put-if-absent, so the first writer decides. They link the old and the new location to each other.
  */
 import { type Random, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 
 type Notes = Pick<SharedStorage, 'notes'>
 
@@ -65,7 +65,7 @@ export const hasNote = async ({ notes }: Notes, name: string): Promise<boolean> 
 /** Parses a note, which must have the string `field`. @throws STORE_CORRUPT */
 const parseNote = <T>(text: string | undefined, field: keyof T): T | undefined => {
   if (text === undefined) return undefined
-  const value = jsonIn(text) as T | undefined
+  const value = tryParseJson(text) as T | undefined
   if (typeof value?.[field] !== 'string') throw new SojournError('STORE_CORRUPT', 'the note of a move is damaged')
   return value
 }

@@ -5,13 +5,13 @@ import {
   checkCall,
   type EndReceipt,
   IF_KNOWN,
-  isIfKnown,
   isSojournError,
   joinRecentEnds,
   notFound,
   type RecentEnds,
   type RecentEndsOptions,
   refuseOption,
+  requiresKnownSid,
   type Session,
   type SubjectSession,
 } from '@sojourn/core/internal'
@@ -169,7 +169,7 @@ export class AllShards {
       }
     }
     const endedCounts = (await this.#askAll<number[]>(endKnown, (results) => results.some(hasAny))).flat()
-    if (!hasAny(endedCounts) && isIfKnown(call.options!)) throw notFound().refusal
+    if (!hasAny(endedCounts) && requiresKnownSid(call.options!)) throw notFound().refusal
     const remainingCall = hasAny(endedCounts)
       ? new Call('endSubject', [undefined, call.options])
       : call.with({ sid: undefined })

@@ -48,16 +48,18 @@ export class Grants {
         (value) => this.#deliverResult(shard, call, value, before),
         (error: unknown) => this.#deliverError(shard, call, error),
       )
-    return call.declaration.gives === 'list'
+    return call.declaration.returns === 'list'
       ? this.#deliverList(result as AsyncIterable<ListedSession>)
       : this.#deliverResult(shard, call, result, undefined)
   }
 
   /** Returns the session's state before a write, if other processes want to be sent its changes. */
   #stateIfFollowed(shard: Shard, call: Call): HeldState | undefined {
-    const { changes, gives } = call.declaration
+    const { changes, returns } = call.declaration
     const key =
-      changes && this.versionStamps.hasGrants && (gives === 'session' || gives === 'session?') ? call.key : undefined
+      changes && this.versionStamps.hasGrants && (returns === 'session' || returns === 'session?')
+        ? call.key
+        : undefined
     return key !== undefined && this.versionStamps.isFollowed(key) ? shard.states.latest(key) : undefined
   }
 
@@ -167,6 +169,6 @@ type ListedSession = { readonly key: SessionKey } | { readonly handle: SessionKe
 
 /** Returns the key of an answer's session, from the answer if that saves a hash. Undefined for a new session. */
 const keyOf = (call: Call, value: unknown): SessionKey | undefined => {
-  const { gives } = call.declaration
-  return value !== undefined && (gives === 'session' || gives === 'session?') ? (value as Session).handle : call.key
+  const { returns } = call.declaration
+  return value !== undefined && (returns === 'session' || returns === 'session?') ? (value as Session).handle : call.key
 }

@@ -42,7 +42,7 @@ export class OpenWrites {
     // `settled` is the wire name for the lowest number that is still unanswered.
     const [settled = number] = this.#unanswered
     // An answer with a new session id may be lost, so the caller chooses that id.
-    const newId = name !== 'create' && declaration.gives === 'new session' ? this.#newId() : undefined
+    const newId = name !== 'create' && declaration.returns === 'new session' ? this.#newId() : undefined
     const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }
     const needsId = name === 'create' && options?.id === undefined
     const tagged = call.with(needsId ? { [WRITE_ID]: writeId, id: this.#newId() } : { [WRITE_ID]: writeId })

@@ -12,7 +12,7 @@ import {
   pause,
   SojournError,
 } from '@sojourn/core/internal'
-import { jsonIn, type SocketConnection, type SocketHandler } from '@sojourn/net'
+import { type SocketConnection, type SocketHandler, tryParseJson } from '@sojourn/net'
 
 const JSON_START = 0x7b
 const EMPTY_FRAME = new Uint8Array()
@@ -83,7 +83,7 @@ export const serveRequest = (
   onError: (error: unknown) => void,
 ) => {
   if (frame[0] !== JSON_START) return undefined
-  const { token, request } = (jsonIn(Buffer.from(frame).toString()) ?? {}) as Partial<RequestFrame>
+  const { token, request } = (tryParseJson(Buffer.from(frame).toString()) ?? {}) as Partial<RequestFrame>
   if (typeof token !== 'string' || !isMember(token)) {
     socket.close('TOKEN_REFUSED: the process does not belong to the region')
     return NULL_HANDLER

@@ -10,7 +10,7 @@ import {
   type VersionStamps,
   WEIGHTS,
 } from '@sojourn/gateway'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 import { GRANT_MS } from '@sojourn/wire'
 import type { RegionSettings } from '../options.js'
 import type { ProcessSockets } from '../process-sockets.js'
@@ -145,7 +145,7 @@ export class Processes {
 
   /** Like {@link ask}, for an answer that is one JSON value. */
   async askOnce(process: Member, request: unknown): Promise<unknown> {
-    for await (const part of this.ask(process, request)) return jsonIn(Buffer.from(part).toString())
+    for await (const part of this.ask(process, request)) return tryParseJson(Buffer.from(part).toString())
     return undefined
   }
 

@@ -12,10 +12,10 @@ import {
   type ErrorCode,
   isSojournError,
   type Member,
-  OpenWork,
   pause,
   SHARD,
   SojournError,
+  WorkCounter,
   writeIdOf,
 } from '@sojourn/core/internal'
 import { firstKeyOf } from '@sojourn/wire'
@@ -63,7 +63,7 @@ export const isOwnerGone = (error: unknown): error is SojournError =>
 
 export class Router {
   /** Unanswered calls that may still need another process. Calls with several steps are tracked as a whole. */
-  readonly calls = new OpenWork()
+  readonly calls = new WorkCounter()
   readonly #settings: RegionSettings
   readonly #shards: Shards
   readonly #processes: Processes
@@ -85,7 +85,7 @@ export class Router {
 
   /** Performs a call on one shard, after earlier calls about its sessions. May return or throw synchronously. */
   perform(shard: number, call: Call): unknown {
-    if (call.declaration.gives === 'list') return this.#list(shard, call)
+    if (call.declaration.returns === 'list') return this.#list(shard, call)
     // A call that waits for a session's lock (`turn`) must not delay the write of the lock's holder.
     if (call.name === 'count' || call.name === 'turn') return this.performUnordered(shard, call)
     const owner = this.#ownerOf(shard)
@@ -317,7 +317,7 @@ const orderedCall = (shard: number, call: Call): RoutedCall => ({
 const markUncertain = (error: unknown): unknown => (isSojournError(error) ? asUncertain(error) : error)
 
 const prefetchIfList = (call: Call, result: unknown): unknown =>
-  call.declaration.gives === 'list' ? prefetchFirst(result as AsyncIterable<unknown>) : result
+  call.declaration.returns === 'list' ? prefetchFirst(result as AsyncIterable<unknown>) : result
 
 /** Reads a list's first item now, so that a lost owner is noticed while the call can still be retried. */
 export const prefetchFirst = async <T>(list: AsyncIterable<T>): Promise<AsyncIterable<T>> => {

@@ -5,7 +5,7 @@ import {
   type SessionApi,
   SessionCalls,
   type SessionKey,
-  shardIn,
+  shardOptionOf,
 } from '@sojourn/core/internal'
 import type { Served } from '@sojourn/gateway'
 import { shardOf } from '@sojourn/wire'
@@ -35,7 +35,7 @@ export class ServedShards extends SessionCalls implements Served {
   }
 
   /** @param shard the shard that the connection is for, if any */
-  #perform(call: Call, shard = shardIn(call.options) ?? this.#shardOf(call)): unknown {
+  #perform(call: Call, shard = shardOptionOf(call.options) ?? this.#shardOf(call)): unknown {
     const own = this.#shards()?.own(shard)
     if (own === undefined) throw shardMovedError(shard)
     return own.perform(call)

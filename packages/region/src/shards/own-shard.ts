@@ -1,5 +1,5 @@
 /** Performs calls on a shard that this process runs, and drains them before a handover. `Shards` keeps its state. */
-import { type Call, OpenWork, type SessionKey, SojournError } from '@sojourn/core/internal'
+import { type Call, type SessionKey, SojournError, WorkCounter } from '@sojourn/core/internal'
 import type { HeldState, Replica } from '@sojourn/replica'
 import type { Grants } from '../routing/grants.js'
 
@@ -21,7 +21,7 @@ export class OwnShard {
   readonly replica: Replica
   readonly #states: ShardStates
   readonly #grants: Grants
-  readonly #calls = new OpenWork()
+  readonly #calls = new WorkCounter()
 
   constructor(number: number, replica: Replica, states: ShardStates, grants: Grants) {
     this.number = number

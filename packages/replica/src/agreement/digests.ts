@@ -7,7 +7,7 @@
  */
 import { createHash } from 'node:crypto'
 import type { Clock, SessionKey, Timer } from '@sojourn/core/internal'
-import { dueAt, recordVersion, SojournError, sleep } from '@sojourn/core/internal'
+import { invisibleEverywhereAt, recordVersion, SojournError, sleep } from '@sojourn/core/internal'
 import { RANGE_BITS, type RecordStore } from '@sojourn/store'
 import { DIGEST_SLICES, type Digest, type Records, type Versions, type Want } from '@sojourn/wire'
 import type { Peer } from '../peering/handshake.js'
@@ -252,7 +252,7 @@ export class Digests {
     const reading = await store.journaled(key)
     if (reading.state !== 'held') return false
     const wasInFlight = reading.sequence > ackedBefore && reading.sequence <= ackedAfter
-    return wasInFlight || dueAt(reading.record) <= clock.now() + DUE_SOON_MS
+    return wasInFlight || invisibleEverywhereAt(reading.record) <= clock.now() + DUE_SOON_MS
   }
 
   #mayRepair(peer: Peer, key: SessionKey): boolean {
@@ -278,7 +278,7 @@ export class Digests {
   async versions(slice: number, asOf: number): Promise<KeyVersion[]> {
     const out: KeyVersion[] = []
     for await (const [key, reading] of scanRecords(this.#options, slice & 0xff))
-      if (reading.state === 'held' && dueAt(reading.record) > asOf)
+      if (reading.state === 'held' && invisibleEverywhereAt(reading.record) > asOf)
         out.push({ key, version: recordVersion(reading.record) })
     return out
   }

@@ -3,14 +3,14 @@
  * healing, and the logout of a session that is unknown here all use it.
  */
 import type { Clock, SessionKey, Tally, Timer } from '@sojourn/core/internal'
-import { answer, fail, SojournError, startTally, verdict } from '@sojourn/core/internal'
+import { SojournError, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
 import type { Journaled, RecordStore } from '@sojourn/store'
 import type { Ask, Records, Tell } from '@sojourn/wire'
 import type { Peer } from '../peering/handshake.js'
 import { type RecordRepair, versionOf } from './record-repair.js'
 
 /** How a response changes the tally, by the state of the peer's record. An unverified record is counted later. */
-const TALLY_UPDATES = { sure: answer, unsure: (tally: Tally) => tally, unreadable: fail }
+const TALLY_UPDATES = { sure: withAnswer, unsure: (tally: Tally) => tally, unreadable: withFailure }
 
 /** One request for a record, sent to several peers. On the wire, it is an `ask`, and each response is a `tell`. */
 interface Question {
@@ -106,10 +106,10 @@ export class QuorumReads {
     const localTally = startTally(need, peers.size + 1, region, isCorrupt)
     const isUnverified = corruptionId !== undefined && typeof level === 'number'
     const tally = unlinked.reduce(
-      fail,
+      withFailure,
       isUnverified ? { ...localTally, answered: [], failed: unlinked.length > 0 ? [region] : [] } : localTally,
     )
-    if (verdict(tally) !== 'open') return Promise.resolve(tally)
+    if (verdictOf(tally) !== 'open') return Promise.resolve(tally)
     const request = ++this.#lastRequestId
     return new Promise((resolve) => {
       const timer = clock.after(timeoutMs, () => {
@@ -152,10 +152,10 @@ export class QuorumReads {
     if (!question?.unanswered.delete(peer)) return undefined
     const { region } = peer
     if (this.#options.repair.isTooLarge(reply)) {
-      this.#updateTally(reply.request, question, fail(question.tally, region))
+      this.#updateTally(reply.request, question, withFailure(question.tally, region))
       return undefined
     }
-    let updateTally = fail
+    let updateTally = withFailure
     question.mergesInFlight++
     try {
       const state = reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
@@ -176,7 +176,7 @@ export class QuorumReads {
     if (![...peers.keys()].every((peer) => responses.has(peer))) return tally
     if (corruptionId !== undefined) unverified.remove(key, corruptionId)
     const unsure = [...responses].flatMap(([peer, state]) => (state === 'unsure' ? peer : []))
-    return [...(corruptionId === undefined ? [] : [region]), ...unsure].reduce(answer, tally)
+    return [...(corruptionId === undefined ? [] : [region]), ...unsure].reduce(withAnswer, tally)
   }
 
   /** Stops waiting for a region whose link is down. */
@@ -185,7 +185,7 @@ export class QuorumReads {
       for (const peer of question.unanswered)
         if (peer.region === region) {
           question.unanswered.delete(peer)
-          this.#updateTally(request, question, fail(question.tally, region))
+          this.#updateTally(request, question, withFailure(question.tally, region))
         }
   }
 
@@ -201,7 +201,7 @@ export class QuorumReads {
 
   #updateTally(request: number, question: Question, tally: Tally): void {
     question.tally = tally
-    if (verdict(tally) !== 'open') question.settle(tally)
+    if (verdictOf(tally) !== 'open') question.settle(tally)
     if (question.unanswered.size + question.mergesInFlight > 0) return
     question.timer.cancel()
     this.#questions.delete(request)

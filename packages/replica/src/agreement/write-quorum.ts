@@ -3,7 +3,7 @@
  * this replica's feed, so one acknowledgement can complete many writes.
  */
 import type { Clock, Tally, Timer } from '@sojourn/core/internal'
-import { answer as addAnswer, quorumUnmet, SojournError, startTally, verdict } from '@sojourn/core/internal'
+import { withAnswer as addAnswer, quorumUnmet, SojournError, startTally, verdictOf } from '@sojourn/core/internal'
 import type { Committed } from '@sojourn/store'
 
 interface PendingWrite {
@@ -104,7 +104,7 @@ export class WriteQuorum {
   #wait(sequence: number, need: number, timeoutMs: number, result: unknown, caller: object | undefined): Promise<void> {
     let tally = startTally(need, this.#memberCount(), this.#region)
     for (const [region, through] of this.#ackedThrough) if (through >= sequence) tally = addAnswer(tally, region)
-    if (verdict(tally) === 'met') return Promise.resolve()
+    if (verdictOf(tally) === 'met') return Promise.resolve()
     if (caller !== undefined && this.#abandoned.has(caller)) return Promise.reject(quorumUnmet(tally, true, result))
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => this.#settle(waiting, quorumUnmet(waiting.tally, true, result)))
@@ -138,7 +138,7 @@ export class WriteQuorum {
     for (const waiting of this.#waiting) {
       if (waiting.sequence > through) continue
       waiting.tally = addAnswer(waiting.tally, region)
-      if (verdict(waiting.tally) === 'met') this.#settle(waiting)
+      if (verdictOf(waiting.tally) === 'met') this.#settle(waiting)
     }
   }
 

@@ -3,7 +3,7 @@
  * first fetches its session from them (ADR 9).
  */
 import type { Duration, FeedId, Pause, SessionKey } from '@sojourn/core/internal'
-import { OpenWork, pause, SojournError, sleep, yieldToLoop } from '@sojourn/core/internal'
+import { pause, SojournError, sleep, WorkCounter, yieldToLoop } from '@sojourn/core/internal'
 import { callTimeout } from '../options.js'
 import type { Link } from '../peering/link.js'
 import type { Runtime } from '../runtime.js'
@@ -33,7 +33,7 @@ export class CatchUp {
   readonly #links = new Map<string, Link>()
   /** When a link failed to respond (monotonic). It is not asked again until it answers a heartbeat. */
   readonly #unresponsiveSince = new WeakMap<Link, number>()
-  readonly #lookups = new OpenWork()
+  readonly #lookups = new WorkCounter()
   /** The number of lookups in progress or queued. */
   #lookupCount = 0
   readonly #queuedLookups: (() => void)[] = []

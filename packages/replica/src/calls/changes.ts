@@ -28,9 +28,9 @@ import {
   checkTop,
   diff,
   FORMATS,
-  GONE,
   incrementEdits,
   isPlainObject,
+  NO_SESSION,
   notFound,
   optionalDuration,
   pointerSet,
@@ -173,11 +173,11 @@ export class Changes {
         options,
         (record, now) => {
           const decided = touchSession(record, now, request)
-          return 'refusal' in decided ? GONE : decided
+          return 'refusal' in decided ? NO_SESSION : decided
         },
         (committed) =>
-          committed.decision === GONE ? undefined : this.#commits.toSession<T>(id, key, committed.entry!),
-        () => GONE,
+          committed.decision === NO_SESSION ? undefined : this.#commits.toSession<T>(id, key, committed.entry!),
+        () => NO_SESSION,
       ),
     )
   }

@@ -4,27 +4,28 @@
  */
 import type {
   Clock,
-  Decided,
+  DecisionOrRefusal,
   EndReason,
   LiveRecord,
+  LoginInfo,
   MaybePromise,
   Refusal,
   Session,
   SessionKey,
   SessionRecord,
   SessionSource,
-  ShownIdentity,
   WriteOptions,
 } from '@sojourn/core/internal'
 import {
   andThen,
   callerOf,
   endSession,
+  formatWritePosition,
   isSojournError,
   isVisible,
   LazySession,
+  matchSecret,
   notFound,
-  opening,
   opensUntil,
   type ResolvedId,
   regionsNeeded,
@@ -33,7 +34,6 @@ import {
   UNCHANGED,
   type WriteId,
   writeIdOf,
-  writtenToken,
 } from '@sojourn/core/internal'
 import type { Committed, Entry, Reading, RecordStore, TransactOptions } from '@sojourn/store'
 import { callTimeout } from '../options.js'
@@ -45,7 +45,7 @@ import { type HashedId, IdCache } from './id-cache.js'
 import { checkSize } from './size-limit.js'
 
 /** Decides what a call does to a record. `entry` is the store's cached form of that record. */
-export type Decide = (record: SessionRecord | undefined, now: number, entry: Entry | undefined) => Decided
+export type Decide = (record: SessionRecord | undefined, now: number, entry: Entry | undefined) => DecisionOrRefusal
 
 export const UNREADABLE: Refusal = {
   refusal: new SojournError('STORE_CORRUPT', 'the stored record cannot be read, and no peer could supply a good copy'),
@@ -85,7 +85,7 @@ export class Commits {
     options: WriteOptions,
     decide: Decide,
     toResult: (committed: Committed) => T,
-    onDenied?: () => Decided,
+    onDenied?: () => DecisionOrRefusal,
   ): MaybePromise<T> {
     const { store, settings } = this.#runtime
     const { clock } = settings.ports
@@ -116,12 +116,12 @@ export class Commits {
   }
 
   /** Decides the outcome of a retried write: the caller gets the current session, if its id still opens it. */
-  decideRetry({ key, secret }: ResolvedId, { newId }: WriteId, reading: Reading): Decided {
+  decideRetry({ key, secret }: ResolvedId, { newId }: WriteId, reading: Reading): DecisionOrRefusal {
     const { subjects, settings } = this.#runtime
     const now = settings.ports.clock.now()
     if (reading.state !== 'held' || !subjects.isLive(key, reading.record, now)) return notFound()
     const latestSecret = newId === undefined ? secret : resolveId(newId).secret
-    return opening(reading.record.identity?.credentials, latestSecret, now) === 'open' ? UNCHANGED : notFound()
+    return matchSecret(reading.record.identity?.credentials, latestSecret, now) === 'open' ? UNCHANGED : notFound()
   }
 
   /** Returns true if a session is live in this region. It is synchronous if the record can be read at once. */
@@ -153,7 +153,7 @@ export class Commits {
     if (this.#runtime.subjects.cutoffFor(key, record)) return false
     if (entry.verifiedId === id) return true
     const credentials = record.identity?.credentials
-    const access = opening(credentials, secret, now)
+    const access = matchSecret(credentials, secret, now)
     // Cache the result: a secret that has not been superseded does not expire.
     if (access === 'open' && opensUntil(credentials, () => secret) === undefined) entry.verifiedId = id
     if (access === 'reused' && isVisible(record, now)) this.#runtime.automaticEnds.reportReuse(key)
@@ -323,12 +323,12 @@ class StoredSession implements SessionSource {
     return this.#context.store.viewOf(this.#entry)!.data
   }
 
-  identity(): ShownIdentity {
+  identity(): LoginInfo {
     return this.#context.logins.decodeLogin(this.#record.identity!.authentication!)
   }
 
   written(): string {
-    return writtenToken({ feed: this.#context.store.actor, sequence: this.#entry.sequence })
+    return formatWritePosition({ feed: this.#context.store.actor, sequence: this.#entry.sequence })
   }
 
   now(): number {
@@ -337,7 +337,7 @@ class StoredSession implements SessionSource {
 
   /** A record stores its idle deadline under the key `lease`. */
   idleTimeoutMs(): number {
-    return this.#record.lease.idleTimeoutMs
+    return this.#record.idle.idleTimeoutMs
   }
 
   opensUntil(): number | undefined {

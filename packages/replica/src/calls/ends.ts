@@ -1,6 +1,6 @@
 /** Ends sessions (logout): a single one, even if only other regions have it, or all sessions of this replica. */
-import type { Decided, EndReason, ResolvedId, SessionKey, WriteOptions } from '@sojourn/core/internal'
-import { callerOf, GONE } from '@sojourn/core/internal'
+import type { DecisionOrRefusal, EndReason, ResolvedId, SessionKey, WriteOptions } from '@sojourn/core/internal'
+import { callerOf, NO_SESSION } from '@sojourn/core/internal'
 import type { Committed, Reading } from '@sojourn/store'
 import { DIGEST_SLICES } from '@sojourn/wire'
 import type { Runtime } from '../runtime.js'
@@ -51,8 +51,8 @@ export class Ends {
       const tally = await reads.askRegions(key, 'linked', settings.timeoutMs, callerOf(options))
       mayExistElsewhere = tally.answered.length < settings.members
     }
-    const decide = (reading: Reading): Decided => {
-      if (reading.state === 'absent' && !mayExistElsewhere) return GONE
+    const decide = (reading: Reading): DecisionOrRefusal => {
+      if (reading.state === 'absent' && !mayExistElsewhere) return NO_SESSION
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
       const ending = this.#commits.decideEnd(key, record, settings.ports.clock.now(), reason)

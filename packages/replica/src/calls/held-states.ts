@@ -3,7 +3,7 @@
  * copies of them. These reads do not extend a session's idle deadline.
  */
 import type { Data, LiveRecord, SessionKey } from '@sojourn/core/internal'
-import { expiresAt, sameIdentity, writtenToken } from '@sojourn/core/internal'
+import { expiresAt, formatWritePosition, sameIdentity } from '@sojourn/core/internal'
 import type { Entry, Reading } from '@sojourn/store'
 import type { Runtime } from '../runtime.js'
 import type { CatchUp } from './catch-up.js'
@@ -47,7 +47,7 @@ export class HeldState {
 
   /** @param entry holds a live record */
   constructor(store: Runtime['store'], entry: Entry, now: number) {
-    this.written = writtenToken({ feed: store.actor, sequence: entry.sequence })
+    this.written = formatWritePosition({ feed: store.actor, sequence: entry.sequence })
     this.now = now
     this.#store = store
     this.#entry = entry
@@ -67,11 +67,11 @@ export class HeldState {
 
   /** A record stores its idle deadline, and the time of its last renewal, under the key `lease`. */
   get lastUsedAt(): number {
-    return this.#record.lease.stamp.time
+    return this.#record.idle.stamp.time
   }
 
   get idleTimeoutMs(): number {
-    return this.#record.lease.idleTimeoutMs
+    return this.#record.idle.idleTimeoutMs
   }
 
   /** Returns true if this state differs from `other` only in its data and deadlines. */

@@ -3,7 +3,7 @@
  * which provides read-your-writes across regions).
  */
 import type { MaybePromise, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
-import { callerOf, parseWritten, quorumUnmet, regionsNeeded, verdict } from '@sojourn/core/internal'
+import { callerOf, parseWritePosition, quorumUnmet, regionsNeeded, verdictOf } from '@sojourn/core/internal'
 import { callTimeout } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
@@ -64,7 +64,7 @@ export class Reads {
       if (links.firstLinks.expectsMoreLinks(need - 1)) await links.firstLinks.waitForLinks(need - 1, deadline)
       const timeoutMs = Math.max(0, deadline - clock.monotonic())
       const tally = await reads.askRegions(key, need, timeoutMs, callerOf(options))
-      if (verdict(tally) === 'met') return
+      if (verdictOf(tally) === 'met') return
       // Retry, because a first link may be replaced at once when both sides dial.
       const mayRetry =
         links.firstLinks.expectsMoreLinks(need - 1) && clock.monotonic() < deadline && !this.#runtime.fenced
@@ -78,7 +78,7 @@ export class Reads {
    */
   async #awaitWrite(key: SessionKey, after: string, options: ReadOptions): Promise<void> {
     const { settings, reads, progress, store, links } = this.#runtime
-    const { feed, sequence } = parseWritten(after)
+    const { feed, sequence } = parseWritePosition(after)
     const inheritedThrough = store.lineage.find((each) => each.feed === feed)?.through ?? 0
     const hasWrite = () =>
       (feed === store.actor ? store.head : Math.max(inheritedThrough, progress.through(feed))) >= sequence

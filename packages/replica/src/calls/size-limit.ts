@@ -5,13 +5,13 @@ import {
   childOf,
   createDocument,
   elementIdsOf,
+  formatValue,
   isMap,
   isPlainObject,
   MAX_MAP_DEPTH,
   materialize,
   SojournError,
   sharesDocument,
-  shownValue,
 } from '@sojourn/core/internal'
 import type { Reading } from '@sojourn/store'
 
@@ -61,7 +61,7 @@ const hasEditedArray = (value: unknown): boolean =>
 
 /** Returns the size of a document with each array as one value, so that editing an array does not count against it. */
 const plainBytes = (liveRecord: LiveRecord, view = materialize(liveRecord.document)): number =>
-  createDocument(withBlankArrays(view.data), liveRecord.lease.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
+  createDocument(withBlankArrays(view.data), liveRecord.idle.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
 
 /** The encoded sizes of arrays, without their tag. Views share an array until it changes, so it is measured once. */
 const arrayBytes = new WeakMap<object, number>()
@@ -95,7 +95,7 @@ const scalarBytes = (value: Scalar): number => {
 
 const tooLargeError = (liveRecord: LiveRecord, bytes: number, limit: number): SojournError => {
   const fields = largestFields(materialize(liveRecord.document).data, NAMED_FIELDS)
-  const fieldList = fields.map((field) => `${shownValue(field.path)} (${field.bytes} bytes)`).join(', ')
+  const fieldList = fields.map((field) => `${formatValue(field.path)} (${field.bytes} bytes)`).join(', ')
   return new SojournError(
     'SESSION_TOO_LARGE',
     `the session would have ${bytes} bytes, and limits.maxSessionBytes is ${limit}. Its largest fields: ${fieldList}. Keep large values elsewhere, or raise the limit in all regions`,

@@ -4,7 +4,7 @@
  */
 import { type Clock, type CloudEvent, type FeedId, yieldToLoop } from '@sojourn/core/internal'
 import type { NotedEntry, RecordStore } from '@sojourn/store'
-import { type EventOffset, positionsIn } from '@sojourn/wire'
+import { type EventOffset, positionPrefix } from '@sojourn/wire'
 import { BATCH_BYTES } from './delivery.js'
 import type { Envelopes } from './envelopes.js'
 import { decodeFacts } from './fact-codec.js'
@@ -98,7 +98,7 @@ export class EventReader {
     const { time, bytes } = notes!
     if (bytes.length === 0) return []
     const selection = selectionOf(filter)
-    const position = positionsIn(region, time, shard, entryOffset + entry)
+    const position = positionPrefix(region, time, shard, entryOffset + entry)
     return decodeFacts(bytes).flatMap((fact, index) => {
       if (index < skipped || !acceptsKind(filter, fact.kind)) return []
       const event = envelopes.toEvent(fact, selection, time, position + index)

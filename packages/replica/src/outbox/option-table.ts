@@ -16,7 +16,7 @@ import {
   SINK_OPTIONS,
   secretOption,
   typedOption,
-  wholeRule,
+  wholeNumberRule,
 } from '@sojourn/core/internal'
 
 const SINK_METHODS_RULE = portRule('open', 'send', 'close')
@@ -27,7 +27,7 @@ const SINK_RULE = secretOption(
     allowed: 'a sink, such as kafkaSink({ url }) or sinkFromUrl(url), or an object with name, open, send and close',
     takes: (value, at, owner) => {
       if (!SINK_METHODS_RULE.takes(value, at, owner)) return false
-      for (const [name, rule] of Object.entries({ ...SINK_OPTIONS, maxBatchEvents: wholeRule(1) })) {
+      for (const [name, rule] of Object.entries({ ...SINK_OPTIONS, maxBatchEvents: wholeNumberRule(1) })) {
         const field = (value as EventSink)[name as keyof EventSink]
         if (field !== undefined || name === 'name') checkOption(field, `${at}.${name}`, rule, owner)
       }
@@ -40,7 +40,7 @@ const SINKS_RULE = secretOption(listRule(SINK_RULE, { allowed: 'an array of sink
 
 export const EVENT_OPTIONS = {
   retainBytes: optional(
-    wholeRule(1),
+    wholeNumberRule(1),
     'Bytes of the journal that a region keeps for sinks and replays. A sink that falls further behind gets a `gap` event',
     "1 GiB; 32 MiB in `':memory:'`",
   ),

@@ -90,7 +90,7 @@ export class Recorder {
   /** Records an expiry. Every region does so, but only the region of the last renewal delivers it. */
   recordExpiry(key: SessionKey, entry: Entry): void {
     const record = entry.record as LiveRecord
-    const { actor: feed } = record.lease.stamp
+    const { actor: feed } = record.idle.stamp
     const at = expiresAt(record)
     this.#write(expiryOf(key, record), entry, this.#ownFeeds.has(feed) ? undefined : { feed, at })
   }

@@ -5,7 +5,7 @@
  */
 import { type CloudEvent, expiresAt, type SessionKey } from '@sojourn/core/internal'
 import type { NotedEntry } from '@sojourn/store'
-import { positionsIn } from '@sojourn/wire'
+import { positionPrefix } from '@sojourn/wire'
 import { BATCH_BYTES, Delivery, type DeliveryOptions } from './delivery.js'
 import { decodeFacts } from './fact-codec.js'
 import { type Fact, isSession } from './facts.js'
@@ -95,7 +95,7 @@ export class TransitionDelivery extends Delivery {
     for (let index = 0; index < facts.length; index++) {
       const fact = facts[index]!
       if (!acceptsKind(courier.sink, fact.kind) || !this.#shouldSend(fact, before)) continue
-      position ??= positionsIn(region, notes.time, shard, entryOffset + number)
+      position ??= positionPrefix(region, notes.time, shard, entryOffset + number)
       events.push(envelopes.toEvent(fact, this.selection, notes.time, position + index))
     }
     const sequence = Math.max(before.sequence, notes.sequence)

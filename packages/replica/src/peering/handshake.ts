@@ -4,17 +4,17 @@ import { isSojournError, parseError, quoted, SojournError } from '@sojourn/core/
 import {
   type Agreement,
   checkAgreement,
+  computeProof,
   decodeMessage,
   encodeMessage,
   type Hello,
   LINK_MAGIC,
-  linkShard,
   type Message,
   NONCE_BYTES,
   negotiate,
   ONLY_SHARD,
   type ProtocolOffer,
-  prove,
+  parseLinkShard,
   sameProof,
   shardRefusal,
   type Transcript,
@@ -138,7 +138,7 @@ export class Handshake {
     const agreement = negotiate(protocolOffer, message)
     this.#checkRegion(message.region)
     this.#transcript = { dialer: message, listener: { ...agreement, region, nonce: this.#nonce } }
-    const proof = prove(secret, 'listener', this.#transcript)
+    const proof = computeProof(secret, 'listener', this.#transcript)
     this.#send({ type: 'prove', ...this.#transcript.listener, proof })
     this.#expectedStep = 'accept'
   }
@@ -154,7 +154,7 @@ export class Handshake {
     checkAgreement(protocolOffer, message)
     this.#transcript = { dialer: { ...protocolOffer, region, nonce: this.#nonce }, listener: message }
     this.#verifyProof(message.proof, 'listener')
-    this.#send({ type: 'accept', proof: prove(secret, 'dialer', this.#transcript) })
+    this.#send({ type: 'accept', proof: computeProof(secret, 'dialer', this.#transcript) })
     this.#send(createHello())
     this.#expectedStep = 'hello'
   }
@@ -167,7 +167,7 @@ export class Handshake {
 
   #verifyProof(proof: string, role: keyof Transcript): void {
     const { secret, acceptedSecret = secret } = this.#options
-    if (![secret, acceptedSecret].some((each) => sameProof(proof, prove(each, role, this.#transcript!))))
+    if (![secret, acceptedSecret].some((each) => sameProof(proof, computeProof(each, role, this.#transcript!))))
       throw new SojournError('LINK_SECRET', `the region ${quoted(this.#peerRegion)} does not know the secret`)
     this.#options.onAuthenticated()
   }
@@ -178,7 +178,7 @@ export class Handshake {
     if (region === this.#options.region || !this.#options.isMember(region))
       throw new SojournError('LINK_REGION', `${quoted(region)} is not a peer of ${quoted(this.#options.region)}`)
     // All regions share the secret, so only a certificate can prove which region this is.
-    const refusal = connection.refusalOf?.(region) ?? shardRefusal(linkShard(connection.url), ONLY_SHARD)
+    const refusal = connection.refusalOf?.(region) ?? shardRefusal(parseLinkShard(connection.url), ONLY_SHARD)
     if (refusal !== undefined) throw parseError(refusal) ?? new SojournError('LINK_CERTIFICATE', refusal)
   }
 

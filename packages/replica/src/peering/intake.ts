@@ -12,13 +12,13 @@ import type {
   SessionRecord,
 } from '@sojourn/core/internal'
 import {
+  applyItem,
+  applyRecord,
   decodeItem,
   decodeRecord,
   frontierOf,
-  restoreChoice,
+  restoreIdleTimeout,
   SojournError,
-  takeItem,
-  takeRecord,
 } from '@sojourn/core/internal'
 import type { Origin, Reading, RecordStore, TransactOptions } from '@sojourn/store'
 import type { Records } from '@sojourn/wire'
@@ -109,7 +109,7 @@ export class Intake {
       const { key } = item
       const reading = changedRecords.has(key) ? undefined : readings[at]!
       const before = reading ? recordOf(reading) : changedRecords.get(key)
-      const decision = takeItem(before, item, context)
+      const decision = applyItem(before, item, context)
       if (decision.isMissing) missingRecords.add(key)
       if (decision.isRefused) refusedCount++
       if (decision.next) accepted.push({ key, decision, reading, bytes: encoded[at]! })
@@ -149,16 +149,16 @@ export class Intake {
     const { next } = decision
     if (reading.state !== 'held' && next?.kind === 'live') actors.retireActorIn(key, frontierOf(next).seen.keys())
     const before = recordOf(reading)
-    if (before?.kind === 'live' && next?.kind === 'live' && restoreChoice(before.lease, next.lease, store.actor))
-      this.#overwrittenDeadlines.set(key, before.lease)
+    if (before?.kind === 'live' && next?.kind === 'live' && restoreIdleTimeout(before.idle, next.idle, store.actor))
+      this.#overwrittenDeadlines.set(key, before.idle)
     const committed = store.commitDecision(key, reading, decision, options)
     conflicts.reportLostEdits(key, committed, options.source!)
     return committed.done
   }
 
   /**
-   * Restores the idle timeouts that an app chose here, and that a peer's concurrent renewals overwrote. Records and
-   * items call the idle deadline `lease`. Returns the pending writes.
+   * Restores the idle timeouts that an app chose here, and that a peer's concurrent renewals overwrote.
+   * Returns the pending writes.
    */
   #restoreChosenTimeouts(): Promise<void>[] {
     const { store } = this.#options
@@ -167,9 +167,9 @@ export class Intake {
     return replaced.flatMap(([key, before]) => {
       const reading = store.read(key) as Reading
       const record = recordOf(reading)
-      const deadline = record?.kind === 'live' && restoreChoice(before, record.lease, store.actor)
+      const deadline = record?.kind === 'live' && restoreIdleTimeout(before, record.idle, store.actor)
       if (!deadline) return []
-      const decision = takeItem(record, { type: 'lease', key, lease: deadline }, this.#context)
+      const decision = applyItem(record, { type: 'lease', key, idle: deadline }, this.#context)
       return store.commitDecision(key, reading, decision, { isAdmitted: true }).done ?? []
     })
   }
@@ -189,7 +189,7 @@ export class Intake {
       const mergedKeys = new Set<SessionKey>()
       for (const [at, { key, theirs }] of decoded.entries()) {
         const reading = mergedKeys.has(key) ? (store.read(key) as Reading) : readings[at]!
-        const decision = takeRecord(recordOf(reading), theirs, context)
+        const decision = applyRecord(recordOf(reading), theirs, context)
         if (decision.isRefused) refusedCount++
         if (decision.next === undefined) continue
         this.#commitDecision(key, reading, decision, { source: region })

@@ -4,7 +4,7 @@
  * identified by its own feed. Write quorums and catch-ups are based on these vectors.
  */
 import type { Ancestor, Clock, FeedId, Timer, Vector, VectorEntry } from '@sojourn/core/internal'
-import { heldThrough, quoted, raise, SojournError } from '@sojourn/core/internal'
+import { heldThrough, quoted, raiseEntry, SojournError } from '@sojourn/core/internal'
 import type { Acks, FeedProgress } from '@sojourn/wire'
 import type { Peer } from './handshake.js'
 
@@ -62,7 +62,7 @@ export class ReplicationProgress {
 
   /** Records that everything of `feed` through a sequence is on disk here. */
   advance(feed: FeedId, through: number): void {
-    if (feed === this.#options.feed || this.#isRetired(feed) || !raise(this.#vector, feed, through)) return
+    if (feed === this.#options.feed || this.#isRetired(feed) || !raiseEntry(this.#vector, feed, through)) return
     this.#trim(this.#vector)
     if ((this.#scanned.get(feed) ?? 0) <= through) this.#scanned.delete(feed)
     this.#options.onFeedAdvanced(feed)
@@ -75,7 +75,7 @@ export class ReplicationProgress {
 
   /** Records the progress of a scan. Records that have moved to a later sequence may still be missing. */
   recordScan(feed: FeedId, through: number): void {
-    if (through <= this.through(feed) || !raise(this.#scanned, feed, through)) return
+    if (through <= this.through(feed) || !raiseEntry(this.#scanned, feed, through)) return
     this.#trim(this.#scanned)
   }
 
@@ -169,7 +169,7 @@ export class ReplicationProgress {
       holderState = { region, vector: new Map() }
       this.#holders.set(holder, holderState)
     }
-    if (!raise(holderState.vector, feed, through)) return false
+    if (!raiseEntry(holderState.vector, feed, through)) return false
     this.#trim(holderState.vector)
     if (feed === this.#options.feed) this.#options.onAcked(region, through)
     return true

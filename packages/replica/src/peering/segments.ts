@@ -5,7 +5,7 @@
  */
 import type { Connection, FeedId } from '@sojourn/core/internal'
 import type { Origin, RecordStore } from '@sojourn/store'
-import { encodeMessage, type Need, type Segment } from '@sojourn/wire'
+import { encodeMessage, type Omission, type Segment } from '@sojourn/wire'
 import type { Peer } from './handshake.js'
 import type { ReplicationProgress } from './replication-progress.js'
 
@@ -129,7 +129,7 @@ export class Segments {
 
 /** For each run of left-out entries: its first sequence, and the last needed sequence of each feed. */
 class NeedList {
-  readonly #needs: Need[] = []
+  readonly #needs: Omission[] = []
   #run = new Map<FeedId, { at: number; through: number }>()
 
   add(at: number, origin: Origin): void {
@@ -145,7 +145,7 @@ class NeedList {
     this.#run = new Map()
   }
 
-  take(): Need[] {
+  take(): Omission[] {
     this.endRun()
     return this.#needs.splice(0)
   }

@@ -3,7 +3,7 @@
  * report a fault for any difference; the link stays open.
  */
 import { createHash } from 'node:crypto'
-import { insideOf, type Options, quoted, SojournError } from '@sojourn/core/internal'
+import { type Options, optionsOfGroup, quoted, SojournError } from '@sojourn/core/internal'
 import type { LinkCapability, Message } from '@sojourn/wire'
 
 interface Link {
@@ -32,7 +32,7 @@ export const hashSharedOptions = (table: Options, settings: Settings, prefix = '
   Object.entries(table).flatMap(([name, option]) => {
     const path = `${prefix}${name}`
     const value = settings[name]
-    const nestedTable = insideOf(option)
+    const nestedTable = optionsOfGroup(option)
     if (nestedTable) return value === undefined ? [] : hashSharedOptions(nestedTable, value as Settings, `${path}.`)
     return option.isShared && !option.isSecret ? [{ option: path, hash: hashOf(value) }] : []
   })

@@ -3,7 +3,7 @@
  * sessions than its limit.
  */
 import type { EndReason, SessionKey } from '@sojourn/core/internal'
-import { endSession, GONE } from '@sojourn/core/internal'
+import { endSession, NO_SESSION } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Events } from '../events.js'
 import type { ReplicaSettings } from '../options.js'
@@ -45,7 +45,7 @@ export class AutomaticEnds {
     const { maxLifetimeMs, ports } = settings
     const committed = await store.transact(key, (reading) => {
       const isLive = reading.state === 'held' && reading.record.kind === 'live'
-      if (!isLive) return GONE
+      if (!isLive) return NO_SESSION
       return endSession(reading.record, ports.clock.now(), { key, reason, stamps: store.actor, maxLifetimeMs })
     })
     await committed.done

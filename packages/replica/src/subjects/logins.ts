@@ -6,10 +6,10 @@
 import type {
   ActorId,
   Authentication,
+  LoginInfo,
   NewIdentity,
   ProviderSession,
   SecretHash,
-  ShownIdentity,
   Stamp,
   SubjectHash,
   SubjectSession,
@@ -28,7 +28,7 @@ import {
   SojournError,
   SUBJECT_RULE,
   sessionKey,
-  withLabels,
+  withTruncatedLabels,
 } from '@sojourn/core/internal'
 import type { ReplicaSettings } from '../options.js'
 import { SubjectKeys } from './subject-keys.js'
@@ -68,7 +68,7 @@ export class Logins {
   readonly #maxClockSkewMs: number
   /** The stamp of the last login in this region. */
   #lastStamp: Stamp | undefined
-  readonly #decodedLogins = new WeakMap<Uint8Array, ShownIdentity>()
+  readonly #decodedLogins = new WeakMap<Uint8Array, LoginInfo>()
 
   /** @param actor the actor for the stamps of logins */
   constructor(
@@ -122,7 +122,7 @@ export class Logins {
    * @throws INVALID_OPTION
    */
   createIdentity(secret: SecretHash | undefined, login: Login, now: number, lastLoginStamp?: Stamp): NewIdentity {
-    const { subject, device, auth, loggedInAt } = withLabels(login)
+    const { subject, device, auth, loggedInAt } = withTruncatedLabels(login)
     if (subject === undefined && device === undefined && auth === undefined)
       return { secret, authentication: undefined }
     // The identity provider's clock may be a little ahead of ours.
@@ -182,7 +182,7 @@ export class Logins {
    * Decodes and decrypts the details of a login. They are read far more often than changed, so they are cached while
    * the record is in memory.
    */
-  decodeLogin({ details }: Authentication): ShownIdentity {
+  decodeLogin({ details }: Authentication): LoginInfo {
     const cached = this.#decodedLogins.get(details)
     if (cached) return cached
     const decoded = this.#decode(details)
@@ -195,7 +195,7 @@ export class Logins {
     return this.#keys?.decrypt(encrypted)
   }
 
-  #decode(details: Uint8Array): ShownIdentity {
+  #decode(details: Uint8Array): LoginInfo {
     const { encryptedSubject, device, time, acr, amr } = decodeDetails(details)
     return {
       subject: encryptedSubject && this.decryptSubject(encryptedSubject),
@@ -211,13 +211,13 @@ export class Logins {
 
   /** Converts a session to the form that `sessionsOf` returns. */
   toSubjectSession(session: SubjectEntry): SubjectSession {
-    const { key: handle, lease, limit, authentication } = session
+    const { key: handle, idle, limit, authentication } = session
     const { device, auth } = this.decodeLogin(authentication)
     return {
       handle,
       ...(device !== undefined && { device }),
       createdAt: limit.createdAt,
-      lastUsedAt: lease.stamp.time,
+      lastUsedAt: idle.stamp.time,
       expiresAt: expiresAt(session),
       ...(auth && { auth }),
       loggedInAt: authentication.stamp.time,

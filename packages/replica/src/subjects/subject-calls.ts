@@ -5,7 +5,7 @@
  */
 import type {
   CutoffEntry,
-  Decided,
+  DecisionOrRefusal,
   EndHandleOptions,
   EndReason,
   EndReceipt,
@@ -18,14 +18,13 @@ import type {
   WriteOptions,
 } from '@sojourn/core/internal'
 import {
+  addCutoff,
   checkHandle,
   compareStamps,
-  cutByEntry,
-  cutOff,
   cutoffKey,
   DEFAULT_END_REASON,
+  entryThatEnds,
   isFarAhead,
-  isIfKnown,
   isSojournError,
   isVisible,
   MAX_EXCEPT,
@@ -33,6 +32,7 @@ import {
   notFound,
   refuseOption,
   regionsNeeded,
+  requiresKnownSid,
   resolveId,
   subjectText,
 } from '@sojourn/core/internal'
@@ -105,7 +105,7 @@ export class SubjectCalls {
     const providerSession = sid ? logins.hashProviderSession(sid) : undefined
     const hash = subject === undefined && providerSession ? undefined : logins.hashOf(subject!)
     return this.#orderLogout((hash ?? providerSession)!, except, options, async (orderedOptions) =>
-      this.#writeCutoff(await this.#chooseScope(hash, providerSession, isIfKnown(options)), except, orderedOptions),
+      this.#writeCutoff(await this.#chooseScope(hash, providerSession, requiresKnownSid(options)), except, orderedOptions),
     )
   }
 
@@ -159,10 +159,10 @@ export class SubjectCalls {
       ({ key, authentication }) => isFarAhead(authentication, entry.stamp.time) && !except.includes(key),
     )
     for (const { key } of futureLogins) await this.#ends.endByKey(key, reason, { write: 'local' })
-    const decide = (reading: Reading): Decided =>
+    const decide = (reading: Reading): DecisionOrRefusal =>
       reading.state === 'corrupt'
         ? UNREADABLE
-        : cutOff(reading.state === 'held' ? reading.record : undefined, subject, entry)
+        : addCutoff(reading.state === 'held' ? reading.record : undefined, subject, entry)
     return this.#withReceipt(options, (write, onCommit) =>
       this.#commits.commitAndWait(
         write,
@@ -195,7 +195,7 @@ export class SubjectCalls {
       since: liveSessions.find((each) => each.key === key)?.authentication.stamp,
     }))
     const entry = { stamp, reason, except: exceptions, horizon: stamp.time + settings.maxLifetimeMs }
-    const ended = liveSessions.filter(({ key, authentication }) => cutByEntry([entry], key, authentication)).length
+    const ended = liveSessions.filter(({ key, authentication }) => entryThatEnds([entry], key, authentication)).length
     return { entry, ended }
   }
 

@@ -11,7 +11,7 @@ import type {
   Cutoff,
   CutoffEntry,
   IdleDeadline,
-  Limit,
+  LifetimeLimit,
   LiveRecord,
   ProviderSession,
   SessionKey,
@@ -21,13 +21,13 @@ import type {
 } from '@sojourn/core/internal'
 import {
   compareStamps,
-  cutByEntry,
   cutoffKey,
   cutoffThatEnds,
-  cutSession,
-  GONE,
+  endByCutoff,
+  entryThatEnds,
   isVisible,
   joinRecords,
+  NO_SESSION,
   providerSessionOf,
   providerSubjectOf,
   providerSubjectRecord,
@@ -61,9 +61,9 @@ export interface SubjectsOptions {
 export interface SubjectEntry {
   readonly key: SessionKey
   /** The idle deadline, under the key that records use for it. */
-  readonly lease: IdleDeadline
+  readonly idle: IdleDeadline
   /** The creation time and the absolute deadline. */
-  readonly limit: Limit
+  readonly limit: LifetimeLimit
   readonly authentication: Authentication
   readonly providerSession: ProviderSession | undefined
 }
@@ -185,7 +185,7 @@ export class Subjects {
     if (authentication?.subject === undefined) return undefined
     const cutoff = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record)
     const session = cutoff === undefined && record.others ? providerSessionOf(record) : undefined
-    return session === undefined ? cutoff : cutByEntry(this.#cutoffs.get(session)?.entries ?? [], key, authentication)
+    return session === undefined ? cutoff : entryThatEnds(this.#cutoffs.get(session)?.entries ?? [], key, authentication)
   }
 
   /**
@@ -232,13 +232,13 @@ export class Subjects {
       store.readAhead(keys, count)
       const entry = await store.readCommitted(key, 'scan')
       if (entry.state !== 'held' || !isVisible(entry.record, clock.now())) continue
-      const { lease, limit, identity } = entry.record
+      const { idle, limit, identity } = entry.record
       const authentication = identity?.authentication
       // The result omits the credentials, which share memory with the record and would keep all its data alive.
       const providerSession = providerSessionOf(entry.record)
       const isInScope = authentication?.subject === scope || providerSession === scope
       if (authentication && isInScope && this.cutoffFor(key, entry.record) === undefined)
-        liveSessions.push({ key, lease, limit, authentication, providerSession })
+        liveSessions.push({ key, idle, limit, authentication, providerSession })
     }
     return liveSessions.sort(byLogin)
   }
@@ -277,7 +277,7 @@ export class Subjects {
       const current = reading.state === 'held' ? reading.record : undefined
       const subjectRecord = providerSubjectRecord(login.subject, login.stamp, login.horizon)
       const next = current ? joinRecords(current, subjectRecord) : subjectRecord
-      return current && sameRecord(current, next) ? GONE : { next, item: undefined, event: undefined }
+      return current && sameRecord(current, next) ? NO_SESSION : { next, item: undefined, event: undefined }
     })
     await committed.done
     if (this.#providerLogins.get(session) === login) this.#providerLogins.delete(session)
@@ -290,9 +290,9 @@ export class Subjects {
     for (const [count, key] of (await this.#candidateKeys(subject)).entries()) {
       if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
       const committed = await store.transact(key, (reading) => {
-        if (reading.state !== 'held' || reading.record.kind !== 'live') return GONE
+        if (reading.state !== 'held' || reading.record.kind !== 'live') return NO_SESSION
         const entry = this.cutoffFor(key, reading.record)
-        return entry ? cutSession(key, reading.record, entry) : GONE
+        return entry ? endByCutoff(key, reading.record, entry) : NO_SESSION
       })
       await committed.done
     }

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { connect as connectTcp } from 'node:net'
 import type { LinkChange } from '@sojourn/replica'
-import { encodeMessage, LINK_DIALECT, LINK_MAGIC, type Message, prove, type Transcript } from '@sojourn/wire'
+import { computeProof, encodeMessage, LINK_DIALECT, LINK_MAGIC, type Message, type Transcript } from '@sojourn/wire'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { WebSocketServer } from 'ws'
 import {
@@ -97,7 +97,7 @@ describe('a region refuses an unauthenticated caller that sends', () => {
       async () => {
         remote.send(greet)
         const transcript = { dialer: greet, listener: await remote.next('prove') }
-        remote.send({ type: 'accept', proof: prove('not the secret of the tests', 'dialer', transcript) })
+        remote.send({ type: 'accept', proof: computeProof('not the secret of the tests', 'dialer', transcript) })
         remote.send(helloOf(hex(16)))
       },
       before,
@@ -117,7 +117,7 @@ describe('a region refuses an unauthenticated caller that sends', () => {
       const said = greeting('b')
       remote.send(change(said))
       const listener = await remote.next('prove')
-      const proof = prove(SECRET, 'dialer', { dialer: said, listener })
+      const proof = computeProof(SECRET, 'dialer', { dialer: said, listener })
       remote.send({ type: 'accept', proof })
     })
   })
@@ -131,7 +131,7 @@ describe('a region refuses an unauthenticated caller that sends', () => {
       const said = greeting('b')
       remote.send(said)
       const listener = { ...(await remote.next('prove')), ...change }
-      remote.send({ type: 'accept', proof: prove(SECRET, 'dialer', { dialer: said, listener }) })
+      remote.send({ type: 'accept', proof: computeProof(SECRET, 'dialer', { dialer: said, listener }) })
     })
   })
 
@@ -155,7 +155,7 @@ describe('a region refuses an unauthenticated caller that sends', () => {
     const honest = await connect(a)
     honest.send(greet)
     const transcript = { dialer: greet, listener: await honest.next('prove') }
-    const accept: Message = { type: 'accept', proof: prove(SECRET, 'dialer', transcript) }
+    const accept: Message = { type: 'accept', proof: computeProof(SECRET, 'dialer', transcript) }
     honest.send(accept)
     await honest.next('hello')
     honest.socket.terminate()
@@ -286,7 +286,7 @@ describe('a region that dials refuses a hostile listener', () => {
   const proving = (region: string, side: 'listener' | 'dialer', more: Partial<Transcript['listener']> = {}) => {
     return (remote: Remote, greet: Message & { type: 'greet' }) => {
       const listener = { version: 2, capabilities: [], region, nonce: hex(32), ...more }
-      remote.send({ type: 'prove', ...listener, proof: prove(SECRET, side, { dialer: greet, listener }) })
+      remote.send({ type: 'prove', ...listener, proof: computeProof(SECRET, side, { dialer: greet, listener }) })
     }
   }
   /** Simulates an honest listener that received a different greeting than was sent. */

@@ -7,9 +7,9 @@ import {
   type Item,
   incrementEdits,
   mutate,
+  newIdleDeadline,
   type Op,
   type OpId,
-  openLease,
   sessionKey,
 } from '@sojourn/core/internal'
 import type { Fault } from '@sojourn/replica'
@@ -176,14 +176,14 @@ describe('a region keeps its data intact and keeps serving when an authenticated
 
   test('[HOST-10] an idle deadline from the far future or an oversized record: only those are skipped, and the link stays up', async () => {
     const large = mutate(EMPTY_FOLD, ACTOR, [{ kind: 'set', path: '/by', value: 'x'.repeat(129 * 1024) }])!.fold
-    const lease = openLease(60_000, Date.now() + 30 * 86_400_000, ACTOR)
+    const idle = newIdleDeadline(60_000, Date.now() + 30 * 86_400_000, ACTOR)
     const before = await a.get(ID)
     const faults: Fault[] = []
     a.on('fault', (fault) => faults.push(fault))
     const sound = ['sound 1', 'sound 2']
     items(
-      { type: 'lease', key: sessionKey(ID), lease },
-      record({ lease }),
+      { type: 'lease', key: sessionKey(ID), idle },
+      record({ idle }),
       record({ document: large }, sessionKey('too large')),
       ...sound.map((id) => record({}, sessionKey(id))),
     )
@@ -215,13 +215,13 @@ describe('a region keeps its data intact and keeps serving when an authenticated
 
   test('[HOST-10] an idle deadline with the highest possible stamp', () => {
     const stamp = { time: Date.now() + 3_600_000, count: MAX, actor: ACTOR }
-    const lease = { stamp, idleTimeoutMs: 60_000, deadline: Date.now() + 60_000, horizon: Date.now() + 60_000 }
-    return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), lease }, ID)
+    const idle = { stamp, idleTimeoutMs: 60_000, deadline: Date.now() + 60_000, horizon: Date.now() + 60_000 }
+    return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), idle }, ID)
   })
   test('[HOST-10] an idle timeout that overflows its deadline', () => {
     const stamp = { time: Date.now(), count: 1, actor: ACTOR }
-    const lease = { stamp, idleTimeoutMs: MAX, deadline: Date.now() + 60_000, horizon: Date.now() + 60_000 }
-    return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), lease }, ID)
+    const idle = { stamp, idleTimeoutMs: MAX, deadline: Date.now() + 60_000, horizon: Date.now() + 60_000 }
+    return refusedOrHarmless({ type: 'lease', key: sessionKey(ID), idle }, ID)
   })
   test.each([
     [MAX, 1],
@@ -235,13 +235,13 @@ describe('a region keeps its data intact and keeps serving when an authenticated
   })
   test('[HOST-10] a session whose deadlines exceed every limit', async () => {
     const limit = { createdAt: Date.now(), deadline: MAX, horizon: MAX }
-    const lease = {
+    const idle = {
       stamp: { time: Date.now(), count: 0, actor: ACTOR },
       idleTimeoutMs: 60_000,
       deadline: MAX,
       horizon: MAX,
     }
-    await refusedOrHarmless(record({ limit, lease }), 'what the hostile peer makes')
+    await refusedOrHarmless(record({ limit, idle }), 'what the hostile peer makes')
   })
   test('[HOST-10] a tombstone that never expires', async () => {
     const end = { reason: 'logout' as const, stamp: { time: MAX, count: MAX, actor: ACTOR }, horizon: MAX }

@@ -1,6 +1,6 @@
 /** Tests the negotiation of protocol versions and capabilities, on links and on client connections. */
 import { type SojournError, sessionKey } from '@sojourn/core'
-import { encodeData, type FromClient, LINK_DIALECT, without } from '@sojourn/wire'
+import { encodeData, type FromClient, LINK_DIALECT, withoutCapability } from '@sojourn/wire'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { direct, joined, NOTHING } from '../../../../test/support/hostile/client.js'
 import { linkAs } from '../../../../test/support/hostile/peer.js'
@@ -172,7 +172,9 @@ describe('clients', () => {
       counters: ['/n'],
     } as const
     const choices = { write: 'all', timeoutMs: 5 } as const
-    expect(without({ ...write, choices: { ...choices, atomic: ['/a'], assigned: ['/b'] } }, 'objects')).toEqual({
+    expect(
+      withoutCapability({ ...write, choices: { ...choices, atomic: ['/a'], assigned: ['/b'] } }, 'objects'),
+    ).toEqual({
       ...write,
       choices,
     })

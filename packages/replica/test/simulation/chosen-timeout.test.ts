@@ -1,5 +1,12 @@
 /** Checks that an idle timeout chosen for one session survives concurrent renewals in other regions. */
-import { type IdleDeadline, joinLeases, nextStamp, openLease, renewLease, restoreChoice } from '@sojourn/core/internal'
+import {
+  type IdleDeadline,
+  joinIdleDeadlines,
+  newIdleDeadline,
+  nextStamp,
+  renewIdleDeadline,
+  restoreIdleTimeout,
+} from '@sojourn/core/internal'
 import { RegionWorld } from '@sojourn/sim'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -54,19 +61,19 @@ describe('[EXP-6] an idle timeout that a call has set', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), fc.option(region, { freq: 2 }), (steps, earlier) => {
         let [now, chosen] = [1e12, USUAL]
-        const leases: IdleDeadline[] = ACTORS.map(() => openLease(USUAL, now, ACTORS[0]!))
+        const leases: IdleDeadline[] = ACTORS.map(() => newIdleDeadline(USUAL, now, ACTORS[0]!))
         let latestDeadline = leases[0]!.deadline
         const merge = (at: number, from: number) => {
-          const merged = joinLeases(leases[at]!, leases[from]!)
-          leases[at] = (at !== earlier && restoreChoice(leases[at]!, merged, ACTORS[at]!)) || merged
-          expect(joinLeases(merged, leases[at])).toEqual(leases[at])
+          const merged = joinIdleDeadlines(leases[at]!, leases[from]!)
+          leases[at] = (at !== earlier && restoreIdleTimeout(leases[at]!, merged, ACTORS[at]!)) || merged
+          expect(joinIdleDeadlines(merged, leases[at])).toEqual(leases[at])
           expect(leases[at].deadline).toBeLessThanOrEqual(latestDeadline)
         }
         for (const { at, from, idleTimeoutMs, afterMs } of steps) {
           now += afterMs
           if (from !== null) merge(at, from)
           const before = leases[at]!
-          const renewed = renewLease(before, now, ACTORS[at]!, { idleTimeoutMs, granularityMs: 0 })
+          const renewed = renewIdleDeadline(before, now, ACTORS[at]!, { idleTimeoutMs, granularityMs: 0 })
           if (renewed.idleTimeoutMs !== before.idleTimeoutMs) chosen = renewed.idleTimeoutMs
           leases[at] = at === earlier ? { ...renewed, stamp: nextStamp(before.stamp, now, ACTORS[at]!) } : renewed
           latestDeadline = Math.max(latestDeadline, renewed.deadline)

@@ -17,8 +17,8 @@ let later: (() => void)[]
 const recordHere = () => {
   const { sequence, deadline } = ours
   const limit = { createdAt: NOW, deadline, horizon: deadline }
-  const lease = { stamp: { time: NOW, count: 0, actor: 'a' }, idleTimeoutMs: HOUR, deadline, horizon: deadline }
-  return { state: 'held', sequence, record: { kind: 'live', lease, limit } }
+  const idle = { stamp: { time: NOW, count: 0, actor: 'a' }, idleTimeoutMs: HOUR, deadline, horizon: deadline }
+  return { state: 'held', sequence, record: { kind: 'live', idle, limit } }
 }
 
 const digests = () =>

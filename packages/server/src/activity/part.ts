@@ -3,7 +3,7 @@
  * second. Every five minutes it sums the samples of all the region's servers into one step of the history.
  */
 import { type Clock, isSojournError, type Timer } from '@sojourn/core/internal'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 import { ActivityRecorder, addUp, joinActivities, SAMPLE_MS } from '@sojourn/region/admin'
 import { readIfExists } from '@sojourn/store'
 import type { ActivitySample, AdminAnswer } from '@sojourn/wire'
@@ -64,7 +64,7 @@ export class ActivityPart implements Part {
   /** Servers on a database have no history file. They load it from each other, so it survives a rolling restart. */
   async #loadHistory(): Promise<void> {
     const { paths, openedRegion } = this.#options
-    if (paths.historyFile !== undefined) this.#history.add(jsonIn(readIfExists(paths.historyFile) ?? ''))
+    if (paths.historyFile !== undefined) this.#history.add(tryParseJson(readIfExists(paths.historyFile) ?? ''))
     else this.#history.add([...(await openedRegion().wholeRegion.onProcesses('history')).values()].flat())
   }
 

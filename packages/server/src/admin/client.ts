@@ -3,7 +3,7 @@
  * console. It validates each response against its declared shape, and adds advice to connection errors.
  */
 import { parseError, SojournError } from '@sojourn/core/internal'
-import { askHttp, MAX_BODY_BYTES, parseJson, readBody, readLines, type TlsOptions } from '@sojourn/net'
+import { MAX_BODY_BYTES, parseJson, readBody, readLines, sendHttpRequest, type TlsOptions } from '@sojourn/net'
 import {
   ADMIN_ROUTES,
   type AdminAnswer,
@@ -93,14 +93,14 @@ export class AdminClient {
     const fault = shape.fault(answer)
     if (fault === undefined) return answer
     const where = [path, ...fault.path].join(' ')
-    throw new SojournError('UNAVAILABLE', `${this.name} answers ${where} with something other than ${fault.give}`)
+    throw new SojournError('UNAVAILABLE', `${this.name} answers ${where} with something other than ${fault.allowed}`)
   }
 
   /** Makes a call and returns its unread body. @throws UNAVAILABLE, or the error that the region returned */
   async askRaw<N extends AdminCall>(name: N, request: AdminRequest<N>): Promise<AsyncIterable<Buffer>> {
     const { url } = this
     const { method } = ADMIN_ROUTES[name]
-    const answer = await askHttp(url, {
+    const answer = await sendHttpRequest(url, {
       method,
       path: adminTarget(name, request),
       headers: this.#token === undefined ? {} : { authorization: `Bearer ${this.#token}` },

@@ -12,7 +12,7 @@
  */
 import { createHash } from 'node:crypto'
 import { ByteWriter, type Row, SojournError, VERSION } from '@sojourn/core/internal'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 import { decodeRows } from '@sojourn/region/admin'
 import { ENCRYPTION_OVERHEAD_BYTES, type Encryption } from '@sojourn/store/keys'
 import { BackupCipher, type BackupIdentity, type EncryptionHeader } from './cipher.js'
@@ -159,7 +159,7 @@ export const decodeBackup = async (
       'STORE_FORMAT',
       `the file is not a Sojourn backup, or a newer build wrote it than this one (${VERSION})`,
     )
-  const header = jsonIn(await reader.line(MAX_HEADER_BYTES))
+  const header = tryParseJson(await reader.line(MAX_HEADER_BYTES))
   if (!isHeader(header)) return throwDamaged('its header is malformed')
   const { sealed } = header
   if ((sealed !== undefined) !== isEncrypted) throwDamaged('its header does not fit its version')

@@ -2,7 +2,7 @@
  * Flattens the settings schema into a list, and derives each setting's name in sojourn.yaml, in the environment and on
  * the command line. The config loader, the CLI's flags and the reference table all read this list.
  */
-import { insideOf, type Option, type Options, type TextKind } from '@sojourn/core/internal'
+import { type Option, type Options, optionsOfGroup, type TextKind } from '@sojourn/core/internal'
 import { SERVER_OPTIONS } from './schema.js'
 
 /** A setting with its three names. */
@@ -48,7 +48,7 @@ const settingOf = (path: string, option: Option): Setting => {
 
 const flattenSettings = (options: Options, prefix: string): Setting[] =>
   Object.entries(options).flatMap(([name, option]) => {
-    const children = insideOf(option)
+    const children = optionsOfGroup(option)
     return children ? flattenSettings(children, `${prefix}${name}.`) : settingOf(`${prefix}${name}`, option)
   })
 

@@ -15,7 +15,7 @@ import {
   type SettingsOf,
   secretOption,
   textRule,
-  wholeRule,
+  wholeNumberRule,
 } from '@sojourn/core/internal'
 import { LOGOUT_RULES } from '@sojourn/identity'
 import { KEYSPACE_OPTIONS, PROTOCOL_LIMITS } from '@sojourn/protocols'
@@ -40,7 +40,7 @@ import { IDENTITY_LIMITS } from '../identity/limits.js'
 import { isKeyList, KEY_LIST_FORMAT } from '../key-list.js'
 
 const HOST = textRule('a host name or an IP address of this machine; 0.0.0.0 or :: for all of them')
-const PORT = { ...wholeRule(0, 65_535), allowed: 'a port, a whole number from 0 to 65535; 0 picks a free one' }
+const PORT = { ...wholeNumberRule(0, 65_535), allowed: 'a port, a whole number from 0 to 65535; 0 picks a free one' }
 const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
 
 const textsRule = (allowed: string, isAllowed: (text: string) => boolean) =>
@@ -216,7 +216,7 @@ export const SERVER_OPTIONS = {
     allowedOrigins,
     dangerouslyAllowAnyone: ALLOW_ANYONE_OPTION,
     maxVersion: option(
-      wholeRule(CLIENT_DIALECT.oldest, CLIENT_DIALECT.newest),
+      wholeNumberRule(CLIENT_DIALECT.oldest, CLIENT_DIALECT.newest),
       CLIENT_DIALECT.newest,
       'The latest version of the client protocol to use. Set an older one while you upgrade regions',
     ),

@@ -1,7 +1,7 @@
 /** Reads JSON Web Key Sets (JWKS) from the files that the identity settings name, and checks their permissions. */
 import { quoted, SojournError } from '@sojourn/core/internal'
 import type { Jwks, TokenKey, TokenKeys } from '@sojourn/identity'
-import { jsonIn, readText } from '@sojourn/net'
+import { readText, tryParseJson } from '@sojourn/net'
 import { ACCESS_MASK, exposureOf } from '../files.js'
 
 /** The private members of a JWK (RFC 7518). */
@@ -12,7 +12,7 @@ const PRIVATE_MEMBERS = ['d', 'p', 'q', 'dp', 'dq', 'qi', 'oth', 'k'] as const
  * @throws INVALID_OPTION, with a message that shows none of the file's content
  */
 export const readKeyFile = (path: string, option: string, maxBytes: number): Jwks => {
-  const jwks = jsonIn(readText(path, option, maxBytes, 'identity.limits.maxKeysBytes'))
+  const jwks = tryParseJson(readText(path, option, maxBytes, 'identity.limits.maxKeysBytes'))
   const keys = typeof jwks === 'object' && jwks !== null ? (jwks as { keys?: unknown }).keys : undefined
   if (!Array.isArray(keys) || keys.length === 0 || keys.some((key) => typeof key !== 'object' || key === null))
     return refuse(option, path, 'is not a JSON Web Key Set; give { "keys": [{ "kty", "kid", "alg", … }] }')

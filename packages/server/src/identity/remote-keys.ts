@@ -4,7 +4,7 @@
  */
 import { type Clock, isSojournError, SojournError } from '@sojourn/core/internal'
 import { type Jwks, readIssuerKeys } from '@sojourn/identity'
-import { askHttp, parseJson, readBody } from '@sojourn/net'
+import { parseJson, readBody, sendHttpRequest } from '@sojourn/net'
 
 /** The age after which keys are fetched again. */
 const REFRESH_AFTER_MS = 600_000
@@ -85,7 +85,12 @@ export class RemoteKeys {
     const { url, clock, timeoutMs, maxBytes } = this.#options
     const path = `${url.pathname}${url.search}`
     const origin = new URL(url.origin)
-    const responding = askHttp(origin, { method: 'GET', path, headers: { accept: 'application/json' }, timeoutMs })
+    const responding = sendHttpRequest(origin, {
+      method: 'GET',
+      path,
+      headers: { accept: 'application/json' },
+      timeoutMs,
+    })
     let expire: () => void
     const timeout = new Promise<never>((_, reject) => {
       expire = () => reject(new SojournError('TIMEOUT', `the issuer did not answer within ${timeoutMs} ms`))

@@ -73,6 +73,6 @@ export const parseEntries = (
 ): readonly MemberEntry[] => {
   const fault = memberEntries.fault(value)
   if (fault === undefined) return value as readonly MemberEntry[]
-  const problem = [...fault.path, `give ${fault.give}`].join(': ')
+  const problem = [...fault.path, `give ${fault.allowed}`].join(': ')
   throw new SojournError(code, `${where} is not a list of regions (${problem})`)
 }

@@ -9,12 +9,12 @@ import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage, RequestListener } from 'node:http'
 import { type Clock, isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import {
-  answerHttp,
-  askHttp,
   certificateRefusal,
   type HostOf,
   parseJson,
   readBody,
+  sendHttpRequest,
+  sendHttpResponse,
   type TlsOptions,
   verifiedCertificate,
 } from '@sojourn/net'
@@ -111,7 +111,7 @@ export class Gossip {
     const { members, credentials } = this.#options
     const target = new URL(url)
     const body = JSON.stringify(members.entries)
-    const answer = await askHttp(target, {
+    const answer = await sendHttpRequest(target, {
       method: 'POST',
       path: PATH,
       headers: { [PROOF_HEADER]: this.#sign('request', body) },
@@ -140,7 +140,7 @@ export class Gossip {
       if (isMember) this.#options.members.merge(entries)
       const ours = JSON.stringify(this.#options.members.entries)
       response.setHeader(PROOF_HEADER, this.#sign('response', ours))
-      await answerHttp(response, { type: 'application/json', text: ours })
+      await sendHttpResponse(response, { type: 'application/json', text: ours })
     }
     answer().catch((error: unknown) => {
       if (isSojournError(error) && error.code !== 'LINK_SECRET' && error.code !== 'FRAME_TOO_LARGE')

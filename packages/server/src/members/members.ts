@@ -3,7 +3,7 @@
  * saved to members.json and applied to the running replica. gossip.ts carries them to the other regions.
  */
 import { SojournError } from '@sojourn/core/internal'
-import { jsonIn } from '@sojourn/net'
+import { tryParseJson } from '@sojourn/net'
 import { readIfExists, writeWhole } from '@sojourn/store'
 import type { MemberEntry, MemberStatus } from '@sojourn/wire'
 import { checkMember, mergeEntries, parseEntries } from './entry.js'
@@ -152,7 +152,7 @@ export class Members {
 const readEntries = (file: string | undefined): readonly MemberEntry[] => {
   const text = file === undefined ? undefined : readIfExists(file)
   if (text === undefined) return []
-  const { format, regions } = (jsonIn(text) ?? {}) as { format?: unknown; regions?: unknown }
+  const { format, regions } = (tryParseJson(text) ?? {}) as { format?: unknown; regions?: unknown }
   if (format !== 1)
     throw new SojournError(
       'STORE_CORRUPT',

@@ -4,7 +4,7 @@
  */
 import type { RequestListener } from 'node:http'
 import { type Clock, SojournError, sleep } from '@sojourn/core/internal'
-import { askHttp, type HostOf, readBody, type TlsOptions, tlsFault } from '@sojourn/net'
+import { type HostOf, readBody, sendHttpRequest, type TlsOptions, tlsFault } from '@sojourn/net'
 import type { Region } from '@sojourn/region'
 import { CLIENTS_NOTICE } from '@sojourn/region/clients'
 import type { MemberEntry, Notice } from '@sojourn/wire'
@@ -116,7 +116,7 @@ export class MembershipPart implements Part {
         timeoutMs: PROBE_TIMEOUT_MS,
         tls: credentials(),
       } as const
-      const fault = await askHttp(new URL(url), request).then(
+      const fault = await sendHttpRequest(new URL(url), request).then(
         async (answer) => {
           const isUpgrade = answer.statusCode === 426
           const isClientListener = isUpgrade && (await readBody(answer)) === CLIENTS_NOTICE

@@ -1,7 +1,7 @@
 /** Services that call the identity listener over real sockets: keys, introspection and revocation. */
 import { readFile } from 'node:fs/promises'
 import { connect as dial } from 'node:net'
-import { askHttp, readBody } from '@sojourn/net'
+import { readBody, sendHttpRequest } from '@sojourn/net'
 import { createLocalJWKSet, jwtVerify } from 'jose'
 import { describe, expect, it } from 'vitest'
 import {
@@ -65,10 +65,10 @@ describe('[OAUTH-1] the identity listener', () => {
     const { port } = server.status().listeners.identity!
     const tls = { ca: await readFile(caFile, 'utf8') }
     const request = { method: 'GET', path: '/.well-known/jwks.json', headers: {}, timeoutMs: 5_000, tls }
-    const answer = await askHttp(new URL(`https://127.0.0.1:${port}`), request)
+    const answer = await sendHttpRequest(new URL(`https://127.0.0.1:${port}`), request)
     expect([answer.statusCode, JSON.parse(await readBody(answer)).keys.length]).toEqual([200, 1])
     expect(server.status().certificates.identity).toBeGreaterThan(Date.now())
-    await expect(askHttp(new URL(`http://127.0.0.1:${port}`), request)).rejects.toThrow()
+    await expect(sendHttpRequest(new URL(`http://127.0.0.1:${port}`), request)).rejects.toThrow()
   })
 
   it('exposes neither the admin API nor endpoints that are not configured', async () => {

@@ -266,7 +266,7 @@ export const MUTATIONS: readonly SeededBug[] = [
   mutation(
     'show-one-cart',
     'of maps created concurrently in an empty field, only the last shows',
-    'core/dist/document/shown.js',
+    'core/dist/document/visible.js',
     'if (live.length === 1 || !top.value.isFresh)',
     'if (true)',
     200,

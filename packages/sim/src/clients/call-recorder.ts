@@ -23,7 +23,7 @@ export class CallRecorder extends SessionCalls {
   readonly #options: CallRecorderOptions
 
   constructor(options: CallRecorderOptions) {
-    super((call) => (call.declaration.gives === 'list' ? call.on(options.sessions) : this.#record(call)))
+    super((call) => (call.declaration.returns === 'list' ? call.on(options.sessions) : this.#record(call)))
     this.#options = options
   }
 

@@ -2,7 +2,7 @@
  * Draws random options for simulated regions of several processes. They come from the product's option table, so that
  * over many runs each option is combined with every other.
  */
-import { type EventSink, insideOf, type Options } from '@sojourn/core/internal'
+import { type EventSink, type Options, optionsOfGroup } from '@sojourn/core/internal'
 import type { RegionOptions } from '@sojourn/region'
 import { REGION_OPTIONS } from '@sojourn/region/options'
 import type { Prng } from '../machine/prng.js'
@@ -34,7 +34,7 @@ const VALUES_BY_PATH: { readonly [path: string]: readonly DrawnOptions[string][]
 /** Flattens an option table into dotted paths, each with the values that may be drawn. */
 const pathsIn = (table: Options, prefix = ''): [path: string, values: readonly DrawnOptions[string][]][] =>
   Object.entries(table).flatMap(([name, option]) => {
-    const [path, nestedTable] = [`${prefix}${name}`, insideOf(option)]
+    const [path, nestedTable] = [`${prefix}${name}`, optionsOfGroup(option)]
     if (path === 'archive' || path === 'tls') return []
     return nestedTable ? pathsIn(nestedTable, `${path}.`) : [[path, VALUES_BY_PATH[path] ?? option.words ?? []]]
   })

@@ -6,7 +6,7 @@ import {
   decodeRecord,
   documentFormatOf,
   FORMATS,
-  OWN_LIMITS,
+  NO_RECORD_LIMITS,
   type Row,
   type SessionKey,
   SojournError,
@@ -46,12 +46,12 @@ export const recordsIn = (rows: readonly Row[]): EncodedRecord[] =>
  * @example await fillStore(levelEngine, './data/eu', copyOfRecords(records), { isForeign: true })
  */
 export const copyOfRecords = async function* (records: readonly EncodedRecord[]): AsyncGenerator<readonly Row[]> {
-  const needsNewestFormat = ([, encoded]: EncodedRecord) => documentFormatOf(decodeRecord(encoded, OWN_LIMITS)) === 2
+  const needsNewestFormat = ([, encoded]: EncodedRecord) => documentFormatOf(decodeRecord(encoded, NO_RECORD_LIMITS)) === 2
   if (records.some(needsNewestFormat)) yield formatRows(FORMATS.newest)
   for (let start = 0; start < records.length; start += CHUNK_ROWS)
     yield records.slice(start, start + CHUNK_ROWS).map(([key, encoded], at) => {
       const rowKey = recordRowKey(key)
-      const row = rowOf(key, decodeRecord(encoded, OWN_LIMITS), encoded, start + at + 1, undefined)
+      const row = rowOf(key, decodeRecord(encoded, NO_RECORD_LIMITS), encoded, start + at + 1, undefined)
       return [rowKey, encodeRecordRow(rowKey, row)]
     })
   yield [[STATE_KEY, new Uint8Array(0)]]

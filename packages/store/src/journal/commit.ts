@@ -6,13 +6,13 @@ import type { Decision, SessionKey, SessionRecord, Transition, View, WriteId } f
 import {
   BLOCK_BYTES,
   ByteWriter,
+  compactRecordOf,
   deriveView,
   encodeRecord,
   encodeRecordItem,
   fitsReceiver,
-  isTaken,
+  isChangeAccepted,
   type RecordLimits,
-  resting,
   setInView,
   sharesDocument,
   writeItem,
@@ -110,7 +110,7 @@ export const nextState = (
     recordItem?.encoded ?? (decision.encoded ? new Uint8Array(decision.encoded) : encodeRecord(next, documentOf(next)))
   // Derive the view before the record is compacted, while its decoded form is available.
   const view = nextView(reading, decision, next)
-  const entry = newEntry(resting(next, encoded), sequence, encoded.length)
+  const entry = newEntry(compactRecordOf(next, encoded), sequence, encoded.length)
   entry.view = view
   if (reading.state === 'held' && hasSameIdentity(next, reading.record)) entry.verifiedId = reading.verifiedId
   return { entry, encoded, item: recordItem?.item }
@@ -137,7 +137,7 @@ export class ItemEncoder {
   readonly #isAccepted: (change: Uint8Array) => boolean
 
   constructor(limits: RecordLimits) {
-    this.#isAccepted = (change) => isTaken(change, limits)
+    this.#isAccepted = (change) => isChangeAccepted(change, limits)
   }
 
   /**

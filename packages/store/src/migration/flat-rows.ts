@@ -4,15 +4,15 @@
 import type { Row, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import {
   ByteReader,
+  CompactRecord,
   decodeRecord,
   type ErrorCode,
   encodeRecord,
   isSojournError,
   KEY_BYTES,
-  OWN_LIMITS,
-  RestingRecord,
+  NO_RECORD_LIMITS,
   readEnd,
-  readLease,
+  readIdleDeadline,
   SojournError,
 } from '@sojourn/core/internal'
 import { encodeState, readFeedPositions, type StoreState } from '../opening/state.js'
@@ -92,7 +92,7 @@ const migratedRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: number;
     const record = readFlatRecord(from)
     const encoded = encodeRecord(record)
     // Verify that the record can be read back while the old files still exist.
-    decodeRecord(encoded, OWN_LIMITS)
+    decodeRecord(encoded, NO_RECORD_LIMITS)
     return { sequence, row: encodeRecordRow(rowKey, rowOf(key, record, encoded, sequence, undefined)) }
   } catch (error) {
     if (CORRUPTION_CODES.some((code) => isSojournError(error, code))) return { sequence: 0 }
@@ -107,11 +107,11 @@ const readFlatRecord = (from: ByteReader): SessionRecord => {
     from.end()
     return { kind: 'ended', end }
   }
-  const lease = readLease(from)
+  const idle = readIdleDeadline(from)
   const limit = { createdAt: from.uint(), deadline: from.uint(), horizon: from.uint() }
   // The format is the current one, except that keys are pointers.
-  const { document } = new RestingRecord(from.raw(from.left), { lease, limit })
-  return { kind: 'live', lease, limit, document: nestedDocument(document) }
+  const { document } = new CompactRecord(from.raw(from.left), { idle, limit })
+  return { kind: 'live', idle, limit, document: nestedDocument(document) }
 }
 
 /**

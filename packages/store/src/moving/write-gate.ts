@@ -2,7 +2,7 @@
  * Wraps a store's storage so that all writes can be blocked while its region decides whether to move. To the store,
  * this looks like a disk that hangs.
  */
-import { type Deferred, deferred, OpenWork } from '@sojourn/core/internal'
+import { type Deferred, deferred, WorkCounter } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
 
 export class WriteGate {
@@ -10,7 +10,7 @@ export class WriteGate {
   readonly storage: CompleteStorage
   /** The underlying storage, which bypasses the gate. */
   readonly ungated: CompleteStorage
-  readonly #writes = new OpenWork()
+  readonly #writes = new WorkCounter()
   #appending: Promise<void> | undefined
   /** Set while the gate is shut. It is rejected if writes will never pass again. */
   #reopened: Deferred | undefined

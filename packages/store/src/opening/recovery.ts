@@ -4,13 +4,13 @@
  */
 import type { JournalEntry, SessionKey, SessionRecord, Storage } from '@sojourn/core/internal'
 import {
+  applyItem,
   decodeItem,
   decodeRecord,
   type ErrorCode,
   encodeRecord,
   isSojournError,
-  OWN_LIMITS,
-  takeItem,
+  NO_RECORD_LIMITS,
 } from '@sojourn/core/internal'
 import { indexCopyDeletions, readIndexCopy } from '../index/index-copy.js'
 import type { SessionIndex } from '../index/session-index.js'
@@ -338,7 +338,7 @@ class Recovery {
       const current = base === index.sequenceOf(key) ? await this.#read(key) : undefined
       // An end needs no earlier state. Any other item would create a record that never existed.
       if (base !== 0 && current === undefined && item.type !== 'end') return undefined
-      const { next, encoded, isMissing } = takeItem(current, item, { limits: OWN_LIMITS, now: TRUSTED_NOW })
+      const { next, encoded, isMissing } = applyItem(current, item, { limits: NO_RECORD_LIMITS, now: TRUSTED_NOW })
       const record = next ?? current
       if (isMissing || record === undefined) return undefined
       return rowOf(key, record, new Uint8Array(encoded ?? encodeRecord(record)), sequence, origin)
@@ -357,6 +357,6 @@ class Recovery {
       const value = await (this.#prefetcher.take(key, index.sequenceOf(key)!) ?? storage.rows.get(rowKey))
       row = value && decodeRecordRow(rowKey, value)
     }
-    return row && decodeRecord(row.encoded, OWN_LIMITS, 'STORE_CORRUPT')
+    return row && decodeRecord(row.encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT')
   }
 }

@@ -32,7 +32,7 @@ export const newEntry = (record: SessionRecord, sequence: number, size: number):
     size,
     createdAt: live ? live.limit.createdAt : 0,
     expiresAt: live ? expiresAt(live) : 0,
-    lastUsedAt: live ? live.lease.stamp.time : 0,
+    lastUsedAt: live ? live.idle.stamp.time : 0,
     hasSubject: live?.identity?.authentication !== undefined,
     view: undefined,
     verifiedId: undefined,

@@ -3,7 +3,14 @@
  * among the records that wait for a checkpoint, and finally in the rows.
  */
 import type { Limits, MaybePromise, Rows, SessionKey, SessionRecord } from '@sojourn/core/internal'
-import { decodeRecord, encodeRecord, isSojournError, OWN_LIMITS, RestingRecord, resting } from '@sojourn/core/internal'
+import {
+  CompactRecord,
+  compactRecordOf,
+  decodeRecord,
+  encodeRecord,
+  isSojournError,
+  NO_RECORD_LIMITS,
+} from '@sojourn/core/internal'
 import type { FeedCursor } from '../index/feed-order.js'
 import type { SessionIndex } from '../index/session-index.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
@@ -303,17 +310,17 @@ const keysAfter = function* (index: SessionIndex, cursor: FeedCursor): Iterable<
 type FromRow<H> = (row: RecordRow, key: SessionKey) => H
 
 const entryOf = ({ encoded, sequence }: RecordRow): Entry => {
-  const record = resting(decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT'), encoded)
+  const record = compactRecordOf(decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT'), encoded)
   return newEntry(record, sequence, encoded.length)
 }
 
 /** Decodes the record at once, so that damaged bytes are never sent to a peer. */
 const journaledRecordOf: FromRow<JournaledRecord> = ({ encoded, sequence }) =>
-  new JournaledRecord(sequence, decodeRecord(encoded, OWN_LIMITS, 'STORE_CORRUPT'), encoded)
+  new JournaledRecord(sequence, decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT'), encoded)
 
 /** Returns the encoded document of a record, if it is available without encoding. */
 export const documentOf = (record: SessionRecord): Uint8Array | undefined =>
-  record instanceof RestingRecord ? record.bytes : undefined
+  record instanceof CompactRecord ? record.bytes : undefined
 
 /** A record as an object, as bytes, or both. The missing form is computed on first use. */
 class JournaledRecord {
@@ -330,7 +337,7 @@ class JournaledRecord {
   }
 
   get record(): SessionRecord {
-    this.#record ??= decodeRecord(this.#encoded!, OWN_LIMITS, 'STORE_CORRUPT')
+    this.#record ??= decodeRecord(this.#encoded!, NO_RECORD_LIMITS, 'STORE_CORRUPT')
     return this.#record
   }
 

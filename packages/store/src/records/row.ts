@@ -4,7 +4,15 @@
  */
 import { crc32 } from 'node:zlib'
 import type { SessionKey, SessionRecord, SubjectHash } from '@sojourn/core/internal'
-import { ByteReader, ByteWriter, dueAt, expiresAt, isEndedRecord, KEY_BYTES, versionHash } from '@sojourn/core/internal'
+import {
+  ByteReader,
+  ByteWriter,
+  expiresAt,
+  invisibleEverywhereAt,
+  isEndedRecord,
+  KEY_BYTES,
+  versionHash,
+} from '@sojourn/core/internal'
 import type { IndexChange } from '../index/index-entry.js'
 import type { Origin } from '../index/session-index.js'
 import type { VersionSum } from '../index/version-sums.js'
@@ -104,7 +112,7 @@ export interface RecordRow {
   readonly sequence: number
   readonly origin: Origin | undefined
   readonly version: VersionSum
-  /** When the record expires, and when no region can show it any more (see {@link dueAt}), in epoch milliseconds. */
+  /** When the record expires, and when no region can show it any more (see {@link invisibleEverywhereAt}), in epoch milliseconds. */
   readonly expiresAt: number
   readonly dueAt: number
   readonly isEnded: boolean
@@ -124,7 +132,7 @@ export const rowOf = (
   origin,
   version: versionHash(key, record),
   expiresAt: record.kind === 'live' ? expiresAt(record) : 0,
-  dueAt: dueAt(record),
+  dueAt: invisibleEverywhereAt(record),
   isEnded: record.kind === 'ended',
   isCutoff: record.kind === 'ended' && record.cutoff !== undefined,
   subject: record.kind === 'live' ? record.identity?.authentication?.subject : undefined,

@@ -8,7 +8,7 @@ import {
   type LiveOp,
   type LiveRecord,
   materialize,
-  OWN_LIMITS,
+  NO_RECORD_LIMITS,
   type Scalar,
 } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
@@ -33,10 +33,10 @@ const flat = (registers: Record<string, readonly LiveOp[]>): Fold => {
 
 /** Converts a document, and passes its record through the codec. */
 const recordOf = (fold: Fold): LiveRecord => {
-  const lease = { stamp: { time: 1, count: 0, actor: ADA }, idleTimeoutMs: 1, deadline: 2, horizon: 2 }
+  const idle = { stamp: { time: 1, count: 0, actor: ADA }, idleTimeoutMs: 1, deadline: 2, horizon: 2 }
   const limit = { createdAt: 1, deadline: 2, horizon: 2 }
-  const record = { kind: 'live', lease, limit, document: nestedDocument(fold) } as const
-  return decodeRecord(encodeRecord(record), OWN_LIMITS) as LiveRecord
+  const record = { kind: 'live', idle, limit, document: nestedDocument(fold) } as const
+  return decodeRecord(encodeRecord(record), NO_RECORD_LIMITS) as LiveRecord
 }
 
 describe('a flat document', () => {

@@ -3,10 +3,10 @@
  * Times are milliseconds since the epoch.
  */
 
-import { figure, type JsonOf, list, maybe, record, struct, text, whole } from '../json.js'
+import { finiteNumber, type JsonOf, list, maybe, record, struct, text, wholeNumber } from '../json.js'
 import { adminStatus } from './status.js'
 
-const count = whole()
+const count = wholeNumber()
 
 /** Sessions that began, were ended or expired in a period, in any region. */
 const turnover = { created: count, ended: count, expired: count }
@@ -25,7 +25,7 @@ const sample = struct({
   /** By the name of the call. */
   calls: record(callFigures),
   /** The age of the oldest commit that each peer has not acknowledged, milliseconds. */
-  lag: record(figure),
+  lag: record(finiteNumber),
   ...turnover,
 })
 
@@ -35,7 +35,7 @@ const resources = struct({
   /** Resident memory, and the memory limit of the container or machine. */
   memory: struct({ bytes: count, limitBytes: count }),
   /** The store, and its file system. Undefined without a data directory. */
-  disk: maybe(struct({ bytes: count, freeBytes: figure, totalBytes: figure })),
+  disk: maybe(struct({ bytes: count, freeBytes: finiteNumber, totalBytes: finiteNumber })),
 })
 
 export const activity = struct({ samples: list(sample), servers: list(resources) })

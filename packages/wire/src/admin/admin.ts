@@ -9,27 +9,27 @@ import {
   MAX_EXCEPT,
   MAX_ID_CHARS,
   SUBJECT_RULE,
-  wholeRule,
+  wholeNumberRule,
 } from '@sojourn/core/internal'
 import {
   anything,
-  call,
+  callUnion,
   checkJson,
   either,
-  exactly,
-  figure,
+  finiteNumber,
   flag,
   type JsonOf,
   type JsonShape,
   list,
   maybe,
-  nothing,
+  nullValue,
+  oneOf,
   record,
   shapeOfRule,
+  strictStruct,
   struct,
   text,
-  whole,
-  word,
+  wholeNumber,
 } from '../json.js'
 import { activity, history } from './activity.js'
 import { adminStatus, member } from './status.js'
@@ -63,28 +63,30 @@ export interface AdminRoute<Q = unknown, A = unknown> {
 const NONE = struct({})
 const lines = <L>(line: JsonShape<L>): Lines<L> => ({ line })
 
-const level = maybe(either(word('local', 'majority', 'all'), whole(), 'local, majority, all, or a number of regions'))
-const ending = {
+const level = maybe(
+  either(oneOf('local', 'majority', 'all'), wholeNumber(), 'local, majority, all, or a number of regions'),
+)
+const endOptions = {
   /**
    * The number of regions that must hold the end; otherwise the call fails. Default: the server's `consistency.write`.
    */
   write: level,
   /** Default: `revoked`. */
-  reason: maybe(word(...END_REASONS)),
+  reason: maybe(oneOf(...END_REASONS)),
 }
 
 /** The login of a session. Times are milliseconds since the epoch. */
 const login = {
   device: maybe(text()),
-  auth: maybe(struct({ time: figure, acr: maybe(text()), amr: maybe(list(text())) })),
+  auth: maybe(struct({ time: finiteNumber, acr: maybe(text()), amr: maybe(list(text())) })),
 }
 
 /** A live session in a list, without its id and data. */
-const listed = {
+const listedSession = {
   handle: text(),
-  createdAt: figure,
-  lastUsedAt: figure,
-  expiresAt: figure,
+  createdAt: finiteNumber,
+  lastUsedAt: finiteNumber,
+  expiresAt: finiteNumber,
   ...login,
   /** The region of the login. */
   region: maybe(text()),
@@ -97,12 +99,12 @@ export const RECENT_SESSIONS = { usual: 20, max: 200 } as const
 export const MAX_ADMIN_WAIT_MS = 3_600_000
 
 /** Whether each region has stored an end. A `pending` region receives it when it is reachable again. */
-const holders = record(word('held', 'pending'))
+const endStateByRegion = record(oneOf('held', 'pending'))
 
 const receipt = struct({
   /** Sessions ended by this call that were live in the answering region. */
-  ended: whole(),
-  regions: holders,
+  ended: wholeNumber(),
+  regions: endStateByRegion,
 })
 
 export const ADMIN_ROUTES = {
@@ -118,7 +120,7 @@ export const ADMIN_ROUTES = {
     method: 'GET',
     path: '/activity',
     scope: 'read',
-    request: struct({ after: maybe(whole()) }),
+    request: struct({ after: maybe(wholeNumber()) }),
     answer: activity,
   },
   /** Session figures of the last day, and their range a week earlier. */
@@ -131,14 +133,14 @@ export const ADMIN_ROUTES = {
     path: '/inspect',
     scope: 'admin',
     isLogged: true,
-    request: exactly({ handle: shapeOfRule(HANDLE_RULE) }),
+    request: strictStruct({ handle: shapeOfRule(HANDLE_RULE) }),
     answer: struct({
-      state: word('live', 'ended', 'expired', 'unknown', 'corrupt'),
+      state: oneOf('live', 'ended', 'expired', 'unknown', 'corrupt'),
       cause: maybe(text<EndReason | 'idle' | 'absolute'>()),
-      endedAt: maybe(figure),
-      createdAt: maybe(figure),
-      lastUsedAt: maybe(figure),
-      expiresAt: maybe(figure),
+      endedAt: maybe(finiteNumber),
+      createdAt: maybe(finiteNumber),
+      lastUsedAt: maybe(finiteNumber),
+      expiresAt: maybe(finiteNumber),
       subject: maybe(text()),
       ...login,
       /** The region of the login. */
@@ -153,12 +155,12 @@ export const ADMIN_ROUTES = {
     path: '/session',
     scope: 'admin',
     isLogged: true,
-    request: exactly({
-      call: word('get', 'touch', 'end'),
+    request: strictStruct({
+      call: oneOf('get', 'touch', 'end'),
       id: text(1, MAX_ID_CHARS),
       level,
       /** For `end` only. Default: `revoked`. */
-      reason: maybe(word(...END_REASONS)),
+      reason: maybe(oneOf(...END_REASONS)),
     }),
     answer: struct({
       /** True if the session was live. */
@@ -167,10 +169,10 @@ export const ADMIN_ROUTES = {
       session: maybe(
         struct({
           data: anything,
-          createdAt: figure,
-          expiresAt: figure,
+          createdAt: finiteNumber,
+          expiresAt: finiteNumber,
           handle: maybe(text()),
-          lastUsedAt: maybe(figure),
+          lastUsedAt: maybe(finiteNumber),
           subject: maybe(text()),
           ...login,
         }),
@@ -183,8 +185,8 @@ export const ADMIN_ROUTES = {
     path: '/sessions',
     scope: 'admin',
     isLogged: true,
-    request: exactly({ subject: shapeOfRule(SUBJECT_RULE) }),
-    answer: lines(struct(listed)),
+    request: strictStruct({ subject: shapeOfRule(SUBJECT_RULE) }),
+    answer: lines(struct(listedSession)),
   },
   /** Lists a page of this region's live sessions, most recently written first. `before` takes a page's `next`. */
   recent: {
@@ -192,8 +194,11 @@ export const ADMIN_ROUTES = {
     path: '/recent',
     scope: 'admin',
     isLogged: true,
-    request: exactly({ before: maybe(text()), limit: maybe(shapeOfRule(wholeRule(1, RECENT_SESSIONS.max))) }),
-    answer: struct({ sessions: list(struct({ ...listed, subject: maybe(text()) })), next: maybe(text()) }),
+    request: strictStruct({
+      before: maybe(text()),
+      limit: maybe(shapeOfRule(wholeNumberRule(1, RECENT_SESSIONS.max))),
+    }),
+    answer: struct({ sessions: list(struct({ ...listedSession, subject: maybe(text()) })), next: maybe(text()) }),
   },
   /** Ends the sessions of a subject in all regions, or the session with a handle. */
   end: {
@@ -201,14 +206,14 @@ export const ADMIN_ROUTES = {
     path: '/end',
     scope: 'admin',
     isLogged: true,
-    request: call({
+    request: callUnion({
       subject: {
         subject: shapeOfRule(SUBJECT_RULE),
         /** Handles of sessions to keep. */
         except: maybe(list(shapeOfRule(HANDLE_RULE), MAX_EXCEPT)),
-        ...ending,
+        ...endOptions,
       },
-      handle: { handle: shapeOfRule(HANDLE_RULE), ...ending },
+      handle: { handle: shapeOfRule(HANDLE_RULE), ...endOptions },
     }),
     answer: receipt,
   },
@@ -218,16 +223,16 @@ export const ADMIN_ROUTES = {
     path: '/end-all',
     scope: 'admin',
     isLogged: true,
-    request: exactly(ending),
-    answer: lines(either(receipt, struct({ left: whole() }), 'a receipt, or how many sessions are left')),
+    request: strictStruct(endOptions),
+    answer: lines(either(receipt, struct({ left: wholeNumber() }), 'a receipt, or how many sessions are left')),
   },
   /** Reports which regions have stored all of this one's commits so far, until all have or `waitMs` has passed. */
   receipt: {
     method: 'GET',
     path: '/receipt',
     scope: 'admin',
-    request: struct({ waitMs: maybe(whole(MAX_ADMIN_WAIT_MS)) }),
-    answer: lines(struct({ regions: holders })),
+    request: struct({ waitMs: maybe(wholeNumber(MAX_ADMIN_WAIT_MS)) }),
+    answer: lines(struct({ regions: endStateByRegion })),
   },
   /** Compares the records of all regions, which are asked with the caller's token. Answers as `sojourn verify --json`. */
   verify: {
@@ -235,14 +240,14 @@ export const ADMIN_ROUTES = {
     path: '/verify',
     scope: 'admin',
     isLogged: true,
-    request: exactly({ repair: maybe(flag), waitMs: maybe(whole(60_000)) }),
+    request: strictStruct({ repair: maybe(flag), waitMs: maybe(wholeNumber(60_000)) }),
     answer: struct({
       agree: flag,
       complete: flag,
-      records: record(whole()),
+      records: record(wholeNumber()),
       differ: list(struct({ key: text(), versions: record(text()) })),
       /** Records that differ because writes are in flight. */
-      moving: whole(),
+      moving: wholeNumber(),
       /** The reason for each region that did not answer. */
       absent: record(text()),
     }),
@@ -252,15 +257,19 @@ export const ADMIN_ROUTES = {
     method: 'GET',
     path: '/digests',
     scope: 'admin',
-    request: struct({ asOf: maybe(whole()) }),
-    answer: struct({ region: text(), asOf: figure, slices: list(struct({ records: whole(), digest: text() })) }),
+    request: struct({ asOf: maybe(wholeNumber()) }),
+    answer: struct({
+      region: text(),
+      asOf: finiteNumber,
+      slices: list(struct({ records: wholeNumber(), digest: text() })),
+    }),
   },
   /** The keys and version hashes of the records in a slice, without ids or data. */
   versions: {
     method: 'GET',
     path: '/versions',
     scope: 'admin',
-    request: struct({ slice: whole(DIGEST_SLICES - 1), asOf: whole() }),
+    request: struct({ slice: wholeNumber(DIGEST_SLICES - 1), asOf: wholeNumber() }),
     answer: struct({ versions: list(struct({ key: text(), version: text() })) }),
   },
   /** Streams the events of all regions as this one sees them, after `Last-Event-ID` or from `from`. Default: from now. */
@@ -269,7 +278,7 @@ export const ADMIN_ROUTES = {
     path: '/events',
     scope: 'admin',
     isLogged: true,
-    request: struct({ from: maybe(either(text(), whole(), 'a position or a time')), types: maybe(text()) }),
+    request: struct({ from: maybe(either(text(), wholeNumber(), 'a position or a time')), types: maybe(text()) }),
     answer: 'events',
   },
   /** Sends past events to a sink of the server, or without `sink` in the answer. Other lines report the progress. */
@@ -278,10 +287,10 @@ export const ADMIN_ROUTES = {
     path: '/events/replay',
     scope: 'admin',
     isLogged: true,
-    request: exactly({ from: text(), types: maybe(text()), sink: maybe(text()) }),
+    request: strictStruct({ from: text(), types: maybe(text()), sink: maybe(text()) }),
     answer: lines(
       either(
-        struct({ events: whole(), gaps: whole(), position: text() }),
+        struct({ events: wholeNumber(), gaps: wholeNumber(), position: text() }),
         struct({ event: struct({}) }),
         'progress or an event',
       ),
@@ -305,9 +314,9 @@ export const ADMIN_ROUTES = {
        * `ring`: encrypted if the store is. `none`: in plain text, for callers that encrypt the backup themselves.
        * Default: `ring`.
        */
-      seal: maybe(word('ring', 'none')),
+      seal: maybe(oneOf('ring', 'none')),
       /** `fail`: the stream is aborted at a corrupt record. `skip`: such records are left out. Default: `fail`. */
-      corrupt: maybe(word('fail', 'skip')),
+      corrupt: maybe(oneOf('fail', 'skip')),
     }),
     answer: 'bytes',
   },
@@ -317,10 +326,10 @@ export const ADMIN_ROUTES = {
     path: '/members',
     scope: 'admin',
     isLogged: true,
-    request: call({
+    request: callUnion({
       add: {
         region: text(),
-        url: either(text(), nothing, 'an address, or null'),
+        url: either(text(), nullValue, 'an address, or null'),
         admin: maybe(text()),
         /** Adds the region only if a peer answers at `url`. Default: false. */
         check: maybe(flag),
@@ -332,7 +341,7 @@ export const ADMIN_ROUTES = {
       changed: flag,
       members: list(member),
       /** The result of notifying each other region. */
-      notified: record(word('notified', 'unreachable', 'refused', 'dials this region')),
+      notified: record(oneOf('notified', 'unreachable', 'refused', 'dials this region')),
       /** @deprecated The former name of `notified`, whose first word was `told`. */
       told: maybe(record(text())),
     }),

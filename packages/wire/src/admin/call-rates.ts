@@ -9,12 +9,12 @@ export interface CallRate {
   readonly p99Ms: number | undefined
 }
 
-const quantileMs = (all: readonly CallFigures[], share: number): number | undefined => {
-  const buckets = all.flatMap(({ seconds }) => Object.entries(seconds)).sort(([a], [b]) => Number(a) - Number(b))
-  let left = share * buckets.reduce((sum, [, count]) => sum + count, 0)
+const quantileMs = (figures: readonly CallFigures[], share: number): number | undefined => {
+  const buckets = figures.flatMap(({ seconds }) => Object.entries(seconds)).sort(([a], [b]) => Number(a) - Number(b))
+  let remaining = share * buckets.reduce((sum, [, count]) => sum + count, 0)
   for (const [bound, count] of buckets) {
-    left -= count
-    if (left <= 0) return Number(bound) * 1_000
+    remaining -= count
+    if (remaining <= 0) return Number(bound) * 1_000
   }
   return undefined
 }
@@ -24,15 +24,15 @@ const quantileMs = (all: readonly CallFigures[], share: number): number | undefi
  * @example callRate(samples.slice(-60), 'get').p99Ms
  */
 export const callRate = (samples: readonly ActivitySample[], call?: string): CallRate => {
-  const all = samples.flatMap(({ calls }) => (call === undefined ? Object.values(calls) : (calls[call] ?? [])))
+  const figures = samples.flatMap(({ calls }) => (call === undefined ? Object.values(calls) : (calls[call] ?? [])))
   // A stalled server skips samples, so their number is not the duration.
   const seconds = 1 + ((samples.at(-1)?.at ?? 0) - (samples[0]?.at ?? 0)) / 1_000
-  const perSecond = (name: 'count' | 'errors') => all.reduce((sum, each) => sum + each[name], 0) / seconds
+  const perSecond = (name: 'count' | 'errors') => figures.reduce((sum, each) => sum + each[name], 0) / seconds
   return {
     perSecond: perSecond('count'),
     errorsPerSecond: perSecond('errors'),
-    p50Ms: quantileMs(all, 0.5),
-    p99Ms: quantileMs(all, 0.99),
+    p50Ms: quantileMs(figures, 0.5),
+    p99Ms: quantileMs(figures, 0.99),
   }
 }
 

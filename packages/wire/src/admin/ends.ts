@@ -26,9 +26,9 @@ export const explainEnd = ({ state, cause }: Inspection): string | undefined => 
 /**
  * Updates a receipt with a line from `/receipt`. Such lines also cover later commits, so a region that has already
  * stored the end stays `held`.
- * @example fillReceipt({ ended: 1, regions: { us: 'pending' } }, { regions: { us: 'held' } }).regions.us // 'held'
+ * @example updateReceipt({ ended: 1, regions: { us: 'pending' } }, { regions: { us: 'held' } }).regions.us // 'held'
  */
-export const fillReceipt = ({ ended, regions }: AdminReceipt, line: AdminLine<'receipt'>): AdminReceipt => ({
+export const updateReceipt = ({ ended, regions }: AdminReceipt, line: AdminLine<'receipt'>): AdminReceipt => ({
   ended,
   regions: { ...line.regions, ...Object.fromEntries(Object.entries(regions).filter(([, state]) => state === 'held')) },
 })

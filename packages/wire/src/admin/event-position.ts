@@ -2,7 +2,7 @@
  * Formats and parses positions in a region's event stream, from which a reader or a replay can resume. The text form is
  * `region:time:shard.entry.index:…`. Operators may also give a time or a duration instead.
  */
-import { durationMs, refuseOption, shownValue } from '@sojourn/core/internal'
+import { durationMs, formatValue, refuseOption } from '@sojourn/core/internal'
 
 /** An event by its journal entry, and its index in that entry. */
 export interface EventOffset {
@@ -18,13 +18,13 @@ export interface EventPosition {
 }
 
 /** Caches the last prefix, because many entries share a millisecond and formatting is slow. */
-let last = { region: '', time: 0, text: '' }
+let lastPrefix = { region: '', time: 0, text: '' }
 
 /** Returns the prefix that the positions of one journal entry's events share. The caller appends the index. */
-export const positionsIn = (region: string, time: number, shard: number, entry: number): string => {
-  if (time !== last.time || region !== last.region)
-    last = { region, time, text: `${positionText(region, { time, places: {} })}:` }
-  return `${last.text}${shard}.${entry}.`
+export const positionPrefix = (region: string, time: number, shard: number, entry: number): string => {
+  if (time !== lastPrefix.time || region !== lastPrefix.region)
+    lastPrefix = { region, time, text: `${positionText(region, { time, places: {} })}:` }
+  return `${lastPrefix.text}${shard}.${entry}.`
 }
 
 export const positionText = (region: string, { time, places }: EventPosition): string =>
@@ -38,7 +38,7 @@ const POSITION = /^([^:]+):(\d{1,15})((?::\d{1,3}\.[1-9]\d{0,14}\.\d{1,9})*)$/
 const DATE = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(?: ?(?:Z|UTC)| ?([-+ ])(\d\d):?(\d\d))?)?$/i
 
 /** Parses an ISO date, in UTC if it has no offset. A space may stand for "+", as it does in an unescaped query. */
-const dateIn = (text: string): number | undefined => {
+const parseDate = (text: string): number | undefined => {
   const [, day, timeOfDay = '00:00', sign, hours, minutes] = DATE.exec(text) ?? []
   const time = Date.parse(`${day}T${timeOfDay}${sign ? `${sign === '-' ? '-' : '+'}${hours}:${minutes}` : 'Z'}`)
   // `Date.parse` accepts February 30 as a day in March.
@@ -46,12 +46,12 @@ const dateIn = (text: string): number | undefined => {
 }
 
 /** Parses a date, a Unix time, or a duration before `now`. Returns undefined for anything else. */
-export const timeIn = (text: string, now: number): number | undefined => {
+export const parseTime = (text: string, now: number): number | undefined => {
   if (/^(start|earliest|beginning|0)$/i.test(text)) return 0
   if (/^\d{10}$/.test(text)) return 1_000 * Number(text)
   if (/^\d+$/.test(text)) return text.length === 13 ? Number(text) : undefined
   const agoMs = durationMs(text.replace(/^-| ago$/, ''))
-  return agoMs === undefined ? dateIn(text) : now - agoMs
+  return agoMs === undefined ? parseDate(text) : now - agoMs
 }
 
 /**
@@ -62,16 +62,16 @@ export const timeIn = (text: string, now: number): number | undefined => {
 export const parsePosition = (given: string, region: string, now: number): EventPosition => {
   const text = given.trim()
   if (text === 'now') return { places: {} }
-  const time = timeIn(text, now)
+  const time = parseTime(text, now)
   if (time !== undefined) return { time: Math.max(0, time), places: {} }
   const [, name, at, places] = POSITION.exec(text) ?? []
   if (!places)
     return refuseOption(
       'from',
-      `${shownValue(given)} is neither a position nor a time. Give the position of an event, a time such as 2026-12-24T18:00:00Z, a duration such as 15m, start, or now`,
+      `${formatValue(given)} is neither a position nor a time. Give the position of an event, a time such as 2026-12-24T18:00:00Z, a duration such as 15m, start, or now`,
     )
-  const numbers = (name === encodeURIComponent(region) ? places.slice(1).split(':') : []).map((place) =>
-    place.split('.').map(Number),
+  const numbers = (name === encodeURIComponent(region) ? places.slice(1).split(':') : []).map((offset) =>
+    offset.split('.').map(Number),
   )
   return {
     time: Number(at),

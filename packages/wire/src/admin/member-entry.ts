@@ -2,8 +2,8 @@
  * The JSON shape of membership changes: the regions that were added or removed with `sojourn region`. Servers gossip
  * these entries to each other, and keep the highest version of each.
  */
-import { isAddress, textRule, wholeRule } from '@sojourn/core/internal'
-import { exactly, flag, type JsonOf, list, maybe, shapeOfRule } from '../json.js'
+import { isAddress, textRule, wholeNumberRule } from '@sojourn/core/internal'
+import { flag, type JsonOf, list, maybe, shapeOfRule, strictStruct } from '../json.js'
 import { isRegionName, REGION_NAMES } from '../region-name.js'
 
 /** The maximum number of entries, including those of removed regions. */
@@ -15,10 +15,10 @@ export const isPeerUrl = (text: unknown): text is string =>
 export const isAdminUrl = (text: unknown): text is string =>
   isAddress(text, /^https?:$/) && String(text).length <= MAX_URL_CHARS
 
-const entry = exactly({
+const entry = strictStruct({
   region: shapeOfRule(textRule(REGION_NAMES, isRegionName)),
   /** Increases with each change. The entry with the higher version wins. */
-  version: shapeOfRule(wholeRule(1, Number.MAX_SAFE_INTEGER - 1)),
+  version: shapeOfRule(wholeNumberRule(1, Number.MAX_SAFE_INTEGER - 1)),
   /** False if the region was removed. */
   present: flag,
   /** The address of its peer listener; `null` if it dials the others. */

@@ -7,7 +7,7 @@ const MAX_CANDIDATES = 16
 const MAX_CHARS = 16_384
 
 /** Patterns for cookie values, with the id as their first group. */
-const WRAPPED = [
+const COOKIE_PATTERNS = [
   // An id that Sojourn generated, alone or at the start of its cookie.
   /^([\w-]{22}\.[\w-]{22})(?:$|[!:])/,
   // Sojourn's cookie with an id that middleware chose.
@@ -43,21 +43,21 @@ const decodeStarredId = (id: string): string => {
 
 const unquoted = (text: string): string => text.trim().replace(/^(["'`])(.*)\1$/, '$2')
 
-const idIn = (value: string): string | undefined => {
+const extractId = (value: string): string | undefined => {
   const decoded = decodeOrKeep(decodeURIComponent, value)
-  const id = WRAPPED.map((form) => form.exec(decoded)?.[1]).find(Boolean)
+  const id = COOKIE_PATTERNS.map((form) => form.exec(decoded)?.[1]).find(Boolean)
   return id && decodeOrKeep(decodeStarredId, id)
 }
 
 /**
  * Parses an id, a cookie's value, `name=value`, or a whole Cookie header. It does not verify signatures.
- * @example readPasted('connect.sid=s%3Aabc.…').handles[0] === sessionKey('abc')
+ * @example parsePastedId('connect.sid=s%3Aabc.…').handles[0] === sessionKey('abc')
  */
-export const readPasted = (pasted: string): PastedId => {
+export const parsePastedId = (pasted: string): PastedId => {
   const text = unquoted(pasted.slice(0, MAX_CHARS))
   const cookies = text.split(';').flatMap((pair) => (pair.includes('=') ? pair.slice(pair.indexOf('=') + 1) : []))
   const values = cookies.length > 0 ? [...cookies.map(unquoted), text] : [text]
-  const ids = values.flatMap((value) => idIn(value) ?? [])
+  const ids = values.flatMap((value) => extractId(value) ?? [])
   const tokens = values.filter((value) => RANDOM_TEXT.test(value))
   const candidates = new Set([...ids, ...tokens, text])
   return {

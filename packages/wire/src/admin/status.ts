@@ -3,9 +3,22 @@
  * `status()` in replicas and regions.
  */
 import type { ConnectionFault, ErrorCode } from '@sojourn/core/internal'
-import { either, figure, flag, type JsonOf, list, maybe, nothing, record, struct, text, whole, word } from '../json.js'
+import {
+  either,
+  finiteNumber,
+  flag,
+  type JsonOf,
+  list,
+  maybe,
+  nullValue,
+  oneOf,
+  record,
+  struct,
+  text,
+  wholeNumber,
+} from '../json.js'
 
-const count = whole()
+const count = wholeNumber()
 
 const address = struct({ host: text(), port: count })
 
@@ -25,22 +38,22 @@ const linkFailure = struct({
   /** A human-readable description, from the operating system or from either side. */
   why: text(),
   /** Milliseconds since the epoch. */
-  at: figure,
+  at: finiteNumber,
 })
 
 const link = struct({
   /** `live`: commits are sent as they are made. `lagging`: the feed is read from the disk. `down`: no link. */
-  state: word('live', 'lagging', 'down'),
+  state: oneOf('live', 'lagging', 'down'),
   /** Commits that the peer has not acknowledged. */
   unacked: count,
   /** @deprecated The former name of `unacked`. */
   behind: maybe(count),
   /** Age of the oldest unacknowledged commit in milliseconds, as far as it is known. */
-  lag: figure,
+  lag: finiteNumber,
   /** Round trip, milliseconds; undefined before the first. */
-  rtt: maybe(figure),
+  rtt: maybe(finiteNumber),
   /** How far the peer's clock is ahead of ours, milliseconds. */
-  skew: figure,
+  skew: finiteNumber,
   /** Bytes that wait to be sent. */
   bufferedBytes: count,
   /** Commits of the peer that are missing here; undefined until the peer has reported its feed. */
@@ -58,7 +71,7 @@ const link = struct({
   /** The last failed or lost connection with the peer since the replica was opened. */
   lastError: maybe(linkFailure),
   /** The time of the next attempt to dial, milliseconds since the epoch; undefined if no attempt is planned. */
-  nextTryAt: maybe(figure),
+  nextTryAt: maybe(finiteNumber),
   /** Failed connections by reason, since the replica was opened. */
   failures: record(count),
 })
@@ -77,7 +90,7 @@ const sink = struct({
   /** Commits whose events the sink has not confirmed. */
   behind: count,
   /** How long ago the sink was last up to date, in milliseconds; 0 if nothing is waiting. */
-  lagMs: figure,
+  lagMs: finiteNumber,
   /** Set while attempts fail. */
   lastError: maybe(text()),
 })
@@ -87,7 +100,7 @@ const events = struct({
   /**
    * How long a purge has waited for the archive at most, the limit for that wait, and the records purged at the limit.
    */
-  archive: maybe(struct({ purgeDelayMs: figure, maxPurgeDelayMs: figure, purgedUnarchived: count })),
+  archive: maybe(struct({ purgeDelayMs: finiteNumber, maxPurgeDelayMs: finiteNumber, purgedUnarchived: count })),
 })
 
 const replica = struct({
@@ -115,7 +128,7 @@ const replica = struct({
    * `isTrusted`: the wall clock has not jumped and agrees with most peers. `offBy`: otherwise, how far it is ahead of
    * them, milliseconds.
    */
-  clock: struct({ isTrusted: flag, offBy: figure }),
+  clock: struct({ isTrusted: flag, offBy: finiteNumber }),
   /** Calls that found their record in memory (`hits`) or did not (`misses`), since the replica was opened. */
   cache: struct({ entries: count, bytes: count, hits: count, misses: count }),
   recentBytes: count,
@@ -162,7 +175,7 @@ const replica = struct({
    * Expiry of the certificate of `openReplica({ tls })`, milliseconds since the epoch. A server reports the
    * certificates of its listeners separately.
    */
-  certificateExpiresAt: maybe(figure),
+  certificateExpiresAt: maybe(finiteNumber),
   /** Commits that wait for the disk, and writes and reads that wait for other regions. */
   pending: struct({ commits: count, writes: count, reads: count }),
   /** Requests that hold or await a session `lock`, and the totals of those refused by a limit or timed out. */
@@ -193,7 +206,7 @@ const replica = struct({
   }),
 })
 
-const kept = struct({
+const clientResources = struct({
   frames: count,
   requests: count,
   quorums: count,
@@ -213,9 +226,9 @@ const clients = struct({
   /** Sessions in clients' near caches, counted once for each client. */
   watched: count,
   /** Memory kept for clients, in bytes; `quorums` counts requests that may wait for other regions. */
-  kept,
+  kept: clientResources,
   /** How often each of these limits was reached, so that something was refused, evicted or not watched. */
-  exceeded: kept,
+  exceeded: clientResources,
   /** Since the listener started. */
   totals: struct({
     accepted: count,
@@ -235,14 +248,14 @@ const clients = struct({
 export const member = struct({
   region: text(),
   /** The address of its peer listener, or null if the region only dials others. */
-  url: either(text(), nothing, 'an address, or null'),
+  url: either(text(), nullValue, 'an address, or null'),
   /** The address of its admin listener, if known. */
   admin: maybe(text()),
   /** The origin: the settings, or `sojourn region add`. */
-  from: word('settings', 'added'),
+  from: oneOf('settings', 'added'),
 })
 
-const calls = struct({ requests: count, errors: count, seconds: figure })
+const calls = struct({ requests: count, errors: count, seconds: finiteNumber })
 
 const protocols = struct({
   /** By `redis` and `memcached`. Commands are counted by name, and errors by code. */
@@ -253,7 +266,7 @@ const protocols = struct({
 })
 
 /** Set for a process that is not a server: an app, or a command that runs the shards while no app does. */
-const role = maybe(word('app', 'command'))
+const role = maybe(oneOf('app', 'command'))
 
 const server = struct({
   /** Random, and new at each start. */
@@ -278,7 +291,7 @@ const move = struct({
   /**
    * `waiting`: see `reasons`. `erasing`: the move is complete, and the sessions at the old location are being deleted.
    */
-  state: word('waiting', 'copying', 'switching', 'erasing', 'done'),
+  state: oneOf('waiting', 'copying', 'switching', 'erasing', 'done'),
   /** The number of shards afterwards. */
   shards: count,
   /** The new location, without passwords. Undefined for a split, and if this process does not know it. */
@@ -320,7 +333,7 @@ export const adminStatus = struct({
   unauthenticated: record(unauthenticated),
   listeners: record(maybe(address)),
   /** Expiry of the certificates by listener, milliseconds since the epoch. */
-  certificates: record(figure),
+  certificates: record(finiteNumber),
 })
 
 export type AdminStatus = JsonOf<typeof adminStatus>

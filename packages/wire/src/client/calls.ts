@@ -20,13 +20,13 @@ import {
   SHARD,
   tokensIn,
   WRITE_ID,
-  withLabels,
+  withTruncatedLabels,
 } from '@sojourn/core/internal'
-import { NOTHING } from '../shape.js'
+import { NO_FIELDS } from '../shape.js'
 import { decodeData, encodeData } from './data.js'
 import { editedPart, type FieldEdit } from './field-edits.js'
 import type { ClientRequest, EditRequest } from './message.js'
-import { takeRead } from './reads.js'
+import { restoreReadIdentities } from './reads.js'
 import {
   MAX_ASSIGNED,
   MAX_ATOMIC,
@@ -43,7 +43,7 @@ import {
 type RequestType = ClientRequest['type']
 
 /** Requests whose name differs from the call's. */
-const OTHERS: { readonly [type in Exclude<RequestType, CallName>]: CallName } = {
+const CALL_NAME_BY_REQUEST: { readonly [type in Exclude<RequestType, CallName>]: CallName } = {
   patch: 'update',
   edit: 'replace',
   scan: 'sessions',
@@ -51,13 +51,13 @@ const OTHERS: { readonly [type in Exclude<RequestType, CallName>]: CallName } = 
   stepOf: 'sessionsOf',
 }
 
-const BY_TYPE: { readonly [type: string]: CallDeclaration } = Object.fromEntries([
+const CALL_BY_REQUEST: { readonly [type: string]: CallDeclaration } = Object.fromEntries([
   ...CALL_NAMES.map((name) => [name, CALLS[name]]),
-  ...Object.entries(OTHERS).map(([type, name]) => [type, CALLS[name]]),
+  ...Object.entries(CALL_NAME_BY_REQUEST).map(([type, name]) => [type, CALLS[name]]),
 ])
 
 /** The declaration of the call that a request makes. */
-export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaration => BY_TYPE[type]!
+export const callOf = ({ type }: { readonly type: RequestType }): CallDeclaration => CALL_BY_REQUEST[type]!
 
 /** The placeholder number of a request that has not been sent yet. */
 export const UNNUMBERED = 0
@@ -72,29 +72,30 @@ export type WireOptions = WireReadOptions &
   WireEndReadOptions
 
 /** Returns the wire options of a request, if its type has any. */
-export const wireOptionsIn = (request: ClientRequest): WireOptions => ('choices' in request ? request.choices : NOTHING)
+export const wireOptionsIn = (request: ClientRequest): WireOptions =>
+  'choices' in request ? request.choices : NO_FIELDS
 
 /** The wire name and encoding of an option, if they differ from the API's. */
 interface Encoding {
-  readonly choice: string
+  readonly wireName: string
   /** Returns undefined to omit the option. */
   readonly encode: (given: never) => unknown
 }
 
 /** @throws INVALID_OPTION */
-const atMost = <T>(option: string, max: number, what: string, items: readonly T[]): readonly T[] =>
-  items.length > max ? refuseOption(option, `has ${items.length} ${what}. Give at most ${max}`) : items
+const checkCount = <T>(option: string, max: number, noun: string, items: readonly T[]): readonly T[] =>
+  items.length > max ? refuseOption(option, `has ${items.length} ${noun}. Give at most ${max}`) : items
 
-const pointersIn = (option: string, max: number, given: readonly string[]): readonly string[] =>
-  atMost(option, max, 'pointers', given)
+const checkPointerCount = (option: string, max: number, given: readonly string[]): readonly string[] =>
+  checkCount(option, max, 'pointers', given)
 
-const authOf = (auth: WireCreateOptions['auth']) => {
-  atMost('auth.amr', MAX_AMR, 'methods', auth?.amr ?? [])
-  return withLabels({ auth }).auth
+const encodeAuth = (auth: WireCreateOptions['auth']) => {
+  checkCount('auth.amr', MAX_AMR, 'methods', auth?.amr ?? [])
+  return withTruncatedLabels({ auth }).auth
 }
 
 const duration = (option: string): Encoding => ({
-  choice: `${option}Ms`,
+  wireName: `${option}Ms`,
   encode: (given) => parseDuration(given, option),
 })
 
@@ -103,35 +104,35 @@ const ENCODINGS: { readonly [option: string]: Encoding } = {
   idleTimeout: duration('idleTimeout'),
   maxLifetime: duration('maxLifetime'),
   // Without a grace, servers of all versions use zero.
-  grace: { choice: 'graceMs', encode: (grace: unknown) => (grace === 0 ? undefined : parseDuration(grace, 'grace')) },
-  touch: { choice: 'touch', encode: (touch: boolean) => (touch ? undefined : false) },
-  sid: { choice: 'sid', encode: (sid: string) => sid || undefined },
+  grace: { wireName: 'graceMs', encode: (grace: unknown) => (grace === 0 ? undefined : parseDuration(grace, 'grace')) },
+  touch: { wireName: 'touch', encode: (touch: boolean) => (touch ? undefined : false) },
+  sid: { wireName: 'sid', encode: (sid: string) => sid || undefined },
   except: {
-    choice: 'except',
-    encode: (except: string[]) => atMost('except', MAX_EXCEPT, 'handles', [...new Set(except)]),
+    wireName: 'except',
+    encode: (except: string[]) => checkCount('except', MAX_EXCEPT, 'handles', [...new Set(except)]),
   },
-  atomic: { choice: 'atomic', encode: (paths: string[]) => pointersIn('atomic', MAX_ATOMIC, paths) },
+  atomic: { wireName: 'atomic', encode: (paths: string[]) => checkPointerCount('atomic', MAX_ATOMIC, paths) },
   merge: {
-    choice: 'merge',
-    encode: (paths: string[]) => (paths.length === 0 ? undefined : pointersIn('merge', MAX_ATOMIC, paths)),
+    wireName: 'merge',
+    encode: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount('merge', MAX_ATOMIC, paths)),
   },
   assigned: {
-    choice: 'assigned',
-    encode: (paths: string[]) => (paths.length === 0 ? undefined : pointersIn('assigned', MAX_ASSIGNED, paths)),
+    wireName: 'assigned',
+    encode: (paths: string[]) => (paths.length === 0 ? undefined : checkPointerCount('assigned', MAX_ASSIGNED, paths)),
   },
   within: {
-    choice: 'within',
+    wireName: 'within',
     encode: (within: NonNullable<WireReplaceOptions['within']>) => within.slice(0, MAX_ASSIGNED),
   },
   // These are sent as fields of the request itself.
-  base: { choice: 'base', encode: () => undefined },
-  counters: { choice: 'counters', encode: () => undefined },
-  device: { choice: 'device', encode: (device: string) => withLabels({ device }).device },
-  auth: { choice: 'auth', encode: authOf },
+  base: { wireName: 'base', encode: () => undefined },
+  counters: { wireName: 'counters', encode: () => undefined },
+  device: { wireName: 'device', encode: (device: string) => withTruncatedLabels({ device }).device },
+  auth: { wireName: 'auth', encode: encodeAuth },
 }
 
 /** The wire names of internal options, which apps cannot set. */
-const INTERNAL: readonly (readonly [choice: string, option: symbol])[] = [
+const INTERNAL_OPTIONS: readonly (readonly [wireName: string, option: symbol])[] = [
   ['ifKnown', IF_KNOWN],
   ['unlessAfter', READ_AT],
   ['writeId', WRITE_ID],
@@ -144,16 +145,17 @@ const INTERNAL: readonly (readonly [choice: string, option: symbol])[] = [
  * @throws INVALID_OPTION for more than a request can hold
  */
 export const wireOptionsOf = (options: object | undefined): WireOptions => {
-  if (options === undefined) return NOTHING
+  if (options === undefined) return NO_FIELDS
   const choices: { [name: string]: unknown } = {}
   for (const name in options) {
     const given = (options as { readonly [name: string]: unknown })[name]
     if (given === undefined) continue
     const encoding = ENCODINGS[name]
     if (encoding === undefined) choices[name] = given
-    else choices[encoding.choice] = encoding.encode(given as never)
+    else choices[encoding.wireName] = encoding.encode(given as never)
   }
-  for (const [choice, symbol] of INTERNAL) if (symbol in options) choices[choice] = (options as Fields)[symbol]
+  for (const [wireName, symbol] of INTERNAL_OPTIONS)
+    if (symbol in options) choices[wireName] = (options as Fields)[symbol]
   return choices as WireOptions
 }
 
@@ -177,11 +179,11 @@ export const requestOf = (
   for (let at = 0; at < takes.length; at++)
     request[takes[at]!] = isData(takes[at]!) ? encodeData(args[at] as object) : args[at]
   if (options.rules.size === 0) return request as ClientRequest
-  const { subject, base, counters = [] } = (given ?? NOTHING) as ElevateOptions & ReplaceOptions
+  const { subject, base, counters = [] } = (given ?? NO_FIELDS) as ElevateOptions & ReplaceOptions
   if (name === 'elevate') request.subject = subject
   else if (name === 'replace') {
     request.base = base === undefined || base === null ? undefined : encodeData(base)
-    request.counters = pointersIn('counters', MAX_COUNTERS, counters)
+    request.counters = checkPointerCount('counters', MAX_COUNTERS, counters)
   }
   request.choices = wireOptionsOf(given)
   return request as ClientRequest
@@ -199,7 +201,7 @@ export const editRequestOf = (
   edits: readonly FieldEdit[],
   options: ReplaceOptions | undefined,
 ): EditRequest => {
-  const counters = pointersIn('counters', MAX_COUNTERS, options?.counters ?? [])
+  const counters = checkPointerCount('counters', MAX_COUNTERS, options?.counters ?? [])
   let choices = wireOptionsOf(options)
   if (choices.assigned || edits.some(({ path }) => path.length > 1)) {
     const within = tokensIn(base, editedPart(edits, 'was')).map(([path, object]) => ({ path, object }))
@@ -209,9 +211,9 @@ export const editRequestOf = (
 }
 
 /** The names of options, by their wire names. */
-const OPTIONS: { readonly [choice: string]: string | symbol } = Object.fromEntries([
-  ...Object.entries(ENCODINGS).map(([option, { choice }]) => [choice, option]),
-  ...INTERNAL,
+const OPTION_BY_WIRE_NAME: { readonly [wireName: string]: string | symbol } = Object.fromEntries([
+  ...Object.entries(ENCODINGS).map(([option, { wireName }]) => [wireName, option]),
+  ...INTERNAL_OPTIONS,
 ])
 
 /**
@@ -219,7 +221,7 @@ const OPTIONS: { readonly [choice: string]: string | symbol } = Object.fromEntri
  * @param caller identifies the client, for a call that may wait for other regions
  * @throws FRAME_INVALID for malformed data
  */
-export const callIn = (request: ClientRequest, caller: object | undefined): Call => {
+export const callFromRequest = (request: ClientRequest, caller: object | undefined): Call => {
   const { name, takes } = callOf(request)
   const fields = request as Fields
   const args =
@@ -229,16 +231,16 @@ export const callIn = (request: ClientRequest, caller: object | undefined): Call
   if (!('choices' in request)) return new Call(name, args)
   const choices: WireOptions = request.choices
   const options: Fields = {}
-  for (const choice in choices)
-    if (choice !== 'within' && choice !== 'lists')
-      options[OPTIONS[choice] ?? choice] = choices[choice as keyof WireOptions]
+  for (const wireName in choices)
+    if (wireName !== 'within' && wireName !== 'lists')
+      options[OPTION_BY_WIRE_NAME[wireName] ?? wireName] = choices[wireName as keyof WireOptions]
   if (caller !== undefined) options[CALLER] = caller
   if (request.type === 'elevate') options.subject = request.subject
   else if (request.type === 'replace' || request.type === 'edit') {
     options.counters = request.counters
     if (request.type === 'edit') options.base = editedPart(request.edits, 'was')
     else if (request.base !== undefined) options.base = decodeData(request.base)
-    Object.assign(options, takeRead(options.base, choices))
+    Object.assign(options, restoreReadIdentities(options.base, choices))
   }
   // An empty subject means that the `sid` alone selects the sessions.
   else if (request.type === 'endSubject' && request.subject === '' && choices.sid !== undefined) args[0] = undefined

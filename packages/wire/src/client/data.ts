@@ -74,7 +74,8 @@ export const decodeData = (bytes: Uint8Array): Data => {
   return data as Data
 }
 
-const malformed = (what: string) => new SojournError('FRAME_INVALID', `the data of a session is malformed: ${what}`)
+const malformed = (problem: string) =>
+  new SojournError('FRAME_INVALID', `the data of a session is malformed: ${problem}`)
 
 const unescapeValue = (value: unknown): Value => {
   if (value === MINUS_ZERO) return -0

@@ -2,7 +2,7 @@
  * The compact form of the most common write, which sets or deletes a few scalars. The client sends a list of the
  * changed fields instead of the data, and the server answers with such a list too.
  */
-import { childOf, type Data, identifyAs, isPlainObject, type Pointer } from '@sojourn/core/internal'
+import { childOf, copyIdentity, type Data, isPlainObject, type Pointer } from '@sojourn/core/internal'
 import { list, refuse, type Shape, single, struct } from '../shape.js'
 
 /** Larger or deeper changes are sent as data. */
@@ -53,7 +53,7 @@ const path = single<readonly string[]>((keys) =>
 export const fieldValues: Shape<readonly FieldValue[]> = list(struct({ path, is: field }), MAX_EDITS)
 export const fieldEdits: Shape<readonly FieldEdit[]> = list(struct({ path, was: field, is: field }), MAX_EDITS)
 
-type Plain = Record<string, unknown>
+type PlainObject = Record<string, unknown>
 
 /** Compares the objects and arrays of two states. */
 export interface Comparison {
@@ -66,23 +66,23 @@ export interface Comparison {
 /** Lists the changed scalars. Returns undefined if anything else differs, or if there are too many. */
 export const editsBetween = (base: object, next: object, comparison: Comparison): FieldEdit[] | undefined => {
   const edits: FieldEdit[] = []
-  return compare(base as Plain, next as Plain, [], '', comparison, edits) ? edits : undefined
+  return collectEdits(base as PlainObject, next as PlainObject, [], '', comparison, edits) ? edits : undefined
 }
 
-const compare = (
-  base: Plain,
-  next: Plain,
+const collectEdits = (
+  base: PlainObject,
+  next: PlainObject,
   keys: readonly string[],
   pointer: Pointer,
   comparison: Comparison,
   edits: FieldEdit[],
 ): boolean => {
-  let kept = 0
+  let keptKeys = 0
   for (const key of Object.keys(next)) {
     const is = next[key]
     if (is === undefined) return false
     const was = Object.hasOwn(base, key) ? base[key] : undefined
-    if (was !== undefined) kept++
+    if (was !== undefined) keptKeys++
     if (Object.is(was, is)) continue
     if (typeof is !== 'object' || is === null) {
       if (!addEdit(edits, keys, key, was, is)) return false
@@ -91,12 +91,12 @@ const compare = (
     const at = isPlainObject(is) && isPlainObject(was) && isKey(key) ? childOf(pointer, key) : undefined
     const isInPlace = at !== undefined && keys.length + 1 < MAX_DEPTH && comparison.continues(is, was as object, at)
     const isListed = isInPlace
-      ? compare(was as Plain, is as Plain, [...keys, key], at, comparison, edits)
+      ? collectEdits(was as PlainObject, is as PlainObject, [...keys, key], at, comparison, edits)
       : comparison.isSame(is, was)
     if (!isListed) return false
   }
   const before = Object.keys(base)
-  if (kept < before.length)
+  if (keptKeys < before.length)
     for (const key of before) if (!Object.hasOwn(next, key) && !addEdit(edits, keys, key, base[key])) return false
   return Object.getOwnPropertySymbols(next).length === 0
 }
@@ -111,8 +111,8 @@ const addEdit = (edits: FieldEdit[], keys: readonly string[], key: string, was: 
  * Builds the part of the data that the edits touch, as it was before them or is after them.
  * @throws FRAME_INVALID if a path leads through a scalar
  */
-export const editedPart = (edits: readonly FieldEdit[], side: 'was' | 'is'): Plain => {
-  const part: Plain = {}
+export const editedPart = (edits: readonly FieldEdit[], side: 'was' | 'is'): PlainObject => {
+  const part: PlainObject = {}
   for (const edit of edits) {
     const { path } = edit
     let object = part
@@ -127,7 +127,7 @@ export const editedPart = (edits: readonly FieldEdit[], side: 'was' | 'is'): Pla
   return part
 }
 
-const objectAt = (object: Plain, key: string): Plain => {
+const objectAt = (object: PlainObject, key: string): PlainObject => {
   const inner = Object.hasOwn(object, key) ? object[key] : undefined
   return isPlainObject(inner) ? inner : refuse('a path does not lead to an object')
 }
@@ -137,20 +137,20 @@ const objectAt = (object: Plain, key: string): Plain => {
  * @throws FRAME_INVALID if a path does not fit the data
  */
 export const withValues = (data: Data, values: readonly FieldValue[]): Data => {
-  let result = data as Plain
+  let result = data as PlainObject
   for (const { path, is } of values) result = withValue(result, path, 0, is)
   return result as Data
 }
 
-const withValue = (object: Plain, path: readonly string[], depth: number, is: Field): Plain => {
+const withValue = (object: PlainObject, path: readonly string[], depth: number, is: Field): PlainObject => {
   const key = path[depth]!
   const value = depth === path.length - 1 ? is : withValue(objectAt(object, key), path, depth + 1, is)
   const names = Object.hasOwn(object, key) ? Object.keys(object) : [...Object.keys(object), key].sort()
-  const result: Plain = {}
+  const result: PlainObject = {}
   for (const name of names)
     if (name !== key) result[name] = object[name]
     else if (value !== undefined) result[name] = value
-  if (depth > 0) identifyAs(result, object)
+  if (depth > 0) copyIdentity(result, object)
   return Object.freeze(result)
 }
 

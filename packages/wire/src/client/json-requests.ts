@@ -9,20 +9,20 @@ import {
   type CallName,
   dataFromJson,
   dataToJson,
+  formatValue,
   LazySession,
   messageOf,
   type Parameter,
   type Session,
   SojournError,
-  shownValue,
   tokensOf,
 } from '@sojourn/core/internal'
-import { anything, checkJson, exactly, list, maybe, struct, text, whole } from '../json.js'
+import { anything, checkJson, list, maybe, strictStruct, struct, text, wholeNumber } from '../json.js'
 import { holdsData, type JsonError, type JsonSession } from './json-calls.js'
-import { takeRead } from './reads.js'
+import { restoreReadIdentities } from './reads.js'
 
 /** The body of a request. Its calls are validated later, one by one. */
-export const CALLS_BODY = exactly({
+export const CALLS_BODY = strictStruct({
   calls: list(anything),
   /**
    * The name under which the server stores the answers to writes, in case the request is retried. It must be
@@ -32,7 +32,7 @@ export const CALLS_BODY = exactly({
   /** The id of the only server that may answer, taken from an earlier response. */
   server: maybe(text(1, 64)),
   /** Set for a retry: the milliseconds since the request was first sent. */
-  ageMs: maybe(whole()),
+  ageMs: maybe(wholeNumber()),
 })
 
 type Fields = { readonly [name: string]: unknown }
@@ -40,7 +40,7 @@ type Fields = { readonly [name: string]: unknown }
 /** The identities of the objects that a caller of `replace` has read, by pointer. */
 const WITHIN = list(struct({ path: text(), object: text() }))
 /** The identities of the arrays that it has read, and the origins of their elements. */
-const LISTS = struct({ tokens: list(text()), origins: list(struct({ path: text(), from: list(whole()) })) })
+const LISTS = struct({ tokens: list(text()), origins: list(struct({ path: text(), from: list(wholeNumber()) })) })
 
 const isObject = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && !Array.isArray(value)
@@ -54,10 +54,10 @@ export const callFromJson = (json: unknown): Call => {
     throw new SojournError('FRAME_INVALID', 'a call is an object with the field call')
   const { call: name, options = {}, ...given } = json
   if (!Object.hasOwn(CALLS, name as string))
-    throw new SojournError('LINK_VERSION', `the server has no call ${shownValue(name)}. Upgrade it`)
+    throw new SojournError('LINK_VERSION', `the server has no call ${formatValue(name)}. Upgrade it`)
   const call = CALLS[name as CallName]
-  const stray = Object.keys(given).find((parameter) => !call.takes.includes(parameter as Parameter))
-  if (stray !== undefined || !isObject(options))
+  const unknownParameter = Object.keys(given).find((parameter) => !call.takes.includes(parameter as Parameter))
+  if (unknownParameter !== undefined || !isObject(options))
     throw new SojournError('FRAME_INVALID', `${name}: give ${[...call.takes, 'options (an object)'].join(', ')}`)
   const args = call.takes.map((parameter) => (holdsData(parameter) ? dataFromJson(given[parameter]) : given[parameter]))
   return new Call(call.name, [...args, optionsFrom(options)])
@@ -69,7 +69,7 @@ const optionsFrom = ({ base: json, within, lists, ...others }: Fields): object =
     ...(within !== undefined && { within: checkJson(WITHIN, within, 'FRAME_INVALID', 'within') }),
     ...(lists !== undefined && { lists: checkJson(LISTS, lists, 'FRAME_INVALID', 'lists') }),
   }
-  return { ...others, ...(base && { base }), ...takeRead(base, read) }
+  return { ...others, ...(base && { base }), ...restoreReadIdentities(base, read) }
 }
 
 const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession => {
@@ -85,9 +85,9 @@ const sessionToJson = (session: Session<object>, isNew: boolean): JsonSession =>
 }
 
 /** Converts a call's result to JSON. */
-export const resultToJson = ({ gives }: CallDeclaration, result: unknown): unknown => {
-  if (gives !== 'session' && gives !== 'session?' && gives !== 'new session') return result
-  return result === undefined ? null : sessionToJson(result as Session<object>, gives === 'new session')
+export const resultToJson = ({ returns }: CallDeclaration, result: unknown): unknown => {
+  if (returns !== 'session' && returns !== 'session?' && returns !== 'new session') return result
+  return result === undefined ? null : sessionToJson(result as Session<object>, returns === 'new session')
 }
 
 /** Converts an entry of a list to JSON. */

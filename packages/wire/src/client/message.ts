@@ -4,7 +4,7 @@
  */
 import type { ByteWriter } from '@sojourn/core/internal'
 import { MAX_URL_CHARS } from '../admin/member-entry.js'
-import { messagesIn, writeMessage } from '../frame.js'
+import { readMessages, writeMessage } from '../frame.js'
 import { agreement, type Dialect, type ProtocolOffer, protocolOffer } from '../negotiation.js'
 import { MAX_REGION_BYTES } from '../region-name.js'
 import { flag, int, list, type MessageOf, optional, struct, text, uint, union } from '../shape.js'
@@ -12,36 +12,36 @@ import { MAX_SHARDS } from '../shard-of.js'
 import { fieldEdits } from './field-edits.js'
 import { MAX_TOKEN_BYTES } from './json-calls.js'
 import {
-  answered,
   code,
-  creates,
+  createOptions,
   data,
   details,
-  elevations,
+  elevateOptions,
   endedHandles,
-  endReads,
-  ends,
-  holders,
+  endOptions,
+  endStateByRegion,
+  endSubjectOptions,
   id,
   instance,
   key,
+  lockOptions,
   MAX_ATOMIC,
   MAX_COUNTERS,
   message,
   number,
-  patches,
+  patchOptions,
   path,
   positions,
-  reads,
-  replacements,
+  readOptions,
+  recentEndsOptions,
+  replaceOptions,
   revision,
-  rotations,
-  shown,
+  rotateOptions,
+  sessionFields,
+  sessionWithIdentities,
   subject,
-  subjectEnds,
   subjectSession,
-  turns,
-  updates,
+  updateOptions,
   who,
   written,
 } from './shapes.js'
@@ -110,7 +110,7 @@ export type ClientCapability =
 export const GRANT_MS = 500
 
 /** Adds the capabilities that the processes of a region offer each other. */
-export const spokenInRegion = (protocolOffer: ProtocolOffer, hasVersionStamps: boolean): ProtocolOffer => ({
+export const withRegionCapabilities = (protocolOffer: ProtocolOffer, hasVersionStamps: boolean): ProtocolOffer => ({
   ...protocolOffer,
   capabilities: [...protocolOffer.capabilities, GRANTS, ROUTING, ...(hasVersionStamps ? [VERSION_STAMPS] : [])],
 })
@@ -144,12 +144,12 @@ const fromClient = union({
   settled: [3, { below: uint }],
 
   /** `watch`: the client caches the answer, and wants to be notified of changes. */
-  get: [4, { number, id, watch: flag, choices: reads }],
+  get: [4, { number, id, watch: flag, choices: readOptions }],
 
-  create: [5, { number, data, choices: creates }],
+  create: [5, { number, data, choices: createOptions }],
 
   /** A JSON merge patch (RFC 7396). */
-  patch: [6, { number, id, patch: data, choices: patches }],
+  patch: [6, { number, id, patch: data, choices: patchOptions }],
 
   replace: [
     7,
@@ -163,21 +163,21 @@ const fromClient = union({
       base: optional(data),
       next: data,
       counters: list(path, MAX_COUNTERS),
-      choices: replacements,
+      choices: replaceOptions,
     },
   ],
 
-  increment: [8, { number, id, path, by: int, choices: updates }],
+  increment: [8, { number, id, path, by: int, choices: updateOptions }],
 
-  touch: [9, { number, id, choices: updates }],
+  touch: [9, { number, id, choices: updateOptions }],
 
-  end: [10, { number, id, choices: ends }],
+  end: [10, { number, id, choices: endOptions }],
 
-  rotate: [11, { number, id, choices: rotations }],
+  rotate: [11, { number, id, choices: rotateOptions }],
 
   count: [12, { number }],
 
-  endAll: [13, { number, choices: ends }],
+  endAll: [13, { number, choices: endOptions }],
 
   /** Starts a scan of all sessions, and returns its first page. */
   scan: [14, { number }],
@@ -189,16 +189,16 @@ const fromClient = union({
   leave: [16, { scan: uint }],
 
   /** Logs a user in. */
-  elevate: [17, { number, id, subject, choices: elevations }],
+  elevate: [17, { number, id, subject, choices: elevateOptions }],
 
   isLive: [18, { number, handle: key }],
 
-  endHandle: [19, { number, handle: key, choices: ends }],
+  endHandle: [19, { number, handle: key, choices: endOptions }],
 
-  endOthers: [20, { number, id, choices: ends }],
+  endOthers: [20, { number, id, choices: endOptions }],
 
   /** `subject` is empty if `sid` alone selects the sessions. */
-  endSubject: [21, { number, subject, choices: subjectEnds }],
+  endSubject: [21, { number, subject, choices: endSubjectOptions }],
 
   /** Starts a scan of a subject's sessions, and returns its first page. */
   sessionsOf: [22, { number, subject }],
@@ -210,16 +210,23 @@ const fromClient = union({
   dropped: [24, { changes: uint }],
 
   /** See `LockCalls` of @sojourn/core. */
-  turn: [25, { number, handle: key, choices: turns }],
+  turn: [25, { number, handle: key, choices: lockOptions }],
 
   /** A `replace` of a few scalars. `at`: the position of a state that the client has, for the answer `revised`. */
   edit: [
     26,
-    { number, id, at: optional(written), edits: fieldEdits, counters: list(path, MAX_COUNTERS), choices: replacements },
+    {
+      number,
+      id,
+      at: optional(written),
+      edits: fieldEdits,
+      counters: list(path, MAX_COUNTERS),
+      choices: replaceOptions,
+    },
   ],
 
   /** See `RecentEndsCall` of @sojourn/core. */
-  recentEnds: [27, { number, choices: endReads }],
+  recentEnds: [27, { number, choices: recentEndsOptions }],
 })
 
 const fromServer = union({
@@ -258,10 +265,10 @@ const fromServer = union({
   changed: [3, { keys: list(key) }],
 
   /** A session under the requested id. `watched`: the server will report changes. */
-  found: [4, { number, watched: flag, ...shown }],
+  found: [4, { number, watched: flag, ...sessionWithIdentities }],
 
   /** A session with a new id. */
-  made: [5, { number, id, ...shown }],
+  made: [5, { number, id, ...sessionWithIdentities }],
 
   /** The session does not exist. */
   none: [6, { number }],
@@ -269,7 +276,7 @@ const fromServer = union({
   /** A number of sessions; for `end`, 1 if the session was live, otherwise 0. */
   counted: [7, { number, count: uint }],
 
-  page: [8, { number, sessions: list(struct({ key, ...answered })), isLast: flag }],
+  page: [8, { number, sessions: list(struct({ key, ...sessionFields })), isLast: flag }],
 
   /** A SojournError of the server. The message does not contain the code. */
   failed: [9, { number, code, message, details }],
@@ -281,14 +288,14 @@ const fromServer = union({
   drain: [10, {}],
 
   /** Replace `found` and `made` for clients with the capability `identity`. */
-  foundWho: [11, { number, watched: flag, ...shown, who }],
-  madeWho: [12, { number, id, ...shown, who }],
+  foundWho: [11, { number, watched: flag, ...sessionWithIdentities, who }],
+  madeWho: [12, { number, id, ...sessionWithIdentities, who }],
 
   /** A page of a subject's sessions. */
   pageOf: [13, { number, sessions: list(subjectSession), isLast: flag }],
 
   /** The number of ended sessions, and the regions that hold the end. */
-  receipt: [14, { number, ended: uint, regions: holders }],
+  receipt: [14, { number, ended: uint, regions: endStateByRegion }],
 
   /**
    * The servers that run the shards, sent after `welcome` and after each change. `owners` has, for each shard, the
@@ -334,6 +341,6 @@ export const writeFromServer = (out: ByteWriter, outgoing: FromServer): void => 
  * @throws FRAME_TOO_LARGE or FRAME_INVALID only
  */
 export const readFromClient = (frame: Uint8Array, maxFrameBytes: number): Generator<FromClient, undefined> =>
-  messagesIn(fromClient, frame, maxFrameBytes)
+  readMessages(fromClient, frame, maxFrameBytes)
 export const readFromServer = (frame: Uint8Array, maxFrameBytes: number): Generator<FromServer, undefined> =>
-  messagesIn(fromServer, frame, maxFrameBytes)
+  readMessages(fromServer, frame, maxFrameBytes)

@@ -3,7 +3,7 @@
  * requests to an older server, or to refuse them before they are sent.
  */
 import { boundedId, KEY_BYTES, TOKEN_BYTES } from '@sojourn/core/internal'
-import { NOTHING } from '../shape.js'
+import { NO_FIELDS } from '../shape.js'
 import type { WireOptions } from './calls.js'
 import { encodeData } from './data.js'
 import { editBytes, editedPart } from './field-edits.js'
@@ -41,12 +41,12 @@ const CAPABILITY_BY_OPTION: { readonly [choice in keyof WireOptions]: ClientCapa
 }
 
 /** True if a server needs the capability for this message. */
-export const needs = (message: FromClient, capability: ClientCapability): boolean => {
+export const needsCapability = (message: FromClient, capability: ClientCapability): boolean => {
   if (capability === 'identity' && IDENTITY_REQUESTS.has(message.type)) return true
   if (message.type === 'turn') return capability === 'turns'
   if (message.type === 'recentEnds') return capability === 'recentEnds'
   if (message.type === 'edit' && capability === 'edits') return true
-  if (!('choices' in message) || message.choices === NOTHING) return false
+  if (!('choices' in message) || message.choices === NO_FIELDS) return false
   const choices: WireOptions = message.choices
   if (capability === 'identity' && IDENTITY_REASONS.has(choices.reason)) return true
   if (capability === 'providerSessions' && choices.auth?.sid !== undefined) return true
@@ -60,14 +60,14 @@ export const needs = (message: FromClient, capability: ClientCapability): boolea
 }
 
 /** Removes the options that need a capability, for a server without it. */
-export const without = (message: FromClient, capability: ClientCapability): FromClient => {
+export const withoutCapability = (message: FromClient, capability: ClientCapability): FromClient => {
   const { auth, ...others } = (message as { readonly choices: WireOptions }).choices
   const choices = Object.entries(others).filter(
     ([name]) => CAPABILITY_BY_OPTION[name as keyof WireOptions] !== capability,
   )
   const { sid, ...proof } = auth ?? {}
-  const known = capability === 'providerSessions' ? proof : { ...proof, sid }
-  return { ...message, choices: { ...Object.fromEntries(choices), ...(auth && { auth: known }) } } as FromClient
+  const adapted = capability === 'providerSessions' ? proof : { ...proof, sid }
+  return { ...message, choices: { ...Object.fromEntries(choices), ...(auth && { auth: adapted }) } } as FromClient
 }
 
 /** Rewrites an `edit` as the equivalent `replace`, for a server without the capability `edits`. */
@@ -77,21 +77,31 @@ const asReplace = ({ number, id, edits, counters, choices }: EditRequest): FromC
 }
 
 /** Capabilities whose options are simply dropped for a server that lacks them. */
-const DISPENSABLE: readonly ClientCapability[] = ['objects', 'lists', 'providerSessions', 'formerLogins', 'routing']
+const OPTIONAL_CAPABILITIES: readonly ClientCapability[] = [
+  'objects',
+  'lists',
+  'providerSessions',
+  'formerLogins',
+  'routing',
+]
 
 /**
  * Adapts a message to the server's limits and capabilities. Overlong ids are shortened, because the server would refuse
  * the whole frame.
- * @param can returns true for the server's capabilities. Without `objects`, the server decides itself which objects
+ * @param hasCapability returns true for the server's capabilities. Without `objects`, the server decides itself which objects
  * were assigned. Without `lists`, it writes arrays whole. Without `providerSessions`, all sessions of the subject end.
  * Without `formerLogins`, the login counts as new. Without `routing`, a write is not retried
  */
-export const withinBounds = (message: FromClient, can: (capability: ClientCapability) => boolean): FromClient => {
+export const adaptToServer = (
+  message: FromClient,
+  hasCapability: (capability: ClientCapability) => boolean,
+): FromClient => {
   if (!('choices' in message)) return message
-  let known: FromClient = message.type === 'edit' && !can('edits') ? asReplace(message) : message
-  for (const capability of DISPENSABLE)
-    if (!can(capability) && needs(known, capability)) known = without(known, capability)
-  return 'id' in known && boundedId(known.id) !== known.id ? { ...known, id: boundedId(known.id) } : known
+  let adapted: FromClient = message.type === 'edit' && !hasCapability('edits') ? asReplace(message) : message
+  for (const capability of OPTIONAL_CAPABILITIES)
+    if (!hasCapability(capability) && needsCapability(adapted, capability))
+      adapted = withoutCapability(adapted, capability)
+  return 'id' in adapted && boundedId(adapted.id) !== adapted.id ? { ...adapted, id: boundedId(adapted.id) } : adapted
 }
 
 /** Returns the size of a request's variable parts: data and pointers. */

@@ -10,7 +10,7 @@ import type { WireReplaceOptions } from './shapes.js'
  * process.
  * @returns additional options for the call
  */
-export const takeRead = (
+export const restoreReadIdentities = (
   base: unknown,
   { within = [], lists }: Pick<WireReplaceOptions, 'within' | 'lists'>,
 ): object => {

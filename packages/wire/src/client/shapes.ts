@@ -26,7 +26,6 @@ import {
   hex,
   list,
   numbered,
-  type Of,
   optional,
   refuse,
   type Shape,
@@ -34,6 +33,7 @@ import {
   struct,
   text,
   uint,
+  type ValueOf,
   word,
 } from '../shape.js'
 import { MAX_SHARDS } from '../shard-of.js'
@@ -105,16 +105,16 @@ const writeId = struct({
   newId: optional(id),
 })
 
-export const reads = sparse({ read: level, timeoutMs: uint, after: written })
-const writes = sparse(write)
-export const updates = sparse({ ...update, writeId })
-export const patches = sparse({ ...update, atomic, writeId, merge })
+export const readOptions = sparse({ read: level, timeoutMs: uint, after: written })
+const writeOptions = sparse(write)
+export const updateOptions = sparse({ ...update, writeId })
+export const patchOptions = sparse({ ...update, atomic, writeId, merge })
 /** An object's identity: see `tokensOf` of @sojourn/core. */
 export const object = hex(TOKEN_BYTES)
 /**
  * `assigned`: objects that are new, not changed in place. `within`: the objects of the base, as the client read them.
  */
-export const replacements = sparse({
+export const replaceOptions = sparse({
   ...update,
   atomic,
   assigned: list(path, MAX_ASSIGNED),
@@ -130,8 +130,8 @@ export const replacements = sparse({
   lists: struct({ tokens: list(object), origins: list(struct({ path, from: list(uint) })) }),
 })
 /** `shard`: between the processes of a region, the shard whose sessions `endAll` ends. */
-export const ends = sparse({ ...write, reason: word(END_REASONS), shard: uint })
-export const creates = sparse({
+export const endOptions = sparse({ ...write, reason: word(END_REASONS), shard: uint })
+export const createOptions = sparse({
   ...write,
   id,
   idleTimeoutMs: uint,
@@ -143,13 +143,13 @@ export const creates = sparse({
   writeId,
   merge,
 })
-export const elevations = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint, writeId })
-export const rotations = sparse({ ...write, graceMs: uint, writeId })
+export const elevateOptions = sparse({ ...write, ...login, idleTimeoutMs: uint, maxLifetimeMs: uint, writeId })
+export const rotateOptions = sparse({ ...write, graceMs: uint, writeId })
 /**
  * `except`: handles of sessions to keep. `sid`: ends only sessions of this provider session. `ifKnown`: fails if it is
  * not known.
  */
-export const subjectEnds = sparse({
+export const endSubjectOptions = sparse({
   ...write,
   reason: word(END_REASONS),
   except: list(key, MAX_EXCEPT),
@@ -157,26 +157,26 @@ export const subjectEnds = sparse({
   ifKnown: flag,
   shard: uint,
 })
-export const turns = sparse({ step: word(LOCK_STEPS), ticket: instance, pollMs: uint, place: uint })
+export const lockOptions = sparse({ step: word(LOCK_STEPS), ticket: instance, pollMs: uint, place: uint })
 export const positions = list(written, MAX_SHARDS)
 export const endedHandles = list(key, MAX_RECENT_ENDS)
-export const endReads = sparse({ since: positions })
-export type WireEndReadOptions = Of<typeof endReads>
-export type WireLockOptions = Of<typeof turns>
-export type WireReadOptions = Of<typeof reads>
-export type WireWriteOptions = Of<typeof writes>
-export type WireUpdateOptions = Of<typeof updates>
-export type WirePatchOptions = Of<typeof patches>
-export type WireReplaceOptions = Of<typeof replacements>
-export type WireCreateOptions = Of<typeof creates>
-export type WireElevateOptions = Of<typeof elevations>
-export type WireRotateOptions = Of<typeof rotations>
-export type WireEndOptions = Of<typeof ends>
-export type WireSubjectEndOptions = Of<typeof subjectEnds>
+export const recentEndsOptions = sparse({ since: positions })
+export type WireEndReadOptions = ValueOf<typeof recentEndsOptions>
+export type WireLockOptions = ValueOf<typeof lockOptions>
+export type WireReadOptions = ValueOf<typeof readOptions>
+export type WireWriteOptions = ValueOf<typeof writeOptions>
+export type WireUpdateOptions = ValueOf<typeof updateOptions>
+export type WirePatchOptions = ValueOf<typeof patchOptions>
+export type WireReplaceOptions = ValueOf<typeof replaceOptions>
+export type WireCreateOptions = ValueOf<typeof createOptions>
+export type WireElevateOptions = ValueOf<typeof elevateOptions>
+export type WireRotateOptions = ValueOf<typeof rotateOptions>
+export type WireEndOptions = ValueOf<typeof endOptions>
+export type WireSubjectEndOptions = ValueOf<typeof endSubjectOptions>
 
-export const answered = { createdAt: uint, expiresAt: uint, data }
+export const sessionFields = { createdAt: uint, expiresAt: uint, data }
 /** `objects`: the identities of the objects and arrays in the data: see `tokensOf` of @sojourn/core. */
-export const shown = { ...answered, objects: list(object) }
+export const sessionWithIdentities = { ...sessionFields, objects: list(object) }
 
 const auth = struct({ time: uint, acr: optional(acr), amr })
 
@@ -198,7 +198,7 @@ export const who = sparse({
   /** With the capability `marks`: the copy is valid as long as the session has this version stamp. */
   mark: uint,
 })
-export type Who = Of<typeof who>
+export type WireLogin = ValueOf<typeof who>
 
 /** A session's new state, as the difference from one that the client has. The login and the ids are unchanged. */
 export const revision = struct({
@@ -210,7 +210,7 @@ export const revision = struct({
   mark: optional(uint),
   values: fieldValues,
 })
-export type Revision = Of<typeof revision>
+export type Revision = ValueOf<typeof revision>
 
 /** A session as shown to the subject's other devices. */
 export const subjectSession = struct({
@@ -222,7 +222,7 @@ export const subjectSession = struct({
 })
 
 /** Whether each region has stored an end. */
-export const holders = list(struct({ region: text(MAX_REGION_BYTES), isHeld: flag }), MAX_REGIONS)
+export const endStateByRegion = list(struct({ region: text(MAX_REGION_BYTES), isHeld: flag }), MAX_REGIONS)
 
 export const details = sparse({
   option: message,
@@ -233,7 +233,7 @@ export const details = sparse({
   mayHaveApplied: flag,
   limit: uint,
   state: word(['live', 'ended', 'expired']),
-  session: struct({ id, ...shown }),
+  session: struct({ id, ...sessionWithIdentities }),
   /** The login of that session. */
   who,
 })

@@ -1,5 +1,5 @@
 /** The compact form of writes and answers, which lists only the fields that changed. */
-import { type Data, sameValue, thaw, tokensOf } from '@sojourn/core/internal'
+import { type Data, mutableCopy, sameValue, tokensOf } from '@sojourn/core/internal'
 import { editsBetween } from '@sojourn/wire'
 import fc from 'fast-check'
 import { afterEach, expect, it } from 'vitest'
@@ -26,7 +26,7 @@ const START = { a: { a: { b: 1 }, n: 1 }, b: 'x', n: 0, list: [{ id: 1 }] }
 
 /** A path ends at the first value that is not an object. */
 const changed = (data: object, all: Changes): Plain => {
-  const next = thaw(data) as Plain
+  const next = mutableCopy(data) as Plain
   for (const [path, given] of all) {
     let object = next
     let depth = 0

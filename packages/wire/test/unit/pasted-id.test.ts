@@ -2,7 +2,7 @@
 import { createHmac } from 'node:crypto'
 import { newSessionId, sessionKey, systemRandom } from '@sojourn/core/internal'
 import { sessionCookie } from '@sojourn/identity'
-import { readPasted } from '@sojourn/wire/edge'
+import { parsePastedId } from '@sojourn/wire/edge'
 import { describe, expect, it } from 'vitest'
 
 const MADE = newSessionId(systemRandom)
@@ -27,25 +27,25 @@ describe('[CON-9] a text pasted into the session search', () => {
     ['a cookie of @fastify/session', `sessionId=${encodeURIComponent(signed(CHOSEN))}`, CHOSEN],
     ['a Cookie header', `Cookie: theme=dark; bad=%; connect.sid=${encodeURIComponent(`s:${signed(MADE)}`)}`, MADE],
   ])('is recognized as a session id if it is %s', (_, text, id) => {
-    const { form, handles } = readPasted(text)
+    const { form, handles } = parsePastedId(text)
     expect([form, handles[0]]).toEqual(['id', sessionKey(id)])
   })
 
   it.each([CHOSEN, `koa.sess=${CHOSEN}; lang=en`])(
     'is looked up as a possible id if it looks like an app-chosen one: %s',
     (text) => {
-      const { form, handles } = readPasted(text)
+      const { form, handles } = parsePastedId(text)
       expect([form, handles[0]]).toEqual(['token', sessionKey(CHOSEN)])
     },
   )
 
   it.each(['ada', '42', 'ada.lovelace.of.london@example.net', 'Ada King, Countess of Lovelace', '100%'])(
     'is treated as plain text, not as an id, if it is %s',
-    (text) => expect(readPasted(text)).toEqual({ form: 'text', handles: [sessionKey(text)] }),
+    (text) => expect(parsePastedId(text)).toEqual({ form: 'text', handles: [sessionKey(text)] }),
   )
 
   it('yields at most 16 candidate handles, however long it is', () => {
     const cookies = Array.from({ length: 50_000 }, (_, index) => `c=${CHOSEN}${index}`)
-    expect(readPasted(cookies.join('; ')).handles).toHaveLength(16)
+    expect(parsePastedId(cookies.join('; ')).handles).toHaveLength(16)
   })
 })

@@ -3,7 +3,7 @@
  * or a secret session id. Ids are converted to handles in the browser, so they are not sent to the server.
  */
 import type { AdminLine, Inspection } from '@sojourn/wire'
-import { readPasted } from '@sojourn/wire/edge'
+import { parsePastedId } from '@sojourn/wire/edge'
 import { ask, lines } from '../api.js'
 
 export const MAX_LISTED = 200
@@ -23,7 +23,7 @@ export const sessionsOf = async (subject: string) => {
 export const sessionOf = async (handle: string) =>
   ({ kind: 'session', handle, session: await ask('POST', 'inspect', { handle }) }) as const
 
-export const mayBeId = (text: string): boolean => readPasted(text).form !== 'text'
+export const mayBeId = (text: string): boolean => parsePastedId(text).form !== 'text'
 
 const firstKnown = async (handles: readonly string[]) => {
   for (const handle of handles) {
@@ -41,7 +41,7 @@ const subjectLike = async (text: string) => {
 
 /** Tries each interpretation of a text, since the three can look alike. Ids come first, so that they are not sent. */
 export const find = async (text: string): Promise<Found> => {
-  const { handles, form } = readPasted(text)
+  const { handles, form } = parsePastedId(text)
   const byId = await firstKnown(handles)
   if (form === 'id') return byId ?? { ...(await sessionOf(handles[0]!)), isById: true }
   if (form === 'token' && byId) return byId

@@ -3,7 +3,7 @@
  * updates as pending regions do.
  */
 import type { AdminReceipt } from '@sojourn/wire'
-import { fillReceipt } from '@sojourn/wire/edge'
+import { updateReceipt } from '@sojourn/wire/edge'
 import { useState } from 'preact/hooks'
 import { lines, pause, RETRY_MS } from '../api.js'
 import { count, dateTime, list } from '../format.js'
@@ -29,7 +29,7 @@ export const Receipt = ({ what, at, first }: ReceiptProps) => {
       for (; !isComplete && !signal.aborted; await pause(RETRY_MS))
         try {
           for await (const line of lines('GET', 'receipt', { waitMs: WAIT_MS }, signal))
-            setReceipt((known) => fillReceipt(known, line))
+            setReceipt((known) => updateReceipt(known, line))
         } catch {
           // The regions stay pending, and the console's shell reports the lost connection.
         }

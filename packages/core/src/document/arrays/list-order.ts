@@ -3,13 +3,13 @@
  * elements that were read, and decides the new order.
  */
 import type { ElementEdit, ListEdit } from '../edit.js'
-import { wasRead } from '../field-slot.js'
+import { isArrayThatWasRead } from '../field-slot.js'
 import { isContainer, itemIdOf, matchElements, NEW } from '../lineage.js'
 import { type Registers, scalarHash } from '../live.js'
-import type { Shown } from '../shown.js'
 import { asScalar, type Content, contentToValue, fromScalar } from '../value.js'
 import { valueIn } from '../view.js'
-import { type Element, idsOf, registersOf, searchIn, VALUE } from './list.js'
+import type { VisibleContent } from '../visible.js'
+import { createIndexFinder, type Element, idsOf, registersOf, VALUE } from './list.js'
 
 export const valueOfElement = ({ maps }: Element): unknown => valueIn(registersOf(maps), VALUE)
 
@@ -17,17 +17,21 @@ export const valueOfElement = ({ maps }: Element): unknown => valueIn(registersO
  * Finds each element that was read in the current list; an entry is undefined if its element has been removed. If
  * another array has replaced the one that was read, elements are matched by value.
  */
-export const elementsRead = (edit: ListEdit, shown: Shown, current: readonly Element[]): (Element | undefined)[] => {
+export const elementsRead = (
+  edit: ListEdit,
+  visible: VisibleContent,
+  current: readonly Element[],
+): (Element | undefined)[] => {
   const { was, isDeclared } = edit
   if (!Array.isArray(was)) return []
-  if (!wasRead(edit, shown))
+  if (!isArrayThatWasRead(edit, visible))
     return matchElements(current.map(valueOfElement), was, [], isDeclared).map((at) => current[at])
-  const indexOf = searchIn(current.map(({ id }) => id))
+  const indexOf = createIndexFinder(current.map(({ id }) => id))
   return idsOf(was).map((id) => current[indexOf(id)])
 }
 
 /** Returns the elements that other writers have added since the read. */
-export const othersIn = (current: readonly Element[], read: readonly (Element | undefined)[]): Element[] => {
+export const addedByOthers = (current: readonly Element[], read: readonly (Element | undefined)[]): Element[] => {
   const others: (Element | undefined)[] = current.slice()
   for (const element of read) if (element) others[element.index] = undefined
   return others.filter((element) => element !== undefined)
@@ -46,8 +50,8 @@ export const withoutDuplicateAdds = (
 ): readonly ElementEdit[] => {
   if (others.length === 0) return edits
   const added = edits.map((one) => (one.from === undefined ? contentToValue(one.value) : undefined))
-  const twins = matchElements(others.map(valueOfElement), added, [], false)
-  return edits.filter((_, index) => twins[index] === NEW)
+  const duplicateIndexes = matchElements(others.map(valueOfElement), added, [], false)
+  return edits.filter((_, index) => duplicateIndexes[index] === NEW)
 }
 
 /** Returns a function that derives ids from values, so that equal values added in two regions become one element. */
@@ -72,15 +76,15 @@ export type OrderedElement =
  * Returns the list after an edit. New and moved elements follow the nearest preceding element that has not moved. Those
  * at the end of the array go to the end of the list.
  * @param read the result of {@link elementsRead}
- * @param others the result of {@link othersIn}
+ * @param others the result of {@link addedByOthers}
  */
-export const arrange = (
+export const arrangeElements = (
   edits: readonly ElementEdit[],
   read: readonly (Element | undefined)[],
   others: readonly Element[],
 ): OrderedElement[] => {
   const isStaying = longestIncreasingRun(edits)
-  const lastStaying = isStaying.lastIndexOf(true)
+  const lastStayingIndex = isStaying.lastIndexOf(true)
   const slots: OrderedElement[] = []
   const last: OrderedElement[] = []
   /** Runs of consecutive slots, by the current index of their first element. */
@@ -88,7 +92,7 @@ export const arrange = (
   for (const element of others) runs[element.index] = [{ element, isMoved: false }]
   let run = slots
   edits.forEach((edit, index) => {
-    if (index > lastStaying) run = last
+    if (index > lastStayingIndex) run = last
     const element = edit.from === undefined ? undefined : read[edit.from]
     if (edit.from === undefined) run.push({ element: undefined, value: edit.value })
     else if (element && !isStaying[index]) run.push({ element, isMoved: true })
@@ -116,7 +120,7 @@ const longestIncreasingRun = (edits: readonly ElementEdit[]): boolean[] => {
     if (low > 0) previous[index] = ends[low - 1]
     ends[low] = index
   })
-  const isRising = edits.map(() => false)
-  for (let index = ends.at(-1); index !== undefined; index = previous[index]) isRising[index] = true
-  return isRising
+  const isInRun = edits.map(() => false)
+  for (let index = ends.at(-1); index !== undefined; index = previous[index]) isInRun[index] = true
+  return isInRun
 }

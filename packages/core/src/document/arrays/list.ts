@@ -10,10 +10,10 @@ import type { Change, Op, OpId } from '../automerge/op.js'
 import { elementIdsOf } from '../identity.js'
 import { isMap, type LiveMap, type LiveOp, type Registers, TAG_KEY } from '../live.js'
 import { keysOf, type Pointer } from '../pointer.js'
-import { shownAt } from '../shown.js'
 import { type Content, contentOf, isContentMap, isPlainObject, lengthFault, listTag } from '../value.js'
+import { visibleAt } from '../visible.js'
 import { converterOf } from './conversion.js'
-import { firstPosition } from './position.js'
+import { initialPosition } from './position.js'
 
 /** The keys of an element's map. */
 export const POSITION = 'p'
@@ -39,32 +39,32 @@ export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
     registers.forEach((register, id) => {
       if (id === TAG_KEY || (at > 0 && objects.findIndex((other) => other.has(id)) < at)) return
       const isAlone = objects.length === 1 && register.length === 1 && isMap(register[0]!)
-      add(id, isAlone ? (register as readonly LiveMap[]) : shownAt(objects, id)?.maps)
+      add(id, isAlone ? (register as readonly LiveMap[]) : visibleAt(objects, id)?.maps)
     })
   })
-  if (elements.every((element, at) => at === 0 || inOrder(elements[at - 1]!, element) < 0)) return elements
-  for (const [index, element] of elements.sort(inOrder).entries()) element.index = index
+  if (elements.every((element, at) => at === 0 || compareElements(elements[at - 1]!, element) < 0)) return elements
+  for (const [index, element] of elements.sort(compareElements).entries()) element.index = index
   return elements
 }
 
-const inOrder = (a: Element, b: Element): number =>
+const compareElements = (a: Element, b: Element): number =>
   a.position < b.position || (a.position === b.position && a.id < b.id) ? -1 : 1
 
 const positionOf = (maps: readonly LiveMap[]): unknown => {
-  const known = maps.length === 1 ? maps[0]!.value.position : undefined
-  if (known !== undefined) return known
+  const cached = maps.length === 1 ? maps[0]!.value.position : undefined
+  if (cached !== undefined) return cached
   const fields = registersOf(maps)
-  return shownAt(fields, VALUE) && shownAt(fields, POSITION)?.top.value
+  return visibleAt(fields, VALUE) && visibleAt(fields, POSITION)?.top.value
 }
 
 /** Returns a search for the index of an id. It builds a table only if the ids come out of order, or skip several. */
-export const searchIn = (ids: readonly string[]): ((id: string) => number) => {
+export const createIndexFinder = (ids: readonly string[]): ((id: string) => number) => {
   let next = 0
   let indexes: Map<string, number> | undefined
   return (id) => {
     if (ids[next + 1] === id) next++
     if (ids[next] === id) return next++
-    indexes ??= new Map(ids.map((one, index) => [one, index]))
+    indexes ??= new Map(ids.map((other, index) => [other, index]))
     next = (indexes.get(id) ?? -1) + 1
     return next - 1
   }
@@ -76,11 +76,11 @@ export const keysIn = (objects: readonly Registers[]): Iterable<string> =>
 export const registersOf = (maps: readonly LiveMap[]): Registers[] => maps.map((map) => map.value.registers)
 
 /** The id that an element gets when its array becomes a list. */
-const firstId = (index: number): string => (index + 1).toString(16)
+const initialElementId = (index: number): string => (index + 1).toString(16)
 
 /** The id of each element of an array that was read. */
 export const idsOf = (array: readonly unknown[]): readonly string[] =>
-  elementIdsOf(array) ?? array.map((_, index) => firstId(index))
+  elementIdsOf(array) ?? array.map((_, index) => initialElementId(index))
 
 /** Larger arrays stay one value, because each write to a list reads all of its operations. */
 const MAX_ELEMENTS = 2_048
@@ -90,9 +90,9 @@ const MAX_DEPTH = 64
 
 /** True if an array is small and shallow enough to be stored as a list. This does not validate its values. */
 export const fitsList = (array: readonly unknown[], path: Pointer, maxKeyBytes = Number.POSITIVE_INFINITY): boolean => {
-  let left = MAX_VALUES
+  let valuesLeft = MAX_VALUES
   const fits = (value: unknown, depth: number): boolean => {
-    if (--left < 0 || depth > MAX_DEPTH) return false
+    if (--valuesLeft < 0 || depth > MAX_DEPTH) return false
     if (typeof value !== 'object') return true
     if (Array.isArray(value)) return value.every((item) => fits(item, depth + 1))
     if (!isPlainObject(value)) return true
@@ -119,7 +119,7 @@ export const conversionOf = (obj: OpId | undefined, key: string, array: LiveOp, 
   }
   const list = new Map<string, Content>([[TAG_KEY, listTag('')]])
   for (const [index, value] of values.entries())
-    list.set(firstId(index), elementContent(firstPosition(index), contentOfElement(value)))
+    list.set(initialElementId(index), elementContent(initialPosition(index), contentOfElement(value)))
   put(obj, key, list)
   return { actor, seq: 1, startOp, deps: [], ops }
 }

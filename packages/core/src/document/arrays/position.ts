@@ -10,14 +10,14 @@ const BASE = DIGITS.length
 
 /** The first digits count up for appends and down for prepends, so that a queue keeps short positions. */
 const HEAD_DIGITS = 4
-const HEADS = BASE ** HEAD_DIGITS
+const HEAD_COUNT = BASE ** HEAD_DIGITS
 const TAG_DIGITS = 4
 
 /** A gap that needs a longer prefix counts as full. The neighbours are then repositioned until a short prefix fits. */
-const MAX_PREFIX = 32
-const SHORT_PREFIX = 12
+const MAX_PREFIX_DIGITS = 32
+const SHORT_PREFIX_DIGITS = 12
 
-const digitsOf = (number: number, count: number): string => {
+const encodeDigits = (number: number, count: number): string => {
   let text = ''
   for (let left = number; text.length < count; left = Math.floor(left / BASE)) text = DIGITS[left % BASE] + text
   return text
@@ -32,16 +32,16 @@ const headOf = (position: string): number => {
 }
 
 /** The position of an element of an array that becomes a list. */
-export const firstPosition = (index: number): string => digitsOf(HEADS / 2 + index, HEAD_DIGITS)
+export const initialPosition = (index: number): string => encodeDigits(HEAD_COUNT / 2 + index, HEAD_DIGITS)
 
 /** Returns a prefix that sorts between two positions with any suffix, or undefined if the gap is full. */
 const prefixBetween = (left: string | undefined, right: string | undefined): string | undefined => {
   if (left === undefined || right === undefined) {
-    const head = left !== undefined ? headOf(left) + 1 : right !== undefined ? headOf(right) - 1 : HEADS / 2
-    if (head >= 0 && head < HEADS) return digitsOf(head, HEAD_DIGITS)
+    const head = left !== undefined ? headOf(left) + 1 : right !== undefined ? headOf(right) - 1 : HEAD_COUNT / 2
+    if (head >= 0 && head < HEAD_COUNT) return encodeDigits(head, HEAD_DIGITS)
   }
   let prefix = ''
-  for (let bound = right; prefix.length < MAX_PREFIX; ) {
+  for (let bound = right; prefix.length < MAX_PREFIX_DIGITS; ) {
     const low = digitAt(left ?? '', prefix.length)
     const high = bound === undefined ? BASE : digitAt(bound, prefix.length)
     if (high < low || high < 0) return undefined
@@ -59,21 +59,21 @@ const prefixBetween = (left: string | undefined, right: string | undefined): str
  */
 export const fillPositions = (given: readonly (string | undefined)[], seed: number): string[] => {
   const positions = [...given]
-  const tag = digitsOf(seed, TAG_DIGITS)
+  const tag = encodeDigits(seed, TAG_DIGITS)
   for (let to = 0; to < positions.length; to++) {
     if (positions[to] !== undefined) continue
     let from = to
     let prefix: string | undefined
-    for (let reach = 0; prefix === undefined; reach = 2 * reach || 1) {
-      from = Math.max(0, from - reach)
-      to = Math.min(positions.length, to + reach)
+    for (let radius = 0; prefix === undefined; radius = 2 * radius || 1) {
+      from = Math.max(0, from - radius)
+      to = Math.min(positions.length, to + radius)
       while (to < positions.length && positions[to] === undefined) to++
       prefix = prefixBetween(positions[from - 1], positions[to])
-      if (reach > 0 && prefix !== undefined && prefix.length > SHORT_PREFIX) prefix = undefined
+      if (radius > 0 && prefix !== undefined && prefix.length > SHORT_PREFIX_DIGITS) prefix = undefined
     }
     let width = 0
     while (BASE ** width < to - from) width++
-    for (let at = from; at < to; at++) positions[at] = prefix + tag + digitsOf(at - from, width)
+    for (let at = from; at < to; at++) positions[at] = prefix + tag + encodeDigits(at - from, width)
   }
   return positions as string[]
 }

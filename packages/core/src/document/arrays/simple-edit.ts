@@ -9,59 +9,60 @@ import { childOf, type Pointer, type PointerSet } from '../pointer.js'
 import { sameValue } from '../value.js'
 
 /** The fields that options declare as merging. A change to one of them does not count as a change of its item. */
-interface Declared {
+interface MergingFields {
   readonly counters?: PointerSet | undefined
   readonly merge?: PointerSet | undefined
 }
 
 /** True if a value, or any field inside it, is declared as a counter or in `merge`. */
-export const holdsDeclared = (value: unknown, path: Pointer, declared: Declared): boolean =>
+export const hasMergingField = (value: unknown, path: Pointer, merging: MergingFields): boolean =>
   isContainer(value)
-    ? declared.merge?.has(path) === true ||
-      Object.entries(value).some(([key, inner]) => holdsDeclared(inner, childOf(path, key), declared))
-    : isInteger(value) && declared.counters?.has(path) === true
+    ? merging.merge?.has(path) === true ||
+      Object.entries(value).some(([key, inner]) => hasMergingField(inner, childOf(path, key), merging))
+    : isInteger(value) && merging.counters?.has(path) === true
 
 /** True if two values are equal, apart from their declared fields. */
-export const isUnchanged = (was: unknown, is: unknown, path: Pointer, declared: Declared): boolean => {
-  if (sameValue(was, is)) return true
-  const { counters, merge } = declared
-  if (!(counters || merge) || !isContainer(was) || !isContainer(is)) return false
-  if (Array.isArray(was) ? !Array.isArray(is) || was.length !== is.length : Array.isArray(is)) return false
-  return Object.keys({ ...was, ...is }).every((key) => {
-    const [old, value] = [was, is].map((one) => (Object.hasOwn(one, key) ? Reflect.get(one, key) : undefined))
+export const isUnchanged = (was: unknown, current: unknown, path: Pointer, merging: MergingFields): boolean => {
+  if (sameValue(was, current)) return true
+  const { counters, merge } = merging
+  if (!(counters || merge) || !isContainer(was) || !isContainer(current)) return false
+  if (Array.isArray(was) ? !Array.isArray(current) || was.length !== current.length : Array.isArray(current))
+    return false
+  return Object.keys({ ...was, ...current }).every((key) => {
+    const [old, value] = [was, current].map((side) => (Object.hasOwn(side, key) ? Reflect.get(side, key) : undefined))
     const at = childOf(path, key)
     const isCount = isInteger(value) && (old === undefined || isInteger(old)) && counters?.has(at)
-    return isCount || merge?.has(at) || isUnchanged(old, value, at, declared)
+    return isCount || merge?.has(at) || isUnchanged(old, value, at, merging)
   })
 }
 
 /**
  * Returns each item's index in the array that was read, or undefined if the edit is not a simple one.
- * @param known the origins that are known by reference
+ * @param knownOrigins the origins that are known by reference
  * @param isEqual compares two items by their indexes
  */
 export const simpleOrigins = (
   base: readonly unknown[],
   next: readonly unknown[],
-  known: Origins,
+  knownOrigins: Origins,
   isEqual: (from: number, index: number) => boolean,
   path: Pointer,
-  declared: Declared,
+  merging: MergingFields,
 ): Origins | undefined => {
-  const continues = (from: number, index: number) =>
-    ((known[index] ?? NEW) === NEW || known[index] === from) &&
-    (isEqual(from, index) || isUnchanged(base[from], next[index], `${path}/${index}`, declared))
-  const more = next.length - base.length
-  if (more > 0) {
-    const start = [0, more].find((at) => base.every((_, from) => continues(from, at + from)))
+  const isSameItem = (from: number, index: number) =>
+    ((knownOrigins[index] ?? NEW) === NEW || knownOrigins[index] === from) &&
+    (isEqual(from, index) || isUnchanged(base[from], next[index], `${path}/${index}`, merging))
+  const addedCount = next.length - base.length
+  if (addedCount > 0) {
+    const start = [0, addedCount].find((at) => base.every((_, from) => isSameItem(from, at + from)))
     if (start === undefined) return undefined
     return next.map((_, index) => (index >= start && index < start + base.length ? index - start : NEW))
   }
   const origins: number[] = []
-  let changed = 0
+  let changedCount = 0
   for (let from = 0; from < base.length && origins.length < next.length; from++) {
-    if (continues(from, origins.length)) origins.push(from)
-    else if (more === 0 && (declared.counters?.has(`${path}/${from}`) || changed++ === 0)) origins.push(from)
+    if (isSameItem(from, origins.length)) origins.push(from)
+    else if (addedCount === 0 && (merging.counters?.has(`${path}/${from}`) || changedCount++ === 0)) origins.push(from)
   }
   return origins.length === next.length ? origins : undefined
 }

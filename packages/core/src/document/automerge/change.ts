@@ -21,12 +21,12 @@ const MAGIC = [0x85, 0x6f, 0x4a, 0x83] as const
 const CHUNK_CHANGE = 1
 const CHUNK_DEFLATED = 2
 /** The length of the magic bytes and the checksum, which the hash does not cover. */
-export const UNHASHED = 8
+export const UNHASHED_BYTES = 8
 const ACTOR_BYTES = 16
 /** The start of a change chunk. The checksum replaces the zeros. */
-export const HEAD = Uint8Array.of(...MAGIC, 0, 0, 0, 0, CHUNK_CHANGE)
+export const CHUNK_HEADER = Uint8Array.of(...MAGIC, 0, 0, 0, 0, CHUNK_CHANGE)
 
-const hashOf = (bytes: Uint8Array): ChangeHash => digest('sha256', bytes.subarray(UNHASHED), 'hex')
+const hashOf = (bytes: Uint8Array): ChangeHash => digest('sha256', bytes.subarray(UNHASHED_BYTES), 'hex')
 
 /** The first four bytes of the hash. */
 const checksumOf = (hash: ChangeHash): number => wordOf(hash, 0) >>> 0
@@ -57,7 +57,7 @@ export const encodeChange = (change: Change): EncodedChange => {
   content.uint(others.length)
   for (const other of others) content.u8(ACTOR_BYTES).hex(other)
   writeOps(content, columns, change, others)
-  chunk.raw(HEAD).uint(content.length + columns.length)
+  chunk.raw(CHUNK_HEADER).uint(content.length + columns.length)
   chunk.append(content).append(columns)
   const bytes = chunk.take()
   const hash = hashOf(bytes)
@@ -92,13 +92,13 @@ export const decodeChange = (
   const type = reader.u8()
   if (type === CHUNK_DEFLATED) reader.fail('the change is compressed')
   if (type !== CHUNK_CHANGE) reader.fail(`the chunk is of type ${type}, not a change`)
-  const announced = reader.uint()
-  if (announced !== reader.left) reader.fail(`${announced} bytes are announced, ${reader.left} are left`)
+  const declaredLength = reader.uint()
+  if (declaredLength !== reader.left) reader.fail(`${declaredLength} bytes are announced, ${reader.left} are left`)
   const hash = hashOf(bytes)
   if (checksumOf(hash) !== checksum) reader.fail('the checksum is wrong')
 
   const deps: ChangeHash[] = []
-  for (let left = reader.uint(limits.maxDeps); left > 0; left--) {
+  for (let remaining = reader.uint(limits.maxDeps); remaining > 0; remaining--) {
     const dep = reader.hex(32)
     if (deps.length > 0 && dep <= deps[deps.length - 1]!) reader.fail('the dependencies are not in order')
     deps.push(dep)
@@ -110,7 +110,7 @@ export const decodeChange = (
   const time = reader.int()
   if (time < 0 || reader.uint() !== 0) reader.fail('the change has a negative time or a message')
   const actors: ActorId[] = [actor]
-  for (let left = reader.uint(limits.maxPreds); left > 0; left--) {
+  for (let remaining = reader.uint(limits.maxPreds); remaining > 0; remaining--) {
     const other = readActor(reader)
     if (other === actor || (actors.length > 1 && other <= actors[actors.length - 1]!))
       reader.fail('the actors are not in order')

@@ -84,7 +84,7 @@ const readRuns = <T extends number | string>(
   const end = reader.offset + size
   const values: (T | null)[] = []
   let previous: T | null | undefined
-  let literal = false
+  let isInLiteralRun = false
   while (reader.offset < end) {
     const count = reader.int()
     if (count === 1 || (count === 0 && !mayBeNull)) reader.fail('a column has a null, or a repetition of one')
@@ -94,22 +94,22 @@ const readRuns = <T extends number | string>(
       if (length === 0 || previous === null) reader.fail('a column has an empty row of nulls, or splits one')
       for (let index = 0; index < length; index++) values.push(null)
       previous = null
-      literal = false
+      isInLiteralRun = false
     } else if (count > 0) {
       const value = read(reader, bound)
       if (value === previous) reader.fail('a column splits a repetition')
       for (let index = 0; index < length; index++) values.push(value)
       previous = value
-      literal = false
+      isInLiteralRun = false
     } else {
-      if (literal) reader.fail('a column splits a row of single values')
+      if (isInLiteralRun) reader.fail('a column splits a row of single values')
       for (let index = 0; index < length; index++) {
         const value = read(reader, bound)
         if (value === previous) reader.fail('a column spells out a repetition')
         values.push(value)
         previous = value
       }
-      literal = true
+      isInLiteralRun = true
     }
   }
   if (reader.offset !== end) reader.fail('a value runs past the end of its column')

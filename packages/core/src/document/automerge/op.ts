@@ -24,7 +24,7 @@ export interface OpId {
 export type Scalar = null | boolean | string | number | Date | Uint8Array
 
 /** The field that an operation applies to, and the operations that it overwrites. */
-interface Placed {
+interface OpTarget {
   /** The operation that created the map; undefined for the root. */
   readonly obj: OpId | undefined
   readonly key: string
@@ -32,10 +32,10 @@ interface Placed {
 }
 
 export type Op =
-  | ({ readonly action: 'make' } & Placed)
-  | ({ readonly action: 'set'; readonly value: Scalar } & Placed)
-  | ({ readonly action: 'del' } & Placed)
-  | ({ readonly action: 'inc'; readonly value: number } & Placed)
+  | ({ readonly action: 'make' } & OpTarget)
+  | ({ readonly action: 'set'; readonly value: Scalar } & OpTarget)
+  | ({ readonly action: 'del' } & OpTarget)
+  | ({ readonly action: 'inc'; readonly value: number } & OpTarget)
 
 /** A change has the operations `startOp@actor`, `startOp+1@actor`, and so on. */
 export interface Change {

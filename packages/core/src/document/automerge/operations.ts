@@ -34,32 +34,32 @@ import {
 } from './operation-columns.js'
 
 // Shared by all calls, because encoding is synchronous.
-const values = new ByteWriter()
+const valueWriter = new ByteWriter()
 
 /** Writes an integer. It rejects NaN, the time of an invalid date, on which the LEB128 loop would never end. */
 const writeInteger = (value: number): void => {
   if (!Number.isSafeInteger(value)) throw new SojournError('CHANGE_INVALID', `${value} is not a safe integer`)
-  values.int(value)
+  valueWriter.int(value)
 }
 
 /** Writes a value and returns its type. */
 const writeScalar = (value: Scalar): number => {
   if (typeof value === 'string') {
-    values.rawText(value)
+    valueWriter.rawText(value)
     return STR
   }
   if (typeof value === 'number') {
     if (isInteger(value)) {
-      values.int(value)
+      valueWriter.int(value)
       return COUNTER
     }
-    values.f64(value)
+    valueWriter.f64(value)
     return F64
   }
   if (value === null) return NULL
   if (typeof value === 'boolean') return value ? TRUE : FALSE
   if (value instanceof Uint8Array) {
-    values.raw(value)
+    valueWriter.raw(value)
     return BYTES
   }
   writeInteger(value.getTime())
@@ -69,10 +69,10 @@ const writeScalar = (value: Scalar): number => {
 /** Writes the operation's value and returns its metadata. */
 const writeValue = (op: Op): number => {
   if (op.action === 'del' || op.action === 'make') return NULL
-  const before = values.length
+  const before = valueWriter.length
   if (op.action === 'inc') writeInteger(op.value)
   const type = op.action === 'inc' ? INT : writeScalar(op.value)
-  return (values.length - before) * 16 + type
+  return (valueWriter.length - before) * 16 + type
 }
 
 const NO_ACTORS: readonly ActorId[] = Object.freeze([])
@@ -81,16 +81,20 @@ const NO_ACTORS: readonly ActorId[] = Object.freeze([])
 export const otherActors = (change: Change): readonly ActorId[] => {
   let others: ActorId[] | undefined
   for (const { obj, pred } of change.ops) {
-    others = withOther(others, obj, change.actor)
-    for (const one of pred) others = withOther(others, one, change.actor)
+    others = addOtherActor(others, obj, change.actor)
+    for (const predId of pred) others = addOtherActor(others, predId, change.actor)
   }
   return others === undefined ? NO_ACTORS : others.sort()
 }
 
-const withOther = (others: ActorId[] | undefined, named: OpId | undefined, author: ActorId): ActorId[] | undefined => {
-  if (named === undefined || named.actor === author || others?.includes(named.actor)) return others
-  if (others === undefined) return [named.actor]
-  others.push(named.actor)
+const addOtherActor = (
+  others: ActorId[] | undefined,
+  reference: OpId | undefined,
+  author: ActorId,
+): ActorId[] | undefined => {
+  if (reference === undefined || reference.actor === author || others?.includes(reference.actor)) return others
+  if (others === undefined) return [reference.actor]
+  others.push(reference.actor)
   return others
 }
 
@@ -125,9 +129,9 @@ const columnsOf = (ops: readonly Op[], others: readonly ActorId[]) => {
     if (pred.length === 0) continue
     predActors ??= []
     predCounters ??= []
-    for (const one of pred.length > 1 ? pred.toSorted(compareOpIds) : pred) {
-      predActors.push(indexes?.get(one.actor) ?? 0)
-      predCounters.push(one.counter)
+    for (const predId of pred.length > 1 ? pred.toSorted(compareOpIds) : pred) {
+      predActors.push(indexes?.get(predId.actor) ?? 0)
+      predCounters.push(predId.counter)
     }
   }
   return { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predCounters }
@@ -148,44 +152,44 @@ export const writeOps = (
     return
   }
   // A failed call may have left partial output.
-  values.clear()
+  valueWriter.clear()
   const { keys, actions, metas, predCounts, objectActors, objectCounters, predActors, predCounters } = columnsOf(
     ops,
     others,
   )
-  const hasValues = values.length > 0
+  const hasValues = valueWriter.length > 0
   header.uint(COLUMNS.length - (objectActors ? 0 : 2) - (hasValues ? 0 : 1) - (predActors ? 0 : 2))
 
   let start = 0
-  const close = (column: number): void => {
+  const endColumn = (column: number): void => {
     header.u8(column).uint(columns.length - start)
     start = columns.length
   }
   if (objectActors && objectCounters) {
     writeNullableUints(columns, objectActors)
-    close(OBJECT_ACTOR)
+    endColumn(OBJECT_ACTOR)
     writeNullableUints(columns, objectCounters)
-    close(OBJECT_COUNTER)
+    endColumn(OBJECT_COUNTER)
   }
   writeTexts(columns, keys)
-  close(KEY)
+  endColumn(KEY)
   // A boolean column alternates counts of false and true; here, all values are false.
   columns.uint(keys.length)
-  close(INSERT)
+  endColumn(INSERT)
   writeUints(columns, actions)
-  close(ACTION)
+  endColumn(ACTION)
   writeUints(columns, metas)
-  close(VALUE_META)
+  endColumn(VALUE_META)
   if (hasValues) {
-    columns.append(values)
-    close(VALUE_RAW)
+    columns.append(valueWriter)
+    endColumn(VALUE_RAW)
   }
   writeUints(columns, predCounts)
-  close(PRED_COUNT)
+  endColumn(PRED_COUNT)
   if (predActors && predCounters) {
     writeUints(columns, predActors)
-    close(PRED_ACTOR)
+    endColumn(PRED_ACTOR)
     writeDeltas(columns, predCounters)
-    close(PRED_COUNTER)
+    endColumn(PRED_COUNTER)
   }
 }

@@ -171,7 +171,7 @@ const readPreds = (
   const counts = readUints(reader, sizes[7]!, count, maxPreds)
   if (counts.length !== count) reader.fail('the columns differ in their number of values')
   let total = 0
-  for (const each of counts) total += each
+  for (const predCount of counts) total += predCount
   if (total > maxPreds) reader.fail(`there are more than ${maxPreds} predecessors`)
   const preds = {
     counts,
@@ -183,16 +183,16 @@ const readPreds = (
   return preds
 }
 
-const checkNamed = (
+const checkAllActorsUsed = (
   reader: ByteReader,
   actors: readonly ActorId[],
   predActors: readonly number[],
   objectActors: readonly (number | null)[],
 ): void => {
   if (actors.length === 1) return
-  const named = new Set<number | null>(predActors).add(0)
-  for (const actor of objectActors) if (actor !== null) named.add(actor)
-  if (named.size !== actors.length) reader.fail('an actor is listed that no operation names')
+  const usedActors = new Set<number | null>(predActors).add(0)
+  for (const actor of objectActors) if (actor !== null) usedActors.add(actor)
+  if (usedActors.size !== actors.length) reader.fail('an actor is listed that no operation names')
 }
 
 /**
@@ -225,7 +225,7 @@ export const readOps = (
   const operands = readOperands(reader, sizes, actions, count)
   const preds = readPreds(reader, sizes, count, actors.length, limits)
   reader.end()
-  checkNamed(reader, actors, preds.actors, objectActors)
+  checkAllActorsUsed(reader, actors, preds.actors, objectActors)
 
   const ops: Op[] = []
   let pred = 0

@@ -8,12 +8,12 @@ import type { ActorId, Scalar } from '../automerge/op.js'
 import { compareOpIds, isInteger } from '../automerge/op.js'
 import { MAX_COUNTER } from '../automerge/operation-columns.js'
 import { type Fold, type Head, MAX_MAP_DEPTH, type Seen } from '../fold.js'
-import type { LiveMap, LiveOp, Lost, LostMap, Register, Registers } from '../live.js'
-import { hasListTag, isInitialOp, isMap, liveOp, MapNode, NOTHING_LOST, nameOf, TAG_KEY } from '../live.js'
+import type { LiveMap, LiveOp, Register, Registers, SummaryMap, ValueSummary } from '../live.js'
+import { formatOpId, hasListTag, isInitialOp, isMap, liveOp, MapNode, NOTHING_OVERWRITTEN, TAG_KEY } from '../live.js'
 import { internSegment, segmentFault } from '../pointer.js'
 import { scalarFault } from '../value.js'
 import { DocumentCursor } from './cursor.js'
-import { ACTOR_BYTES, HASH_BYTES, LOST_BYTES, SCALAR, TIMED } from './layout.js'
+import { ACTOR_BYTES, HASH_BYTES, SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
 
 /**
  * The limit for sequences and operation numbers. Writers have lower limits, so that every document can be read back.
@@ -36,7 +36,7 @@ export const decodeDocument = (bytes: Uint8Array): Fold =>
  * Visits the first eight bytes of each head's hash as two 32-bit words, in order. It decodes nothing else, because it
  * runs at every commit.
  */
-export const eachHeadWord = (document: Uint8Array, visit: (word: number) => void): void => {
+export const forEachHeadWord = (document: Uint8Array, visit: (word: number) => void): void => {
   let at = afterUint(document, 0)
   for (let left = uintAt(document, 0); left > 0; left--) at = afterUint(document, afterUint(document, at + ACTOR_BYTES))
   let left = uintAt(document, at)
@@ -86,10 +86,10 @@ const writeRegisters = (out: ByteWriter, registers: Registers, actorIndexes: Act
 type ActorIndexes = ReadonlyMap<ActorId, number>
 
 /** Reads a document, and validates it unless `trusted` is given: a cursor on the same, already validated bytes. */
-export const readDocument = (from: ByteReader, { maxKeyBytes }: DocumentLimits, trusted?: DocumentCursor): Fold => {
-  const { actors, seen, heads } = readFrontier(from)
-  const reading: DocumentReading = { actors, seen, maps: trusted ? undefined : new Set(), maxKeyBytes, trusted }
-  return { seen, heads, registers: readRegisters(from, reading, ROOT) }
+export const readDocument = (reader: ByteReader, { maxKeyBytes }: DocumentLimits, trusted?: DocumentCursor): Fold => {
+  const { actors, seen, heads } = readFrontier(reader)
+  const context: DecodeContext = { actors, seen, maps: trusted ? undefined : new Set(), maxKeyBytes, trusted }
+  return { seen, heads, registers: readRegisters(reader, context, ROOT) }
 }
 
 /**
@@ -97,46 +97,46 @@ export const readDocument = (from: ByteReader, { maxKeyBytes }: DocumentLimits, 
  * and encodes only the elements that it changes.
  */
 class EncodedNode extends MapNode {
-  readonly #reading: DocumentReading
-  readonly #within: EnclosingMap
+  readonly #context: DecodeContext
+  readonly #enclosing: EnclosingMap
   /** The offsets of its key, of its fields, and of their end. */
   readonly #keyAt: number
-  readonly #from: number
-  readonly #to: number
+  readonly #fieldsAt: number
+  readonly #endAt: number
   readonly #latestTime: number
   readonly #position: string | undefined
   #registers: Registers | undefined
 
   constructor(
-    from: ByteReader,
-    reading: DocumentReading,
-    within: EnclosingMap,
+    reader: ByteReader,
+    context: DecodeContext,
+    enclosing: EnclosingMap,
     keyAt: number,
     isFresh: boolean,
-    lost: LostMap,
+    overwritten: SummaryMap,
   ) {
-    super(undefined, isFresh, within.end, lost)
-    const cursor = reading.trusted!
-    this.#reading = reading
-    this.#within = within
+    super(undefined, isFresh, enclosing.end, overwritten)
+    const cursor = context.trusted!
+    this.#context = context
+    this.#enclosing = enclosing
     this.#keyAt = keyAt
-    this.#from = from.offset
-    cursor.at = from.offset
+    this.#fieldsAt = reader.offset
+    cursor.at = reader.offset
     cursor.latestTime = 0
     let fields = cursor.uint()
     let position: string | undefined
-    if (fields === 2 && cursor.isSingleAt(POSITION) && cursor.skipToValue() === SCALAR.text) {
-      from.skip(cursor.at - from.offset)
-      position = from.text(from.left)
-      cursor.at = from.offset
+    if (fields === 2 && cursor.isAtSingleOpField(POSITION) && cursor.skipToValue() === SCALAR.text) {
+      reader.skip(cursor.at - reader.offset)
+      position = reader.text(reader.left)
+      cursor.at = reader.offset
       fields--
-      if (!cursor.isSingleAt(VALUE)) position = undefined
-    } else cursor.at = afterUint(cursor.bytes, this.#from)
+      if (!cursor.isAtSingleOpField(VALUE)) position = undefined
+    } else cursor.at = afterUint(cursor.bytes, this.#fieldsAt)
     cursor.skipFields(fields)
     this.#position = position
-    this.#to = cursor.at
+    this.#endAt = cursor.at
     this.#latestTime = cursor.latestTime
-    from.skip(this.#to - from.offset)
+    reader.skip(this.#endAt - reader.offset)
   }
 
   // TypeScript does not let a getter override a field.
@@ -144,9 +144,9 @@ class EncodedNode extends MapNode {
     Object.defineProperty(EncodedNode.prototype, 'registers', {
       get(this: EncodedNode): Registers {
         if (this.#registers) return this.#registers
-        const from = new ByteReader(this.#reading.trusted!.bytes, 'RECORD_INVALID')
-        from.skip(this.#from)
-        this.#registers = readRegisters(from, this.#reading, this.#within)
+        const reader = new ByteReader(this.#context.trusted!.bytes, 'RECORD_INVALID')
+        reader.skip(this.#fieldsAt)
+        this.#registers = readRegisters(reader, this.#context, this.#enclosing)
         return this.#registers
       },
     })
@@ -166,47 +166,47 @@ class EncodedNode extends MapNode {
 
   /** True if the bytes can be copied as they are, because the actors still have the same indexes. */
   fits(actorIndexes: ActorIndexes): boolean {
-    return this.#reading.actors.every((actor, at) => actorIndexes.get(actor) === at)
+    return this.#context.actors.every((actor, at) => actorIndexes.get(actor) === at)
   }
 
   precedes(next: EncodedNode): boolean {
-    return this.#reading === next.#reading && this.#to === next.#keyAt
+    return this.#context === next.#context && this.#endAt === next.#keyAt
   }
 
   /** Copies the encoded keys and values from this node through `last`. */
   copyTo(out: ByteWriter, last: EncodedNode): void {
-    out.copy(this.#reading.trusted!.bytes, this.#keyAt, last.#to)
+    out.copy(this.#context.trusted!.bytes, this.#keyAt, last.#endAt)
   }
 }
 
 /** Reads only which changes an encoded document includes. The bytes must have been validated before. */
-export const frontierIn = (bytes: Uint8Array): Pick<Fold, 'seen' | 'heads'> =>
+export const decodeFrontier = (bytes: Uint8Array): Pick<Fold, 'seen' | 'heads'> =>
   readFrontier(new ByteReader(bytes, 'RECORD_INVALID'))
 
-const readFrontier = (from: ByteReader): Pick<Fold, 'seen' | 'heads'> & { readonly actors: readonly ActorId[] } => {
+const readFrontier = (reader: ByteReader): Pick<Fold, 'seen' | 'heads'> & { readonly actors: readonly ActorId[] } => {
   const actors: ActorId[] = []
   const seen = new Map<ActorId, Seen>()
-  for (let count = from.uint(from.left); count > 0; count--) {
-    const actor = from.hex(ACTOR_BYTES)
+  for (let count = reader.uint(reader.left); count > 0; count--) {
+    const actor = reader.hex(ACTOR_BYTES)
     actors.push(actor)
-    const { seq, maxOp } = { seq: from.uint(MAX_COUNT), maxOp: from.uint(MAX_COUNT) }
-    if (seq === 0 || maxOp < seq) from.fail('an actor has changes without operations')
+    const { seq, maxOp } = { seq: reader.uint(MAX_COUNT), maxOp: reader.uint(MAX_COUNT) }
+    if (seq === 0 || maxOp < seq) reader.fail('an actor has changes without operations')
     seen.set(actor, { seq, maxOp })
   }
-  if (seen.size !== actors.length) from.fail('an actor appears twice')
+  if (seen.size !== actors.length) reader.fail('an actor appears twice')
   const heads: Head[] = []
-  for (let count = from.uint(from.left); count > 0; count--) {
-    const actor = actors[from.uint()] ?? from.fail('an unknown actor')
-    const head: Head = { actor, seq: from.uint(), hash: from.hex(HASH_BYTES) }
-    if (heads.length > 0 && heads[heads.length - 1]!.hash >= head.hash) from.fail('the heads are not in order')
+  for (let count = reader.uint(reader.left); count > 0; count--) {
+    const actor = actors[reader.uint()] ?? reader.fail('an unknown actor')
+    const head: Head = { actor, seq: reader.uint(), hash: reader.hex(HASH_BYTES) }
+    if (heads.length > 0 && heads[heads.length - 1]!.hash >= head.hash) reader.fail('the heads are not in order')
     // No document could contain such a change.
-    if (head.seq === 0 || head.seq > seen.get(actor)!.seq) from.fail('a head is ahead of its actor')
+    if (head.seq === 0 || head.seq > seen.get(actor)!.seq) reader.fail('a head is ahead of its actor')
     heads.push(head)
   }
   return { actors, seen, heads }
 }
 
-interface DocumentReading {
+interface DecodeContext {
   readonly actors: readonly ActorId[]
   readonly seen: ReadonlyMap<ActorId, Seen>
   /** The maps found so far. Edits refer to a map by its operation, so each must occur once. */
@@ -226,33 +226,38 @@ interface EnclosingMap {
 }
 const ROOT: EnclosingMap = { counter: 0, actor: '', end: 0, time: 0, depth: 0 }
 
-const readRegisters = (from: ByteReader, reading: DocumentReading, within: EnclosingMap): Registers => {
+const readRegisters = (reader: ByteReader, context: DecodeContext, enclosing: EnclosingMap): Registers => {
   const registers = new Map<string, Register>()
   let isList = false
-  for (let count = from.uint(from.left); count > 0; count--) {
-    const keyAt = from.offset
-    const key = readKey(from, reading)
-    if (!reading.trusted && registers.has(key)) from.fail('a field appears twice')
-    const staysBytes = reading.trusted && (isList || key === VALUE)
-    registers.set(key, readRegister(from, reading, within, staysBytes ? keyAt : undefined))
+  for (let count = reader.uint(reader.left); count > 0; count--) {
+    const keyAt = reader.offset
+    const key = readKey(reader, context)
+    if (!context.trusted && registers.has(key)) reader.fail('a field appears twice')
+    const staysEncoded = context.trusted && (isList || key === VALUE)
+    registers.set(key, readRegister(reader, context, enclosing, staysEncoded ? keyAt : undefined))
     if (key === TAG_KEY) isList = hasListTag(registers)
   }
   return registers
 }
 
-const readKey = (from: ByteReader, { maxKeyBytes, trusted }: DocumentReading): string => {
-  const text = from.text(maxKeyBytes)
-  return trusted ? text : (internSegment(text) ?? from.fail(segmentFault(text)!))
+const readKey = (reader: ByteReader, { maxKeyBytes, trusted }: DecodeContext): string => {
+  const text = reader.text(maxKeyBytes)
+  return trusted ? text : (internSegment(text) ?? reader.fail(segmentFault(text)!))
 }
 
 /** @param keyAt the offset of the key, given if a map that is its only value may stay encoded */
-const readRegister = (from: ByteReader, reading: DocumentReading, within: EnclosingMap, keyAt?: number): Register => {
-  const count = from.uint(from.left)
-  if (count === 0) from.fail('a field has no value')
-  const register = [readOp(from, reading, within, count === 1 ? keyAt : undefined)]
+const readRegister = (
+  reader: ByteReader,
+  context: DecodeContext,
+  enclosing: EnclosingMap,
+  keyAt?: number,
+): Register => {
+  const count = reader.uint(reader.left)
+  if (count === 0) reader.fail('a field has no value')
+  const register = [readOp(reader, context, enclosing, count === 1 ? keyAt : undefined)]
   for (let index = 1; index < count; index++) {
-    const op = readOp(from, reading, within)
-    if (compareOpIds(register[index - 1]!, op) >= 0) from.fail('the operations are not in order')
+    const op = readOp(reader, context, enclosing)
+    if (compareOpIds(register[index - 1]!, op) >= 0) reader.fail('the operations are not in order')
     register.push(op)
   }
   return register
@@ -260,15 +265,15 @@ const readRegister = (from: ByteReader, reading: DocumentReading, within: Enclos
 
 const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes, map: LiveMap | undefined): void => {
   out.uint(actorIndexes.get(op.actor)!).uint(op.counter)
-  if (op.time !== (map && isInitialOp(map, op) ? map.time : 0)) out.u8(TIMED).uint(op.time)
+  if (op.time !== (map && isInitialOp(map, op) ? map.time : 0)) out.u8(TIME_PREFIX).uint(op.time)
   if (isMap(op)) {
     const node = op.value
-    const { isFresh, end, lost } = node
+    const { isFresh, end, overwritten } = node
     out
       .u8(SCALAR.map)
       .u8(isFresh ? 1 : 0)
       .uint(end - op.counter)
-    writeLost(out, lost)
+    writeInitialValues(out, overwritten)
     writeRegisters(out, node.registers, actorIndexes, op)
     return
   }
@@ -278,74 +283,74 @@ const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes, map: L
   for (const [actor, by] of op.increments ?? []) out.uint(actorIndexes.get(actor)!).int(by)
 }
 
-const readOp = (from: ByteReader, reading: DocumentReading, within: EnclosingMap, keyAt?: number): LiveOp => {
-  const { actors, seen } = reading
-  const actor = actors[from.uint()] ?? from.fail('an unknown actor')
+const readOp = (reader: ByteReader, context: DecodeContext, enclosing: EnclosingMap, keyAt?: number): LiveOp => {
+  const { actors, seen } = context
+  const actor = actors[reader.uint()] ?? reader.fail('an unknown actor')
   const { maxOp } = seen.get(actor)!
-  const counter = from.uint()
+  const counter = reader.uint()
   // This also applies in the root, because peers refuse a change that overwrites an operation with number 0.
-  if (counter <= within.counter) from.fail('an operation is not later than the map that it is in')
-  if (counter > maxOp) from.fail('an operation is ahead of its actor')
-  let type = from.u8()
-  let time = actor === within.actor && counter <= within.end ? within.time : 0
-  if (type === TIMED) {
+  if (counter <= enclosing.counter) reader.fail('an operation is not later than the map that it is in')
+  if (counter > maxOp) reader.fail('an operation is ahead of its actor')
+  let type = reader.u8()
+  let time = actor === enclosing.actor && counter <= enclosing.end ? enclosing.time : 0
+  if (type === TIME_PREFIX) {
     const implied = time
-    time = from.uint()
-    if (time === implied) from.fail('a time is not in its own form')
-    type = from.u8()
+    time = reader.uint()
+    if (time === implied) reader.fail('a time is not in its own form')
+    type = reader.u8()
   }
   if (type === SCALAR.map) {
-    if (reading.maps && reading.maps.size === reading.maps.add(nameOf({ counter, actor })).size)
-      from.fail('a map appears twice')
-    const node = readMap(from, reading, { counter, actor, end: maxOp, time, depth: within.depth + 1 }, keyAt)
+    if (context.maps && context.maps.size === context.maps.add(formatOpId({ counter, actor })).size)
+      reader.fail('a map appears twice')
+    const node = readMap(reader, context, { counter, actor, end: maxOp, time, depth: enclosing.depth + 1 }, keyAt)
     return liveOp(counter, actor, node, undefined, time)
   }
-  const value = readScalar(from, type, reading.trusted !== undefined)
+  const value = readScalar(reader, type, context.trusted !== undefined)
   if (!isInteger(value)) return liveOp(counter, actor, value, undefined, time)
-  const count = from.uint(from.left)
+  const count = reader.uint(reader.left)
   if (count === 0) return liveOp(counter, actor, value, undefined, time)
   const increments = new Map<ActorId, number>()
   for (let index = 0; index < count; index++)
-    increments.set(actors[from.uint()] ?? from.fail('an unknown actor'), from.int())
-  if (increments.size !== count) from.fail('an increment appears twice')
+    increments.set(actors[reader.uint()] ?? reader.fail('an unknown actor'), reader.int())
+  if (increments.size !== count) reader.fail('an increment appears twice')
   return liveOp(counter, actor, value, increments, time)
 }
 
 /** @param map its `end` is the last operation of its actor at first, and is set to the stored value here */
-const readMap = (from: ByteReader, reading: DocumentReading, map: EnclosingMap, keyAt: number | undefined): MapNode => {
-  if (map.depth > MAX_MAP_DEPTH) from.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
-  const isFresh = from.flag()
-  const end = map.counter + from.uint(MAX_COUNT)
-  if (end > map.end) from.fail('the making of a map ends ahead of its actor')
+const readMap = (reader: ByteReader, context: DecodeContext, map: EnclosingMap, keyAt: number | undefined): MapNode => {
+  if (map.depth > MAX_MAP_DEPTH) reader.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
+  const isFresh = reader.flag()
+  const end = map.counter + reader.uint(MAX_COUNT)
+  if (end > map.end) reader.fail('the making of a map ends ahead of its actor')
   map.end = end
-  const lost = readLost(from, reading, map.depth)
-  if (keyAt !== undefined) return new EncodedNode(from, reading, map, keyAt, isFresh, lost)
-  return new MapNode(readRegisters(from, reading, map), isFresh, end, lost)
+  const overwritten = readInitialValues(reader, context, map.depth)
+  if (keyAt !== undefined) return new EncodedNode(reader, context, map, keyAt, isFresh, overwritten)
+  return new MapNode(readRegisters(reader, context, map), isFresh, end, overwritten)
 }
 
 /** Writes the overwritten initial values of a map. Each key is followed by 1 and a map, or by 0 and a hash. */
-const writeLost = (out: ByteWriter, lost: LostMap): void => {
-  out.uint(lost.size)
-  for (const [key, one] of lost) {
-    out.text(key).u8(typeof one === 'string' ? 0 : 1)
-    if (typeof one === 'string') out.hex(one)
-    else writeLost(out, one)
+const writeInitialValues = (out: ByteWriter, overwritten: SummaryMap): void => {
+  out.uint(overwritten.size)
+  for (const [key, summary] of overwritten) {
+    out.text(key).u8(typeof summary === 'string' ? 0 : 1)
+    if (typeof summary === 'string') out.hex(summary)
+    else writeInitialValues(out, summary)
   }
 }
 
-const readLost = (from: ByteReader, reading: DocumentReading, depth: number): LostMap => {
-  if (depth > MAX_MAP_DEPTH) from.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
-  let count = from.uint(from.left)
-  if (count === 0) return NOTHING_LOST
-  const lost = new Map<string, Lost>()
+const readInitialValues = (reader: ByteReader, context: DecodeContext, depth: number): SummaryMap => {
+  if (depth > MAX_MAP_DEPTH) reader.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
+  let count = reader.uint(reader.left)
+  if (count === 0) return NOTHING_OVERWRITTEN
+  const overwritten = new Map<string, ValueSummary>()
   for (; count > 0; count--) {
-    const key = readKey(from, reading)
-    if (lost.has(key)) from.fail('an overwritten field appears twice')
-    const kind = from.u8()
-    if (kind > 1) from.fail('an overwritten field has an unknown kind')
-    lost.set(key, kind === 0 ? from.hex(LOST_BYTES) : readLost(from, reading, depth + 1))
+    const key = readKey(reader, context)
+    if (overwritten.has(key)) reader.fail('an overwritten field appears twice')
+    const kind = reader.u8()
+    if (kind > 1) reader.fail('an overwritten field has an unknown kind')
+    overwritten.set(key, kind === 0 ? reader.hex(SCALAR_HASH_BYTES) : readInitialValues(reader, context, depth + 1))
   }
-  return lost
+  return overwritten
 }
 
 export const writeScalar = (out: ByteWriter, value: Scalar): void => {
@@ -358,7 +363,7 @@ export const writeScalar = (out: ByteWriter, value: Scalar): void => {
   else out.u8(SCALAR.float).f64(value)
 }
 
-const readScalar = (from: ByteReader, type: number, isTrusted: boolean): Scalar => {
+const readScalar = (reader: ByteReader, type: number, isTrusted: boolean): Scalar => {
   switch (type) {
     case SCALAR.null:
       return null
@@ -367,23 +372,23 @@ const readScalar = (from: ByteReader, type: number, isTrusted: boolean): Scalar 
     case SCALAR.true:
       return true
     case SCALAR.text:
-      return from.text(from.left)
+      return reader.text(reader.left)
     case SCALAR.integer:
-      return from.int()
+      return reader.int()
     case SCALAR.float: {
-      const value = from.f64()
-      return Number.isFinite(value) && !isInteger(value) ? value : from.fail('a number is not in its own form')
+      const value = reader.f64()
+      return Number.isFinite(value) && !isInteger(value) ? value : reader.fail('a number is not in its own form')
     }
     case SCALAR.date: {
-      const ms = from.int()
-      return Math.abs(ms) <= 8.64e15 ? new Date(ms) : from.fail('a date is out of range')
+      const ms = reader.int()
+      return Math.abs(ms) <= 8.64e15 ? new Date(ms) : reader.fail('a date is out of range')
     }
     case SCALAR.bytes: {
-      const bytes = new Uint8Array(from.bytes(from.left))
+      const bytes = new Uint8Array(reader.bytes(reader.left))
       const fault = isTrusted ? undefined : scalarFault(bytes)
-      return fault ? from.fail(fault) : bytes
+      return fault ? reader.fail(fault) : bytes
     }
     default:
-      return from.fail('a value has an unknown type')
+      return reader.fail('a value has an unknown type')
   }
 }

@@ -10,9 +10,9 @@ import { type DiffOptions, editsFor } from '../diff.js'
 import { EMPTY_FOLD } from '../fold.js'
 import { mutate } from '../mutate.js'
 import type { PointerSet } from '../pointer.js'
-import { type ContentMap, checkTop, contentOf, isContentMap } from '../value.js'
+import { type ContentMap, checkTopLevel, contentOf, isContentMap } from '../value.js'
 import { writeDocument, writeScalar } from './codec.js'
-import { SCALAR, TIMED } from './layout.js'
+import { SCALAR, TIME_PREFIX } from './layout.js'
 
 export type CreationOptions = Pick<DiffOptions, 'maxDepth' | 'maxBytes' | 'maxKeyBytes' | 'atomic' | 'merge'>
 
@@ -24,20 +24,20 @@ const out = new ByteWriter(BLOCK_BYTES)
  * @throws INVALID_DATA, SESSION_TOO_LARGE
  */
 export const createDocument = (data: unknown, actor: ActorId, options: CreationOptions, time?: number): Uint8Array => {
-  if (time && options.merge) return withLists(data, actor, options, time)
+  if (time && options.merge) return createWithLists(data, actor, options, time)
   const { maxDepth, maxBytes, maxKeyBytes, atomic } = options
   const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => 0)
-  const content = contentOf(checkTop(data), '', {
+  const content = contentOf(checkTopLevel(data), '', {
     maxDepth,
     maxKeyBytes,
-    atomic: notRoot(atomic),
+    atomic: withoutRoot(atomic),
     allowance,
   }) as ContentMap
   // A failed call may have left partial output.
   out.clear()
   // Without a change, there are no actors and heads.
   if (content.size === 0) return out.u8(0).u8(0).u8(0).take()
-  const ops = opsFor(content, undefined, actor, [])
+  const ops = appendOps(content, undefined, actor, [])
   const { hash } = encodeChange({ actor, seq: 1, startOp: 1, deps: [], time, ops })
   out.u8(1).hex(actor).u8(1).uint(ops.length)
   out.u8(1).u8(0).u8(1).hex(hash)
@@ -46,22 +46,22 @@ export const createDocument = (data: unknown, actor: ActorId, options: CreationO
 }
 
 /** Removes the root from `atomic`, because a new session is always written field by field. */
-const notRoot = (atomic: PointerSet | undefined): PointerSet | undefined =>
+const withoutRoot = (atomic: PointerSet | undefined): PointerSet | undefined =>
   atomic?.has('') ? { has: (path) => path !== '' && atomic.has(path) } : atomic
 
 const NO_PREDS: readonly OpId[] = []
 
 /** Appends the operations that create the content, each map before its fields. */
-const opsFor = (map: ContentMap, obj: OpId | undefined, actor: ActorId, ops: Op[]): Op[] => {
+const appendOps = (map: ContentMap, obj: OpId | undefined, actor: ActorId, ops: Op[]): Op[] => {
   for (const [key, value] of map) {
     if (!isContentMap(value)) ops.push({ action: 'set', obj, key, value, pred: NO_PREDS })
-    else opsFor(value, { counter: ops.push({ action: 'make', obj, key, pred: NO_PREDS }), actor }, actor, ops)
+    else appendOps(value, { counter: ops.push({ action: 'make', obj, key, pred: NO_PREDS }), actor }, actor, ops)
   }
   return ops
 }
 
 /** Takes the general path, which writes the arrays in `merge` as lists that merge with a concurrent creation's. */
-const withLists = (data: unknown, actor: ActorId, options: CreationOptions, time: number): Uint8Array => {
+const createWithLists = (data: unknown, actor: ActorId, options: CreationOptions, time: number): Uint8Array => {
   const writing = { timeAfter: () => time, maxKeyBytes: options.maxKeyBytes }
   const fold = mutate(EMPTY_FOLD, actor, editsFor(data, options), writing)?.fold ?? EMPTY_FOLD
   out.clear()
@@ -70,7 +70,7 @@ const withLists = (data: unknown, actor: ActorId, options: CreationOptions, time
 }
 
 /**
- * Writes each field with its only operation, by the only actor, in the order of {@link opsFor}.
+ * Writes each field with its only operation, by the only actor, in the order of {@link appendOps}.
  * @returns the last operation that it has written
  */
 const writeFields = (map: ContentMap, after: number, end: number, time?: number): number => {
@@ -78,7 +78,7 @@ const writeFields = (map: ContentMap, after: number, end: number, time?: number)
   out.uint(map.size)
   for (const [key, value] of map) {
     out.text(key).u8(1).u8(0).uint(++counter)
-    if (time) out.u8(TIMED).uint(time)
+    if (time) out.u8(TIME_PREFIX).uint(time)
     if (isContentMap(value)) {
       // The flags say that the map is fresh and has no overwritten values.
       out

@@ -5,7 +5,7 @@
 
 import { hexAt } from '../../encoding/hex.js'
 import { TAG_LIST, TAG_WHOLE } from '../value.js'
-import { LOST_BYTES, SCALAR, TIMED } from './layout.js'
+import { SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
 
 /** A map on the path to a field. */
 export interface MapPosition {
@@ -19,7 +19,7 @@ export interface MapPosition {
   readonly keyAt: number
   readonly keyLength: number
   /** True if it and all enclosing maps are the only values under their keys. */
-  readonly isAlone: boolean
+  readonly hasNoRivals: boolean
   readonly depth: number
   /** Known once its fields have been visited. */
   isList: boolean
@@ -49,10 +49,10 @@ export interface FieldPosition {
 
 export interface FieldVisitor {
   /** Returns true if the visitor needs this field. */
-  wants: (keyAt: number, keyLength: number, map: MapPosition | undefined) => boolean
-  field: (place: FieldPosition, map: MapPosition | undefined) => void
+  needsField: (keyAt: number, keyLength: number, map: MapPosition | undefined) => boolean
+  onField: (position: FieldPosition, map: MapPosition | undefined) => void
   /** Called after the last field of a map. */
-  fields: (place: FieldsPosition) => void
+  onMapEnd: (position: FieldsPosition) => void
 }
 
 /** A read position in an encoded document that was validated before. */
@@ -62,7 +62,7 @@ export class DocumentCursor {
   /** The latest time of the visited operations. */
   latestTime = 0
   /** True if a visited field holds all data of the session. */
-  isWhole = false
+  hasWholeData = false
 
   constructor(bytes: Uint8Array) {
     this.bytes = bytes
@@ -96,7 +96,7 @@ export class DocumentCursor {
   /** Reads the type of a value, and the time that may precede it. */
   type(): number {
     const type = this.bytes[this.at++]!
-    if (type !== TIMED) return type
+    if (type !== TIME_PREFIX) return type
     this.latestTime = Math.max(this.latestTime, this.uint())
     return this.bytes[this.at++]!
   }
@@ -120,9 +120,9 @@ export class DocumentCursor {
     const countAt = this.at
     const count = this.uint()
     const fields: FieldsPosition = { map, countAt, count, firstAt: this.at, endAt: 0 }
-    for (let left = count; left > 0; left--) this.#visitField(visitor, map)
+    for (let remaining = count; remaining > 0; remaining--) this.#visitField(visitor, map)
     fields.endAt = this.at
-    visitor.fields(fields)
+    visitor.onMapEnd(fields)
   }
 
   #visitField(visitor: FieldVisitor, map: MapPosition | undefined): void {
@@ -134,7 +134,7 @@ export class DocumentCursor {
     let actor = 0
     let counter = 0
     let type = 0
-    for (let left = count; left > 0; left--) {
+    for (let remaining = count; remaining > 0; remaining--) {
       actor = this.uint()
       counter = this.uint()
       type = this.type()
@@ -144,19 +144,20 @@ export class DocumentCursor {
         // Skips the flag for fresh maps.
         this.at++
         const end = counter + this.uint()
-        this.#skipLost()
-        const isAlone = count === 1 && map?.isAlone !== false
+        this.#skipOverwrittenValues()
+        const hasNoRivals = count === 1 && map?.hasNoRivals !== false
         const depth = (map?.depth ?? 0) + 1
         if (map?.isList) this.skipFields()
-        else this.walk(visitor, { counter, actor, end, parent: map, keyAt, keyLength, isAlone, depth, isList: false })
+        else
+          this.walk(visitor, { counter, actor, end, parent: map, keyAt, keyLength, hasNoRivals, depth, isList: false })
       }
     }
-    if (visitor.wants(keyAt, keyLength, map))
-      visitor.field({ keyAt, keyLength, count, opsAt, endAt: this.at, actor, counter, type }, map)
+    if (visitor.needsField(keyAt, keyLength, map))
+      visitor.onField({ keyAt, keyLength, count, opsAt, endAt: this.at, actor, counter, type }, map)
   }
 
   /** True if the next field has this one-letter key and exactly one operation. */
-  isSingleAt(key: string): boolean {
+  isAtSingleOpField(key: string): boolean {
     const { bytes, at } = this
     return bytes[at] === 1 && bytes[at + 1] === key.charCodeAt(0) && bytes[at + 2] === 1
   }
@@ -165,7 +166,7 @@ export class DocumentCursor {
   skipToValue(): number {
     this.#skipBytes()
     // The count of operations, the actor and the counter.
-    for (let left = 3; left > 0; left--) this.#skipInt()
+    for (let remaining = 3; remaining > 0; remaining--) this.#skipInt()
     return this.type()
   }
 
@@ -183,7 +184,7 @@ export class DocumentCursor {
         else {
           this.at++
           this.#skipInt()
-          this.#skipLost()
+          this.#skipOverwrittenValues()
           this.skipFields()
         }
       }
@@ -194,7 +195,7 @@ export class DocumentCursor {
     const length = this.uint()
     const tag = this.bytes[this.at]
     if (tag === TAG_LIST && map) map.isList = true
-    this.isWhole ||= tag === TAG_WHOLE
+    this.hasWholeData ||= tag === TAG_WHOLE
     this.at += length
   }
 
@@ -211,11 +212,11 @@ export class DocumentCursor {
     }
   }
 
-  #skipLost(): void {
+  #skipOverwrittenValues(): void {
     for (let count = this.uint(); count > 0; count--) {
       this.#skipBytes()
-      if (this.bytes[this.at++] === 0) this.at += LOST_BYTES
-      else this.#skipLost()
+      if (this.bytes[this.at++] === 0) this.at += SCALAR_HASH_BYTES
+      else this.#skipOverwrittenValues()
     }
   }
 }

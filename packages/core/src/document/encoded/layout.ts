@@ -1,12 +1,12 @@
 /** The type codes and sizes of an encoded document (SPEC.md), which the codec and the in-place fast paths share. */
-import { LOST_DIGITS } from '../live.js'
+import { SCALAR_HASH_DIGITS } from '../live.js'
 
 /** The types of values. An integer is followed by each actor's sum of increments. */
 export const SCALAR = { null: 0, false: 1, true: 2, text: 3, integer: 4, float: 5, date: 6, bytes: 7, map: 8 } as const
 /**
  * Precedes an operation's time, which precedes its value. A map's initial operations omit it and use the map's time.
  */
-export const TIMED = 9
+export const TIME_PREFIX = 9
 export const ACTOR_BYTES = 16
 export const HASH_BYTES = 32
-export const LOST_BYTES = LOST_DIGITS / 2
+export const SCALAR_HASH_BYTES = SCALAR_HASH_DIGITS / 2

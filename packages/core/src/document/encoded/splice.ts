@@ -3,31 +3,31 @@
  * decoding it. The functions return undefined for any other change, and the caller then takes the general path.
  */
 import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
-import { hasConvertedEnough, isConversion } from '../arrays/conversion.js'
+import { hasMaxConversions, isConversion } from '../arrays/conversion.js'
 import { encodeChange } from '../automerge/change.js'
 import type { ActorId, Change, ChangeHash, OpId, Scalar } from '../automerge/op.js'
 import { isInteger } from '../automerge/op.js'
 import { MAX_COUNTER } from '../automerge/operation-columns.js'
 import type { Edit } from '../edit.js'
-import type { Context, Head } from '../fold.js'
-import type { ChangeDelta, Writing } from '../mutate.js'
+import type { ChangeContext, Head } from '../fold.js'
+import type { ChangeDelta, MutateOptions } from '../mutate.js'
 import { keysOf } from '../pointer.js'
-import { isArrayScalar, isContentMap, isStructural } from '../value.js'
+import { isArrayScalar, isContentMap, isFormat2Scalar } from '../value.js'
 import type { FieldSet } from '../view.js'
 import { writeScalar } from './codec.js'
 import { DocumentCursor } from './cursor.js'
-import { ACTOR_BYTES, HASH_BYTES, TIMED } from './layout.js'
+import { ACTOR_BYTES, HASH_BYTES, TIME_PREFIX } from './layout.js'
 import {
   countAfter,
   counterAt,
   type EncodedCounter,
   type FieldTarget,
   findTargets,
+  type InPlaceOp,
   isAscii,
   isOnPath,
   pathOf,
   targetOf,
-  type UsualOp,
 } from './targets.js'
 
 /**
@@ -44,7 +44,7 @@ export interface SplicedEdits extends Spliced {
 }
 
 /** Larger changes take the general path, because each field of the document is compared with each operation. */
-const MAX_USUAL_OPS = 4
+const MAX_IN_PLACE_OPS = 4
 
 /** An entry of the actor table. */
 interface ActorRow {
@@ -65,7 +65,7 @@ interface Preamble {
   readonly fieldsAt: number
 }
 
-const preambleOf = (document: Uint8Array): Preamble => {
+const readPreamble = (document: Uint8Array): Preamble => {
   const cursor = new DocumentCursor(document)
   // Allocated with its final length, because V8 reserves 17 slots for a growing array at the first push.
   const actors = new Array<ActorRow>(cursor.uint())
@@ -88,25 +88,25 @@ const maxOpOf = (actors: readonly ActorRow[]): number => {
 }
 
 /** Returns the new visible value of each field, or undefined if the change needs the general path. */
-const setsOf = (
+const newFieldValues = (
   { cursor }: Preamble,
   targets: readonly FieldTarget[],
-  ops: readonly UsualOp[],
+  ops: readonly InPlaceOp[],
 ): FieldSet[] | undefined => {
   const sets = new Array<FieldSet>(targets.length)
   for (let index = 0; index < targets.length; index++) {
     const { found, fields, key } = targets[index]!
     const { action, value } = ops[index]!
-    const shown = action === 'set' ? value : countAfter(counterAt(cursor, found!), value)
-    if (shown === undefined) return undefined
+    const newValue = action === 'set' ? value : countAfter(counterAt(cursor, found!), value)
+    if (newValue === undefined) return undefined
     const { map } = fields!
-    sets[index] = { path: map ? [...pathOf(cursor.bytes, map), key] : [key], value: shown }
+    sets[index] = { path: map ? [...pathOf(cursor.bytes, map), key] : [key], value: newValue }
   }
   return sets
 }
 
 /** Adds the operation id to each set of an array, because that id is the array's identity. */
-const identified = (sets: FieldSet[], { actor, startOp }: Change): FieldSet[] => {
+const withArrayIds = (sets: FieldSet[], { actor, startOp }: Change): FieldSet[] => {
   for (let index = 0; index < sets.length; index++)
     if (isArrayScalar(sets[index]!.value)) sets[index] = { ...sets[index]!, id: { counter: startOp + index, actor } }
   return sets
@@ -123,31 +123,31 @@ export const spliceEdits = (
   document: Uint8Array,
   actorFor: (actors: readonly ActorId[]) => ActorId,
   edits: readonly Edit[],
-  timeAfter?: Writing['timeAfter'],
+  timeAfter?: MutateOptions['timeAfter'],
 ): SplicedEdits | undefined => {
-  if (edits.length === 0 || edits.length > MAX_USUAL_OPS) return undefined
-  const preamble = preambleOf(document)
+  if (edits.length === 0 || edits.length > MAX_IN_PLACE_OPS) return undefined
+  const preamble = readPreamble(document)
   const { cursor, actors, heads } = preamble
   const targets = new Array<FieldTarget>(edits.length)
   for (let index = 0; index < edits.length; index++) {
     const edit = edits[index]!
-    const isUsualEdit = edit.kind === 'set' ? !isContentMap(edit.value) : edit.kind === 'increment' && edit.by !== 0
+    const isInPlaceEdit = edit.kind === 'set' ? !isContentMap(edit.value) : edit.kind === 'increment' && edit.by !== 0
     const path = keysOf(edit.path)
-    if (!isUsualEdit || !path.every(isAscii)) return undefined
+    if (!isInPlaceEdit || !path.every(isAscii)) return undefined
     const isArray = edit.kind === 'set' && isArrayScalar(edit.value)
-    if (isArray && timeAfter && hasConvertedEnough(actors.map(({ id }) => id))) return undefined
+    if (isArray && timeAfter && hasMaxConversions(actors.map(({ id }) => id))) return undefined
     const action = edit.kind === 'set' ? 'set' : 'inc'
     targets[index] = targetOf(action, path[path.length - 1]!, (map) => isOnPath(cursor.bytes, map, path))
   }
   const startOp = maxOpOf(actors) + 1
   if (!findTargets(cursor, targets) || startOp + edits.length > MAX_COUNTER) return undefined
-  const ops = new Array<UsualOp>(edits.length)
+  const ops = new Array<InPlaceOp>(edits.length)
   for (let index = 0; index < edits.length; index++) {
     const op = opOf(targets[index]!, edits[index]!, actors)
     if (op === undefined) return undefined
     ops[index] = op
   }
-  const sets = setsOf(preamble, targets, ops)
+  const sets = newFieldValues(preamble, targets, ops)
   if (sets === undefined) return undefined
   const actor = actorFor(actors.map(({ id }) => id))
   const seq = (actors.find(({ id }) => id === actor)?.seq ?? 0) + 1
@@ -156,7 +156,7 @@ export const spliceEdits = (
   const context = heads.map(({ actor: by, seq: last }) => ({ actor: by, seq: last }))
   return {
     document: splice(preamble, targets, change, hash),
-    sets: identified(sets, change),
+    sets: withArrayIds(sets, change),
     change: { bytes, context },
   }
 }
@@ -166,7 +166,7 @@ const opOf = (
   { action, key, found, fields }: FieldTarget,
   edit: Edit,
   actors: readonly ActorRow[],
-): UsualOp | undefined => {
+): InPlaceOp | undefined => {
   const map = fields!.map
   const obj = map && { counter: map.counter, actor: actors[map.actor]!.id }
   if (edit.within && !(obj && edit.within(obj))) return undefined
@@ -184,17 +184,17 @@ export const spliceChange = (
   document: Uint8Array,
   change: Change,
   hash: ChangeHash,
-  context: Context,
+  context: ChangeContext,
 ): Spliced | undefined => {
   const { ops } = change
-  if (ops.length === 0 || ops.length > MAX_USUAL_OPS || isConversion(change)) return undefined
-  const preamble = preambleOf(document)
+  if (ops.length === 0 || ops.length > MAX_IN_PLACE_OPS || isConversion(change)) return undefined
+  const preamble = readPreamble(document)
   const { cursor, actors } = preamble
-  if (!isNext(preamble, change, context)) return undefined
+  if (!followsAllHeads(preamble, change, context)) return undefined
   const targets: FieldTarget[] = []
   for (const op of ops) {
     const { action, key, obj } = op
-    if ((action !== 'set' && action !== 'inc') || !isAscii(key) || isStructural(op.value)) return undefined
+    if ((action !== 'set' && action !== 'inc') || !isAscii(key) || isFormat2Scalar(op.value)) return undefined
     const actor = obj && actors.findIndex(({ id }) => id === obj.actor)
     targets.push(targetOf(action, key, (map) => map?.counter === obj?.counter && map?.actor === actor))
   }
@@ -204,12 +204,12 @@ export const spliceChange = (
     if (pred.length !== (found ? 1 : 0)) return undefined
     if (found && (pred[0]!.counter !== found.counter || pred[0]!.actor !== actors[found.actor]!.id)) return undefined
   }
-  const sets = setsOf(preamble, targets, ops as readonly UsualOp[])
-  return sets && { document: splice(preamble, targets, change, hash), sets: identified(sets, change) }
+  const sets = newFieldValues(preamble, targets, ops as readonly InPlaceOp[])
+  return sets && { document: splice(preamble, targets, change, hash), sets: withArrayIds(sets, change) }
 }
 
 /** True if the change directly follows everything that the document has seen. */
-const isNext = ({ actors, heads }: Preamble, change: Change, context: Context): boolean =>
+const followsAllHeads = ({ actors, heads }: Preamble, change: Change, context: ChangeContext): boolean =>
   change.seq === (actors.find(({ id }) => id === change.actor)?.seq ?? 0) + 1 &&
   change.startOp === maxOpOf(actors) + 1 &&
   change.deps.length === heads.length &&
@@ -235,15 +235,15 @@ const splice = (preamble: Preamble, targets: readonly FieldTarget[], change: Cha
   const { cursor, actors, actorsAt, actorsEnd } = preamble
   const { bytes } = cursor
   const maxOp = change.startOp + change.ops.length - 1
-  const known = actors.findIndex(({ id }) => id === change.actor)
-  const actorIndex = known < 0 ? actors.length : known
-  out.uint(known < 0 ? actors.length + 1 : actors.length)
+  const existingIndex = actors.findIndex(({ id }) => id === change.actor)
+  const actorIndex = existingIndex < 0 ? actors.length : existingIndex
+  out.uint(existingIndex < 0 ? actors.length + 1 : actors.length)
   out
     .copy(bytes, actorsAt, actors[actorIndex]?.at ?? actorsEnd)
     .hex(change.actor)
     .uint(change.seq)
     .uint(maxOp)
-  if (known >= 0) out.copy(bytes, actors[actorIndex + 1]?.at ?? actorsEnd, actorsEnd)
+  if (existingIndex >= 0) out.copy(bytes, actors[actorIndex + 1]?.at ?? actorsEnd, actorsEnd)
   out.uint(1).uint(actorIndex).uint(change.seq).hex(hash)
   const patches = patchesOf(cursor, targets, change, actorIndex)
   let from = preamble.fieldsAt
@@ -264,11 +264,11 @@ const patchesOf = (
   const patches: Patch[] = []
   for (let index = 0; index < targets.length; index++) {
     const { key, found, fields } = targets[index]!
-    const { action, value } = ops[index] as UsualOp
+    const { action, value } = ops[index] as InPlaceOp
     const { countAt, firstAt, count, endAt } = fields!
     let start = patch.length
     let from = found?.opsAt ?? endAt
-    if (action === 'inc') from = patchAdded(counterAt(cursor, found!), actorIndex, value)
+    if (action === 'inc') from = patchIncrements(counterAt(cursor, found!), actorIndex, value)
     else {
       if (!found) {
         patch.uint(count + 1)
@@ -277,7 +277,7 @@ const patchesOf = (
         patch.text(key).uint(1)
       }
       patch.uint(actorIndex).uint(startOp + index)
-      if (time) patch.u8(TIMED).uint(time)
+      if (time) patch.u8(TIME_PREFIX).uint(time)
       writeScalar(patch, value)
       if (isInteger(value)) patch.uint(0)
     }
@@ -287,9 +287,9 @@ const patchesOf = (
 }
 
 /** Writes a counter's increments, including a new one. Returns the offset at which they replace the old ones. */
-const patchAdded = ({ added, addedAt }: EncodedCounter, actorIndex: number, by: number): number => {
-  added.set(actorIndex, (added.get(actorIndex) ?? 0) + by)
-  patch.uint(added.size)
-  for (const [actor, sum] of added) patch.uint(actor).int(sum)
-  return addedAt
+const patchIncrements = ({ increments, incrementsAt }: EncodedCounter, actorIndex: number, by: number): number => {
+  increments.set(actorIndex, (increments.get(actorIndex) ?? 0) + by)
+  patch.uint(increments.size)
+  for (const [actor, sum] of increments) patch.uint(actor).int(sum)
+  return incrementsAt
 }

@@ -7,11 +7,11 @@ import type { DocumentCursor, FieldPosition, FieldsPosition, FieldVisitor, MapPo
 import { SCALAR } from './layout.js'
 
 /** The operations that can be applied to an encoded document. */
-export type UsualOp = Op & { action: 'set' | 'inc' }
+export type InPlaceOp = Op & { action: 'set' | 'inc' }
 
 /** A field to change. The search fills in `fields` for its map, and `found` if the field has a value. */
 export interface FieldTarget {
-  readonly action: UsualOp['action']
+  readonly action: InPlaceOp['action']
   readonly key: string
   /** Returns true for the map that contains it. */
   readonly isIn: (map: MapPosition | undefined) => boolean
@@ -28,7 +28,7 @@ export const targetOf = (action: FieldTarget['action'], key: string, isIn: Field
 })
 
 /** Finds the fields of all targets in one pass. */
-class Finder implements FieldVisitor {
+class TargetFinder implements FieldVisitor {
   readonly #bytes: Uint8Array
   readonly #targets: readonly FieldTarget[]
 
@@ -37,23 +37,25 @@ class Finder implements FieldVisitor {
     this.#targets = targets
   }
 
-  wants(keyAt: number, keyLength: number, map: MapPosition | undefined): boolean {
-    for (const { key, isIn } of this.#targets) if (isKey(this.#bytes, keyAt, keyLength, key) && isIn(map)) return true
+  needsField(keyAt: number, keyLength: number, map: MapPosition | undefined): boolean {
+    for (const { key, isIn } of this.#targets)
+      if (keyEquals(this.#bytes, keyAt, keyLength, key) && isIn(map)) return true
     return false
   }
 
-  field(place: FieldPosition, map: MapPosition | undefined): void {
+  onField(position: FieldPosition, map: MapPosition | undefined): void {
     for (const target of this.#targets)
-      if (isKey(this.#bytes, place.keyAt, place.keyLength, target.key) && target.isIn(map)) target.found = place
+      if (keyEquals(this.#bytes, position.keyAt, position.keyLength, target.key) && target.isIn(map))
+        target.found = position
   }
 
-  fields(place: FieldsPosition): void {
-    for (const target of this.#targets) if (target.isIn(place.map)) target.fields = place
+  onMapEnd(position: FieldsPosition): void {
+    for (const target of this.#targets) if (target.isIn(position.map)) target.fields = position
   }
 }
 
 /** Compares a key with an ASCII string. */
-const isKey = (bytes: Uint8Array, keyAt: number, keyLength: number, key: string): boolean => {
+const keyEquals = (bytes: Uint8Array, keyAt: number, keyLength: number, key: string): boolean => {
   if (keyLength !== key.length) return false
   for (let index = 0; index < keyLength; index++) if (bytes[keyAt + index] !== key.charCodeAt(index)) return false
   return true
@@ -68,12 +70,12 @@ export const isAscii = (text: string): boolean => {
  * True if the field can be changed in place: it has at most one value, which is not a map and not part of its own map's
  * initial content. For an increment, the value must be an integer.
  */
-const isUsual = (target: FieldTarget): boolean => {
+const canChangeInPlace = (target: FieldTarget): boolean => {
   const { action, found, fields } = target
   if (fields === undefined) return false
   const { map } = fields
-  if (map && !map.isAlone) return false
-  for (let around = map; around; around = around.parent) if (around.isList) return false
+  if (map && !map.hasNoRivals) return false
+  for (let ancestor = map; ancestor; ancestor = ancestor.parent) if (ancestor.isList) return false
   if (found === undefined) return action === 'set'
   if (found.count !== 1 || found.type === SCALAR.map) return false
   if (action === 'inc') return found.type === SCALAR.integer
@@ -82,8 +84,8 @@ const isUsual = (target: FieldTarget): boolean => {
 }
 
 /** True if all fields can be changed in place. At most one may be new, so that a field count is patched only once. */
-const areUsual = (targets: readonly FieldTarget[]): boolean =>
-  targets.every(isUsual) &&
+const canAllChangeInPlace = (targets: readonly FieldTarget[]): boolean =>
+  targets.every(canChangeInPlace) &&
   (targets.length === 1 || (targets.filter(({ found }) => !found).length <= 1 && areDistinct(targets)))
 
 /** True if all targets are different fields, as in every valid change. */
@@ -97,9 +99,9 @@ export interface EncodedCounter {
   /** The value that was set. */
   readonly value: number
   /** The offset of the increments. */
-  readonly addedAt: number
+  readonly incrementsAt: number
   /** The sum of each actor's increments, by its index in the table. */
-  readonly added: Map<number, number>
+  readonly increments: Map<number, number>
 }
 
 export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPosition): EncodedCounter => {
@@ -109,26 +111,27 @@ export const counterAt = (cursor: DocumentCursor, { opsAt }: FieldPosition): Enc
   cursor.uint()
   cursor.type()
   const value = cursor.int()
-  const addedAt = cursor.at
-  const added = new Map<number, number>()
-  for (let count = cursor.uint(); count > 0; count--) added.set(cursor.uint(), cursor.int())
-  return { value, addedAt, added }
+  const incrementsAt = cursor.at
+  const increments = new Map<number, number>()
+  for (let count = cursor.uint(); count > 0; count--) increments.set(cursor.uint(), cursor.int())
+  return { value, incrementsAt, increments }
 }
 
 /** Returns the value of a counter after an increment, or undefined if an intermediate sum may be inexact. */
-export const countAfter = ({ value, added }: EncodedCounter, by: number): number | undefined => {
-  let [count, reach] = [value + by, Math.abs(value) + Math.abs(by)]
-  for (const sum of added.values()) {
+export const countAfter = ({ value, increments }: EncodedCounter, by: number): number | undefined => {
+  let [count, magnitude] = [value + by, Math.abs(value) + Math.abs(by)]
+  for (const sum of increments.values()) {
     count += sum
-    reach += Math.abs(sum)
+    magnitude += Math.abs(sum)
   }
-  return reach <= Number.MAX_SAFE_INTEGER ? count : undefined
+  return magnitude <= Number.MAX_SAFE_INTEGER ? count : undefined
 }
 
 /** True if the map contains the field with this path. */
 export const isOnPath = (bytes: Uint8Array, map: MapPosition | undefined, path: readonly string[]): boolean => {
   if ((map?.depth ?? 0) !== path.length - 1) return false
-  for (let at = map; at; at = at.parent) if (!isKey(bytes, at.keyAt, at.keyLength, path[at.depth - 1]!)) return false
+  for (let at = map; at; at = at.parent)
+    if (!keyEquals(bytes, at.keyAt, at.keyLength, path[at.depth - 1]!)) return false
   return true
 }
 
@@ -141,6 +144,6 @@ export const pathOf = (bytes: Uint8Array, map: MapPosition | undefined): string[
 
 /** Finds the fields of the targets. Returns true if all of them can be changed in place. */
 export const findTargets = (cursor: DocumentCursor, targets: readonly FieldTarget[]): boolean => {
-  cursor.walk(new Finder(cursor.bytes, targets))
-  return !cursor.isWhole && areUsual(targets)
+  cursor.walk(new TargetFinder(cursor.bytes, targets))
+  return !cursor.hasWholeData && canAllChangeInPlace(targets)
 }

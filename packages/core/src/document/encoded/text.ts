@@ -6,7 +6,7 @@
 import { hash } from 'node:crypto'
 import { BLOCK_BYTES } from '../../encoding/bytes.js'
 import { nibble } from '../../encoding/hex.js'
-import { HEAD, UNHASHED } from '../automerge/change.js'
+import { CHUNK_HEADER, UNHASHED_BYTES } from '../automerge/change.js'
 import { type ActorId, NO_TIME } from '../automerge/op.js'
 import {
   ACTION,
@@ -24,15 +24,15 @@ import {
   VALUE_RAW,
 } from '../automerge/operation-columns.js'
 import type { Edit } from '../edit.js'
-import type { Writing } from '../mutate.js'
+import type { MutateOptions } from '../mutate.js'
 import { keysOf } from '../pointer.js'
 import { DocumentCursor, type FieldPosition, type MapPosition } from './cursor.js'
-import { ACTOR_BYTES, HASH_BYTES, SCALAR, TIMED } from './layout.js'
+import { ACTOR_BYTES, HASH_BYTES, SCALAR, TIME_PREFIX } from './layout.js'
 import type { SplicedEdits } from './splice.js'
 import { findTargets, isAscii, targetOf } from './targets.js'
 
 /** An upper bound on the bytes that a change and a document need besides the key, the text and the old document. */
-const FRAME_BYTES = 384
+const OVERHEAD_BYTES = 384
 /** Larger writes take the next slower path, because they would waste much of a block. */
 const MAX_BYTES = BLOCK_BYTES / 2
 /** Up to this length, a loop is faster than a native call. */
@@ -41,15 +41,15 @@ const FEW_BYTES = 48
 /** Results share a block, which is replaced when it is full. */
 let memory = new ArrayBuffer(0)
 let block = new Uint8Array(memory)
-let texts = Buffer.from(memory)
-let used = 0
+let blockAsBuffer = Buffer.from(memory)
+let usedBytes = 0
 
 const reserve = (count: number): void => {
-  if (used + count <= block.length) return
+  if (usedBytes + count <= block.length) return
   memory = new ArrayBuffer(BLOCK_BYTES)
   block = new Uint8Array(memory)
-  texts = Buffer.from(memory)
-  used = 0
+  blockAsBuffer = Buffer.from(memory)
+  usedBytes = 0
 }
 
 // Each `put` function writes at an offset, and returns the offset after its output.
@@ -69,7 +69,7 @@ const putPair = (out: Uint8Array, at: number, first: number, second: number): nu
   return at + 2
 }
 
-const putPart = (out: Uint8Array, at: number, bytes: Uint8Array, from: number, until: number): number => {
+const putRange = (out: Uint8Array, at: number, bytes: Uint8Array, from: number, until: number): number => {
   if (until - from > 4 * FEW_BYTES) out.set(bytes.subarray(from, until), at)
   else for (let index = from; index < until; index++) out[at + index - from] = bytes[index]!
   return at + until - from
@@ -83,12 +83,13 @@ const putHex = (out: Uint8Array, at: number, hex: string): number => {
 
 /** @param size the length of the text in UTF-8 bytes */
 const putText = (out: Uint8Array, at: number, text: string, size: number): number => {
-  if (size !== text.length || size > FEW_BYTES) texts.write(text, at, size, size === text.length ? 'latin1' : 'utf8')
+  if (size !== text.length || size > FEW_BYTES)
+    blockAsBuffer.write(text, at, size, size === text.length ? 'latin1' : 'utf8')
   else for (let index = 0; index < size; index++) out[at + index] = text.charCodeAt(index)
   return at + size
 }
 
-const sizeOf = (value: number, bound = 0x80): number => {
+const integerSize = (value: number, bound = 0x80): number => {
   let size = 1
   for (let rest = value; rest >= bound; rest = Math.floor(rest / 0x80)) size++
   return size
@@ -113,22 +114,22 @@ interface Assignment {
   readonly time: number
 }
 
-const isTop = (map: MapPosition | undefined): boolean => map === undefined
+const isRoot = (map: MapPosition | undefined): boolean => map === undefined
 
 /** Like `spliceEdits`, but only for a text that overwrites a top-level scalar in a document with a single head. */
 export const spliceText = (
   document: Uint8Array,
   actorFor: (actors: readonly ActorId[]) => ActorId,
   edit: Edit,
-  timeAfter?: Writing['timeAfter'],
+  timeAfter?: MutateOptions['timeAfter'],
 ): SplicedEdits | undefined => {
   if (edit.kind !== 'set' || typeof edit.value !== 'string' || edit.within) return undefined
   const { value: text } = edit
   const path = keysOf(edit.path)
   if (path.length !== 1 || !isAscii(path[0]!)) return undefined
   const size = text.length <= FEW_BYTES && isAscii(text) ? text.length : Buffer.byteLength(text)
-  const needed = FRAME_BYTES + path[0]!.length + 2 * size + document.length
-  if (needed > MAX_BYTES) return undefined
+  const neededBytes = OVERHEAD_BYTES + path[0]!.length + 2 * size + document.length
+  if (neededBytes > MAX_BYTES) return undefined
   const cursor = new DocumentCursor(document)
   const actors = new Array<ActorId>(cursor.uint())
   const rows = new Array<number>(actors.length + 1)
@@ -144,17 +145,17 @@ export const spliceText = (
   const head = { actor: actors[cursor.uint()]!, seq: cursor.uint() }
   const fieldsAt = cursor.at + HASH_BYTES
   cursor.at = fieldsAt
-  const target = targetOf('set', path[0]!, isTop)
+  const target = targetOf('set', path[0]!, isRoot)
   if (!findTargets(cursor, [target]) || target.found === undefined) return undefined
   const actor = actorFor(actors)
-  const known = actors.indexOf(actor)
-  const actorIndex = known < 0 ? actors.length : known
+  const existingIndex = actors.indexOf(actor)
+  const actorIndex = existingIndex < 0 ? actors.length : existingIndex
   cursor.at = rows[actorIndex]! + ACTOR_BYTES
-  const seq = known < 0 ? 1 : cursor.uint() + 1
+  const seq = existingIndex < 0 ? 1 : cursor.uint() + 1
   const time = timeAfter?.(cursor.latestTime) ?? NO_TIME
   const { found } = target
   const assignment = { document, found, text, size, actors, rows, fieldsAt, actor, actorIndex, seq, counter, time }
-  reserve(needed)
+  reserve(neededBytes)
   const { bytes, digest } = finishChunk(writeChange(assignment))
   return {
     document: writeDocument(assignment, digest),
@@ -164,71 +165,71 @@ export const spliceText = (
 }
 
 /** The space reserved before a chunk's content: its header, and a length of up to three bytes. */
-const CONTENT_AT = HEAD.length + 3
+const CONTENT_AT = CHUNK_HEADER.length + 3
 
 /** Writes the content of the chunk as change.ts and operations.ts do, and returns its end. */
 const writeChange = (assignment: Assignment): number => {
   const { document, found, text, size, rows, fieldsAt, actor, actorIndex, seq, counter, time } = assignment
   const out = block
-  const others = found.actor === actorIndex ? 0 : 1
+  const otherActorCount = found.actor === actorIndex ? 0 : 1
   const meta = size * 16 + STR
-  let at = putInteger(out, used + CONTENT_AT, 1)
-  at = putPart(out, at, document, fieldsAt - HASH_BYTES, fieldsAt)
+  let at = putInteger(out, usedBytes + CONTENT_AT, 1)
+  at = putRange(out, at, document, fieldsAt - HASH_BYTES, fieldsAt)
   at = putHex(out, putInteger(out, at, ACTOR_BYTES), actor)
   at = putInteger(out, putInteger(out, at, seq), counter)
   // The message is empty.
-  at = putPair(out, putInteger(out, at, time, 0x40), 0, others)
+  at = putPair(out, putInteger(out, at, time, 0x40), 0, otherActorCount)
   const other = rows[found.actor]!
-  if (others > 0) at = putPart(out, putInteger(out, at, ACTOR_BYTES), document, other, other + ACTOR_BYTES)
+  if (otherActorCount > 0) at = putRange(out, putInteger(out, at, ACTOR_BYTES), document, other, other + ACTOR_BYTES)
 
   // The columns and their lengths. A top-level field has none for its object.
   at = putPair(out, at, COLUMNS.length - (size > 0 ? 2 : 3), KEY)
-  at = putInteger(out, at, 1 + sizeOf(found.keyLength) + found.keyLength)
+  at = putInteger(out, at, 1 + integerSize(found.keyLength) + found.keyLength)
   at = putPair(out, putPair(out, at, INSERT, 1), ACTION, 2)
-  at = putPair(out, at, VALUE_META, 1 + sizeOf(meta))
+  at = putPair(out, at, VALUE_META, 1 + integerSize(meta))
   if (size > 0) at = putInteger(out, putInteger(out, at, VALUE_RAW), size)
   at = putPair(out, putPair(out, at, PRED_COUNT, 2), PRED_ACTOR, 2)
-  at = putPair(out, at, PRED_COUNTER, 1 + sizeOf(found.counter, 0x40))
+  at = putPair(out, at, PRED_COUNTER, 1 + integerSize(found.counter, 0x40))
 
   at = putInteger(out, putInteger(out, at, ONE_VALUE), found.keyLength)
-  at = putPart(out, at, document, found.keyAt, found.keyAt + found.keyLength)
+  at = putRange(out, at, document, found.keyAt, found.keyAt + found.keyLength)
   at = putPair(out, putInteger(out, at, 1), ONE_VALUE, SET)
   at = putInteger(out, putInteger(out, at, ONE_VALUE), meta)
   at = putText(out, at, text, size)
-  at = putPair(out, putPair(out, at, ONE_VALUE, 1), ONE_VALUE, others)
+  at = putPair(out, putPair(out, at, ONE_VALUE, 1), ONE_VALUE, otherActorCount)
   return putInteger(out, putInteger(out, at, ONE_VALUE), found.counter, 0x40)
 }
 
 /** Writes the header and the checksum in front of the chunk's content. */
 const finishChunk = (end: number): { readonly bytes: Uint8Array; readonly digest: string } => {
   const out = block
-  const length = end - used - CONTENT_AT
-  const start = used + CONTENT_AT - sizeOf(length) - HEAD.length
-  putInteger(out, putPart(out, start, HEAD, 0, HEAD.length), length)
-  const digest = hash('sha256', new Uint8Array(memory, start + UNHASHED, end - start - UNHASHED), 'hex')
-  putHex(out, start + UNHASHED / 2, digest.slice(0, UNHASHED))
-  used = end
+  const length = end - usedBytes - CONTENT_AT
+  const start = usedBytes + CONTENT_AT - integerSize(length) - CHUNK_HEADER.length
+  putInteger(out, putRange(out, start, CHUNK_HEADER, 0, CHUNK_HEADER.length), length)
+  const digest = hash('sha256', new Uint8Array(memory, start + UNHASHED_BYTES, end - start - UNHASHED_BYTES), 'hex')
+  putHex(out, start + UNHASHED_BYTES / 2, digest.slice(0, UNHASHED_BYTES))
+  usedBytes = end
   return { bytes: new Uint8Array(memory, start, end - start), digest }
 }
 
 const writeDocument = (assignment: Assignment, digest: string): Uint8Array => {
   const { document, found, text, size, actors, rows, fieldsAt, actor, actorIndex, seq, counter, time } = assignment
   const out = block
-  const start = used
+  const start = usedBytes
   let at = putInteger(out, start, Math.max(actors.length, actorIndex + 1))
-  at = putHex(out, putPart(out, at, document, rows[0]!, rows[actorIndex]!), actor)
+  at = putHex(out, putRange(out, at, document, rows[0]!, rows[actorIndex]!), actor)
   at = putInteger(out, putInteger(out, at, seq), counter)
-  if (actorIndex < actors.length) at = putPart(out, at, document, rows[actorIndex + 1]!, rows[actors.length]!)
+  if (actorIndex < actors.length) at = putRange(out, at, document, rows[actorIndex + 1]!, rows[actors.length]!)
   at = putInteger(out, putInteger(out, at, 1), actorIndex)
   at = putHex(out, putInteger(out, at, seq), digest)
-  at = putPart(out, at, document, fieldsAt, found.opsAt)
+  at = putRange(out, at, document, fieldsAt, found.opsAt)
   at = putInteger(out, putInteger(out, at, actorIndex), counter)
   if (time > 0) {
-    out[at] = TIMED
+    out[at] = TIME_PREFIX
     at = putInteger(out, at + 1, time)
   }
   at = putInteger(out, putInteger(out, at, SCALAR.text), size)
   at = putText(out, at, text, size)
-  used = putPart(out, at, document, found.endAt, document.length)
-  return new Uint8Array(memory, start, used - start)
+  usedBytes = putRange(out, at, document, found.endAt, document.length)
+  return new Uint8Array(memory, start, usedBytes - start)
 }

@@ -1,12 +1,12 @@
 /** A record whose document is kept as bytes equals the decoded one. */
 import type { LiveRecord } from '@sojourn/core/internal'
 import {
+  CompactRecord,
+  compactRecordOf,
   encodeRecord,
   joinRecords,
-  RestingRecord,
   recordVersion,
-  renewLease,
-  resting,
+  renewIdleDeadline,
   sameRecord,
   sharesDocument,
   touchSession,
@@ -21,7 +21,7 @@ import { runs } from '../../../../test/support/runs.js'
 const ACTOR = '0a'.repeat(16)
 const KEY = '0b'.repeat(16)
 const recordOf = ({ fold }: Author): LiveRecord => newRecordOf(fold, ACTOR)
-const rested = (record: LiveRecord): RestingRecord => resting(record, encodeRecord(record)) as RestingRecord
+const rested = (record: LiveRecord): CompactRecord => compactRecordOf(record, encodeRecord(record)) as CompactRecord
 
 describe('a record that is kept as bytes', () => {
   test('[CONV-1] has the same document, version, encoding and joins as the decoded record', () => {
@@ -50,10 +50,10 @@ describe('a record that is kept as bytes', () => {
       fc.property(worlds(10), ({ authors }) => {
         const resting = rested(recordOf(authors[0]!))
         const touched = touchSession(resting, 40_000, { key: KEY, renewal: {}, stamps: ACTOR })
-        const next = (touched as unknown as { next: RestingRecord }).next
-        expect(next).toBeInstanceOf(RestingRecord)
+        const next = (touched as unknown as { next: CompactRecord }).next
+        expect(next).toBeInstanceOf(CompactRecord)
         expect(sharesDocument(next, resting)).toBe(true)
-        expect(next.lease).toEqual(renewLease(resting.lease, 40_000, ACTOR))
+        expect(next.idle).toEqual(renewIdleDeadline(resting.idle, 40_000, ACTOR))
         expect(comparable(next.document)).toEqual(comparable(authors[0]!.fold))
       }),
       { numRuns: runs(100) },

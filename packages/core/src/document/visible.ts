@@ -5,10 +5,9 @@
 
 import { isConvertedList, listOf } from './arrays/conversion.js'
 import { compareOpIds, type Scalar } from './automerge/op.js'
-import { shownCount } from './count.js'
+import { clampCount } from './count.js'
 import type { LiveMap, LiveOp, Register, Registers } from './live.js'
 import {
-  addedTo,
   compareLive,
   counterSum,
   initialContentOf,
@@ -17,12 +16,13 @@ import {
   isList,
   isMap,
   liveValue,
-  winner,
+  sumOfIncrements,
+  winnerOf,
 } from './live.js'
 import { isConverted } from './value.js'
 
 /** The content of a key, across all the merged maps of its object. */
-export interface Shown {
+export interface VisibleContent {
   /** The competing operations, the visible one last. Never empty. */
   readonly live: Register
   /** The winning operation. */
@@ -39,12 +39,12 @@ const NO_OPS: Register = []
  * that agree with it and with each other.
  * @param objects the registers of the merged maps, the latest first
  */
-export const shownAt = (objects: readonly Registers[], key: string): Shown | undefined => {
+export const visibleAt = (objects: readonly Registers[], key: string): VisibleContent | undefined => {
   const all = liveAt(objects, key)
   const live = all.length < 2 ? all : all.filter((op) => !isConvertedList(op)).sort(compareLive)
   const top = live[live.length - 1]
   if (top === undefined) return undefined
-  if (isMap(top)) return { live, top, maps: mergedWith(top, live) }
+  if (isMap(top)) return { live, top, maps: mapsMergedWith(top, live) }
   const list = isConverted(top.value) ? listOf(top, all) : undefined
   return { live, top, maps: list && [list] }
 }
@@ -58,12 +58,12 @@ const liveAt = (objects: readonly Registers[], key: string): Register => {
  * The most maps that are merged, counting from the latest. It is far above the number of concurrent writers, and low
  * enough that a peer cannot make each read take seconds.
  */
-export const MAX_AS_ONE = 64
+export const MAX_MERGED_MAPS = 64
 
-const mergedWith = (top: LiveMap, live: Register): readonly LiveMap[] => {
+const mapsMergedWith = (top: LiveMap, live: Register): readonly LiveMap[] => {
   if (live.length === 1 || !top.value.isFresh) return [top]
   const maps = [top]
-  for (let at = live.length - 2; at >= 0 && maps.length < MAX_AS_ONE; at--) {
+  for (let at = live.length - 2; at >= 0 && maps.length < MAX_MERGED_MAPS; at--) {
     const other = live[at]!
     if (!isMap(other) || !other.value.isFresh || isList(other) !== isList(top)) continue
     const initial = initialContentOf(other)
@@ -77,15 +77,16 @@ const mergedWith = (top: LiveMap, live: Register): readonly LiveMap[] => {
  * them add up, so that concurrently created carts lose nothing.
  */
 export const scalarAt = (objects: readonly Registers[], key: string, top: LiveOp): Scalar =>
-  objects.length === 1 || !isCounter(top) ? liveValue(top) : shownCount(sumAt(objects, key, top))
+  objects.length === 1 || !isCounter(top) ? liveValue(top) : clampCount(sumAt(objects, key, top))
 
 /** The exact sum of a visible counter. */
 export const sumAt = (objects: readonly Registers[], key: string, top: LiveOp): bigint => {
   let sum = counterSum(top)
   for (const registers of objects) {
     const register = registers.get(key)
-    const other = register && winner(register)
-    if (other && other.value === top.value && isCounter(other) && compareOpIds(other, top) !== 0) sum += addedTo(other)
+    const other = register && winnerOf(register)
+    if (other && other.value === top.value && isCounter(other) && compareOpIds(other, top) !== 0)
+      sum += sumOfIncrements(other)
   }
   return sum
 }
