@@ -84,7 +84,8 @@ export class SessionMiddleware {
    * @param expose receives the session object and each replacement. Without it, the same object is reused
    * @param send receives the cookies after `save` and `destroy`, for frameworks that have no hook before the response
    * @param isExempt true for a request that takes no lock, because it stays open or runs within another one
-   * @throws CSRF_REFUSED if a page of another site writes with the cookie; LOCK_TIMEOUT. Errors have the HTTP status as `status`
+   * @throws CSRF_REFUSED if a page of another site writes with the cookie; LOCK_TIMEOUT. Errors have the HTTP status as
+   * `status`
    */
   open(
     request: IncomingRequest,

@@ -8,7 +8,7 @@ export interface FrameBatchOptions {
   readonly initialBytes: number
   /** A batch of this size is sent before the tick ends, so that the other side can start working on it. */
   readonly targetBytes: number
-  /** Sends `out.borrow()`. */
+  /** Sends the content of `out`, and clears it. */
   readonly flush: () => void
   /** Called before `flush` at the end of a tick in which messages were written. */
   readonly onTickEnd?: () => void
@@ -28,7 +28,10 @@ export class FrameBatch {
     this.out = new ByteWriter(options.initialBytes)
   }
 
-  /** Call it after each message. It flushes a full batch now, and schedules any other for the end of the tick. */
+  /**
+   * Notifies the batch that a message was written to `out`. It flushes a full batch now, and schedules any other for
+   * the end of the tick.
+   */
   written(): void {
     const { later, targetBytes, flush, onTickEnd } = this.#options
     if (this.out.length >= targetBytes) {

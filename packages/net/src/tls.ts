@@ -82,7 +82,9 @@ export class TlsFiles {
     return cert === undefined ? undefined : Date.parse(new X509Certificate(cert).validTo)
   }
 
-  /** The options for dialing another process that has the same certificate, at any address. Undefined without one. */
+  /**
+   * The TLS options for dialing another process that has the same certificate, at any address. Undefined without one.
+   */
   get siblingDialOptions(): TlsOptions | undefined {
     const { cert } = this.#credentials
     if (cert === undefined) return undefined

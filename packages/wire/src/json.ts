@@ -53,7 +53,7 @@ export const text = <T extends string = string>(min = 0, max = Number.MAX_SAFE_I
     (value) => typeof value === 'string' && value.length >= min && value.length <= max,
   )
 
-/** Validates with an option's rule. The value must not be an object. */
+/** Builds a shape from an option's rule. The value must not be an object. */
 export const shapeOfRule = <T>({ allowed, takes }: OptionRule<T, unknown>): JsonShape<T> =>
   scalarShape(allowed, (value) => takes(value, '', ''))
 

@@ -118,7 +118,10 @@ const messages = union({
       mode: word(['live', 'prompt', 'catchup', 'caughtup']),
       /** Entries that were left out because the receiver gets them over its own links. */
       needs: list(omission),
-      /** The sender's vector for feeds to which the receiver has no link. Whoever has this segment has those too. */
+      /**
+       * The sender's vector for feeds to which the receiver has no link. A region that has stored this segment also has
+       * those feeds that far.
+       */
       holds: vector,
       /** Encoded items in feed order. */
       items: list(bytes),
@@ -169,7 +172,7 @@ const messages = union({
   /** Asks for the peer's version of a session. `version` is the sender's own, if it has one. */
   ask: [9, { request: uint, key, version: optional(version) }],
 
-  /** Answers `ask`, with the record if the versions differ. */
+  /** Answers `ask`. `what` is the outcome, and comes with the record if the versions differ. */
   tell: [10, { request: uint, what: word(['same', 'none', 'record', 'corrupt']), record: optional(bytes) }],
 
   /** Requests the whole records for deltas that could not be applied. */

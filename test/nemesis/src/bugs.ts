@@ -29,8 +29,8 @@ const COUNTED: SourceEdit = {
 /** Ignores an option of requests. */
 const unsaid = (option: string): SourceEdit => ({
   file: 'wire/dist/client/calls.js',
-  find: "if (choice !== 'within'",
-  replace: `if (choice !== 'within' && choice !== '${option}'`,
+  find: "if (wireName !== 'within'",
+  replace: `if (wireName !== 'within' && wireName !== '${option}'`,
 })
 
 export const OWN_BUGS: readonly Bug[] = [

@@ -23,7 +23,7 @@ export class Call {
   readonly declaration: CallDeclaration
   /** The parameters in order, then the options. */
   readonly args: readonly unknown[]
-  /** For `replaceNow`. */
+  /** Passed on to `replaceNow`: decides which objects the caller assigned rather than edited. */
   readonly #isAssigned: IsAssigned | undefined
   #key: SessionKey | undefined
 
@@ -55,7 +55,7 @@ export class Call {
     return this.#key
   }
 
-  /** The user who logs in, or whose sessions are listed or ended. */
+  /** The id of the user who logs in, or whose sessions are listed or ended. */
   get subject(): string | undefined {
     const { takes, returns } = this.declaration
     if (takes[0] === 'subject') return this.args[0] as string | undefined

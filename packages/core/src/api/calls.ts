@@ -21,10 +21,11 @@ interface CallTraits {
   readonly takes: readonly Parameter[]
   /** The type of its options, if it has any. */
   readonly options?: keyof typeof CALL_OPTIONS
-  /** The result. `session?` may be undefined, and a `new session` has a new id. */
+  /** The kind of result. `session?` may be undefined, and a `new session` has a new id. */
   readonly returns: 'session' | 'session?' | 'new session' | 'boolean' | 'number' | 'receipt' | 'ends' | 'list'
   /** `one`: one session. `many`: all sessions, or those of a subject. */
   readonly about: 'one' | 'many'
+  /** True if the call changes sessions. */
   readonly changes: boolean
   /** The scope that a token needs. */
   readonly scope: 'read' | 'write' | 'admin'

@@ -99,7 +99,8 @@ export class LazySession<T extends object> implements Session<T> {
   }
 
   /**
-   * @internal True if a touch would write nothing, because the last renewal still lasts long enough (see `renewIdleDeadline`).
+   * @internal True if a touch would write nothing, because the last renewal still lasts long enough (see
+   * `renewIdleDeadline`).
    * @param idleTimeoutMs the idle timeout that the touch asks for. Default: the current one
    */
   isRenewed(idleTimeoutMs = this.idleTimeoutMs): boolean {

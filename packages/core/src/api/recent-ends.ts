@@ -22,7 +22,7 @@ export interface RecentEndsCall {
   recentEnds(options?: RecentEndsOptions): Promise<RecentEnds>
 }
 
-/** Combines the answers of shards, in their order. */
+/** Combines the answers of all shards, given in the order of the shards. */
 export const joinRecentEnds = (answers: readonly RecentEnds[]): RecentEnds => {
   const handles = answers.flatMap((answer) => answer.handles ?? [])
   const isComplete = handles.length <= MAX_RECENT_ENDS && answers.every((answer) => answer.handles)

@@ -11,8 +11,9 @@ import type { SessionKey } from './session-id.js'
 export const GRANTED = 0
 
 /**
- * The answer to `keep` if the shard's owner did not grant the lock itself, but accepted the word of the holder after a
- * takeover. Only callers that pass it as their `place` receive it, because older ones expect {@link GRANTED}.
+ * The answer to `keep` if the shard's owner did not grant the lock itself, but took the shard over and accepted the
+ * holder's assertion that it has the lock. Only callers that pass it as their `place` receive it, because older ones
+ * expect {@link GRANTED}.
  */
 export const REASSERTED = 2
 

@@ -16,12 +16,18 @@ interface TracedCall {
 
 const channel = node?.getBuiltinModule?.('node:diagnostics_channel')?.tracingChannel?.<unknown, TracedCall>('sojourn')
 
-/** A list lasts as long as its reader likes, and `recentEnds` is a poll that belongs to no request. */
+/**
+ * Lists are not traced, because their consumer decides how long they take, and `recentEnds` is a poll that belongs to
+ * no request.
+ */
 const TRACED = CALL_NAMES.filter((name) => CALLS[name].returns !== 'list' && name !== 'recentEnds')
 
 export const hasTracer = (): boolean => channel?.hasSubscribers === true
 
-/** Makes a call while `hasTracer()` is true. One that answers at once has all events, too, so `asyncEnd` ends every span. */
+/**
+ * Makes and traces a call; only for use while `hasTracer()` is true. A synchronous call also emits all events, so
+ * `asyncEnd` ends every span.
+ */
 export const traceCall = (operation: CallName, perform: () => unknown): unknown => {
   if (!TRACED.includes(operation)) return perform()
   const { start, end, asyncStart, asyncEnd, error: failure } = channel!
@@ -53,7 +59,10 @@ export const traceCall = (operation: CallName, perform: () => unknown): unknown 
   return result instanceof Promise ? result.then(finish, fail) : finish(result)
 }
 
-/** Traces the calls of one replica or client. Its class cannot, because regions use the same classes internally. */
+/**
+ * Traces the calls of one replica or client. It wraps the instance and not its class, because regions use the same
+ * classes for internal calls.
+ */
 export const withTraces = <T extends object>(sessions: T): T => {
   const methods = Object.getPrototypeOf(sessions) as Record<string, (...args: unknown[]) => unknown>
   for (const operation of TRACED) {

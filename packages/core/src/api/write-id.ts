@@ -6,9 +6,9 @@
 export interface WriteId {
   /** The calling process: 16 hex digits. */
   readonly caller: string
-  /** Numbers that process's writes to one shard, from 1. */
+  /** The sequence number of this write among the caller's writes to one shard, from 1. */
   readonly number: number
-  /** The caller will not retry any write with a lower number. */
+  /** The caller's oldest pending write number. It will not retry any write with a lower one. */
   readonly settled: number
   /** True if an earlier attempt may have been applied. */
   readonly isRepeated?: boolean | undefined

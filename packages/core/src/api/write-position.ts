@@ -1,6 +1,7 @@
 /**
  * A write position names a commit by its feed (the sequence of one store's writes) and its number there. A cookie can
- * carry it as a token, so that a read in another region can wait for that write.
+ * carry it as a token, so that a read in another region can wait for that write. The public API calls this token
+ * `written`.
  */
 import { SojournError } from '../errors/errors.js'
 import { secretOption, textRule } from '../options/option-rules.js'

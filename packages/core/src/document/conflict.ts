@@ -29,7 +29,7 @@ const MAX_CONFLICTS = 16
 export class ConflictSet {
   #byPointer: Map<Pointer, Conflict> | undefined
 
-  /** Undefined if there are none. */
+  /** The conflicts found so far; undefined if there are none. */
   get list(): readonly Conflict[] | undefined {
     return this.#byPointer && [...this.#byPointer.values()]
   }
@@ -70,7 +70,10 @@ export class ConflictSet {
     }
   }
 
-  /** Records the edits lost when a peer's change is applied: local ones that it overrides unseen, and its own. */
+  /**
+   * Records the edits that are lost when a peer's change is applied: local edits that the peer overwrote without having
+   * seen them, and edits of the change itself.
+   */
   detectInChange(before: Fold, after: Fold, { actor: author, deps, startOp, ops, time = NO_TIME }: Change): void {
     const unseenHeads = before.heads.filter(({ hash }) => !deps.includes(hash))
     // Counter creations and array conversions have no dependencies, and overwrite nothing.

@@ -1,4 +1,4 @@
-/** The range of counters, and how a sum outside that range is shown. */
+/** The range of counters, and how a sum outside that range appears to readers. */
 
 /**
  * The largest visible value of a counter; the smallest is its negative. Concurrent increments can exceed it. Reads then

@@ -56,8 +56,8 @@ export const diff = (base: unknown, next: unknown, options: DiffOptions): Edit[]
   // A renewed cookie alone must not undo the writes of others.
   if (atomic?.has('') && !edits.every(({ path }) => isMiddlewareField(path)))
     return [{ kind: 'whole', path: '', value: toScalar(next, '', maxDepth), was: base }]
-  // A second change may depend on an array, as a total does, and would not match the merged array. So arrays are
-  // written as one value if anything else has changed.
+  // Another edited field may depend on an array, as a cart's total does, and would not match the merged array. So
+  // arrays are written as one value if anything else has changed.
   if (edits.length < 2 || edits.filter(isDependentEdit).length < 2) return edits
   return edits.map((edit) => asOneValueUnlessMerging(edit, options))
 }
@@ -86,8 +86,9 @@ type PlainObject = Record<string, unknown>
 
 interface DiffContext extends Omit<DiffOptions, 'maxDepth' | 'maxBytes'> {
   readonly allowance: Allowance | undefined
-  /** Inside an array that was read as one value: the identity of all objects and arrays there. */
+  /** Set inside an array that was read as one value. All objects and arrays in it share this identity. */
   readonly original: ObjectIdentity | undefined
+  /** True while an item of an array is being compared. */
   readonly isInItem: boolean
 }
 

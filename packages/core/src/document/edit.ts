@@ -20,7 +20,7 @@ interface EditBase {
   readonly within?: ObjectIdentity | undefined
   /** The value that was read, used to detect that the edit overwrites a concurrent one. */
   readonly was?: unknown
-  /** True if it goes into a second change, so that it is not part of its new object's initial content. */
+  /** True if the edit goes into a second change, so that it is not part of its new object's initial content. */
   readonly isLate?: boolean
 }
 

@@ -49,7 +49,7 @@ export const scopeOf = (
 export interface FieldSlot {
   readonly objects: MergedMaps
   readonly key: string
-  /** The content of the key. */
+  /** The key's visible content; undefined if the field is empty. */
   readonly visible: VisibleContent | undefined
   /** The rest of the path, inside the atomic object. */
   readonly rest: readonly string[]

@@ -116,7 +116,9 @@ export class FoldDraft {
     return reconcileConversions(rest.length < 2 ? rest : rest.sort(compareOpIds))
   }
 
-  /** Copies the registers of a map and of its ancestors. Returns undefined if this change has overwritten one of them. */
+  /**
+   * Copies the registers of a map and of its ancestors. Returns undefined if this change has overwritten one of them.
+   */
   #makeWritable(map: DraftMap | undefined): DraftMap | undefined {
     if (map === undefined || map.registers) return map
     const { live, parent, key } = map

@@ -1,7 +1,7 @@
 /**
  * A fold is the state of a document (a session's data) without its history: the live operations, and a summary of the
- * changes that they came from. This file applies a change to a fold, and joins two folds. Both give the same result in
- * any order, which is why regions converge.
+ * changes that they came from. This file applies a change to a fold, and joins two folds. Both operations give the same
+ * result in any order, which is why regions converge.
  */
 import { isConversion, reconcileConversions } from './arrays/conversion.js'
 import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './automerge/op.js'
@@ -68,7 +68,7 @@ export const readinessOf = (
 export const changeFault = (fold: Fold, change: Change): string | undefined => {
   if (change.ops.length === 0) return 'a change is empty'
   if (change.startOp <= (fold.seen.get(change.actor)?.maxOp ?? 0)) return 'a change uses operation numbers again'
-  // This also holds for the creation of a counter, because `readiness` has checked that its map was seen.
+  // This also holds for the creation of a counter, because `readinessOf` has checked that its map was seen.
   if (change.startOp > maxOpOf(fold) + 1) return 'a change leaves out operation numbers'
   if (isConversion(change) && !makesList(change)) return 'a conversion makes no list'
   const written = new Set<string>()

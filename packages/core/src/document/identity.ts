@@ -17,7 +17,9 @@ export type ObjectIdentity = (map: OpId) => boolean
 /** The operations that each object was read from. An entry is collected with its object. */
 const sourceOpsByObject = new WeakMap<object, readonly OpId[]>()
 
-/** Records where an object of a view was read from. @param sourceOps its maps, the latest first, or an array's operation */
+/**
+ * Records where an object of a view was read from. @param sourceOps its maps, the latest first, or an array's operation
+ */
 export const setIdentity = (object: object, sourceOps: readonly OpId[]): void =>
   void sourceOpsByObject.set(
     object,

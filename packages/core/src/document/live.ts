@@ -43,8 +43,8 @@ export type Register = readonly LiveOp[]
 export type Registers = ReadonlyMap<string, Register>
 
 /**
- * An initial value of a map that has been overwritten since: the short hash of a scalar, or the same for each key of a
- * nested map.
+ * A summary of a value, for comparing the initial contents of maps: the short hash of a scalar, or a summary for each
+ * key of a nested map.
  */
 export type ValueSummary = string | SummaryMap
 export type SummaryMap = ReadonlyMap<string, ValueSummary>
@@ -58,7 +58,7 @@ export class MapNode {
   readonly isFresh: boolean
   /** The last operation of the change that created it. Operations up to this one set its initial content. */
   readonly end: number
-  /** The initial values that have been overwritten since. */
+  /** Summaries of the initial values that later changes have overwritten. */
   readonly overwritten: SummaryMap
 
   /** @param registers undefined for a subclass that decodes them on demand */
@@ -174,8 +174,7 @@ export const compareLive = (a: LiveOp, b: LiveOp): number =>
 /** The visible operation. */
 export const winnerOf = (register: Register): LiveOp => register.reduce((a, b) => (compareLive(a, b) < 0 ? b : a))
 
-// A map's initial content never changes, so all regions get the same result when they compare two of them. It is cached
-// for each map; otherwise, each level of nested maps would traverse all levels below it.
+// A map's initial content never changes, so all regions get the same result when they compare two of them.
 
 // Cached per map; otherwise, each level of nested maps would traverse all levels below it.
 const initialContents = new WeakMap<MapNode, SummaryMap>()

@@ -134,7 +134,7 @@ const wholeDataAfter = ({ registers }: Fold, edits: readonly Edit[]): Data | und
 
 interface Conversion {
   readonly change: Change
-  /** A receiver must have the array, or it would drop the list. */
+  /** The change that wrote the array. A receiver must have it first, or it would drop the list. */
   readonly needs: ChangeContext
 }
 

@@ -379,8 +379,8 @@ export const estimateBytes = (value: unknown, depth = 0): number => {
 }
 
 /**
- * Returns a mutable copy. Invalid values are kept, and refused when the copy is written. A spread copies a frozen object
- * or array several times faster than a loop.
+ * Returns a mutable copy. Invalid values are kept, and refused when the copy is written. A spread copies a frozen
+ * object or array several times faster than a loop.
  * @param onCopy called with each object and array of the copy and its original
  */
 export const mutableCopy = <T>(value: T, onCopy?: OnCopy): T => {

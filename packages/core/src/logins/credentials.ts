@@ -207,9 +207,8 @@ export const hasMaxFreshSecrets = (credentials: Credentials, now: number): boole
 const PARALLEL_MS = 1_000
 
 /**
- * True if two parties hold the session, because another secret was issued more than a grace period after `shown`, the
- * presented one. A single client continues with one of the latest secrets, even after parallel requests and lost
- * responses.
+ * True if two parties hold the session, because another secret was issued more than a grace period after `presented`. A
+ * single client continues with one of the latest secrets, even after parallel requests and lost responses.
  */
 export const isForked = (credentials: Credentials, presented: SecretHash, graceMs: number): boolean => {
   const all = decode(credentials)
@@ -219,7 +218,7 @@ export const isForked = (credentials: Credentials, presented: SecretHash, graceM
 }
 
 /**
- * Supersedes the presented secret `shown` with `next`. The old one stays valid for `graceMs`, but never longer than it
+ * Supersedes the secret `presented` with `next`. The old one stays valid for `graceMs`, but never longer than it
  * already was.
  */
 export const supersede = (

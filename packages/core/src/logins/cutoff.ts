@@ -14,8 +14,8 @@ import type { Identity, SubjectHash } from './identity.js'
 export interface SparedSession {
   readonly key: SessionKey
   /**
-   * The session's last login as known to the region that wrote the cutoff, so earlier cutoffs do not apply to it.
-   * Undefined if that region did not have the session.
+   * The stamp of the session's last login, as known to the region that wrote the cutoff. Cutoffs before that stamp do
+   * not apply to the session. Undefined if that region did not have the session.
    */
   readonly since: Stamp | undefined
 }

@@ -1,6 +1,7 @@
 /**
  * Decides how a login, a rotation or a cutoff changes a record. Like those in record/decide.ts, the functions are pure:
- * the store commits their result.
+ * the store commits their result. A cutoff ends all sessions that a user logged in to before a given time. In requests,
+ * `stamps` is this region's writer id for new timestamps.
  */
 
 import type { SecretHash, SessionKey } from '../api/session-id.js'
@@ -45,6 +46,7 @@ export const rotateSecret = (
   current: SessionRecord | undefined,
   now: number,
   request: {
+    /** The secret that the caller presented. */
     readonly shown: SecretHash
     readonly next: SecretHash
     readonly graceMs: number
@@ -120,6 +122,7 @@ export const createSuccessorSession = (
     readonly login?: {
       readonly identity: NewIdentity
       readonly lifetimeMs: number
+      /** How far a later login in another region could extend the lifetime. */
       readonly prolongedMs: number
       /** Default: the current idle timeout. */
       readonly idleTimeoutMs?: number | undefined

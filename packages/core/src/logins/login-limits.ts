@@ -9,5 +9,8 @@ export const MAX_AMR_BYTES = 64
 export const MAX_SID_CHARS = 512
 export const MAX_SUBJECT_CHARS = 256
 
-/** The prefix of the subject of a reused Redis or Memcached key (ADR 33). It is no user, so needs no `subjectKey`. */
+/**
+ * The prefix of the subject of a reused Redis or Memcached key (ADR 33). Such a subject is not a user, so it needs no
+ * `subjectKey`.
+ */
 export const KEY_SUBJECT = '\0key:'

@@ -72,7 +72,7 @@ export const DURATION_OR_ZERO_RULE: OptionRule<Duration, number> = {
 
 const LEVELS: readonly Level[] = ['local', 'majority', 'all']
 
-/** Whether that many regions exist is checked elsewhere. */
+/** Checks only the form. `regionsNeeded` checks that enough regions exist. */
 const isLevel = (value: unknown): value is Level =>
   LEVELS.includes(value as Level) || (Number.isSafeInteger(value) && (value as number) >= 1)
 

@@ -29,13 +29,15 @@ export const throwFirstFault = ([fault]: readonly OptionFault[]): void => {
 /** The format of an option in environment variables and flags. */
 export type TextKind = 'text' | 'integer' | 'boolean' | 'duration' | 'level' | 'map' | 'list'
 
-/** The rule of an option. `Given` is the caller's type, `Set` that of the setting. */
+/**
+ * The rule of an option. `Given` is the type that a caller passes, and `Set` is the type after conversion to a setting.
+ */
 export interface OptionRule<in Given = never, out Set = unknown> {
   /** The allowed values, as error messages put them after "give". */
   readonly allowed: string
   /** The same for environment variables and flags, if it differs. */
   readonly allowedText?: string
-  /** Default: text. */
+  /** The format in environment variables and flags. Default: `text`. */
   readonly kind?: TextKind
   /** The TypeScript type of the value, for generated declarations. */
   readonly type?: string

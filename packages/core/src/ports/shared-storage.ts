@@ -1,6 +1,7 @@
 /**
  * The port for storage that several processes of a region share, such as a directory or a database. Besides the data of
- * each shard, it tracks the live processes and decides by leases which process runs which shard.
+ * each shard, it tracks the live processes and decides by leases which process runs which shard. The public names
+ * `marks`, `MarkFile` and `MarkFiles` refer to version stamps, and `claim` writes a note if it is absent.
  */
 import type { Clock, Random, Storage } from './ports.js'
 
@@ -80,15 +81,18 @@ export interface SharedStorage {
    */
   renew(): Promise<Roster>
   /**
-   * Takes the lease of a free shard, and opens the shard. From then on, nobody else can write to it. Closing the storage
-   * releases the lease.
+   * Takes the lease of a free shard, and opens the shard. From then on, nobody else can write to it. Closing the
+   * storage releases the lease.
    * @returns undefined if another process holds the lease, or may hold one that a failover has lost
    * @throws STORE_FAILED, STORE_CORRUPT, STORE_FORMAT
    */
   open(shard: number): Promise<OpenedStorage | undefined>
-  /** Without it, no backup can be restored into the storage. */
+  /** Small texts that all processes share. Without them, no backup can be restored into the storage. */
   readonly notes?: RegionNotes | undefined
-  /** For storage without leases. Without it, a write waits until other processes have dropped their copies. */
+  /**
+   * The files of version stamps, for storage without leases. Without them, a write waits until other processes have
+   * dropped their copies.
+   */
   readonly marks?: MarkFiles | undefined
   /** Returns the free space, if the storage can measure it. */
   freeBytes?(): Promise<number | undefined>
@@ -119,7 +123,9 @@ export interface SharedEngine {
   connect(location: string, options: SharedStorageOptions): Promise<SharedStorage>
   /** The name of the region in a location; undefined if there is none. Creates nothing. @throws STORE_FAILED */
   regionAt?(location: string, ports: Pick<SharedStorageOptions, 'clock' | 'random'>): Promise<string | undefined>
-  /** A further location inside this one, for the region after a split. Without it, more shards need another location. */
+  /**
+   * A further location inside this one, for the region after a split. Without it, more shards need another location.
+   */
   splitLocation?(location: string, shards: number): string
   /** The IP address from which this machine reaches the storage. Undefined if it is unknown. */
   sourceAddress?(location: string, clock: Clock): Promise<string | undefined>

@@ -1,5 +1,5 @@
 /**
- * A resting record is a live record whose document stays encoded until it is needed. In a cache, it takes an eighth of
+ * A compact record is a live record whose document stays encoded until it is needed. In a cache, it takes an eighth of
  * the memory of a decoded one.
  */
 

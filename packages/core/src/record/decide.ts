@@ -125,9 +125,9 @@ export const changeSession = (
   now: number,
   request: {
     readonly key: SessionKey
-    /** @param data the current data of the session */
+    /** Returns the edits to apply, given the current data of the session. */
     readonly edit: (data: Data) => readonly Edit[]
-    /** The current data of the record. */
+    /** Returns the current data of the session. */
     readonly view: () => Data
     readonly touch: boolean
     readonly renewal: Renewal

@@ -1,6 +1,7 @@
 /**
  * An item is one commit as it is written to the journal and sent to other regions: either a whole record, or a delta
- * with changes, a renewal or an end. This file encodes and decodes items.
+ * with changes, a renewal or an end. This file encodes and decodes items. A renewal of the idle deadline has the type
+ * `lease`.
  */
 
 import type { SessionKey } from '../api/session-id.js'

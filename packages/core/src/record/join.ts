@@ -18,7 +18,10 @@ import {
 } from './record.js'
 import { compareStamps } from './stamp.js'
 
-/** An end always wins. It keeps the latest horizon, so that the tombstone outlives every live copy. */
+/**
+ * Joins two records. A tombstone always wins over a live record. It takes the later horizon (the time until which a
+ * record is kept), so that the tombstone outlives every live copy.
+ */
 export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord => {
   if (a.kind === 'ended' && b.kind === 'ended') {
     const cutoff = joinCutoffs(a.cutoff, b.cutoff)

@@ -1,7 +1,7 @@
 /**
- * The parts of a record that decide how long a session lives, and how each part merges: the idle deadline (`IdleDeadline`),
- * the absolute lifetime (`Limit`), and the end. Each has a horizon, which is the time until which the record must be
- * kept so that a stale copy in another region cannot revive the session.
+ * The parts of a record that decide how long a session lives, and how each part merges: the idle deadline
+ * (`IdleDeadline`), the absolute lifetime (`LifetimeLimit`), and the end. Each has a horizon, which is the time until
+ * which the record must be kept so that a stale copy in another region cannot revive the session.
  */
 import type { ActorId } from '../document/automerge/op.js'
 import type { Stamp } from './stamp.js'
@@ -115,7 +115,7 @@ const MAX_CHOICE_AGE_MS = MAX_STAMP_COUNT / 2
 const timeoutChosenAt = ({ stamp: { time, count } }: IdleDeadline): number =>
   count < MAX_CHOICE_AGE_MS ? time + Math.min(count, 1) : time - (MAX_STAMP_COUNT - count)
 
-/** Returns the stamp of a later use that keeps the idle timeout of `lease`. */
+/** Returns the stamp of a later use that keeps the idle timeout of `idle`. */
 const stampKeepingTimeout = (idle: IdleDeadline, time: number, actor: ActorId): Stamp => ({
   time,
   count: MAX_STAMP_COUNT - Math.min(time - timeoutChosenAt(idle), MAX_CHOICE_AGE_MS),
@@ -159,8 +159,8 @@ export const joinIdleDeadlines = (a: IdleDeadline, b: IdleDeadline): IdleDeadlin
 }
 
 /**
- * Returns the renewal that restores a chosen idle timeout, if a merge has replaced it with a renewal that predates the
- * choice in its own region. This is a separate write, so that the merge stays the same in every version (ADR 5).
+ * Returns the renewal that restores a chosen idle timeout, if a merge has replaced it with the renewal of a region that
+ * had not received the choice yet. This is a separate write, so that the merge stays the same in every version (ADR 5).
  */
 export const restoreIdleTimeout = (
   before: IdleDeadline,

@@ -23,9 +23,11 @@ export interface LiveRecord {
   readonly others?: OtherParts
   /** In a {@link CompactRecord}, this is a getter that a spread does not copy: use `withParts`. */
   readonly document: Fold
-  /** Set if it is cheaper to read than the document. */
+  /** Set if the frontier can be read without decoding the whole document. */
   readonly frontier?: Frontier
+  /** The idle timeout and its deadline, which each use renews. */
   readonly idle: IdleDeadline
+  /** The absolute lifetime, which only a login extends. */
   readonly limit: LifetimeLimit
   /** Undefined if middleware chose the id and nobody logged in. */
   readonly identity?: Identity

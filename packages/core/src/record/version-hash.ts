@@ -48,7 +48,7 @@ export const versionHash = (
   return { high: finalizeHash(high), low: finalizeHash(low) }
 }
 
-/** A login is identified by its stamp. */
+/** Mixes in the login and the credentials. The stamp alone identifies a login, so its details are skipped. */
 const mixIdentity = ({ authentication, credentials }: Identity): void => {
   if (authentication) {
     const { time, count, actor } = authentication.stamp

@@ -204,15 +204,15 @@ describe('the idle deadline', () => {
       fc.property(usage, set, ({ idle, gaps }, granularityMs) => {
         const longest = Math.min(granularityMs ?? idle / 20, idle)
         let now = 1_000
-        let idle = newIdleDeadline(idle, now, ACTORS[0]!)
+        let current = newIdleDeadline(idle, now, ACTORS[0]!)
         for (const gap of gaps) {
           now += gap
-          expect(now).toBeLessThan(idle.deadline)
-          const renewed = renewIdleDeadline(idle, now, ACTORS[0]!, { granularityMs })
+          expect(now).toBeLessThan(current.deadline)
+          const renewed = renewIdleDeadline(current, now, ACTORS[0]!, { granularityMs })
           expect(renewed.deadline).toBeGreaterThanOrEqual(now + idle)
           expect(renewed.deadline).toBeLessThanOrEqual(now + idle + longest)
-          if (renewed !== idle) expect(compareStamps(renewed.stamp, idle.stamp)).toBeGreaterThan(0)
-          idle = renewed
+          if (renewed !== current) expect(compareStamps(renewed.stamp, current.stamp)).toBeGreaterThan(0)
+          current = renewed
         }
       }),
       { numRuns: runs(500) },
@@ -229,14 +229,14 @@ describe('the idle deadline', () => {
         for (const round of list) {
           // Each region begins a round with the same lease, and then uses the session without news from the others.
           const start = last
-          const leases: IdleDeadline[] = [idle, idle, idle]
+          const copies: IdleDeadline[] = [idle, idle, idle]
           for (const [who, offset] of round.toSorted((a, b) => a[1] - b[1])) {
             last = start + offset
-            expect(last).toBeLessThan(leases[who]!.deadline)
-            leases[who] = renewIdleDeadline(leases[who]!, last, ACTORS[who]!)
+            expect(last).toBeLessThan(copies[who]!.deadline)
+            copies[who] = renewIdleDeadline(copies[who]!, last, ACTORS[who]!)
           }
-          idle = leases.reduce(joinIdleDeadlines)
-          expect(leases.reduceRight(joinIdleDeadlines)).toEqual(idle)
+          idle = copies.reduce(joinIdleDeadlines)
+          expect(copies.reduceRight(joinIdleDeadlines)).toEqual(idle)
           expect(idle.deadline).toBeGreaterThanOrEqual(last + IDLE)
         }
       }),

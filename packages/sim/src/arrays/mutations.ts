@@ -17,8 +17,8 @@ export const ARRAY_MUTATIONS: readonly SeededBug[] = [
     'positions-without-a-tag',
     'the elements of concurrent writes sort between each other',
     'core/dist/document/arrays/position.js',
-    'prefix + tag + digitsOf(',
-    'prefix + digitsOf(',
+    'prefix + tag + encodeDigits(',
+    'prefix + encodeDigits(',
     300,
   ),
   mutation(

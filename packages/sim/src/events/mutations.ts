@@ -62,7 +62,7 @@ export const EVENT_MUTATIONS: readonly SeededBug[] = [
     'the id of a creation depends on when a region first saw the session',
     `${OUTBOX}/facts.js`,
     'key, after.limit.createdAt, after',
-    'key, after.lease.deadline, after',
+    'key, after.idle.deadline, after',
     60,
   ),
   eventBug(

@@ -112,7 +112,10 @@ export interface RecordRow {
   readonly sequence: number
   readonly origin: Origin | undefined
   readonly version: VersionSum
-  /** When the record expires, and when no region can show it any more (see {@link invisibleEverywhereAt}), in epoch milliseconds. */
+  /**
+   * When the record expires, and when no region can show it any more (see {@link invisibleEverywhereAt}), in epoch
+   * milliseconds.
+   */
   readonly expiresAt: number
   readonly dueAt: number
   readonly isEnded: boolean

@@ -234,7 +234,9 @@ export const ADMIN_ROUTES = {
     request: struct({ waitMs: maybe(wholeNumber(MAX_ADMIN_WAIT_MS)) }),
     answer: lines(struct({ regions: endStateByRegion })),
   },
-  /** Compares the records of all regions, which are asked with the caller's token. Answers as `sojourn verify --json`. */
+  /**
+   * Compares the records of all regions, which are asked with the caller's token. Answers as `sojourn verify --json`.
+   */
   verify: {
     method: 'POST',
     path: '/verify',
@@ -272,7 +274,9 @@ export const ADMIN_ROUTES = {
     request: struct({ slice: wholeNumber(DIGEST_SLICES - 1), asOf: wholeNumber() }),
     answer: struct({ versions: list(struct({ key: text(), version: text() })) }),
   },
-  /** Streams the events of all regions as this one sees them, after `Last-Event-ID` or from `from`. Default: from now. */
+  /**
+   * Streams the events of all regions as this one sees them, after `Last-Event-ID` or from `from`. Default: from now.
+   */
   events: {
     method: 'GET',
     path: '/events',

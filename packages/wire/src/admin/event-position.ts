@@ -10,7 +10,10 @@ export interface EventOffset {
   readonly index: number
 }
 
-/** Reading starts at each shard's offset in `places`, or at `time` for a shard that has none. */
+/**
+ * A position in the event stream. Reading starts at each shard's offset in `places`, or at `time` for a shard that has
+ * none.
+ */
 export interface EventPosition {
   /** Milliseconds since the epoch. 0: the oldest event. Undefined: the present. */
   readonly time?: number | undefined

@@ -15,10 +15,12 @@ export type Field = string | number | boolean | null | undefined
 export interface FieldValue {
   /** The keys from the top down. */
   readonly path: readonly string[]
+  /** The value after the write. */
   readonly is: Field
 }
 
 export interface FieldEdit extends FieldValue {
+  /** The value that the client read. */
   readonly was: Field
 }
 
@@ -59,7 +61,7 @@ type PlainObject = Record<string, unknown>
 export interface Comparison {
   /** True if `is` is the object `was` after edits in place, and not a replacement for it. */
   continues(is: object, was: object, pointer: Pointer): boolean
-  /** True if any other value is unchanged. */
+  /** Compares two objects or arrays that were not edited in place. Returns true if they are equal. */
   isSame(is: unknown, was: unknown): boolean
 }
 

@@ -1,6 +1,7 @@
 /**
  * The binary protocol between clients and servers, which the processes of a region also use among themselves. Each
- * message is declared once as a shape (shape.ts), which gives its encoding, validation and type.
+ * message is declared once as a shape (shape.ts), which gives its encoding, validation and type. In the messages,
+ * `choices` holds the options of a call, `who` a session's login, and `turn` is a step of the session lock.
  */
 import type { ByteWriter } from '@sojourn/core/internal'
 import { MAX_URL_CHARS } from '../admin/member-entry.js'

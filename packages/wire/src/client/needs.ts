@@ -88,9 +88,9 @@ const OPTIONAL_CAPABILITIES: readonly ClientCapability[] = [
 /**
  * Adapts a message to the server's limits and capabilities. Overlong ids are shortened, because the server would refuse
  * the whole frame.
- * @param hasCapability returns true for the server's capabilities. Without `objects`, the server decides itself which objects
- * were assigned. Without `lists`, it writes arrays whole. Without `providerSessions`, all sessions of the subject end.
- * Without `formerLogins`, the login counts as new. Without `routing`, a write is not retried
+ * @param hasCapability returns true for the server's capabilities. Without `objects`, the server decides itself which
+ * objects were assigned. Without `lists`, it writes arrays whole. Without `providerSessions`, all sessions of the
+ * subject end. Without `formerLogins`, the login counts as new. Without `routing`, a write is not retried
  */
 export const adaptToServer = (
   message: FromClient,

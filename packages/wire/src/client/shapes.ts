@@ -1,4 +1,8 @@
-/** The field shapes and option groups from which message.ts builds the messages of the client protocol. */
+/**
+ * The field shapes and option groups from which message.ts builds the messages of the client protocol. The shapes are
+ * named after their fields in the messages: `who` is a session's login, `written` a write position, `mark` a version
+ * stamp, and `place` a position in the queue of a lock.
+ */
 import {
   CALLER_BYTES,
   END_REASONS,

@@ -1,7 +1,7 @@
 /**
  * The layout of the file of version stamps, by which a process invalidates the sessions that other processes on its
- * machine have cached (ADR 26). The file is an array of 32-bit numbers. It begins with flags for the next owners of the
- * process's shards. Then it has one stamp for each 16-bit prefix of session keys.
+ * machine have cached (ADR 26). The file is an array of 32-bit numbers. It begins with flags, which a process reads
+ * when it takes over one of this process's shards. Then it has one stamp for each 16-bit prefix of session keys.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { MAX_SHARDS } from '../shard-of.js'

@@ -40,7 +40,7 @@ export const isConvertedList = (op: LiveOp): op is LiveMap => isConversion(op) &
 const isListOfArray = (list: OpId, array: LiveOp): boolean =>
   list.counter === array.counter + 1 && list.actor === converterOf(array)
 
-/** The list of a converted array. */
+/** Finds the list that a conversion made of this array, among the operations of its key. */
 export const listOf = (array: LiveOp, register: Register): LiveMap | undefined =>
   register.find((op): op is LiveMap => isConvertedList(op) && isListOfArray(op, array))
 

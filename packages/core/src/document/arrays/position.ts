@@ -8,7 +8,10 @@
 const DIGITS = '-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz'
 const BASE = DIGITS.length
 
-/** The first digits count up for appends and down for prepends, so that a queue keeps short positions. */
+/**
+ * The first digits of a position, its head, count up for appends and down for prepends, so that a queue keeps short
+ * positions.
+ */
 const HEAD_DIGITS = 4
 const HEAD_COUNT = BASE ** HEAD_DIGITS
 const TAG_DIGITS = 4

@@ -37,10 +37,9 @@ const columns = new ByteWriter()
 const chunk = new ByteWriter(BLOCK_BYTES)
 
 /**
- * Encodes a change as an uncompressed chunk without a message, and computes its hash. Predecessors may be in any order;
- * `deps` must be sorted. The caller must keep to the subset in op.ts and to the limits, which only {@link decodeChange}
- * checks. A lone surrogate is written as U+FFFD.
- *
+ * Encodes a change as an uncompressed chunk without a message, and computes its hash. An operation's predecessors may
+ * be in any order; `deps` must be sorted. The caller must keep to the subset in op.ts and to the limits, which only
+ * {@link decodeChange} checks. A lone surrogate is written as U+FFFD.
  * @throws SojournError CHANGE_INVALID if an increment is not a safe integer or a date is invalid
  */
 export const encodeChange = (change: Change): EncodedChange => {

@@ -1,6 +1,7 @@
 /**
  * Encodes and decodes the document inside a record (the layout is in SPEC.md). An encoded document has a table of
- * actors, its heads, and the fields of its root map. Heads and operations refer to actors by their index in the table.
+ * actors, its heads, and the fields of its root map. Actors are the ids of writers, and heads are the latest changes.
+ * Heads and operations refer to actors by their index in the table.
  */
 import { afterUint, ByteReader, type ByteWriter, uintAt } from '../../encoding/bytes.js'
 import { POSITION, VALUE } from '../arrays/list.js'
@@ -212,6 +213,7 @@ interface DecodeContext {
   /** The maps found so far. Edits refer to a map by its operation, so each must occur once. */
   readonly maps: Set<string> | undefined
   readonly maxKeyBytes: number
+  /** A cursor on the same bytes if they were validated before, so that checks can be skipped. */
   readonly trusted: DocumentCursor | undefined
 }
 

@@ -18,10 +18,10 @@ export interface MapPosition {
   /** The offset and length of the key that holds it. */
   readonly keyAt: number
   readonly keyLength: number
-  /** True if it and all enclosing maps are the only values under their keys. */
+  /** True if this map and all enclosing maps are the only values under their keys. */
   readonly hasNoRivals: boolean
   readonly depth: number
-  /** Known once its fields have been visited. */
+  /** True if the map is a list. This is known only once its fields have been visited. */
   isList: boolean
 }
 

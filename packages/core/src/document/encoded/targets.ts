@@ -13,7 +13,7 @@ export type InPlaceOp = Op & { action: 'set' | 'inc' }
 export interface FieldTarget {
   readonly action: InPlaceOp['action']
   readonly key: string
-  /** Returns true for the map that contains it. */
+  /** Returns true for the map that contains the field. */
   readonly isIn: (map: MapPosition | undefined) => boolean
   found: FieldPosition | undefined
   fields: FieldsPosition | undefined
