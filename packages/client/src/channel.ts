@@ -150,7 +150,7 @@ export class Channel {
   send(message: FromClient): void {
     if (this.#task.isClosed) return
     writeFromClient(this.#batch.out, adaptToServer(message, this.can))
-    this.#batch.written()
+    this.#batch.scheduleFlush()
   }
 
   #flush(): void {

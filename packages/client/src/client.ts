@@ -106,7 +106,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
 
   /** Executes any call by its declaration. The methods below override this where the client does part of the work. */
   #execute({ declaration, args, options }: Call): Promise<unknown> {
-    const checked = declaration.takes.map((name, at) => ARGUMENTS[name](args[at] as never, options))
+    const checked = declaration.parameters.map((name, at) => ARGUMENTS[name](args[at] as never, options))
     checkCall(declaration.name, options)
     return this.#transport.sendCall(declaration, checked, options)
   }

@@ -269,7 +269,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     if (this.#isEnded) return
     this.#sendInvalidations()
     this.#batch.out.raw(encoded)
-    this.#batch.written()
+    this.#batch.scheduleFlush()
   }
 
   /** Queues an invalidation. Returns a promise if the caller must wait until the client has dropped its copy. */
@@ -277,7 +277,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     if (!this.#isEnded) {
       this.#host.totals.invalidations++
       this.#changedKeys.push(key)
-      this.#batch.written()
+      this.#batch.scheduleFlush()
     }
     return this.#cacheTracker?.readLease?.waitForInvalidation()
   }
@@ -294,7 +294,7 @@ export class ClientConnection implements SocketHandler, TrackedConnection, Subsc
     // A client must receive an invalidation before any answer that was read after the change.
     this.#sendInvalidations()
     writeFromServer(this.#batch.out, message)
-    this.#batch.written()
+    this.#batch.scheduleFlush()
   }
 
   #sendInvalidations(): void {

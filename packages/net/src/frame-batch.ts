@@ -32,7 +32,7 @@ export class FrameBatch {
    * Notifies the batch that a message was written to `out`. It flushes a full batch now, and schedules any other for
    * the end of the tick.
    */
-  written(): void {
+  scheduleFlush(): void {
     const { later, targetBytes, flush, onTickEnd } = this.#options
     if (this.out.length >= targetBytes) {
       flush()

@@ -29,7 +29,7 @@ export class Call {
 
   constructor(name: CallName, args: readonly unknown[], isAssigned?: IsAssigned) {
     this.declaration = CALLS[name]
-    this.args = this.declaration.takes[0] === 'subject' ? [subjectText(args[0]), ...args.slice(1)] : args
+    this.args = this.declaration.parameters[0] === 'subject' ? [subjectText(args[0]), ...args.slice(1)] : args
     this.#isAssigned = isAssigned
   }
 
@@ -38,7 +38,7 @@ export class Call {
   }
 
   get options(): CallOptions | undefined {
-    return this.args[this.declaration.takes.length] as CallOptions | undefined
+    return this.args[this.declaration.parameters.length] as CallOptions | undefined
   }
 
   /**
@@ -47,7 +47,7 @@ export class Call {
    */
   get key(): SessionKey | undefined {
     if (this.#key !== undefined) return this.#key
-    const [firstParameter] = this.declaration.takes
+    const [firstParameter] = this.declaration.parameters
     const idOrHandle = this.name === 'create' ? this.options?.id : this.args[0]
     if (typeof idOrHandle !== 'string' || firstParameter === 'subject') return undefined
     if (firstParameter !== 'handle') this.#key = sessionKey(idOrHandle)
@@ -57,8 +57,8 @@ export class Call {
 
   /** The id of the user who logs in, or whose sessions are listed or ended. */
   get subject(): string | undefined {
-    const { takes, returns } = this.declaration
-    if (takes[0] === 'subject') return this.args[0] as string | undefined
+    const { parameters, returns } = this.declaration
+    if (parameters[0] === 'subject') return this.args[0] as string | undefined
     return returns === 'new session' ? this.options?.subject : undefined
   }
 
@@ -69,7 +69,7 @@ export class Call {
     const { options, declaration } = this
     if (options !== undefined && (typeof options !== 'object' || options === null)) return this
     const args = [...this.args]
-    args[declaration.takes.length] = Object.assign({}, options, added)
+    args[declaration.parameters.length] = Object.assign({}, options, added)
     const call = new Call(this.name, args, this.#isAssigned)
     call.#key = this.#key
     return call

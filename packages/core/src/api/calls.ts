@@ -18,7 +18,7 @@ export type Parameter = 'id' | 'handle' | 'subject' | 'data' | 'patch' | 'next' 
 
 interface CallTraits {
   /** The parameters in order. The options follow them. */
-  readonly takes: readonly Parameter[]
+  readonly parameters: readonly Parameter[]
   /** The type of its options, if it has any. */
   readonly options?: keyof typeof CALL_OPTIONS
   /** The kind of result. `session?` may be undefined, and a `new session` has a new id. */
@@ -65,42 +65,42 @@ const LIST = { ...READ, returns: 'list', about: 'many', repeat: 'never' } as con
  * `write`, because a caller with that scope could create a session of the subject and end the others anyway.
  */
 const TRAITS: { readonly [name in CallName]: CallTraits } = {
-  create: { ...WRITE, takes: ['data'], options: 'CreateOptions', returns: 'new session' },
-  get: { ...READ, takes: ['id'], options: 'ReadOptions', returns: 'session?', waits: 'read' },
-  update: { ...WRITE, takes: ['id', 'patch'], options: 'UpdateOptions', returns: 'session' },
-  replace: { ...WRITE, takes: ['id', 'next'], options: 'ReplaceOptions', returns: 'session' },
-  increment: { ...WRITE, takes: ['id', 'path', 'by'], options: 'UpdateOptions', returns: 'session' },
-  touch: { ...WRITE, takes: ['id'], options: 'TouchOptions', returns: 'session?', repeat: 'freely' },
-  end: { ...END, takes: ['id'], options: 'EndOptions', returns: 'boolean' },
-  elevate: { ...WRITE, takes: ['id'], options: 'ElevateOptions', returns: 'new session' },
-  rotate: { ...WRITE, takes: ['id'], options: 'RotateOptions', returns: 'new session' },
-  sessionsOf: { ...LIST, takes: ['subject'], scope: 'write' },
-  isLive: { ...READ, takes: ['handle'] },
-  endHandle: { ...END, takes: ['handle'], options: 'EndHandleOptions' },
-  endOthers: { ...END, takes: ['id'], options: 'EndHandleOptions', about: 'many' },
-  endSubject: { ...END, takes: ['subject'], options: 'EndSubjectOptions', about: 'many' },
-  sessions: { ...LIST, takes: [], scope: 'admin' },
-  count: { ...READ, takes: [], returns: 'number', about: 'many' },
+  create: { ...WRITE, parameters: ['data'], options: 'CreateOptions', returns: 'new session' },
+  get: { ...READ, parameters: ['id'], options: 'ReadOptions', returns: 'session?', waits: 'read' },
+  update: { ...WRITE, parameters: ['id', 'patch'], options: 'UpdateOptions', returns: 'session' },
+  replace: { ...WRITE, parameters: ['id', 'next'], options: 'ReplaceOptions', returns: 'session' },
+  increment: { ...WRITE, parameters: ['id', 'path', 'by'], options: 'UpdateOptions', returns: 'session' },
+  touch: { ...WRITE, parameters: ['id'], options: 'TouchOptions', returns: 'session?', repeat: 'freely' },
+  end: { ...END, parameters: ['id'], options: 'EndOptions', returns: 'boolean' },
+  elevate: { ...WRITE, parameters: ['id'], options: 'ElevateOptions', returns: 'new session' },
+  rotate: { ...WRITE, parameters: ['id'], options: 'RotateOptions', returns: 'new session' },
+  sessionsOf: { ...LIST, parameters: ['subject'], scope: 'write' },
+  isLive: { ...READ, parameters: ['handle'] },
+  endHandle: { ...END, parameters: ['handle'], options: 'EndHandleOptions' },
+  endOthers: { ...END, parameters: ['id'], options: 'EndHandleOptions', about: 'many' },
+  endSubject: { ...END, parameters: ['subject'], options: 'EndSubjectOptions', about: 'many' },
+  sessions: { ...LIST, parameters: [], scope: 'admin' },
+  count: { ...READ, parameters: [], returns: 'number', about: 'many' },
   endAll: {
     ...WRITE,
-    takes: [],
+    parameters: [],
     options: 'EndOptions',
     returns: 'number',
     about: 'many',
     scope: 'admin',
     ignoresTimeout: true,
   },
-  turn: { ...READ, takes: ['handle'], options: 'TurnOptions', returns: 'number', scope: 'write' },
-  recentEnds: { ...READ, takes: [], options: 'RecentEndsOptions', returns: 'ends', about: 'many' },
+  turn: { ...READ, parameters: ['handle'], options: 'TurnOptions', returns: 'number', scope: 'write' },
+  recentEnds: { ...READ, parameters: [], options: 'RecentEndsOptions', returns: 'ends', about: 'many' },
 }
 
 export const CALL_NAMES = Object.keys(TRAITS) as readonly CallName[]
 
 /** Gives all declarations the same hidden class, because every call reads one. */
 const declarationOf = (name: CallName): CallDeclaration => {
-  const { takes, options, returns, about, changes, scope, repeat, waits, ignoresTimeout = false } = TRAITS[name]
+  const { parameters, options, returns, about, changes, scope, repeat, waits, ignoresTimeout = false } = TRAITS[name]
   const table = optionTable<Options>(options === undefined ? {} : CALL_OPTIONS[options])
-  return { name, takes, options: table, returns, about, changes, scope, repeat, waits, ignoresTimeout }
+  return { name, parameters, options: table, returns, about, changes, scope, repeat, waits, ignoresTimeout }
 }
 
 export const CALLS = Object.fromEntries(CALL_NAMES.map((name) => [name, declarationOf(name)])) as {

@@ -116,7 +116,7 @@ export class Author {
   #editAtomic(slot: FieldSlot, edit: Edit): void {
     const [map] = slot.objects
     const name = `${map ? formatOpId(map) : ''} ${slot.key}`
-    const data = this.#atomics.get(name)?.data ?? (fromScalar(slot.visible!.top.value as Scalar) as Data)
+    const data = this.#atomics.get(name)?.data ?? (fromScalar(slot.visible!.winner.value as Scalar) as Data)
     this.#atomics.set(name, { ...slot, data: applyEditToData(data, slot.rest, edit) })
   }
 
@@ -319,13 +319,13 @@ export class Author {
       return
     }
     if (by === 0) return
-    const { top } = visible
+    const { winner } = visible
     const container = containingMapOf(field, this.#readRegisters)
     // The increments of one actor to one operation are stored as one sum. If that would exceed 2^53, the counter is
     // overwritten with its new value instead.
-    if (Number.isSafeInteger((top.increments?.get(this.#actor) ?? 0) + by))
-      this.#emit({ action: 'inc', obj: container && idOf(container), key, value: by, pred: [idOf(top)] })
-    else this.#set(field, clampCount(sumAt(registers, key, top) + BigInt(by)))
+    if (Number.isSafeInteger((winner.increments?.get(this.#actor) ?? 0) + by))
+      this.#emit({ action: 'inc', obj: container && idOf(container), key, value: by, pred: [idOf(winner)] })
+    else this.#set(field, clampCount(sumAt(registers, key, winner) + BigInt(by)))
   }
 }
 

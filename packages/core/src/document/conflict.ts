@@ -112,7 +112,7 @@ export class ConflictSet {
       const isWhole = previous?.live.some(({ value }) => isWholeData(value))
       const at = kind === 'element' || isWhole ? path : childOf(path, kind === 'list' ? '*' : key)
       // A deletion has lost against a concurrent value.
-      if (!previous && merged && other.overwrites?.(merged.top)) this.add(at, 'overwritten')
+      if (!previous && merged && other.overwrites?.(merged.winner)) this.add(at, 'overwritten')
       if (previous && merged && hasNewRival(previous, merged, after, key, kind)) this.add(at, 'overwritten')
       if (!previous?.maps) continue
       const inner = kind === 'list' ? 'element' : isList(previous.maps[0]!) ? 'list' : 'object'
@@ -167,7 +167,7 @@ const areBothKept = (
 /** True if a key has gained a concurrent value next to an existing one, and only one of the two is visible. */
 const hasNewRival = (
   previous: VisibleContent,
-  { live, top, maps }: VisibleContent,
+  { live, winner, maps }: VisibleContent,
   after: Objects,
   key: string,
   kind: MapKind,
@@ -178,9 +178,10 @@ const hasNewRival = (
   const lists = after.flatMap((registers) => registers.get(key)?.filter(isConvertedList) ?? [])
   const valueOfOp = (op: LiveOp) =>
     kind === 'list' && isMap(op) ? valueIn(registersOf([op]), VALUE) : valueIn([new Map([[key, [op, ...lists]]])], key)
-  const visibleValue = valueOfOp(top)
+  const visibleValue = valueOfOp(winner)
   // Counters that start at the same number add up if their maps are merged.
-  const isVisibleOp = (op: LiveOp) => op === top || includesOp(maps, op) || (after.length > 1 && op.value === top.value)
+  const isVisibleOp = (op: LiveOp) =>
+    op === winner || includesOp(maps, op) || (after.length > 1 && op.value === winner.value)
   return rivals.some((op) => !isVisibleOp(op) && !sameValue(valueOfOp(op), visibleValue))
 }
 

@@ -64,22 +64,24 @@ export const fieldSlotOf = ({ path, within }: Edit, read: ReadRegisters, scope: 
     if (visible === undefined || isVisibleArray(visible)) return undefined
     if (visible.maps) objects = visible.maps
     else
-      return isAtomicObject(visible.top.value) ? { objects, key, visible, rest: segments.slice(index + 1) } : undefined
+      return isAtomicObject(visible.winner.value)
+        ? { objects, key, visible, rest: segments.slice(index + 1) }
+        : undefined
   }
   if (within && !objects.some((map) => map && within(map)) && !scope.isByValue) return undefined
   const key = segments.at(-1)!
   return { objects, key, visible: visibleAt(objects.map(read), key), rest: [] }
 }
 
-export const isVisibleArray = ({ top }: VisibleContent): boolean =>
-  isList(top) || isArrayScalar(top.value) || isConverted(top.value)
+export const isVisibleArray = ({ winner }: VisibleContent): boolean =>
+  isList(winner) || isArrayScalar(winner.value) || isConverted(winner.value)
 
 /** True if the key provably still holds the array that the edit was made on. */
-export const isArrayThatWasRead = ({ list }: ListEdit, { top, maps }: VisibleContent): boolean =>
-  list !== undefined && (list(top) || maps?.some(list) === true)
+export const isArrayThatWasRead = ({ list }: ListEdit, { winner, maps }: VisibleContent): boolean =>
+  list !== undefined && (list(winner) || maps?.some(list) === true)
 
 /** The map that holds the visible value; the first one if there is no value. */
 export const containingMapOf = (
   { objects, key, visible }: Omit<FieldSlot, 'rest'>,
   read: ReadRegisters,
-): LiveMap | undefined => (visible ? objects.find((map) => read(map).get(key)?.includes(visible.top)) : objects[0])
+): LiveMap | undefined => (visible ? objects.find((map) => read(map).get(key)?.includes(visible.winner)) : objects[0])

@@ -75,7 +75,7 @@ export const checkIncrementable = (
   path: Pointer,
   by: number,
 ): void => {
-  const value = visible === undefined ? 0 : visible.maps ? undefined : scalarAt(registers, key, visible.top)
+  const value = visible === undefined ? 0 : visible.maps ? undefined : scalarAt(registers, key, visible.winner)
   if (value === undefined || !isInteger(value))
     throw new SojournError(
       'INVALID_DATA',

@@ -150,14 +150,14 @@ const nextConversion = (
     if (edit.kind !== 'list') continue
     const slot = fieldSlotOf(edit, read, scope)
     if (!slot?.visible || slot.rest.length > 0 || !isVisibleArray(slot.visible)) continue
-    const { top, maps } = slot.visible
-    if (isArrayScalar(top.value)) {
-      const values = fromScalar(top.value as Scalar) as readonly Value[]
+    const { winner, maps } = slot.visible
+    if (isArrayScalar(winner.value)) {
+      const values = fromScalar(winner.value as Scalar) as readonly Value[]
       if (!fitsList(values, edit.path, maxKeyBytes)) continue
       const container = containingMapOf(slot, read)
-      const change = conversionOf(container && idOf(container), slot.key, top, values)
+      const change = conversionOf(container && idOf(container), slot.key, winner, values)
       if (fold.seen.has(change.actor)) continue
-      return { change, needs: [{ actor: top.actor, seq: fold.seen.get(top.actor)!.seq }] }
+      return { change, needs: [{ actor: winner.actor, seq: fold.seen.get(winner.actor)!.seq }] }
     }
     let elements: ReturnType<typeof elementsRead> | undefined
     for (let index = 0; maps && index < edit.elements.length; index++) {

@@ -80,8 +80,8 @@ const valueAt = (
   if (visible === undefined) return undefined
   if (visible.maps)
     return isList(visible.maps[0]!) ? arrayOf(visible, visible.maps, state, cached) : objectOf(visible.maps, state)
-  const value = fromScalar(scalarAt(objects, key, visible.top))
-  if (Array.isArray(value)) setIdentity(value, [visible.top])
+  const value = fromScalar(scalarAt(objects, key, visible.winner))
+  if (Array.isArray(value)) setIdentity(value, [visible.winner])
   state.shareable &&= isShareable(value)
   return value
 }
@@ -91,7 +91,7 @@ export const valueIn = (objects: readonly Registers[], key: string): Value | und
   valueAt(objects, key, { shareable: true })
 
 const arrayOf = (
-  { top }: VisibleContent,
+  { winner }: VisibleContent,
   lists: readonly LiveMap[],
   state: BuildState,
   cached?: ElementCache,
@@ -101,7 +101,7 @@ const arrayOf = (
     elements.map(({ id, maps }) => cached?.(id, lists) ?? valueAt(registersOf(maps), VALUE, state)!),
   )
   // A converted array keeps its identity.
-  setIdentity(array, isMap(top) ? lists : [top])
+  setIdentity(array, isMap(winner) ? lists : [winner])
   identifyElements(
     array,
     elements.map(({ id }) => id),

@@ -26,7 +26,7 @@ export interface VisibleContent {
   /** The competing operations, the visible one last. Never empty. */
   readonly live: Register
   /** The winning operation. */
-  readonly top: LiveOp
+  readonly winner: LiveOp
   /** The maps that are merged into one object or list, the latest first. Undefined for a scalar. */
   readonly maps: readonly LiveMap[] | undefined
 }
@@ -42,11 +42,11 @@ const NO_OPS: Register = []
 export const visibleAt = (objects: readonly Registers[], key: string): VisibleContent | undefined => {
   const all = liveAt(objects, key)
   const live = all.length < 2 ? all : all.filter((op) => !isConvertedList(op)).sort(compareLive)
-  const top = live[live.length - 1]
-  if (top === undefined) return undefined
-  if (isMap(top)) return { live, top, maps: mapsMergedWith(top, live) }
-  const list = isConverted(top.value) ? listOf(top, all) : undefined
-  return { live, top, maps: list && [list] }
+  const winner = live[live.length - 1]
+  if (winner === undefined) return undefined
+  if (isMap(winner)) return { live, winner, maps: mapsMergedWith(winner, live) }
+  const list = isConverted(winner.value) ? listOf(winner, all) : undefined
+  return { live, winner, maps: list && [list] }
 }
 
 const liveAt = (objects: readonly Registers[], key: string): Register => {
@@ -60,12 +60,12 @@ const liveAt = (objects: readonly Registers[], key: string): Register => {
  */
 export const MAX_MERGED_MAPS = 64
 
-const mapsMergedWith = (top: LiveMap, live: Register): readonly LiveMap[] => {
-  if (live.length === 1 || !top.value.isFresh) return [top]
-  const maps = [top]
+const mapsMergedWith = (winner: LiveMap, live: Register): readonly LiveMap[] => {
+  if (live.length === 1 || !winner.value.isFresh) return [winner]
+  const maps = [winner]
   for (let at = live.length - 2; at >= 0 && maps.length < MAX_MERGED_MAPS; at--) {
     const other = live[at]!
-    if (!isMap(other) || !other.value.isFresh || isList(other) !== isList(top)) continue
+    if (!isMap(other) || !other.value.isFresh || isList(other) !== isList(winner)) continue
     const initial = initialContentOf(other)
     if (maps.every((map) => initialContentsAgree(initialContentOf(map), initial))) maps.push(other)
   }
@@ -76,16 +76,16 @@ const mapsMergedWith = (top: LiveMap, live: Register): readonly LiveMap[] => {
  * Returns the visible scalar. If a counter started at the same value in several merged maps, the increments of all of
  * them add up, so that concurrently created carts lose nothing.
  */
-export const scalarAt = (objects: readonly Registers[], key: string, top: LiveOp): Scalar =>
-  objects.length === 1 || !isCounter(top) ? liveValue(top) : clampCount(sumAt(objects, key, top))
+export const scalarAt = (objects: readonly Registers[], key: string, winner: LiveOp): Scalar =>
+  objects.length === 1 || !isCounter(winner) ? liveValue(winner) : clampCount(sumAt(objects, key, winner))
 
 /** The exact sum of a visible counter. */
-export const sumAt = (objects: readonly Registers[], key: string, top: LiveOp): bigint => {
-  let sum = counterSum(top)
+export const sumAt = (objects: readonly Registers[], key: string, winner: LiveOp): bigint => {
+  let sum = counterSum(winner)
   for (const registers of objects) {
     const register = registers.get(key)
     const other = register && winnerOf(register)
-    if (other && other.value === top.value && isCounter(other) && compareOpIds(other, top) !== 0)
+    if (other && other.value === winner.value && isCounter(other) && compareOpIds(other, winner) !== 0)
       sum += sumOfIncrements(other)
   }
   return sum

@@ -57,7 +57,7 @@ export const sameLimit = (a: LifetimeLimit, b: LifetimeLimit): boolean =>
   a.createdAt === b.createdAt && a.deadline === b.deadline && a.horizon === b.horizon
 
 /** The first millisecond at which the session is expired. */
-export const expiresAt = ({ idle, limit }: Pick<LiveRecord, 'lease' | 'limit'>): number =>
+export const expiresAt = ({ idle, limit }: Pick<LiveRecord, 'idle' | 'limit'>): number =>
   Math.min(idle.deadline, limit.deadline)
 
 /** True if the session is live: not ended, and before both deadlines. */

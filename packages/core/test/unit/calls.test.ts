@@ -44,7 +44,7 @@ class Recorder extends SessionCalls {
   }
 }
 
-const argumentsFor = (name: CallName): unknown[] => CALLS[name].takes.map((parameter) => ARGUMENTS[parameter])
+const argumentsFor = (name: CallName): unknown[] => CALLS[name].parameters.map((parameter) => ARGUMENTS[parameter])
 
 describe('the table of session calls', () => {
   it.each(CALL_NAMES)('dispatches each call to the method that builds it: %s', (name) => {

@@ -25,7 +25,7 @@ import {
   changeSession,
   checkIncrement,
   checkPointer,
-  checkTop,
+  checkTopLevel,
   diff,
   FORMATS,
   incrementEdits,
@@ -126,7 +126,8 @@ export class Changes {
   /** Applies a merge patch, or a function that edits a draft. */
   update<T extends object>(id: string, update: Update<T>, options: UpdateOptions): MaybePromise<Session<T>> {
     return this.change<T>(id, options, (data) => {
-      if (typeof update !== 'function') return diff(data, mergePatch(data, checkTop(update)), this.dataOptions(options))
+      if (typeof update !== 'function')
+        return diff(data, mergePatch(data, checkTopLevel(update)), this.dataOptions(options))
       const { next, isAssigned } = runDraft(data, update)
       return diff(data, next, this.dataOptions(options, isAssigned))
     })
@@ -138,7 +139,7 @@ export class Changes {
     options: ReplaceOptions,
     isAssigned?: IsAssigned,
   ): MaybePromise<Session<T>> {
-    checkTop(next)
+    checkTopLevel(next)
     const dataOptions = this.dataOptions(options, isAssigned ?? assignedFor(options), options.counters)
     return this.change<T>(id, options, (data) => diff(options.base ?? data, next, dataOptions))
   }

@@ -267,7 +267,7 @@ export const MUTATIONS: readonly SeededBug[] = [
     'show-one-cart',
     'of maps created concurrently in an empty field, only the last shows',
     'core/dist/document/visible.js',
-    'if (live.length === 1 || !top.value.isFresh)',
+    'if (live.length === 1 || !winner.value.isFresh)',
     'if (true)',
     200,
   ),

@@ -79,7 +79,7 @@ const isSession = (value: unknown): value is Session<object> =>
 /** Returns the session id among a call's arguments, if it has one. */
 const idIn = (name: CallName, args: readonly unknown[]): string | undefined => {
   if (name === 'create') return (args[1] as CreateOptions | undefined)?.id
-  return CALLS[name].about === 'one' && CALLS[name].takes[0] === 'id' ? (args[0] as string) : undefined
+  return CALLS[name].about === 'one' && CALLS[name].parameters[0] === 'id' ? (args[0] as string) : undefined
 }
 
 /** Returns the number of the plan's step that made a write. An increment carries it as its amount. */

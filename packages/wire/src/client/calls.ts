@@ -171,13 +171,13 @@ const isData = (parameter: string): boolean => parameter === 'data' || parameter
  * @throws INVALID_OPTION for more than a request can hold
  */
 export const requestOf = (
-  { name, takes, options }: CallDeclaration,
+  { name, parameters, options }: CallDeclaration,
   args: readonly unknown[],
   given?: object,
 ): ClientRequest => {
   const request: Fields = { type: name === 'update' ? 'patch' : name, number: UNNUMBERED }
-  for (let at = 0; at < takes.length; at++)
-    request[takes[at]!] = isData(takes[at]!) ? encodeData(args[at] as object) : args[at]
+  for (let at = 0; at < parameters.length; at++)
+    request[parameters[at]!] = isData(parameters[at]!) ? encodeData(args[at] as object) : args[at]
   if (options.rules.size === 0) return request as ClientRequest
   const { subject, base, counters = [] } = (given ?? NO_FIELDS) as ElevateOptions & ReplaceOptions
   if (name === 'elevate') request.subject = subject
@@ -222,12 +222,14 @@ const OPTION_BY_WIRE_NAME: { readonly [wireName: string]: string | symbol } = Ob
  * @throws FRAME_INVALID for malformed data
  */
 export const callFromRequest = (request: ClientRequest, caller: object | undefined): Call => {
-  const { name, takes } = callOf(request)
+  const { name, parameters } = callOf(request)
   const fields = request as Fields
   const args =
     request.type === 'edit'
       ? [request.id, editedPart(request.edits, 'is')]
-      : takes.map((parameter) => (isData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter]))
+      : parameters.map((parameter) =>
+          isData(parameter) ? decodeData(fields[parameter] as Uint8Array) : fields[parameter],
+        )
   if (!('choices' in request)) return new Call(name, args)
   const choices: WireOptions = request.choices
   const options: Fields = {}

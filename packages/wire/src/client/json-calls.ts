@@ -62,9 +62,13 @@ export const holdsData = (parameter: Parameter): boolean =>
  * @param args checked, without the options
  * @throws INVALID_DATA
  */
-export const callToJson = ({ name, takes }: CallDeclaration, args: readonly unknown[], options?: object): Fields => {
+export const callToJson = (
+  { name, parameters }: CallDeclaration,
+  args: readonly unknown[],
+  options?: object,
+): Fields => {
   const { base, ...others } = (options ?? {}) as Fields
-  const given = takes.map((parameter, at) => [
+  const given = parameters.map((parameter, at) => [
     parameter,
     // An empty subject stands for none.
     holdsData(parameter)

@@ -56,10 +56,12 @@ export const callFromJson = (json: unknown): Call => {
   if (!Object.hasOwn(CALLS, name as string))
     throw new SojournError('LINK_VERSION', `the server has no call ${formatValue(name)}. Upgrade it`)
   const call = CALLS[name as CallName]
-  const unknownParameter = Object.keys(given).find((parameter) => !call.takes.includes(parameter as Parameter))
+  const unknownParameter = Object.keys(given).find((parameter) => !call.parameters.includes(parameter as Parameter))
   if (unknownParameter !== undefined || !isObject(options))
-    throw new SojournError('FRAME_INVALID', `${name}: give ${[...call.takes, 'options (an object)'].join(', ')}`)
-  const args = call.takes.map((parameter) => (holdsData(parameter) ? dataFromJson(given[parameter]) : given[parameter]))
+    throw new SojournError('FRAME_INVALID', `${name}: give ${[...call.parameters, 'options (an object)'].join(', ')}`)
+  const args = call.parameters.map((parameter) =>
+    holdsData(parameter) ? dataFromJson(given[parameter]) : given[parameter],
+  )
   return new Call(call.name, [...args, optionsFrom(options)])
 }
 

@@ -54,7 +54,7 @@ const positionOf = (maps: readonly LiveMap[]): unknown => {
   const cached = maps.length === 1 ? maps[0]!.value.position : undefined
   if (cached !== undefined) return cached
   const fields = registersOf(maps)
-  return visibleAt(fields, VALUE) && visibleAt(fields, POSITION)?.top.value
+  return visibleAt(fields, VALUE) && visibleAt(fields, POSITION)?.winner.value
 }
 
 /** Returns a search for the index of an id. It builds a table only if the ids come out of order, or skip several. */
