@@ -77,13 +77,7 @@ const asReplace = ({ number, id, edits, counters, choices }: EditRequest): FromC
 }
 
 /** Capabilities whose options are simply dropped for a server that lacks them. */
-const OPTIONAL_CAPABILITIES: readonly ClientCapability[] = [
-  'objects',
-  'lists',
-  'providerSessions',
-  'formerLogins',
-  'routing',
-]
+const DROPPABLE: readonly ClientCapability[] = ['objects', 'lists', 'providerSessions', 'formerLogins', 'routing']
 
 /**
  * Adapts a message to the server's limits and capabilities. Overlong ids are shortened, because the server would refuse
@@ -98,7 +92,7 @@ export const adaptToServer = (
 ): FromClient => {
   if (!('choices' in message)) return message
   let adapted: FromClient = message.type === 'edit' && !hasCapability('edits') ? asReplace(message) : message
-  for (const capability of OPTIONAL_CAPABILITIES)
+  for (const capability of DROPPABLE)
     if (!hasCapability(capability) && needsCapability(adapted, capability))
       adapted = withoutCapability(adapted, capability)
   return 'id' in adapted && boundedId(adapted.id) !== adapted.id ? { ...adapted, id: boundedId(adapted.id) } : adapted
