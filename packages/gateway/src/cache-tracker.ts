@@ -92,7 +92,8 @@ export class CacheTracker {
 
   /** A process drops its copy of a session when it writes to it. Returns true if it caches the result instead. */
   #releaseCopyForWrite({ declaration, key }: Call): boolean {
-    if (!(this.readLease || this.#stampReader) || !declaration.changes || declaration.parameters[0] !== 'id') return false
+    if (!(this.readLease || this.#stampReader) || !declaration.changes || declaration.parameters[0] !== 'id')
+      return false
     if (this.#stampReader) this.#host.versionStamps!.release(key!, this.#stampReader)
     else this.#host.watches.release(key!, this.#subscriber)
     // Copies serve reads at the default level, so they are useful only if that is `local`.

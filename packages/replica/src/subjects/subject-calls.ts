@@ -105,7 +105,11 @@ export class SubjectCalls {
     const providerSession = sid ? logins.hashProviderSession(sid) : undefined
     const hash = subject === undefined && providerSession ? undefined : logins.hashOf(subject!)
     return this.#orderLogout((hash ?? providerSession)!, except, options, async (orderedOptions) =>
-      this.#writeCutoff(await this.#chooseScope(hash, providerSession, requiresKnownSid(options)), except, orderedOptions),
+      this.#writeCutoff(
+        await this.#chooseScope(hash, providerSession, requiresKnownSid(options)),
+        except,
+        orderedOptions,
+      ),
     )
   }
 

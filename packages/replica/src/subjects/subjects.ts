@@ -185,7 +185,9 @@ export class Subjects {
     if (authentication?.subject === undefined) return undefined
     const cutoff = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record)
     const session = cutoff === undefined && record.others ? providerSessionOf(record) : undefined
-    return session === undefined ? cutoff : entryThatEnds(this.#cutoffs.get(session)?.entries ?? [], key, authentication)
+    return session === undefined
+      ? cutoff
+      : entryThatEnds(this.#cutoffs.get(session)?.entries ?? [], key, authentication)
   }
 
   /**

@@ -46,7 +46,8 @@ export const recordsIn = (rows: readonly Row[]): EncodedRecord[] =>
  * @example await fillStore(levelEngine, './data/eu', copyOfRecords(records), { isForeign: true })
  */
 export const copyOfRecords = async function* (records: readonly EncodedRecord[]): AsyncGenerator<readonly Row[]> {
-  const needsNewestFormat = ([, encoded]: EncodedRecord) => documentFormatOf(decodeRecord(encoded, NO_RECORD_LIMITS)) === 2
+  const needsNewestFormat = ([, encoded]: EncodedRecord) =>
+    documentFormatOf(decodeRecord(encoded, NO_RECORD_LIMITS)) === 2
   if (records.some(needsNewestFormat)) yield formatRows(FORMATS.newest)
   for (let start = 0; start < records.length; start += CHUNK_ROWS)
     yield records.slice(start, start + CHUNK_ROWS).map(([key, encoded], at) => {

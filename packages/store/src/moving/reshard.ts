@@ -44,7 +44,8 @@ export interface ReshardOptions {
   readonly isForeign: boolean
 }
 
-const decodeRowRecord = ({ encoded }: RecordRow): SessionRecord => decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT')
+const decodeRowRecord = ({ encoded }: RecordRow): SessionRecord =>
+  decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT')
 
 /** The new shards for one range of keys: the several that one old shard splits into, or the one that joins several. */
 class ShardRange {
