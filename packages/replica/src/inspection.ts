@@ -35,7 +35,6 @@ export const inspectSession = async (
   if (reading.state !== 'held') return { state: reading.state === 'corrupt' ? 'corrupt' : 'unknown' }
   const { record } = reading
   if (record.kind === 'ended') return describeEnd(record.end)
-  // A record stores its idle deadline under the key `lease`.
   const { idle, limit, identity } = record
   const login = identity?.authentication
   const details = {

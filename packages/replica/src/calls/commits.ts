@@ -335,7 +335,6 @@ class StoredSession implements SessionSource {
     return this.#context.settings.ports.clock.now()
   }
 
-  /** A record stores its idle deadline under the key `lease`. */
   idleTimeoutMs(): number {
     return this.#record.idle.idleTimeoutMs
   }

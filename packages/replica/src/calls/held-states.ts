@@ -65,7 +65,6 @@ export class HeldState {
     return expiresAt(this.#record)
   }
 
-  /** A record stores its idle deadline, and the time of its last renewal, under the key `lease`. */
   get lastUsedAt(): number {
     return this.#record.idle.stamp.time
   }
