@@ -9,6 +9,6 @@ export const invitation = (settings: DemoSettings): string => `Open ${pageOf(set
 export const guide = (settings: DemoSettings): string => {
   const shops = settings.regions.map(({ name, appPort }) => `${name} localhost:${appPort}`)
   return `Three shops run for curl: ${shops.join(', ')}.
-Commands to try: ${pageOf(settings)}manual-demo.html
+Commands to try are in demo/README.md.
 Ctrl-C stops all three, and keeps their sessions.`
 }

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { Browser } from '../support/adapters/browser.js'
 import { Demo, freePorts, READY } from '../support/pages/demo.js'
+import { readSource } from '../support/sources.js'
 import { until } from '../support/until.js'
 
 let port: number
@@ -59,8 +60,9 @@ describe('the demo', () => {
     expect(answer.headers.has('set-cookie')).toBe(false)
     await demo.said(READY)
     expect(demo.output.trimEnd().split('\n')).toHaveLength(4)
-    const [commands] = /\/demo\/manual\S+/.exec(demo.output)!
-    expect(await (await fetch(urls()[0] + commands)).text()).toContain('curl -c jar')
+    const [commands] = /\S+\.md/.exec(demo.output)!
+    expect(readSource(commands).text).toContain('curl -c jar')
+    expect(await (await fetch(`${urls()[0]}/demo/manual-demo.html`)).text()).toContain('try with curl')
   })
 
   it('[DEMO-1] merges a cart across regions and a partition, and logs out everywhere', async () => {

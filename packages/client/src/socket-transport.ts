@@ -24,7 +24,7 @@ import { type ClientStatus, Uplink } from './uplink.js'
 
 const LOCAL_READ = { read: 'local' } as const
 const NO_OPTIONS = {}
-const DEFAULT_TIMING: CallTiming = {}
+const NO_TIMING: CallTiming = {}
 
 /** A write that returns the session of its id. */
 type SessionWrite = ClientRequest & { readonly id: string }
@@ -66,7 +66,7 @@ export class SocketTransport implements CallTransport {
     call: CallDeclaration,
     args: readonly unknown[],
     options: object | undefined,
-    timing: CallTiming = DEFAULT_TIMING,
+    timing: CallTiming = NO_TIMING,
   ): Promise<unknown> {
     if (call.name === 'get') return this.#get(args[0] as string, options)
     const request = requestOf(call, args, options)
@@ -79,7 +79,7 @@ export class SocketTransport implements CallTransport {
     id: string,
     { base, next, isEditedInPlace }: DataChange,
     options: ReplaceOptions | undefined,
-    timing: CallTiming = DEFAULT_TIMING,
+    timing: CallTiming = NO_TIMING,
   ): Promise<unknown> | undefined {
     const edits = editsBetween(base, next, { continues: isEditedInPlace, isSame: sameValue })
     if (edits === undefined) return undefined

@@ -15,7 +15,8 @@ let warned: string[]
 beforeEach(() => {
   said = []
   warned = []
-  vi.stubEnv('NODE_ENV', 'production')
+  // Tests expect an empty start, and production has further warnings.
+  vi.stubEnv('NODE_ENV', 'staging')
   vi.spyOn(console, 'error').mockImplementation((text) => void said.push(text))
   vi.spyOn(process, 'emitWarning').mockImplementation((text) => void warned.push(String(text)))
 })

@@ -39,11 +39,11 @@ export const renumberEntries = (bookmark: readonly number[], entryOf: (entry: nu
  * lost numbers will be reused.
  */
 export const journalPositionIn = (bookmark: readonly number[], index: number, store: RecordStore): JournalPosition => {
-  const [entry = 0, sequence = 0, expiredThrough = 0, time = 0] = bookmark.slice(NUMBERS_PER_POSITION * index)
+  const [entry = 0, sequence = 0, expiredThrough = 0, timeMs = 0] = bookmark.slice(NUMBERS_PER_POSITION * index)
   return {
     entry: Math.min(entry, store.notes.head),
     sequence: Math.min(sequence, store.recovered.heldThrough),
     expiredThrough: Math.min(expiredThrough, store.expiredThrough),
-    time,
+    time: timeMs,
   }
 }

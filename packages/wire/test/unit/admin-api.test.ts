@@ -117,7 +117,7 @@ describe('[ADM-6] an answer of the admin API', () => {
     expect(faultOf('digests', { ...good, later: { field: 1 } })).toBeUndefined()
     expect(faultOf('digests', { ...good, slices: [slice, { records: 1 }] })).toEqual({
       path: ['slices', '1', 'digest'],
-      give: 'a text',
+      allowed: 'a text',
     })
     expect(faultOf('session', { found: false })).toBeUndefined()
     expect(faultOf('members', { changed: true, members: [], notified: { us: 'heard' } })).toMatchObject({

@@ -1,21 +1,24 @@
 /**
- * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups
- * and event sinks. vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
+ * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups,
+ * event sinks, locks and traces. vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
+import type { Replica } from '@sojourn/replica'
 import { completeStorage } from '@sojourn/store'
 
 function absent(): never {
   throw new Error('files, sockets, encryption at rest, backups and event sinks are not available in the browser')
 }
 
+type RealOutbox = Replica['runtime']['outbox']
+
 /** A no-op, like the real outbox without the option `events`. */
-export class Outbox {
+export class Outbox implements Omit<RealOutbox, 'start' | 'status' | 'purgeGate' | 'read' | 'replay' | 'flush'> {
   wake(): void {}
   greet(): void {}
-  heard(): void {}
-  expired(): void {}
-  async reused(): Promise<void> {}
+  received(): void {}
+  recordExpiry(): undefined {}
+  async recordReuse(): Promise<void> {}
   async stop(): Promise<void> {}
   async close(): Promise<void> {}
 }
@@ -29,6 +32,14 @@ export class EncryptedEngine {
   }
 }
 
+export class CertificateWatch {
+  start(): void {}
+  close(): void {}
+}
+
+export const SessionLocks = { of: () => ({}) }
+export const withTraces = <T>(sessions: T): T => sessions
+export const reportUnsafeLinks = (): void => {}
 export const IN_MEMORY = ':memory:'
 export const levelEngine = { open: absent }
 export const KEY_IDS = ''
@@ -46,6 +57,9 @@ export {
   absent as keyRefused,
   absent as ringKeyBytes,
   absent as Rekey,
+  absent as cookieKeysOf,
+  absent as hasTracer,
+  absent as traceCall,
   absent as FILE_RULE,
   absent as TLS_OPTIONS,
   absent as tlsFaults,
