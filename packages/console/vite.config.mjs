@@ -16,7 +16,7 @@ const shimPath = (name) => here(`web/demo/platform/${name}.ts`)
 const PORTED = /^node:(crypto|events|zlib|util|buffer)$/
 /** Parts of the replica that the demo's options never select: see web/demo/platform/absent.ts. */
 const ADAPTERS =
-  /\/(engines\/level|peering\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox|snapshot|session-locks|tracing|secrets|certificate-watch)\.js$|events\/src\/index\.ts$/
+  /\/(engines\/level|peering\/websocket|tls(-options)?|encrypted-engine|key-ring|rekey|outbox|snapshot|session-locks|inspection|secrets|certificate-watch)\.js$|events\/src\/index\.ts$/
 /** Modules that only re-exported, unused code imports. The bundler drops that code. */
 const UNUSED = /^(node:|ws$|level$)/
 
@@ -25,7 +25,8 @@ const browserPlatform = {
   enforce: 'pre',
   resolveId(id, importer) {
     if (PORTED.test(id)) return shimPath(id.slice('node:'.length))
-    if (ADAPTERS.test(id) && /packages\/(core|store|replica|net)\//.test(importer)) return shimPath('absent')
+    if (id.endsWith('/api/tracing.js')) return shimPath('tracing')
+    if (ADAPTERS.test(id) && /packages\/(store|replica|net)\//.test(importer)) return shimPath('absent')
     return UNUSED.test(id) ? { id, external: true, moduleSideEffects: false } : null
   },
   generateBundle(_options, bundle) {

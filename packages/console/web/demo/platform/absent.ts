@@ -1,6 +1,6 @@
 /**
  * Stubs for the parts of the replica that the demo never uses: LevelDB, WebSockets, TLS, encryption at rest, backups,
- * event sinks, locks and traces. vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
+ * event sinks, locks and inspection. vite.config.mjs redirects their imports here, to keep them out of the browser bundle.
  */
 import type { StorageEngine } from '@sojourn/core'
 import type { Replica } from '@sojourn/replica'
@@ -38,7 +38,6 @@ export class CertificateWatch {
 }
 
 export const SessionLocks = { of: () => ({}) }
-export const withTraces = <T>(sessions: T): T => sessions
 export const reportUnsafeLinks = (): void => {}
 export const IN_MEMORY = ':memory:'
 export const levelEngine = { open: absent }
@@ -58,8 +57,7 @@ export {
   absent as ringKeyBytes,
   absent as Rekey,
   absent as cookieKeysOf,
-  absent as hasTracer,
-  absent as traceCall,
+  absent as inspectSession,
   absent as FILE_RULE,
   absent as TLS_OPTIONS,
   absent as tlsFaults,
