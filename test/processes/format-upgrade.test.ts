@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { RegionOptions, RegionStatus } from '@sojourn/region'
 import { afterEach, beforeAll, expect, it } from 'vitest'
-import { BUILDING_MS, buildOf } from '../support/processes/earlier-build.js'
+import { BUILDING_MS, buildOf, loadEarlier } from '../support/processes/earlier-build.js'
 import { type MemberProcess, startMember } from '../support/processes/region-member.js'
 import { type Address, openProxy } from '../support/regions/proxy.js'
 import { SECRET } from '../support/regions/region.js'
@@ -177,7 +177,7 @@ it.each<[Build, Build]>([
 )
 
 it('[FORMAT-3] an earlier version restores a copy of format 4, and refuses one of format 5', async () => {
-  const { fillStore, levelEngine } = (await import(earlier('store'))) as typeof import('@sojourn/store')
+  const { fillStore, levelEngine } = loadEarlier(earlier('store')) as typeof import('@sojourn/store')
   const restore = async (maxFormat: number, isForeign: boolean) => {
     const replica = await open({ maxFormat })
     await replica.create({ cart: [] })

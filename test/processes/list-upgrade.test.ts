@@ -3,7 +3,7 @@ import { openReplica, type Replica } from '@sojourn/replica'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { anyHandler, anySession, serially } from '../support/documents/handlers.js'
 import type { Draft } from '../support/documents/list-world.js'
-import { BUILDING_MS, buildOf } from '../support/processes/earlier-build.js'
+import { BUILDING_MS, buildOf, loadEarlier } from '../support/processes/earlier-build.js'
 import { SECRET } from '../support/regions/region.js'
 import { closeOpened, temporary } from '../support/regions/replica.js'
 import { Opened } from '../support/regions/serve.js'
@@ -17,7 +17,7 @@ const DECLARATIONS = [{}, {}, { merge: ['/cart'] }, { merge: [''] }]
 describe.runIf(EVERYTHING)('the current build and an earlier one (commit 224c603)', () => {
   let openEarlier: typeof openReplica
   beforeAll(async () => {
-    openEarlier = (await import((await buildOf('224c6030'))('replica'))).openReplica
+    openEarlier = loadEarlier((await buildOf('224c6030'))('replica')).openReplica
   }, BUILDING_MS)
 
   const opened = new Opened()

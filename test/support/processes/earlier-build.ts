@@ -1,8 +1,9 @@
 /** Real builds of earlier commits, from the git history. */
 import { existsSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { inject } from 'vitest'
 import { ROOT } from '../sources.js'
 import { output } from './program.js'
@@ -26,3 +27,6 @@ export const buildOf = async (commit: string): Promise<(name: string) => string>
   }
   return (name) => pathToFileURL(join(checkout, `packages/${name}/dist/index.js`)).href
 }
+
+/** Loads a module of an earlier build. With `import`, vitest would give it today's versions of the other packages. */
+export const loadEarlier = (url: string) => createRequire(import.meta.url)(fileURLToPath(url))
