@@ -87,6 +87,14 @@ const STEPS_BY_BUG: { readonly [bug: string]: (plan: Plan, lastRegion: string) =
       faultStep(2_500 + 700 * at, 'ap', 'crash-in-call', 100, { amount: 1 + ((plan.seed + at) % 20) }),
     ),
   ],
+  // ap returns to a copy of its disk while it is cut off, and writes again before its peers can object.
+  'go-on-without-asking': (plan) => [
+    callStep(1_500, 'ap', 'add', WRITE_TO_ALL),
+    faultStep(2_000, 'ap', 'rollback', 10_000, { amount: 100 }),
+    callStep(10_000, 'ap', 'add', WRITE_TO_ALL),
+    { ...isolate(plan, 'ap'), at: 11_900 },
+    ...times(5, (at) => callStep(15_000 + 1_000 * at, 'ap', 'add')),
+  ],
   'believe-the-second-server': ({ clients }) => {
     const app = 'app-1'
     const [first, ...others] = clients!.apps[app]!.regions
@@ -126,12 +134,10 @@ const LAST_EXPOSING_SEED: { readonly [bug: string]: number } = {
   'everybody-emits': 8,
   'forget-the-standby': 306,
   'forget-what-was-lost': 42,
-  'go-on-without-asking': 187,
   'keep-a-lost-shard': 15,
   'keep-what-the-disk-refused': 10,
   'leave-the-events-behind': 28,
   'name-an-origin-of-a-merge': 114,
-  'one-link-after-the-other': 324,
   'purge-tombstones-early': 63,
   'purge-without-grace': 94,
   'remember-under-a-wrong-number': 8,
