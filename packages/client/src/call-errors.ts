@@ -38,7 +38,7 @@ export const tooLargeError = ({ request }: FailedCall, bytes: number, limit: num
   )
 
 const FEATURES = {
-  turn: { capability: 'turns', words: 'locks' },
+  turn: { capability: 'turns', words: 'locks for the option `lock`' },
   recentEnds: { capability: 'recentEnds', words: 'list of recent ends' },
   other: { capability: 'identity', words: 'subjects, handles or graces' },
 } as const
