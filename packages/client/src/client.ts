@@ -146,9 +146,12 @@ export class Client extends SessionCalls implements AsyncDisposable {
     checkId(id)
     checkCall('update', options)
     const deadline = this.#transport.deadline(optionalDuration(options?.timeout, 'timeout'))
-    const draft = (writeIdOf(options)?.draft ?? {}) as { run?: DraftRun }
+    const writeId = writeIdOf(options)
+    const draft = (writeId?.draft ?? {}) as { run?: DraftRun }
     const send = ({ read: { data, written }, result }: DraftRun, step?: 'last'): Promise<Session<T>> => {
-      const condition = this.#transport.hasCacheGrants ? Object.assign({}, options, { unlessAfter: written }) : options
+      // Only the processes of a region send write ids. Their connection may not have shown its capabilities yet.
+      const isConditional = writeId !== undefined || this.#transport.hasCacheGrants
+      const condition = isConditional ? Object.assign({}, options, { unlessAfter: written }) : options
       return this.#replace<T>(id, data, result.next, result.isAssigned, condition, { deadline, step })
     }
     const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
