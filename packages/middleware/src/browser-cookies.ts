@@ -32,7 +32,7 @@ export const isOverdueRenewal = (cookies: readonly string[]): boolean => renewal
 /** The fields of a session from which its cookie is made. `written` is the position of its last write. */
 export type CookieFields = Pick<Session, 'id' | 'expiresAt' | 'lastUsedAt' | 'written' | 'livesForMs'>
 
-/** What a request has done with its session. */
+/** The state in which a request has left its session. */
 export interface SessionUse {
   /** True if the request's session must replace whichever one the browser has. */
   readonly isLogin: boolean

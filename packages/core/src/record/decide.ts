@@ -31,7 +31,7 @@ import { type Merge, type MergeContext, mergeItem, mergeRecord } from './merge.j
 import { type DocumentFormat, frontierOf, isVisible, type LiveRecord, type SessionRecord, sameHeads } from './record.js'
 import { nextStamp } from './stamp.js'
 
-/** What happened to a session, as reported to event listeners. */
+/** The change in the life of a session, as reported to event listeners. */
 export type Transition =
   | { readonly name: 'created' }
   | { readonly name: 'elevated' }

@@ -1,4 +1,4 @@
-/** What a thief can do with a stolen disk, cookie or token. These tests back the table in docs/security.md. */
+/** The access that a stolen disk, cookie or token gives. These tests back the table in docs/security.md. */
 import { generateKeyPairSync } from 'node:crypto'
 import { cp } from 'node:fs/promises'
 import { resolveId } from '@sojourn/core/internal'

@@ -41,7 +41,7 @@ export interface BinaryOperation {
   readonly scope: TokenScope | undefined
   /** The allowed lengths of the packet's extras. */
   readonly extraBytes: readonly number[]
-  /** What the packet's key field must contain: a key, nothing, or arbitrary bytes. */
+  /** The required content of the packet's key field: a key, nothing, or arbitrary bytes. */
   readonly name: 'key' | 'none' | 'any'
   readonly hasValue?: boolean
   /** For a quiet command, the status whose response is suppressed. */

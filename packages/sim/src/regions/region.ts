@@ -11,7 +11,7 @@ import type { CallTarget } from '../world/calls.js'
 import { MAX_CLOCK_SKEW_MS, type PlannedOptions } from '../world/plan.js'
 import type { World } from '../world/world.js'
 
-/** What a region needs from the simulated world around it. */
+/** The parts of the simulated world that a region uses. */
 export interface SimulatedRegionHost {
   /** The regions that currently belong to the cluster. */
   readonly members: ReadonlySet<string>

@@ -98,7 +98,7 @@ export const RECENT_SESSIONS = { usual: 20, max: 200 } as const
 /** The longest time that a request may ask the server to wait: an hour. */
 export const MAX_ADMIN_WAIT_MS = 3_600_000
 
-/** Whether each region has stored an end. A `pending` region receives it when it is reachable again. */
+/** The state of an end in each region. A `pending` region receives it when it is reachable again. */
 const endStateByRegion = record(oneOf('held', 'pending'))
 
 const receipt = struct({

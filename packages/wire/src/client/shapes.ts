@@ -225,7 +225,7 @@ export const subjectSession = struct({
   more: sparse({ device, auth, region: text(MAX_REGION_BYTES), loggedInAt: uint }),
 })
 
-/** Whether each region has stored an end. */
+/** The state of an end in each region. */
 export const endStateByRegion = list(struct({ region: text(MAX_REGION_BYTES), isHeld: flag }), MAX_REGIONS)
 
 export const details = sparse({
