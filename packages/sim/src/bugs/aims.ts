@@ -80,6 +80,13 @@ const STEPS_BY_BUG: { readonly [bug: string]: (plan: Plan, lastRegion: string) =
     callStep(2_500, 'eu', 'end', WRITE_TO_ALL),
     callStep(3_500, lastRegion, 'get'),
   ],
+  // ap and eu write in turns while the last region's disk stalls. That region merges its many pending acknowledgements
+  // into one for each peer, and each of the two then needs the other.
+  'one-link-after-the-other': (_, lastRegion) => [
+    callStep(1_500, 'eu', 'create', { ...WRITE_TO_ALL, slot: 1 }),
+    faultStep(2_000, lastRegion, 'disk-stall', 2_000),
+    ...times(40, (at) => callStep(2_010 + 40 * at, at % 2 ? 'eu' : 'ap', 'add', { slot: at % 2 })),
+  ],
   'drop-the-journal-before-its-rows': (plan) => [
     isolate(plan, 'ap'),
     ...times(300, (at) => callStep(2_100 + 50 * at, 'ap', 'add')),

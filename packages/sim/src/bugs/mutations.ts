@@ -90,11 +90,11 @@ export const MUTATIONS: readonly SeededBug[] = [
   ),
   mutation(
     'one-link-after-the-other',
-    'claims of different links are not settled together',
+    'acknowledgements of different links are not settled together',
     'replica/dist/peering/inbound.js',
     'assume(inbound.feed, through);',
     ';',
-    400,
+    20,
   ),
   mutation(
     'reuse-an-actor',
