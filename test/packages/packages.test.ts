@@ -262,8 +262,9 @@ Promise.all(${JSON.stringify(doors)}.map(check)).then(() => process.exit())
   })
 
   it('[PACK-4] runs where ES modules cannot be required, as in Jest, with the same exports', async () => {
-    // The other entry points load frameworks that are ES modules only.
-    const doors = Object.keys(packed('sojourn').manifest.exports).filter((door) => !/nest|package/.test(door))
+    // Nest and Hono 5 are ES modules only, so no such app can load them. The lockfile has Hono 4.
+    const leftOut = registry ? /nest|hono|package/ : /nest|package/
+    const doors = Object.keys(packed('sojourn').manifest.exports).filter((door) => !leftOut.test(door))
     const code = `const check = async (door) => {
   const [required, imported] = [require(door), await import(door)]
   for (const name in imported) if (typeof required[name] !== typeof imported[name]) console.log(door, name)
