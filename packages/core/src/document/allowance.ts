@@ -1,6 +1,6 @@
 /**
  * Rejects a write that is far too large while its data is still being traversed, because encoding all of it would block
- * the process for seconds. The traversal charges each field to an `Allowance`.
+ * the process for seconds. An `Allowance` is a budget of bytes, from which the traversal pays for each field.
  */
 import { SojournError } from '../errors/errors.js'
 
@@ -14,17 +14,17 @@ const MARGIN_FACTOR = 2
 
 export class Allowance {
   readonly #maxBytes: number
-  readonly #sizeBefore: () => number
+  readonly #measureBaseBytes: () => number
   #limitBytes: number
   #spentBytes = 0
 
   /**
-   * @param sizeBefore returns the size of the data that was read, because a write that does not grow the data is always
-   * accepted. It is called only when the limit is exceeded
+   * @param measureBaseBytes returns the size of the data before the write, because a write that does not grow the data
+   * is always accepted. It is called only when the limit is exceeded
    */
-  constructor(maxBytes: number, sizeBefore: () => number) {
+  constructor(maxBytes: number, measureBaseBytes: () => number) {
     this.#maxBytes = maxBytes
-    this.#sizeBefore = sizeBefore
+    this.#measureBaseBytes = measureBaseBytes
     this.#limitBytes = MARGIN_FACTOR * maxBytes
   }
 
@@ -32,7 +32,7 @@ export class Allowance {
   spend(bytes: number): void {
     this.#spentBytes += bytes
     if (this.#spentBytes <= this.#limitBytes) return
-    this.#limitBytes = MARGIN_FACTOR * Math.max(this.#maxBytes, this.#sizeBefore())
+    this.#limitBytes = MARGIN_FACTOR * Math.max(this.#maxBytes, this.#measureBaseBytes())
     if (this.#spentBytes <= this.#limitBytes) return
     throw new SojournError(
       'SESSION_TOO_LARGE',

@@ -1,6 +1,9 @@
 /**
- * Translates edits (edit.ts) into the operations of one change. For each edit, it finds the field in the current
- * document and names the operations that the new one overwrites. mutate.ts uses one `Author` for each change.
+ * Translates edits (edit.ts) into the Automerge operations of one change. mutate.ts uses one `Author` for each change.
+ *
+ * An edit names its field by a path, such as `/cart/tea`. An operation names it by the id of a map and a key, and lists
+ * the operations that it overwrites (its predecessors, `pred`). The author looks these up in the current document. An
+ * edit whose object has been replaced or deleted since the caller read it is dropped, and reported.
  */
 import { SojournError } from '../errors/errors.js'
 import { contentOfElement, type Element, elementContent, elementsOf, fitsList, POSITION } from './arrays/list.js'
@@ -60,10 +63,11 @@ export interface AuthorOptions extends Pick<Change, 'actor' | 'startOp' | 'time'
   readonly conflicts: ConflictSet | undefined
 }
 
+/** A key in an object, with the maps that form the object (`objects`) and the key's current content (`visible`). */
 type Field = Omit<FieldSlot, 'rest'>
 
-/** The pointer of a value, and the test for which arrays inside it merge with concurrently created ones. */
-type Target = Pick<SetEdit, 'path' | 'joins'>
+/** A value's pointer, and the test that tells which arrays inside it merge with concurrently created ones. */
+type ValueTarget = Pick<SetEdit, 'path' | 'joins'>
 
 const NO_PREDS: readonly OpId[] = []
 
@@ -74,8 +78,8 @@ export class Author {
   readonly #actor: ActorId
   readonly #draft: FoldDraft
   readonly #readRegisters: ReadRegisters
-  /** Edited atomic objects, by map and key. They are written at the end, because a change may write a key only once. */
-  readonly #atomics = new Map<string, Field & { readonly data: Data }>()
+  /** Edited atomic objects (stored as one value). `finish` writes them, because a change may write a key only once. */
+  readonly #editedAtomics = new Map<string, Field & { readonly data: Data }>()
 
   constructor(registers: Registers, options: AuthorOptions) {
     this.#options = options
@@ -84,15 +88,17 @@ export class Author {
     this.#readRegisters = (map) => (map ? this.#draft.registersIn(map) : this.#draft.registersOf(undefined)!)
   }
 
-  /** Returns the registers after all edits. */
+  /** Returns the fields of the document's root after all edits. */
   finish(): Registers {
-    for (const atomic of this.#atomics.values()) this.#set(atomic, asScalar(atomic.data))
+    for (const atomic of this.#editedAtomics.values()) this.#set(atomic, asScalar(atomic.data))
     return this.#draft.finish()
   }
 
+  /** Adds the operations for one edit. @param scope the list element that contains the edit, if any */
   write(edit: Edit, scope: EditScope = ROOT_SCOPE): void {
     const slot = fieldSlotOf(edit, this.#readRegisters, scope)
     if (slot === undefined) {
+      // The edit's object is gone. That is a conflict, unless the edit deletes a field that does not exist any more.
       const isAlreadyDeleted =
         edit.kind === 'delete' && !fieldSlotOf({ ...edit, within: undefined }, this.#readRegisters, scope)?.visible
       if (!isAlreadyDeleted) this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
@@ -113,11 +119,12 @@ export class Author {
       this.#emit({ action: 'set', obj: undefined, key, value, pred: this.#registerAt(undefined, key).map(idOf) })
   }
 
+  /** Applies an edit inside an atomic object to a copy of that object, which `finish` writes. */
   #editAtomic(slot: FieldSlot, edit: Edit): void {
     const [map] = slot.objects
-    const name = `${map ? formatOpId(map) : ''} ${slot.key}`
-    const data = this.#atomics.get(name)?.data ?? (fromScalar(slot.visible!.winner.value as Scalar) as Data)
-    this.#atomics.set(name, { ...slot, data: applyEditToData(data, slot.rest, edit) })
+    const fieldKey = `${map ? formatOpId(map) : ''} ${slot.key}`
+    const data = this.#editedAtomics.get(fieldKey)?.data ?? (fromScalar(slot.visible!.winner.value as Scalar) as Data)
+    this.#editedAtomics.set(fieldKey, { ...slot, data: applyEditToData(data, slot.rest, edit) })
   }
 
   #emit(op: Op): OpId {
@@ -131,13 +138,14 @@ export class Author {
 
   #assign(field: Field, edit: SetEdit): void {
     const { objects, key, visible } = field
+    // If another writer has created the object since the read, overwrite nothing, so that the two can merge.
     if (edit.isNew && canMergeWithNewMap(visible) && isContentMap(edit.value))
       this.#put(objects[0] && idOf(objects[0]), key, edit.value, NO_PREDS, edit)
     else this.#set(field, edit.value, edit)
   }
 
   /** Sets a value in the map that holds the field, or in the first map, and deletes it in the other merged maps. */
-  #set(field: Field, content: Content, target?: Target): void {
+  #set(field: Field, content: Content, target?: ValueTarget): void {
     const { objects, key } = field
     const container = containingMapOf(field, this.#readRegisters)
     const preds = this.#registerAt(container, key).map(idOf)
@@ -145,8 +153,8 @@ export class Author {
     this.#put(container && idOf(container), key, content, preds, target)
   }
 
-  /** @param target undefined if the arrays in the content stay one value each */
-  #put(obj: OpId | undefined, key: string, content: Content, pred: readonly OpId[], target?: Target): void {
+  /** Emits the operations for a value, recursively. @param target undefined to store each array as one value */
+  #put(obj: OpId | undefined, key: string, content: Content, pred: readonly OpId[], target?: ValueTarget): void {
     if (isContentMap(content)) {
       const createdId = this.#emit({ action: 'make', obj, key, pred })
       for (const [name, value] of content)
@@ -154,6 +162,7 @@ export class Author {
       return
     }
     const isArray = target !== undefined && isArrayScalar(content)
+    // A new array is stored as one value, unless `merge` names it or the document has used up its conversions.
     const isMergeable = isArray && target.joins?.(target.path) === true
     const values = isArray && (isMergeable || this.#options.prefersLists) && (fromScalar(content) as readonly Value[])
     if (!values || !fitsList(values, target.path, this.#options.maxKeyBytes)) {
@@ -163,8 +172,8 @@ export class Author {
     const list = this.#emit({ action: 'make', obj, key, pred })
     // Only lists with equal tags are merged, so a unique tag keeps this list separate.
     this.#put(list, TAG_KEY, listTag(isMergeable ? '' : tokenOf(list)), NO_PREDS)
-    const slots = values.map((value) => ({ element: undefined, value: contentOfElement(value) }))
-    this.#insertAndPosition(list, slots, target.path)
+    const entries = values.map((value) => ({ element: undefined, value: contentOfElement(value) }))
+    this.#insertAndPosition(list, entries, target.path)
   }
 
   #delete(objects: MergedMaps, key: string): void {
@@ -176,11 +185,12 @@ export class Author {
     if (register.length > 0) this.#emit({ action: 'del', obj: map && idOf(map), key, pred: register.map(idOf) })
   }
 
+  /** Applies the edit of an array by element if the field holds a list, and otherwise writes the array as one value. */
   #editList(field: Field, edit: ListEdit, scope: EditScope): void {
     const { visible } = field
     const isArray = visible !== undefined && isVisibleArray(visible)
     if (isArray && visible.maps && this.#editElements(visible, visible.maps, edit, scope)) return
-    const set = { ...asOneValue(edit), joins: () => edit.isDeclared }
+    const setEdit = { ...asOneValue(edit), joins: () => edit.isDeclared }
     if (!isArray && Array.isArray(edit.was)) {
       // The array was deleted or overwritten, and must not be revived. Only the new elements are written.
       const added = edit.elements.flatMap((elementEdit) =>
@@ -191,12 +201,13 @@ export class Author {
       )
       if (isEdited) this.#options.conflicts?.add(patternOf(edit, scope), 'dropped')
       if (added.length === 0) return
-      Object.assign(set, { value: asScalar(added), was: undefined, isNew: true })
+      Object.assign(setEdit, { value: asScalar(added), was: undefined, isNew: true })
     }
     const current = valueIn(field.objects.map(this.#readRegisters), field.key)
-    if (![undefined, edit.was, fromScalar(set.value as Scalar)].some((value) => sameValue(current, value)))
+    // It is a conflict if the field holds neither the array that was read nor the one that is being written.
+    if (![undefined, edit.was, fromScalar(setEdit.value as Scalar)].some((value) => sameValue(current, value)))
       this.#options.conflicts?.add(patternOf(edit, scope), 'overwritten')
-    this.#assign(field, set)
+    this.#assign(field, setEdit)
   }
 
   /** Applies an array edit element by element. Returns false if the array must be written as one value. */
@@ -204,13 +215,14 @@ export class Author {
     const current = elementsOf(lists)
     const read = elementsRead(edit, visible, current)
     const others = addedByOthers(current, read)
-    // The edits of each element that was read; undefined if it is removed.
+    // By index in the array that was read: the element's edits, or undefined if the caller removed it.
     const edits: (readonly Edit[] | undefined)[] = new Array(read.length)
     for (const elementEdit of edit.elements)
       if (elementEdit.from !== undefined) edits[elementEdit.from] = elementEdit.edits
-    const touched: number[] = []
-    for (let from = 0; from < read.length; from++) if (edits[from]?.length !== 0) touched.push(from)
-    const missing = touched.filter((from) => !read[from]).map((from) => (edit.was as Value[])[from])
+    // The indexes of the elements that the caller changed or removed, and the values of those that are already gone.
+    const changed: number[] = []
+    for (let from = 0; from < read.length; from++) if (edits[from]?.length !== 0) changed.push(from)
+    const missing = changed.filter((from) => !read[from]).map((from) => (edit.was as Value[])[from])
     // If another array has replaced the one that was read, a missing object may still be there with a new value.
     if (missing.length > 0 && !isArrayThatWasRead(edit, visible) && mayBeAmong(missing, others)) {
       if (!edit.isDeclared) return false
@@ -219,7 +231,7 @@ export class Author {
     this.#editReadElements(
       visible,
       read,
-      touched.filter((from) => !edits[from]),
+      changed.filter((from) => !edits[from]),
       edit,
       scope,
     )
@@ -227,7 +239,7 @@ export class Author {
     // replacement of the list can report the edit as dropped.
     const [list] = lists as [LiveMap]
     const tagOps = this.#registerAt(list, TAG_KEY)
-    if (touched.length > missing.length)
+    if (changed.length > missing.length)
       this.#emit({
         action: 'set',
         obj: idOf(list),
@@ -235,71 +247,74 @@ export class Author {
         value: tagOps[0]!.value as Scalar,
         pred: tagOps.map(idOf),
       })
-    const slots = arrangeElements(
+    const ordered = arrangeElements(
       edit.isDeclared ? edit.elements : withoutDuplicateAdds(edit.elements, others),
       read,
       others,
     )
     this.#insertAndPosition(
       idOf(list),
-      slots,
+      ordered,
       edit.path,
       edit.isDeclared ? undefined : idsByValue(lists.map(this.#readRegisters)),
     )
     return true
   }
 
-  /** Removes and changes the elements that were read. */
+  /** Applies the removals and edits of the elements that the caller read. `removed` has indexes into `read`. */
   #editReadElements(
     visible: VisibleContent,
     read: readonly (Element | undefined)[],
     removed: readonly number[],
     edit: ListEdit,
-    outer: EditScope,
+    outerScope: EditScope,
   ): void {
     const { conflicts } = this.#options
-    const elements = `${patternOf(edit, outer)}/*`
+    const pattern = `${patternOf(edit, outerScope)}/*`
     for (const from of removed) {
       const element = read[from]
       if (element === undefined) continue
-      if (!sameValue(valueOfElement(element), (edit.was as unknown[])[from])) conflicts?.add(elements, 'dropped')
+      if (!sameValue(valueOfElement(element), (edit.was as unknown[])[from])) conflicts?.add(pattern, 'dropped')
       this.#delete(visible.maps!, element.id)
     }
     edit.elements.forEach((elementEdit, index) => {
       if (elementEdit.from === undefined || elementEdit.edits.length === 0) return
       const element = read[elementEdit.from]
       if (element) {
-        const scope = scopeOf(edit, outer, visible, index, element)
+        const scope = scopeOf(edit, outerScope, visible, index, element)
         conflicts?.detectInEdits(elementEdit.edits, valueOfElement(element), scope)
-        for (const inner of elementEdit.edits) this.write(inner, scope)
-      } else conflicts?.add(elements, 'dropped')
+        for (const childEdit of elementEdit.edits) this.write(childEdit, scope)
+      } else conflicts?.add(pattern, 'dropped')
     })
   }
 
-  /** Inserts the new elements of a list, and sets the positions that change. */
+  /**
+   * Inserts the new elements of a list, and writes the positions that change.
+   * @param idFor derives an element's id from its value. Without it, each new element gets a unique id
+   */
   #insertAndPosition(
     list: OpId,
-    slots: readonly OrderedElement[],
+    entries: readonly OrderedElement[],
     path: Pointer,
     idFor?: (value: Content) => string,
   ): void {
-    if (slots.every((slot) => slot.element && !slot.isMoved)) return
+    if (entries.every((entry) => entry.element && !entry.isMoved)) return
     const nextToken = () => tokenOf({ counter: this.#draft.next, actor: this.#actor })
-    const ids = slots.map((slot) => (slot.element ? undefined : idFor?.(slot.value)))
-    // Equal additions also get equal positions, so that they merge into one element whose counters add up.
+    const ids = entries.map((entry) => (entry.element ? undefined : idFor?.(entry.value)))
+    // Equal additions in two regions get equal ids and positions, so they merge into one element whose counters add up.
     const tag = idFor ? scalarHash(ids.filter(Boolean).join()) : nextToken()
     const positions = fillPositions(
-      slots.map((slot) => (slot.element && !slot.isMoved ? slot.element.position : undefined)),
+      entries.map((entry) => (entry.element && !entry.isMoved ? entry.element.position : undefined)),
       Number.parseInt(tag.slice(0, 12), 16),
     )
-    slots.forEach((slot, index) => {
+    entries.forEach((entry, index) => {
       const position = positions[index]!
-      if (slot.element === undefined)
-        this.#put(list, ids[index] ?? elementIdOf(nextToken()), elementContent(position, slot.value), NO_PREDS, {
+      if (entry.element === undefined)
+        this.#put(list, ids[index] ?? elementIdOf(nextToken()), elementContent(position, entry.value), NO_PREDS, {
           path,
         })
-      else if (slot.element.position !== position) {
-        const objects = slot.element.maps
+      else if (entry.element.position !== position) {
+        const objects = entry.element.maps
         this.#set({ objects, key: POSITION, visible: visibleAt(objects.map(this.#readRegisters), POSITION) }, position)
       }
     })
@@ -311,8 +326,8 @@ export class Author {
     checkIncrementable(registers, key, visible, path, by)
     if (visible === undefined) {
       const obj = objects[0] && idOf(objects[0])
-      // No other region has a map that this change creates, so its counter can start at 0. In any other map, the shared
-      // creation (first-increment.ts) was not possible, and the field becomes a plain value.
+      // The counter does not exist. In a map that this change creates, no other region can create it too, so it starts
+      // at 0. In an older map, first-increment.ts could not create it, so the increment is written as a plain value.
       const isNewMap = obj !== undefined && this.#draft.isNew(obj)
       const createdId = this.#emit({ action: 'set', obj, key, value: isNewMap ? 0 : by, pred: NO_PREDS })
       if (isNewMap && by !== 0) this.#emit({ action: 'inc', obj, key, value: by, pred: [createdId] })

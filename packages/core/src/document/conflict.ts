@@ -1,6 +1,7 @@
 /**
  * Detects edits that a concurrent write has overwritten or dropped, so that the replica can report them to the app.
- * Detection does not affect the result of a merge.
+ * Detection never affects the result of a merge. Each way in which writes meet has its own method: `detectInEdits` and
+ * `detectInCreations` for a local write, `detectInChange` for a peer's change, and `detectInJoin` for a peer's record.
  */
 import { isConversion, isConvertedList } from './arrays/conversion.js'
 import { keysIn, POSITION, registersOf, VALUE } from './arrays/list.js'
@@ -40,10 +41,7 @@ export class ConflictSet {
     if (this.#byPointer.size < MAX_CONFLICTS) this.#byPointer.set(pointer, { pointer, kind })
   }
 
-  /**
-   * Records the local edits that overwrite a value which their author has not read.
-   * @param current the value of the scope before the edits
-   */
+  /** Records local edits that overwrite a value which the caller has not read. `current` is the scope's value. */
   detectInEdits(edits: readonly Edit[], current: unknown, scope: EditScope): void {
     for (const edit of edits) {
       if (edit.kind === 'increment' || edit.kind === 'list') continue
@@ -78,20 +76,21 @@ export class ConflictSet {
     const unseenHeads = before.heads.filter(({ hash }) => !deps.includes(hash))
     // Counter creations and array conversions have no dependencies, and overwrite nothing.
     if (unseenHeads.length === 0 || (deps.length === 0 && time === NO_TIME)) return
-    // The document keeps no history, so only these operations are provably concurrent with the change.
+    // Without a history, an operation is provably concurrent with the change only if its number or its time is too high
+    // for the author to have seen it, or if it ends a head on which the change does not build.
     const isUnseen = (op: LiveOp) =>
       op.counter >= startOp ||
       (time > 0 && op.time > time) ||
       unseenHeads.some(({ actor }) => actor === op.actor && before.seen.get(actor)!.maxOp === op.counter)
     const overwrites = (op: LiveOp) => op.actor === author && ops[op.counter - startOp]?.pred[0] !== undefined
     this.#compare([before.registers], [after.registers], '', 'object', { isUnseen, overwrites })
-    // Normally the author's region reports a dropped edit, with its field. It cannot if the edit left no operation or
-    // looks older than the write that drops it, so those cases are reported here.
+    // The change may edit maps that are gone here. Normally the author's region reports that, with the field. It cannot
+    // if the edit left no operation (a deletion or an increment) or looks older than the write that drops it.
     const draft = new FoldDraft(before.registers, { actor: author, startOp })
     const isExistingMap = (obj: OpId) => obj.actor !== author || obj.counter < startOp
-    const lost = ops.filter(({ obj }) => obj && isExistingMap(obj) && !draft.registersOf(obj))
-    const isBehind = maxOpOf(before) >= startOp + ops.length && latestTimeIn(before.registers) >= time
-    if (lost.length > 0 && (isBehind || lost.every(({ action }) => action === 'del' || action === 'inc')))
+    const droppedOps = ops.filter(({ obj }) => obj && isExistingMap(obj) && !draft.registersOf(obj))
+    const looksOlder = maxOpOf(before) >= startOp + ops.length && latestTimeIn(before.registers) >= time
+    if (droppedOps.length > 0 && (looksOlder || droppedOps.every(({ action }) => action === 'del' || action === 'inc')))
       this.add('/*', 'dropped')
   }
 
@@ -104,42 +103,44 @@ export class ConflictSet {
   }
 
   /** Compares an object before and after a merge, recursively. Each side lists the registers of its merged maps. */
-  #compare(before: Objects, after: Objects, path: Pointer, kind: MapKind, other: OtherSide): void {
+  #compare(before: MergedRegisters, after: MergedRegisters, path: Pointer, kind: MapKind, other: OtherSideTests): void {
     if (before.length === after.length && before.every((registers, at) => registers === after[at])) return
     for (const key of keysIn([...before, ...after])) {
       if (kind === 'element' && key === POSITION) continue
       const [previous, merged] = [visibleAt(before, key), visibleAt(after, key)]
       const isWhole = previous?.live.some(({ value }) => isWholeData(value))
-      const at = kind === 'element' || isWhole ? path : childOf(path, kind === 'list' ? '*' : key)
+      const pointer = kind === 'element' || isWhole ? path : childOf(path, kind === 'list' ? '*' : key)
       // A deletion has lost against a concurrent value.
-      if (!previous && merged && other.overwrites?.(merged.winner)) this.add(at, 'overwritten')
-      if (previous && merged && hasNewRival(previous, merged, after, key, kind)) this.add(at, 'overwritten')
+      if (!previous && merged && other.overwrites?.(merged.winner)) this.add(pointer, 'overwritten')
+      if (previous && merged && hasNewHiddenValue(previous, merged, after, key, kind)) this.add(pointer, 'overwritten')
+      // The key held an object or list. Compare inside it if it survived, and look for lost edits if it was removed.
       if (!previous?.maps) continue
-      const inner = kind === 'list' ? 'element' : isList(previous.maps[0]!) ? 'list' : 'object'
+      const childKind = kind === 'list' ? 'element' : isList(previous.maps[0]!) ? 'list' : 'object'
       if (previous.maps.some((map) => includesOp(merged?.maps, map)))
-        this.#compare(registersOf(previous.maps), registersOf(merged!.maps!), at, inner, other)
+        this.#compare(registersOf(previous.maps), registersOf(merged!.maps!), pointer, childKind, other)
       const isRemoved = (map: LiveOp) => !after.some((registers) => includesOp(registers.get(key), map))
       const isDropped = previous.maps.some(
-        (map) => isRemoved(map) && containsUnseenEdit(map, inner === 'element', other.isUnseen),
+        (map) => isRemoved(map) && containsUnseenEdit(map, childKind === 'element', other.isUnseen),
       )
-      if (isDropped && !sameValue(valueIn(before, key), valueIn(after, key))) this.add(at, 'dropped')
+      if (isDropped && !sameValue(valueIn(before, key), valueIn(after, key))) this.add(pointer, 'dropped')
     }
   }
 }
 
 type MapKind = 'object' | 'list' | 'element'
-type Objects = readonly Registers[]
+type MergedRegisters = readonly Registers[]
 type IsUnseen = (op: LiveOp) => boolean
 
-interface OtherSide {
+interface OtherSideTests {
   readonly isUnseen: IsUnseen
-  /** True if the other side wrote this operation to overwrite an existing one. */
+  /** True if the other side of the merge wrote this operation to overwrite an existing one. */
   readonly overwrites?: (op: LiveOp) => boolean
 }
 
 const includesOp = (ops: Register | undefined, op: OpId): boolean =>
-  ops?.some((one) => compareOpIds(one, op) === 0) === true
+  ops?.some((other) => compareOpIds(other, op) === 0) === true
 
+/** True if the edit destroys a `current` value that another writer has stored since the caller's read. */
 const overwrites = (edit: Edit & { readonly kind: 'set' | 'delete' | 'whole' }, current: unknown): boolean => {
   if (edit.kind === 'whole') return !sameValue(appFieldsOf(current), appFieldsOf(edit.was))
   if (sameValue(current, edit.was)) return false
@@ -164,17 +165,17 @@ const areBothKept = (
   return Object.keys(b).every((key) => !Object.hasOwn(a, key) || areBothKept(a[key], b[key], childOf(path, key), joins))
 }
 
-/** True if a key has gained a concurrent value next to an existing one, and only one of the two is visible. */
-const hasNewRival = (
+/** True if the merge put a new value beside an existing one, and one of the two is hidden by a different value. */
+const hasNewHiddenValue = (
   previous: VisibleContent,
   { live, winner, maps }: VisibleContent,
-  after: Objects,
+  after: MergedRegisters,
   key: string,
   kind: MapKind,
 ): boolean => {
-  const rivals = live.slice(-MAX_MERGED_MAPS)
-  const isKept = (op: LiveOp) => includesOp(previous.live, op)
-  if (!rivals.some(isKept) || rivals.every(isKept)) return false
+  const candidates = live.slice(-MAX_MERGED_MAPS)
+  const existedBefore = (op: LiveOp) => includesOp(previous.live, op)
+  if (!candidates.some(existedBefore) || candidates.every(existedBefore)) return false
   const lists = after.flatMap((registers) => registers.get(key)?.filter(isConvertedList) ?? [])
   const valueOfOp = (op: LiveOp) =>
     kind === 'list' && isMap(op) ? valueIn(registersOf([op]), VALUE) : valueIn([new Map([[key, [op, ...lists]]])], key)
@@ -182,7 +183,7 @@ const hasNewRival = (
   // Counters that start at the same number add up if their maps are merged.
   const isVisibleOp = (op: LiveOp) =>
     op === winner || includesOp(maps, op) || (after.length > 1 && op.value === winner.value)
-  return rivals.some((op) => !isVisibleOp(op) && !sameValue(valueOfOp(op), visibleValue))
+  return candidates.some((op) => !isVisibleOp(op) && !sameValue(valueOfOp(op), visibleValue))
 }
 
 /** True if a map contains an edit that the other side has not seen. Moving an element does not count. */
@@ -192,6 +193,6 @@ const containsUnseenEdit = (op: LiveOp, isElement: boolean, isUnseen: IsUnseen):
     ([key, register]) =>
       !(isElement && key === POSITION) &&
       register.some(
-        (inner) => (!isConversion(inner) && isUnseen(inner)) || containsUnseenEdit(inner, isList(op), isUnseen),
+        (child) => (!isConversion(child) && isUnseen(child)) || containsUnseenEdit(child, isList(op), isUnseen),
       ),
   )

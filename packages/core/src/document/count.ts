@@ -7,6 +7,5 @@
 export const MAX_COUNT = Number.MAX_SAFE_INTEGER
 const MAX_SUM = BigInt(MAX_COUNT)
 
-/** Clamps an exact sum to the visible range. */
 export const clampCount = (sum: bigint): number =>
   sum > MAX_SUM ? MAX_COUNT : sum < -MAX_SUM ? -MAX_COUNT : Number(sum)

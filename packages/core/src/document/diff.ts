@@ -1,7 +1,10 @@
 /**
  * Computes the edits (edit.ts) between the data that a caller read and the data that it wants to save. Only changed
- * fields are written, which is what lets concurrent requests merge. The options `counters`, `merge` and `atomic` decide
- * how finely a field is compared.
+ * fields are written, which is what lets concurrent requests merge:
+ *
+ *   diff({ cart: { tea: 1 }, hint: 'x' }, { cart: { tea: 2 } }) // set /cart/tea to 2, delete /hint
+ *
+ * The options `counters`, `merge` and `atomic` decide how finely a field is compared. "Declared" means named by them.
  */
 
 import { SojournError } from '../errors/errors.js'
@@ -50,10 +53,10 @@ export const diff = (base: unknown, next: unknown, options: DiffOptions): Edit[]
   const edits: Edit[] = []
   const { maxDepth, maxBytes, maxKeyBytes, counters, atomic, merge, isAssigned } = options
   const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => estimateBytes(base))
-  // This object always has the same shape, which keeps the property reads for each key fast.
+  // Every field is set, so that V8 sees one object shape and the property reads for each key stay fast.
   const context = { maxKeyBytes, counters, atomic, merge, isAssigned, allowance, original: undefined, isInItem: false }
   diffObjects(isPlainObject(base) ? base : {}, checkTopLevel(next), '', maxDepth, context, edits)
-  // A renewed cookie alone must not undo the writes of others.
+  // The whole session is atomic, so it is written as one value. But a renewed cookie alone must not undo other writes.
   if (atomic?.has('') && !edits.every(({ path }) => isMiddlewareField(path)))
     return [{ kind: 'whole', path: '', value: toScalar(next, '', maxDepth), was: base }]
   // Another edited field may depend on an array, as a cart's total does, and would not match the merged array. So
@@ -66,19 +69,19 @@ export const diff = (base: unknown, next: unknown, options: DiffOptions): Edit[]
 const isDependentEdit = (edit: Edit): boolean =>
   edit.kind !== 'increment' &&
   !isMiddlewareField(edit.path) &&
-  (edit.kind !== 'list' || !hasOnlyInnerEdits(edit, (inner) => !isDependentEdit(inner)))
+  (edit.kind !== 'list' || !hasOnlyInnerEdits(edit, (itemEdit) => !isDependentEdit(itemEdit)))
 
 /** True if no element of an array was added, removed or moved, and all edits inside elements pass a test. */
 const hasOnlyInnerEdits = ({ was, elements }: ListEdit, passes: (edit: Edit) => boolean): boolean =>
   (was as unknown[] | undefined)?.length === elements.length &&
-  elements.every((each, index) => each.from === index && each.edits.every(passes))
+  elements.every((element, index) => element.from === index && element.edits.every(passes))
 
 /** Writes an array as one value, unless all its changes are declared to merge. */
 const asOneValueUnlessMerging = (edit: Edit, options: Pick<DiffOptions, 'merge' | 'atomic'>): Edit => {
-  const isDeclared = (each: Edit): boolean =>
-    each.kind === 'increment' ||
-    isMerged(options, each.path) ||
-    (each.kind === 'list' && hasOnlyInnerEdits(each, isDeclared))
+  const isDeclared = (candidate: Edit): boolean =>
+    candidate.kind === 'increment' ||
+    isInMerge(options, candidate.path) ||
+    (candidate.kind === 'list' && hasOnlyInnerEdits(candidate, isDeclared))
   return edit.kind === 'list' && !isDeclared(edit) ? asOneValue(edit) : edit
 }
 
@@ -86,13 +89,13 @@ type PlainObject = Record<string, unknown>
 
 interface DiffContext extends Omit<DiffOptions, 'maxDepth' | 'maxBytes'> {
   readonly allowance: Allowance | undefined
-  /** Set inside an array that was read as one value. All objects and arrays in it share this identity. */
+  /** Set inside an array that was read as one value. Its items have no identity, so this accepts any converted map. */
   readonly original: ObjectIdentity | undefined
   /** True while an item of an array is being compared. */
   readonly isInItem: boolean
 }
 
-/** A value that differs from the one that was read. */
+/** A field whose new `value` differs from the one that was read (`was`). `within` identifies its object. */
 interface ChangedField {
   readonly was: unknown
   readonly value: unknown
@@ -101,7 +104,8 @@ interface ChangedField {
   readonly within: ObjectIdentity | undefined
 }
 
-const isMerged = ({ merge, atomic }: Pick<DiffOptions, 'merge' | 'atomic'>, path: Pointer): boolean =>
+/** True if `merge` names the path or one of its ancestors, and `atomic` does not name the path. */
+const isInMerge = ({ merge, atomic }: Pick<DiffOptions, 'merge' | 'atomic'>, path: Pointer): boolean =>
   merge !== undefined && isAtOrBelow(merge, path) && !atomic?.has(path)
 
 const diffObjects = (
@@ -114,31 +118,33 @@ const diffObjects = (
 ): void => {
   const { maxKeyBytes, allowance, atomic, isAssigned, original } = options
   const keys = dataKeys(next, path, maxKeyBytes, allowance)
-  let keptKeys = 0
+  let sharedKeyCount = 0
   for (const key of keys) {
     const value = next[key]
-    const isKept = Object.hasOwn(base, key)
-    if (isKept) keptKeys++
-    const old = isKept ? base[key] : undefined
+    const isInBase = Object.hasOwn(base, key)
+    if (isInBase) sharedKeyCount++
+    const old = isInBase ? base[key] : undefined
     // Fast path: most fields of most updates are unchanged.
     if (Object.is(old, value) && old !== undefined) continue
     const at = childOf(path, key)
     const areObjects = isPlainObject(old) && isPlainObject(value) && maxDepth > 1 && !atomic?.has(at)
-    if (areObjects && (!isAssigned?.(value, old, at) || (!options.isInItem && isMerged(options, at))))
+    // An object that was edited in place, or is declared in `merge`, is compared by field. Any other is replaced whole.
+    if (areObjects && (!isAssigned?.(value, old, at) || (!options.isInItem && isInMerge(options, at))))
       diffObjects(old, value, at, maxDepth - 1, options, edits)
     else if (old === undefined || !sameValue(old, value)) {
       const within = original ?? identityOf(base)
       diffValues({ was: old, value, path: at, maxDepth: maxDepth - 1, within }, options, edits)
     }
   }
-  const before = Object.keys(base)
-  if (keptKeys === before.length) return
-  for (const key of before) {
+  const baseKeys = Object.keys(base)
+  if (sharedKeyCount === baseKeys.length) return
+  for (const key of baseKeys) {
     if (!Object.hasOwn(next, key))
       edits.push({ kind: 'delete', path: childOf(path, key), within: original ?? identityOf(base), was: base[key] })
   }
 }
 
+/** Adds the edit for a changed value: by element for an array, an increment for a counter, and otherwise a set. */
 const diffValues = (field: ChangedField, options: DiffContext, edits: Edit[]): void => {
   const { was, value, path, within } = field
   const list = Array.isArray(value) ? listEdit(field, value, options) : undefined
@@ -149,33 +155,36 @@ const diffValues = (field: ChangedField, options: DiffContext, edits: Edit[]): v
     (was === undefined || (isInteger(was) && isInteger(value - was)))
   )
     edits.push({ kind: 'increment', path, by: value - ((was as number | undefined) ?? 0), within })
-  else assign(field, options, edits)
+  else pushSet(field, options, edits)
 }
 
 /**
- * Sets a field to a new value. Counters in a new object are written as increments from 0, so that they add up if two
- * regions create it. In `merge`, the fields next to a new object's arrays go into a second change, because different
- * values in them would keep the two objects, and so their arrays, from merging.
+ * Adds the edit that sets a field to a new value. Two kinds of fields inside a new object get separate edits:
+ * - Counters become increments from 0, so that they add up if two regions create the object.
+ * - Under `merge`, the fields beside the object's arrays go into a second change. Concurrently created objects merge
+ *   only if their initial fields agree, so a differing `createdAt` would otherwise hide one side's array.
  */
-const assign = ({ was, value, path, maxDepth, within }: ChangedField, options: DiffContext, edits: Edit[]): void => {
+const pushSet = ({ was, value, path, maxDepth, within }: ChangedField, options: DiffContext, edits: Edit[]): void => {
   const { maxKeyBytes, allowance, counters, atomic, merge } = options
   const followUps: Edit[] = []
-  const isJoined = was === undefined && !options.isInItem && isMerged(options, path) && containsArray(value, maxDepth)
+  // True if the object is created in two changes: first its arrays, then its other fields.
+  const isSplit = was === undefined && !options.isInItem && isInMerge(options, path) && containsArray(value, maxDepth)
+  // Takes such a field out of the object's content (by returning true), and queues its own edit.
   const skips = (at: Pointer, item: unknown, depth: number): boolean => {
     if (isInteger(item) && counters?.has(at)) return followUps.push({ kind: 'increment', path: at, by: item }) > 0
-    if (!isJoined || containsArray(item, depth)) return false
-    const late: Edit[] = []
-    assign({ was: undefined, value: item, path: at, maxDepth: depth, within: undefined }, options, late)
-    return followUps.push(...late.map((edit) => ({ ...edit, isLate: true }))) > 0
+    if (!isSplit || containsArray(item, depth)) return false
+    const lateEdits: Edit[] = []
+    pushSet({ was: undefined, value: item, path: at, maxDepth: depth, within: undefined }, options, lateEdits)
+    return followUps.push(...lateEdits.map((edit) => ({ ...edit, isLate: true }))) > 0
   }
   const content = contentOf(value, path, { maxDepth, maxKeyBytes, allowance, atomic, skips })
-  const joins = merge && isContentMap(content) ? (at: Pointer) => isMerged(options, at) : undefined
+  const joins = merge && isContentMap(content) ? (at: Pointer) => isInMerge(options, at) : undefined
   edits.push({ kind: 'set', path, value: content, within, was, isNew: was === undefined, joins }, ...followUps)
 }
 
 const containsArray = (value: unknown, depth: number): boolean =>
   Array.isArray(value) ||
-  (depth > 0 && isPlainObject(value) && Object.values(value).some((inner) => containsArray(inner, depth - 1)))
+  (depth > 0 && isPlainObject(value) && Object.values(value).some((child) => containsArray(child, depth - 1)))
 
 const NO_EDITS: readonly Edit[] = []
 
@@ -183,14 +192,14 @@ const NO_EDITS: readonly Edit[] = []
 const listEdit = (field: ChangedField, next: readonly unknown[], options: DiffContext): ListEdit | undefined => {
   const { was, path, maxDepth, within } = field
   if (options.atomic?.has(path)) return undefined
-  const isDeclared = isMerged(options, path)
+  const isDeclared = isInMerge(options, path)
   const base = Array.isArray(was) ? was : undefined
   const knownOrigins = base && options.isAssigned?.originsOf?.(next, base, path)
   if (!(knownOrigins || isDeclared) || !fitsList(next, path, options.maxKeyBytes)) return undefined
   // The array is too deep or has holes. Writing it as one value raises the error.
   if (maxDepth === 0 || Object.keys(next).length !== next.length) return undefined
   const equalOrigins = new Array<number>(next.length)
-  // Caches its results, because both the search for origins and the edits need them.
+  // Remembers matches, because both the search for origins (each item's index in `base`) and the edits need them.
   const isEqual = (from: number, index: number): boolean => {
     if (equalOrigins[index] !== from && sameValue(base![from], next[index])) equalOrigins[index] = from
     return equalOrigins[index] === from
@@ -200,7 +209,7 @@ const listEdit = (field: ChangedField, next: readonly unknown[], options: DiffCo
     : simpleOrigins(base!, next, knownOrigins!, isEqual, path, options)
   if (origins === undefined) return undefined
   const list = base && (options.original ?? identityOf(base))
-  const inner = {
+  const itemContext = {
     ...options,
     original: list && !elementIdsOf(base) ? isConversion : undefined,
     isInItem: true,
@@ -215,15 +224,15 @@ const listEdit = (field: ChangedField, next: readonly unknown[], options: DiffCo
       within: undefined,
     }
     if (from !== NEW)
-      return { from, edits: itemEdits(item, knownOrigins !== undefined && knownOrigins[index] !== from, inner) }
+      return { from, edits: itemEdits(item, knownOrigins !== undefined && knownOrigins[index] !== from, itemContext) }
     return { from: undefined, value: contentOf(item.value, item.path, { ...options, maxDepth: item.maxDepth }) }
   })
   return { kind: 'list', path, within, was, next: next as Value[], list, elements, isDeclared }
 }
 
 /**
- * Matches the elements of an array in `merge`. A new value at a removed one's index counts as an assignment, because
- * two concurrent insertions would shift the other elements.
+ * Returns each item's index in `base`, for an array in `merge`. A new value at the index of a removed one counts as an
+ * assignment to that element, because two concurrent insertions would shift the other elements.
  */
 const declaredOrigins = (
   base: readonly unknown[],
@@ -231,38 +240,38 @@ const declaredOrigins = (
   knownOrigins: Origins | undefined,
 ): Origins => {
   const origins = matchElements(base, next, knownOrigins)
-  const keptKeys = new Set(origins)
-  const isAssignment = (at: number) => !keptKeys.has(at) && itemIdOf(next[at]) === itemIdOf(base[at])
+  const matchedIndexes = new Set(origins)
+  const isAssignment = (at: number) => !matchedIndexes.has(at) && itemIdOf(next[at]) === itemIdOf(base[at])
   return origins.map((from, at) => (from === NEW && base.length === next.length && isAssignment(at) ? at : from))
 }
 
 /**
  * Returns the edits of one array item. An item is written as one value unless `merge` names it. Its declared fields
  * still merge, unless the item was assigned with other changes.
+ * @param isCopy true if the item was matched by value or index, and is not the object that was read
  */
 const itemEdits = (item: ChangedField, isCopy: boolean, options: DiffContext): Edit[] => {
   const { was, value, path, maxDepth } = item
   const edits: Edit[] = []
   if (!isPlainObject(was) || !isPlainObject(value) || options.atomic?.has(path)) diffValues(item, options, edits)
   else if (isUnchanged(was, value, path, options)) diffObjects(was, value, path, maxDepth, options, edits)
-  else if (isCopy || options.isAssigned?.(value, was, path)) assign(item, options, edits)
-  else if (isMerged(options, path)) diffObjects(was, value, path, maxDepth, options, edits)
+  else if (isCopy || options.isAssigned?.(value, was, path)) pushSet(item, options, edits)
+  else if (isInMerge(options, path)) diffObjects(was, value, path, maxDepth, options, edits)
   else if (hasMergingField(value, path, options)) {
     // Keep the object, so that its counters add up. Rewrite all its other fields, so that they win or lose together.
     diffObjects(was, value, path, maxDepth, options, edits)
     for (const [key, fieldValue] of Object.entries(value)) {
       const field = { was: fieldValue, value: fieldValue, path: childOf(path, key), maxDepth, within: undefined }
       if (sameValue(was[key], fieldValue) && !hasMergingField(fieldValue, field.path, options))
-        assign(field, options, edits)
+        pushSet(field, options, edits)
     }
-  } else assign(item, options, edits)
+  } else pushSet(item, options, edits)
   return edits.map((edit) => asOneValueUnlessMerging(edit, options))
 }
 
 /** The edits that create `data` in an empty document. */
 export const editsFor = (data: unknown, options: DiffOptions): Edit[] => diff({}, data, options)
 
-/** The result of a draft function. */
 export interface DraftResult {
   readonly next: Record<string, unknown>
   /** Distinguishes assigned objects from changed ones. */
@@ -274,10 +283,10 @@ export interface DraftResult {
  * @throws INVALID_OPTION for an async function, because data could change between its read and its write; INVALID_DATA
  * if it does not return a plain object; and the function's own errors
  */
-export const runDraft = <T extends object>(data: Data, change: (draft: T) => unknown): DraftResult => {
+export const runDraft = <T extends object>(data: Data, draftFunction: (draft: T) => unknown): DraftResult => {
   const originals = new Map<object, object>()
   const draft = mutableCopy(data, (copy, original) => originals.set(copy, original)) as T
-  const result = change(draft)
+  const result = draftFunction(draft)
   if (isThenable(result))
     throw new SojournError('INVALID_OPTION', 'update: the draft function must not be async. Read first, then update', {
       option: 'update',

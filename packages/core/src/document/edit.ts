@@ -1,6 +1,6 @@
 /**
- * An edit describes one thing that a write does, independently of the current document. diff.ts computes edits from the
- * caller's data, and mutate.ts turns them into a change.
+ * An edit describes one thing that a write does, such as "set `/cart/tea` to 2", independently of the stored document.
+ * diff.ts computes edits from the caller's data, and mutate.ts turns them into an Automerge change.
  */
 
 import type { Scalar } from './automerge/op.js'
@@ -13,14 +13,11 @@ export type Edit = SetEdit | DeleteEdit | Increment | ListEdit | WholeEdit
 interface EditBase {
   /** The field. Inside an array, the pointer has the element's index in the new data. */
   readonly path: Pointer
-  /**
-   * The object that contained the field when it was read. If it has been replaced or deleted since, the edit is
-   * dropped.
-   */
+  /** Identifies the object that held the field when it was read. The edit is dropped if that object is gone. */
   readonly within?: ObjectIdentity | undefined
   /** The value that was read, used to detect that the edit overwrites a concurrent one. */
   readonly was?: unknown
-  /** True if the edit goes into a second change, so that it is not part of its new object's initial content. */
+  /** True if the edit goes into a second change, so that it cannot keep a new object from merging (see diff.ts). */
   readonly isLate?: boolean
 }
 
@@ -67,7 +64,7 @@ export interface WholeEdit extends EditBase {
   readonly value: Scalar
 }
 
-/** The edit that writes the array as one value. */
+/** Converts the edit of an array by element into one that overwrites the whole array. */
 export const asOneValue = ({ path, within, was, next }: ListEdit): SetEdit => ({
   kind: 'set',
   path,

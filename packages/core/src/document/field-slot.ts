@@ -1,6 +1,7 @@
 /**
- * Resolves the pointer of an edit to a field of the current document, through merged maps, list elements and atomic
- * objects. Resolution fails if the edit's object has been replaced or deleted.
+ * Resolves the path of an edit, such as `/cart/tea`, to a key in a map of the current document. On the way, an object
+ * may consist of several merged maps (visible.ts), be an element of a list (arrays/list.ts), or be stored as one value
+ * (an atomic object). Resolution fails if the edit's object has been replaced or deleted.
  */
 
 import { type Element, VALUE } from './arrays/list.js'
@@ -10,9 +11,10 @@ import { keysOf, type Pointer } from './pointer.js'
 import { isArrayScalar, isAtomicObject, isConverted } from './value.js'
 import { type VisibleContent, visibleAt } from './visible.js'
 
-/** The maps that are merged into one object, the visible one first. Undefined stands for the root. */
+/** The maps that form one object (several after concurrent creations), the latest first. Undefined is the root. */
 export type MergedMaps = readonly (LiveMap | undefined)[]
 
+/** Returns the fields of a map, or those of the root for undefined. */
 export type ReadRegisters = (map: LiveMap | undefined) => Registers
 
 /** The root, or the list element, from which the paths of edits are resolved. */
@@ -34,14 +36,14 @@ export const patternOf = (edit: Edit, scope: EditScope): Pointer => scope.patter
 /** Returns the scope for the edits inside an element. @param index the element's index in the new array */
 export const scopeOf = (
   edit: ListEdit,
-  outer: EditScope,
+  outerScope: EditScope,
   visible: VisibleContent,
   index: number,
   { maps }: Element,
 ): EditScope => ({
   objects: maps,
   path: `${edit.path}/${index}`,
-  pattern: `${patternOf(edit, outer)}/*`,
+  pattern: `${patternOf(edit, outerScope)}/*`,
   isByValue: !isArrayThatWasRead(edit, visible),
 })
 
@@ -51,12 +53,13 @@ export interface FieldSlot {
   readonly key: string
   /** The key's visible content; undefined if the field is empty. */
   readonly visible: VisibleContent | undefined
-  /** The rest of the path, inside the atomic object. */
+  /** The rest of the path if the key holds an atomic object (one that is stored as a single value); otherwise empty. */
   readonly rest: readonly string[]
 }
 
 /** Finds the field of an edit. Returns undefined if its object no longer exists or has been replaced. */
 export const fieldSlotOf = ({ path, within }: Edit, read: ReadRegisters, scope: EditScope): FieldSlot | undefined => {
+  // A list element keeps its content under the key `VALUE`.
   const segments = scope === ROOT_SCOPE ? keysOf(path) : [VALUE, ...keysOf(path.slice(scope.path.length))]
   let { objects } = scope
   for (const [index, key] of segments.slice(0, -1).entries()) {
@@ -68,6 +71,7 @@ export const fieldSlotOf = ({ path, within }: Edit, read: ReadRegisters, scope: 
         ? { objects, key, visible, rest: segments.slice(index + 1) }
         : undefined
   }
+  // The path leads to an object, but it must also be the object that the caller read.
   if (within && !objects.some((map) => map && within(map)) && !scope.isByValue) return undefined
   const key = segments.at(-1)!
   return { objects, key, visible: visibleAt(objects.map(read), key), rest: [] }
@@ -80,7 +84,7 @@ export const isVisibleArray = ({ winner }: VisibleContent): boolean =>
 export const isArrayThatWasRead = ({ list }: ListEdit, { winner, maps }: VisibleContent): boolean =>
   list !== undefined && (list(winner) || maps?.some(list) === true)
 
-/** The map that holds the visible value; the first one if there is no value. */
+/** Returns the merged map that holds the field's visible value, or the first map if the field is empty. */
 export const containingMapOf = (
   { objects, key, visible }: Omit<FieldSlot, 'rest'>,
   read: ReadRegisters,

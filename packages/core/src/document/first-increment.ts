@@ -1,6 +1,7 @@
 /**
- * Creates a missing counter with a change that is identical in every region, so that concurrent first increments add up
- * instead of overwriting each other.
+ * Makes concurrent first increments of a counter add up. If two regions each created the missing field, one creation
+ * would overwrite the other, with its increment. So mutate.ts first creates the counter at 0 with a separate change
+ * that is identical in every region, and both increments then refer to the same operation.
  */
 import { hash } from 'node:crypto'
 import { encodeChange } from './automerge/change.js'
@@ -13,8 +14,8 @@ import { formatOpId, idOf } from './live.js'
 
 /**
  * Returns the change that creates a counter of 0 in an existing object, or undefined if none is needed or possible. The
- * change depends only on the object, the key, and the number of earlier creations. Its actor is derived from the field,
- * and each creation after a deletion is that actor's next change.
+ * change depends only on the object, the key, and the number of earlier creations. Its actor (writer id) is a hash of
+ * the field, and each creation after a deletion is that actor's next change.
  */
 export const counterCreationFor = (fold: Fold, edit: Increment): Change | undefined => {
   const slot = fieldSlotOf(edit, (map) => map?.value.registers ?? fold.registers, ROOT_SCOPE)
@@ -54,12 +55,13 @@ const counterChange = ({ actor, obj, key }: CounterField, seq: number, previous:
 const lastCreations = new Map<ActorId, { readonly seq: number; readonly hash: ChangeHash }>()
 const MAX_CACHED_FIELDS = 1_024
 
-const counterHash = (field: CounterField, through: number): ChangeHash => {
-  if (through === 0) return ''
+/** Returns the hash of the field's creation number `lastSeq`. Each creation depends on the previous one. */
+const counterHash = (field: CounterField, lastSeq: number): ChangeHash => {
+  if (lastSeq === 0) return ''
   const cached = lastCreations.get(field.actor)
-  let seq = cached && cached.seq <= through ? cached.seq : 0
+  let seq = cached && cached.seq <= lastSeq ? cached.seq : 0
   let lastHash = seq > 0 ? cached!.hash : ''
-  while (seq < through) {
+  while (seq < lastSeq) {
     seq++
     lastHash = encodeChange(counterChange(field, seq, lastHash)).hash
   }

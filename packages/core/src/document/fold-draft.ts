@@ -1,8 +1,9 @@
 /**
- * Applies the operations of one change to the registers of a document. An operation names its map only by id, so the
- * draft searches the document for that map. It then copies the map and its ancestors, and shares all others.
+ * Applies the operations of one change to a document (a fold, see fold.ts), copy-on-write. An operation names its map
+ * only by id, so the draft searches the document for that map. It then copies the registers (the fields) of the map and
+ * its ancestors, and shares all other maps with the original. `finish` returns the new root.
  */
-import { isConversion, reconcileConversions, withConverted } from './arrays/conversion.js'
+import { isConversion, reconcileConversions, withArrayEmptied } from './arrays/conversion.js'
 import { type ActorId, type Change, compareOpIds, NO_TIME, type Op, type OpId } from './automerge/op.js'
 import type { LiveMap, LiveOp, Register, Registers, SummaryMap, ValueSummary } from './live.js'
 import { formatOpId, indexIn, isCounter, isInitialOp, isMap, liveOp, MapNode, summarize } from './live.js'
@@ -14,45 +15,45 @@ interface DraftMap {
   /** Undefined for a map in the root. */
   readonly parent: DraftMap | undefined
   readonly key: string
-  /** A writable copy of its registers, once an operation has opened it. */
+  /** A writable copy of its registers, made when an operation first writes to it or below it. */
   registers: Map<string, Register> | undefined
+  /** A writable copy of `MapNode.overwritten`, made when an operation first overwrites an initial value. */
   overwritten: Map<string, ValueSummary> | undefined
 }
 
 export class FoldDraft {
-  readonly #original: Registers
+  readonly #originalRoot: Registers
   readonly #actor: ActorId
   readonly #time: number
   readonly #startOp: number
-  /** The first operation, if the change is a conversion. */
+  /** If the change converts an array to a list (conversion.ts): the operation that creates the list. */
   readonly #conversionOp: number | undefined
-  /** The number of the next operation. */
-  #next: number
-  #root: Map<string, Register> | undefined
+  #nextCounter: number
+  #writableRoot: Map<string, Register> | undefined
   /** The maps with copied registers. Each comes after its parent. */
   readonly #writableMaps: DraftMap[] = []
   /** The known maps, by actor and counter. */
-  readonly #maps = new Map<ActorId, Map<number, DraftMap>>()
+  readonly #knownMaps = new Map<ActorId, Map<number, DraftMap>>()
   /** The known maps whose children are still unknown. Searching an encoded one decodes it, so those come last. */
   #unsearched: { readonly decoded: DraftMap[]; readonly encoded: DraftMap[] } | undefined
 
   constructor(registers: Registers, { actor, startOp, time = NO_TIME }: Pick<Change, 'actor' | 'startOp' | 'time'>) {
-    this.#original = registers
+    this.#originalRoot = registers
     this.#actor = actor
     this.#time = time
     this.#conversionOp = isConversion({ actor }) ? startOp : undefined
     this.#startOp = startOp
-    this.#next = startOp
+    this.#nextCounter = startOp
   }
 
   /** The number of the next operation. */
   get next(): number {
-    return this.#next
+    return this.#nextCounter
   }
 
   /** The current registers of a map; undefined if it no longer exists. */
   registersOf(map: OpId | undefined): Registers | undefined {
-    if (map === undefined) return this.#root ?? this.#original
+    if (map === undefined) return this.#writableRoot ?? this.#originalRoot
     const found = this.#find(map)
     return found && (found.registers ?? found.live.value.registers)
   }
@@ -74,18 +75,16 @@ export class FoldDraft {
     return depth
   }
 
-  /**
-   * Numbers and applies the next operation. It has no effect in a map that no longer exists, because an edit is dropped
-   * with its object.
-   */
+  /** Numbers and applies the next operation. In a map that has been replaced or deleted, it has no effect. */
   apply(op: Op): OpId {
-    const id: OpId = { counter: this.#next++, actor: this.#actor }
+    const id: OpId = { counter: this.#nextCounter++, actor: this.#actor }
     const map = op.obj && this.#makeWritable(this.#find(op.obj))
     if (op.obj && map === undefined) return id
-    this.#root ??= new Map(this.#original)
-    const registers = map?.registers ?? this.#root
+    this.#writableRoot ??= new Map(this.#originalRoot)
+    const registers = map?.registers ?? this.#writableRoot
     const existing = registers.get(op.key) ?? EMPTY_REGISTER
-    const register = id.counter === this.#conversionOp ? withConverted(existing, id) : existing
+    // A conversion empties its array. If the array has been overwritten, the conversion has no effect.
+    const register = id.counter === this.#conversionOp ? withArrayEmptied(existing, id) : existing
     if (register === undefined) return id
     const after = op.action === 'inc' ? applyIncrement(register, op, id) : this.#overwrite(register, op, id, map)
     if (after.length === 0) registers.delete(op.key)
@@ -93,36 +92,35 @@ export class FoldDraft {
     return id
   }
 
+  /** Returns the register without the operation's predecessors, and with its new value unless it is a deletion. */
   #overwrite(register: Register, op: Op & { action: 'make' | 'set' | 'del' }, id: OpId, map: DraftMap | undefined) {
-    const rest: LiveOp[] = []
+    const liveOps: LiveOp[] = []
     const isPredecessor = membershipTest(op.pred)
     for (const live of register) {
-      if (!isPredecessor(live)) rest.push(live)
+      if (!isPredecessor(live)) liveOps.push(live)
       // Remember an overwritten initial value, except in converted lists, whose initial content is never compared.
       else if (map && !this.isNew(map.live) && isInitialOp(map.live, live) && !isConversion(live)) {
         map.overwritten ??= new Map(map.live.value.overwritten)
         map.overwritten.set(op.key, summarize(live))
       }
     }
-    if (op.action === 'set') rest.push(liveOp(id.counter, id.actor, op.value, undefined, this.#time))
+    if (op.action === 'set') liveOps.push(liveOp(id.counter, id.actor, op.value, undefined, this.#time))
     if (op.action === 'make') {
       const node = new MapNode(NO_REGISTERS, op.pred.length === 0, id.counter)
       const live = liveOp(id.counter, id.actor, node, undefined, this.#time) as LiveMap
-      rest.push(live)
+      liveOps.push(live)
       this.#writableMaps.push(
-        this.#add({ live, parent: map, key: op.key, registers: new Map(), overwritten: undefined }),
+        this.#remember({ live, parent: map, key: op.key, registers: new Map(), overwritten: undefined }),
       )
     }
-    return reconcileConversions(rest.length < 2 ? rest : rest.sort(compareOpIds))
+    return reconcileConversions(liveOps.length < 2 ? liveOps : liveOps.sort(compareOpIds))
   }
 
-  /**
-   * Copies the registers of a map and of its ancestors. Returns undefined if this change has overwritten one of them.
-   */
+  /** Copies the registers of a map and its ancestors. Returns undefined if this change has overwritten one of them. */
   #makeWritable(map: DraftMap | undefined): DraftMap | undefined {
     if (map === undefined || map.registers) return map
     const { live, parent, key } = map
-    const parentRegisters = parent ? this.#makeWritable(parent)?.registers : (this.#root ?? this.#original)
+    const parentRegisters = parent ? this.#makeWritable(parent)?.registers : (this.#writableRoot ?? this.#originalRoot)
     if (!parentRegisters?.get(key)?.includes(live)) return undefined
     map.registers = new Map(live.value.registers)
     this.#writableMaps.push(map)
@@ -130,15 +128,16 @@ export class FoldDraft {
   }
 
   #lookUp({ actor, counter }: OpId): DraftMap | undefined {
-    return this.#maps.get(actor)?.get(counter)
+    return this.#knownMaps.get(actor)?.get(counter)
   }
 
-  #add(map: DraftMap): DraftMap {
+  #remember(map: DraftMap): DraftMap {
     const { actor, counter } = map.live
-    if (!this.#maps.get(actor)?.set(counter, map)) this.#maps.set(actor, new Map([[counter, map]]))
+    if (!this.#knownMaps.get(actor)?.set(counter, map)) this.#knownMaps.set(actor, new Map([[counter, map]]))
     return map
   }
 
+  /** Searches the document for a map. Each call continues where the previous one stopped. */
   #find(id: OpId): DraftMap | undefined {
     if (this.#unsearched === undefined) this.#addChildren(undefined)
     const { decoded, encoded } = this.#unsearched!
@@ -154,34 +153,34 @@ export class FoldDraft {
   #addChildren(parent: DraftMap | undefined): void {
     this.#unsearched ??= { decoded: [], encoded: [] }
     const { decoded, encoded } = this.#unsearched
-    const original = parent?.live.value.registers ?? this.#original
+    const original = parent?.live.value.registers ?? this.#originalRoot
     original.forEach((register, key) => {
       for (const live of register) {
         if (!isMap(live)) continue
         const stack = live.value.isDecoded ? decoded : encoded
-        stack.push(this.#add({ live, parent, key, registers: undefined, overwritten: undefined }))
+        stack.push(this.#remember({ live, parent, key, registers: undefined, overwritten: undefined }))
       }
     })
   }
 
-  /** Returns the registers after all operations. */
+  /** Returns the new root. It rebuilds the changed maps bottom-up, and puts each into its parent. */
   finish(): Registers {
-    const end = this.#next - 1
+    const end = this.#nextCounter - 1
     for (const writable of this.#writableMaps.toReversed()) {
       const { live, registers, parent, key } = writable
-      const within = parent?.registers ?? this.#root!
-      const register = within.get(key)
+      const siblings = parent?.registers ?? this.#writableRoot!
+      const register = siblings.get(key)
       if (!register?.includes(live)) continue
       const overwritten: SummaryMap = writable.overwritten ?? live.value.overwritten
       const node = new MapNode(registers, live.value.isFresh, this.isNew(live) ? end : live.value.end, overwritten)
-      within.set(
+      siblings.set(
         key,
         register.map((other) =>
           other === live ? liveOp(live.counter, live.actor, node, undefined, live.time) : other,
         ),
       )
     }
-    return this.#root ?? this.#original
+    return this.#writableRoot ?? this.#originalRoot
   }
 }
 
@@ -192,8 +191,8 @@ const NO_REGISTERS: Registers = new Map()
 const membershipTest = (preds: readonly OpId[]): ((op: OpId) => boolean) => {
   if (preds.length <= MAX_LINEAR_SEARCH)
     return (op) => preds.some(({ counter, actor }) => counter === op.counter && actor === op.actor)
-  const names = new Set(preds.map(formatOpId))
-  return (op) => names.has(formatOpId(op))
+  const predIds = new Set(preds.map(formatOpId))
+  return (op) => predIds.has(formatOpId(op))
 }
 const MAX_LINEAR_SEARCH = 8
 

@@ -1,7 +1,8 @@
 /**
- * A fold is the state of a document (a session's data) without its history: the live operations, and a summary of the
- * changes that they came from. This file applies a change to a fold, and joins two folds. Both operations give the same
- * result in any order, which is why regions converge.
+ * A fold is the state of a document (a session's data) without its history. It keeps the operations that nothing has
+ * overwritten (live.ts), and a version vector of the changes that it includes, by actor (writer).
+ *
+ * This file applies a change to a fold, and joins two folds. Both give one result in any order, so regions converge.
  */
 import { isConversion, reconcileConversions } from './arrays/conversion.js'
 import { type ActorId, type Change, type ChangeHash, compareOpIds, isInteger, type OpId } from './automerge/op.js'
@@ -16,9 +17,7 @@ export interface Seen {
   readonly maxOp: number
 }
 
-/**
- * A change on which no other known change builds. Its actor and sequence number show whether another fold includes it.
- */
+/** A change on which no other known change builds. Its actor and `seq` show whether another fold includes it. */
 export interface Head {
   readonly hash: ChangeHash
   readonly actor: ActorId
@@ -73,15 +72,15 @@ export const changeFault = (fold: Fold, change: Change): string | undefined => {
   if (isConversion(change) && !makesList(change)) return 'a conversion makes no list'
   const written = new Set<string>()
   const draft = new FoldDraft(fold.registers, change)
-  const depths = new Map<number, number>()
+  const newMapDepths = new Map<number, number>()
   for (const [index, op] of change.ops.entries()) {
     const fieldKey = `${op.obj ? formatOpId(op.obj) : ''} ${op.key}`
     if (op.action !== 'inc' && written.size === written.add(fieldKey).size) return 'a change writes one key twice'
     if (op.action === 'make') {
-      const newParentDepth = op.obj?.actor === change.actor && depths.get(op.obj.counter)
+      const newParentDepth = op.obj?.actor === change.actor && newMapDepths.get(op.obj.counter)
       const depth = (newParentDepth || draft.depthOf(op.obj)) + 1
       if (depth > MAX_MAP_DEPTH) return `maps are nested deeper than ${MAX_MAP_DEPTH}`
-      depths.set(change.startOp + index, depth)
+      newMapDepths.set(change.startOp + index, depth)
     }
     const register = draft.registersOf(op.obj)?.get(op.key) ?? []
     for (const pred of op.pred) {
@@ -93,6 +92,7 @@ export const changeFault = (fold: Fold, change: Change): string | undefined => {
   return undefined
 }
 
+/** True if the change begins as every conversion of an array must: by creating a map and tagging it as a list. */
 const makesList = ({ actor, seq, startOp, ops: [make, tag] }: Change): boolean =>
   seq === 1 &&
   make?.action === 'make' &&
@@ -134,6 +134,7 @@ export const joinFolds = (a: Fold, b: Fold): Fold => {
     const ours = seen.get(actor)
     if (ours === undefined || ours.seq < theirs.seq) seen.set(actor, theirs)
   }
+  // A head remains one unless the other side has it and has already built on it.
   const staysHeadWith = (other: Fold) => (head: Head) =>
     (other.seen.get(head.actor)?.seq ?? 0) < head.seq || other.heads.some((h) => h.hash === head.hash)
   const heads = new Map(
@@ -151,35 +152,36 @@ export const covers = (fold: Pick<Fold, 'seen'>, other: Pick<Fold, 'seen'>): boo
 export const maxOpOf = ({ seen }: Fold): number =>
   [...seen.values()].reduce((max, { maxOp }) => Math.max(max, maxOp), 0)
 
+/** True if the document includes the operation, even if it has since been overwritten. */
 export const hasSeen = (fold: Fold, op: OpId): boolean => (fold.seen.get(op.actor)?.maxOp ?? 0) >= op.counter
 
-const joinMaps = (ours: Registers, a: Fold, theirs: Registers, b: Fold): Registers => {
+const joinMaps = (ours: Registers, ourFold: Fold, theirs: Registers, theirFold: Fold): Registers => {
   const registers = new Map<string, Register>()
   for (const key of new Set([...ours.keys(), ...theirs.keys()])) {
-    const joined = joinRegisters(ours.get(key) ?? [], a, theirs.get(key) ?? [], b)
+    const joined = joinRegisters(ours.get(key) ?? [], ourFold, theirs.get(key) ?? [], theirFold)
     if (joined.length > 0) registers.set(key, joined)
   }
   return registers
 }
 
-const joinRegisters = (ours: Register, a: Fold, theirs: Register, b: Fold): Register => {
+const joinRegisters = (ours: Register, ourFold: Fold, theirs: Register, theirFold: Fold): Register => {
   const joined: LiveOp[] = []
   for (const op of ours) {
     const counterpart = theirs.find((other) => compareOpIds(op, other) === 0)
-    if (counterpart) joined.push(joinSameOp(op, a, counterpart, b))
-    else if (!hasSeen(b, op)) joined.push(op)
+    if (counterpart) joined.push(joinSameOp(op, ourFold, counterpart, theirFold))
+    else if (!hasSeen(theirFold, op)) joined.push(op)
   }
   for (const op of theirs) {
-    if (!hasSeen(a, op)) joined.push(op)
+    if (!hasSeen(ourFold, op)) joined.push(op)
   }
   return reconcileConversions(joined.sort(compareOpIds))
 }
 
-const joinSameOp = (ours: LiveOp, a: Fold, counterpart: LiveOp, b: Fold): LiveOp => {
-  if (!isMap(ours) || !isMap(counterpart)) return joinIncrements(ours, a, counterpart, b)
+const joinSameOp = (ours: LiveOp, ourFold: Fold, theirs: LiveOp, theirFold: Fold): LiveOp => {
+  if (!isMap(ours) || !isMap(theirs)) return joinIncrements(ours, ourFold, theirs, theirFold)
   const { isFresh, end, registers, overwritten } = ours.value
-  const joined = joinMaps(registers, a, counterpart.value.registers, b)
-  const node = new MapNode(joined, isFresh, end, joinInitialValues(overwritten, counterpart.value.overwritten))
+  const joined = joinMaps(registers, ourFold, theirs.value.registers, theirFold)
+  const node = new MapNode(joined, isFresh, end, joinInitialValues(overwritten, theirs.value.overwritten))
   return liveOp(ours.counter, ours.actor, node, undefined, ours.time)
 }
 
@@ -192,11 +194,11 @@ const joinInitialValues = (ours: SummaryMap, theirs: SummaryMap): SummaryMap => 
 }
 
 /** Takes each actor's sum from the side that has seen more of that actor's changes. */
-const joinIncrements = (ours: LiveOp, a: Fold, theirs: LiveOp, b: Fold): LiveOp => {
+const joinIncrements = (ours: LiveOp, ourFold: Fold, theirs: LiveOp, theirFold: Fold): LiveOp => {
   if (ours.increments === undefined && theirs.increments === undefined) return ours
   const increments = new Map<ActorId, number>()
   for (const actor of new Set([...(ours.increments?.keys() ?? []), ...(theirs.increments?.keys() ?? [])])) {
-    const oursIsNewer = (a.seen.get(actor)?.maxOp ?? 0) >= (b.seen.get(actor)?.maxOp ?? 0)
+    const oursIsNewer = (ourFold.seen.get(actor)?.maxOp ?? 0) >= (theirFold.seen.get(actor)?.maxOp ?? 0)
     increments.set(actor, (oursIsNewer ? ours : theirs).increments?.get(actor) ?? 0)
   }
   return liveOp(ours.counter, ours.actor, ours.value, increments, ours.time)

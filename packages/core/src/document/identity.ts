@@ -1,9 +1,9 @@
 /**
- * Tracks which stored map each object in a caller's data came from, so that an edit applies to the object that was read
- * and not to one that has replaced it.
+ * Tracks which stored map each object in a caller's data came from. Example: a slow request reads `user`, another
+ * request replaces `user`, and the first then sets `user.role`. That edit must be dropped, not applied to the new user.
  *
- * Within a process, weak maps link objects to operation ids. For other processes, an identity is sent as a token, which
- * is a short hash of the operation id.
+ * Within a process, weak maps link each object to the ids of the operations that created its maps. Another process
+ * receives tokens instead, which are short hashes of those ids.
  */
 import { sha256Of } from '../ports/platform.js'
 import type { OpId } from './automerge/op.js'
@@ -17,48 +17,46 @@ export type ObjectIdentity = (map: OpId) => boolean
 /** The operations that each object was read from. An entry is collected with its object. */
 const sourceOpsByObject = new WeakMap<object, readonly OpId[]>()
 
-/**
- * Records where an object of a view was read from. @param sourceOps its maps, the latest first, or an array's operation
- */
+/** Records the operations that an object or array was read from: those of its merged maps, the latest first. */
 export const setIdentity = (object: object, sourceOps: readonly OpId[]): void =>
   void sourceOpsByObject.set(
     object,
     sourceOps.map(({ counter, actor }) => ({ counter, actor })),
   )
 
-/** Gives an object the identity of another. */
-export const copyIdentity = (object: object, other: object): void => {
-  const sourceOps = sourceOpsByObject.get(other)
+/** Gives `object` the identity of `source`. */
+export const copyIdentity = (object: object, source: object): void => {
+  const sourceOps = sourceOpsByObject.get(source)
   if (sourceOps) sourceOpsByObject.set(object, sourceOps)
-  else if (tokens.has(other)) tokens.set(object, tokens.get(other)!)
+  else if (receivedTokens.has(source)) receivedTokens.set(object, receivedTokens.get(source)!)
 }
 
-/** True if two objects of views have the same token. */
-export const isSameObject = (one: object, other: object): boolean => {
-  const [a, b] = [sourceOpsByObject.get(one)?.[0], sourceOpsByObject.get(other)?.[0]]
+/** True if two objects that this process has read come from the same stored map, or if neither has an identity. */
+export const isSameObject = (first: object, second: object): boolean => {
+  const [a, b] = [sourceOpsByObject.get(first)?.[0], sourceOpsByObject.get(second)?.[0]]
   return a?.counter === b?.counter && a?.actor === b?.actor
 }
 
 /** The tokens of objects that were received from another process. */
-const tokens = new WeakMap<object, string>()
+const receivedTokens = new WeakMap<object, string>()
 
 /** The token of an object, wherever it was read. Undefined if it has no identity. */
 export const tokenFor = (object: object): string | undefined => {
-  const received = tokens.get(object)
+  const received = receivedTokens.get(object)
   if (received !== undefined) return received
-  const top = sourceOpsByObject.get(object)?.[0]
-  return top && tokenOf(top)
+  const latestOp = sourceOpsByObject.get(object)?.[0]
+  return latestOp && tokenOf(latestOp)
 }
 
 /** Returns undefined for a copy, for the root of the data, and for an atomic object. */
 export const identityOf = (object: object): ObjectIdentity | undefined => {
   const sourceOps = sourceOpsByObject.get(object)
   if (sourceOps) return (map) => sourceOps.some(({ counter, actor }) => counter === map.counter && actor === map.actor)
-  const token = tokens.get(object)
+  const token = receivedTokens.get(object)
   return token === undefined || token === NO_TOKEN ? undefined : (map) => tokenOf(map) === token
 }
 
-/** The length of a token. Only a writer that creates both maps can make them collide, and harms only itself. */
+/** The length of a token. To force a collision, a writer must create both maps, so it can harm only its own data. */
 const TOKEN_DIGITS = 12
 export const TOKEN_BYTES = TOKEN_DIGITS / 2
 /** Stands for an object without an identity. */
@@ -78,26 +76,26 @@ export const tokensOf = (data: Data): string[] =>
 
 /** All objects in the data, except those in arrays. Each comes before the objects in it. */
 const objectsIn = (data: object): object[] => {
-  const found: object[] = []
-  for (const value of Object.values(data)) if (isPlainObject(value)) found.push(value, ...objectsIn(value))
-  return found
+  const objects: object[] = []
+  for (const value of Object.values(data)) if (isPlainObject(value)) objects.push(value, ...objectsIn(value))
+  return objects
 }
 
-/** The tokens of the known objects of `base` that also exist in `part`, by pointer. */
+/** Returns the pointer and token of each object in `base` that has one, if `part` has an object at that pointer. */
 export const tokensIn = (base: object, part: object, path: Pointer = ''): (readonly [Pointer, string])[] =>
-  Object.entries(part).flatMap(([key, inner]) => {
+  Object.entries(part).flatMap(([key, child]) => {
     const value = Object.hasOwn(base, key) ? (base as Record<string, unknown>)[key] : undefined
-    if (!isPlainObject(value) || !isPlainObject(inner)) return []
+    if (!isPlainObject(value) || !isPlainObject(child)) return []
     const at = childOf(path, key)
     const token = tokenFor(value)
-    return [...(token === undefined ? [] : [[at, token] as const]), ...tokensIn(value, inner, at)]
+    return [...(token === undefined ? [] : [[at, token] as const]), ...tokensIn(value, child, at)]
   })
 
-/** Gives the objects of a base that was received from a client the identities of {@link tokensIn}. */
+/** The reverse of one entry of {@link tokensIn}: gives the object at `path` the token that a client has sent. */
 export const identifyAt = (base: object, path: Pointer, token: string): void => {
   let value: unknown = base
   for (const key of keysOf(path)) value = isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined
-  if (isPlainObject(value)) tokens.set(value, token)
+  if (isPlainObject(value)) receivedTokens.set(value, token)
 }
 
 /** The element ids of each array that was read from a list. */
@@ -115,7 +113,8 @@ const ELEMENT_ID = new RegExp(`^[1-9a-f][0-9a-f]{0,${TOKEN_DIGITS - 1}}$`)
 /** Stands for an id that only a forged list can have. */
 const UNKNOWN_ELEMENT = 'f'.repeat(TOKEN_DIGITS)
 
-const innerValues = (object: Record<string, unknown>): unknown[] =>
+/** The values of an object that may contain arrays, sorted by key, so that sender and receiver agree on the order. */
+const nestedValuesOf = (object: Record<string, unknown>): unknown[] =>
   Object.keys(object)
     .filter((key) => typeof object[key] === 'object')
     .sort()
@@ -125,20 +124,20 @@ const innerValues = (object: Record<string, unknown>): unknown[] =>
  * Lists the tokens of all arrays in a value, in the order of their keys. A list's token is followed by each element's
  * id and the tokens inside that element. The token of any other non-empty array is followed by {@link NO_TOKEN}.
  */
-export const arrayTokensOf = (value: unknown, out: string[] = [], isInList = false): string[] => {
+export const arrayTokensOf = (value: unknown, tokens: string[] = [], isInList = false): string[] => {
   if (isPlainObject(value)) {
-    if (isInList) out.push(tokenFor(value) ?? NO_TOKEN)
-    for (const inner of innerValues(value)) arrayTokensOf(inner, out, isInList)
+    if (isInList) tokens.push(tokenFor(value) ?? NO_TOKEN)
+    for (const child of nestedValuesOf(value)) arrayTokensOf(child, tokens, isInList)
   } else if (Array.isArray(value)) {
-    out.push(tokenFor(value) ?? NO_TOKEN)
+    tokens.push(tokenFor(value) ?? NO_TOKEN)
     const ids = elementIds.get(value)
-    if (ids === undefined && value.length > 0) out.push(NO_TOKEN)
+    if (ids === undefined && value.length > 0) tokens.push(NO_TOKEN)
     for (const [index, id] of ids?.entries() ?? []) {
-      out.push(ELEMENT_ID.test(id) ? id.padStart(TOKEN_DIGITS, '0') : UNKNOWN_ELEMENT)
-      arrayTokensOf(value[index], out, true)
+      tokens.push(ELEMENT_ID.test(id) ? id.padStart(TOKEN_DIGITS, '0') : UNKNOWN_ELEMENT)
+      arrayTokensOf(value[index], tokens, true)
     }
   }
-  return out
+  return tokens
 }
 
 /** The reverse of {@link arrayTokensOf}. If the tokens run out, the remaining arrays get no identity. */
@@ -147,8 +146,8 @@ export const identifyArrays = (data: object, received: readonly string[], from =
   const visit = (value: unknown, isInList: boolean): void => {
     if (at >= received.length) return
     if (isPlainObject(value)) {
-      if (isInList) tokens.set(value, received[at++]!)
-      for (const inner of innerValues(value)) visit(inner, isInList)
+      if (isInList) receivedTokens.set(value, received[at++]!)
+      for (const child of nestedValuesOf(value)) visit(child, isInList)
     } else if (Array.isArray(value)) {
       const token = received[at++]!
       if (value.length > 0 && received[at] === NO_TOKEN) at++
@@ -160,7 +159,7 @@ export const identifyArrays = (data: object, received: readonly string[], from =
         })
         identifyElements(value, ids)
       }
-      if (at <= received.length) tokens.set(value, token)
+      if (at <= received.length) receivedTokens.set(value, token)
     }
   }
   visit(data, false)
@@ -170,6 +169,6 @@ export const identifyArrays = (data: object, received: readonly string[], from =
 export const identifyAll = (data: object, received: readonly string[]): void => {
   if (received.length === 0) return
   const objects = objectsIn(data)
-  for (const [index, object] of objects.entries()) tokens.set(object, received[index] ?? NO_TOKEN)
+  for (const [index, object] of objects.entries()) receivedTokens.set(object, received[index] ?? NO_TOKEN)
   identifyArrays(data, received, objects.length)
 }

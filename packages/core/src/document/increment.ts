@@ -32,35 +32,35 @@ export const checkIncrement = (by: number): number => {
  * @throws INVALID_DATA if a value around the field is not an object, or if the field is nested too deeply or its key is
  * too long
  */
-export const incrementEdits = (data: Data, path: Pointer, by: number, bounds: Bounds = NO_BOUNDS): Edit[] => {
-  checkPathLimits(path, bounds)
+export const incrementEdits = (data: Data, path: Pointer, by: number, limits: PathLimits = NO_LIMITS): Edit[] => {
+  checkPathLimits(path, limits)
   let container: Value | undefined = data
-  let at: Pointer = ''
+  let containerPath: Pointer = ''
   const edits: Edit[] = [{ kind: 'increment', path, by }]
   const keys = keysOf(path)
   for (const [depth, segment] of keys.entries()) {
     if (container === undefined) {
-      // Nested objects down to the one that contains the field.
-      const value = keys.slice(depth, -1).reduceRight<ContentMap>((inner, key) => new Map([[key, inner]]), new Map())
-      edits.unshift({ kind: 'set', path: at, value })
+      // The rest of the path does not exist, so first create empty objects down to the one that contains the field.
+      const value = keys.slice(depth, -1).reduceRight<ContentMap>((child, key) => new Map([[key, child]]), new Map())
+      edits.unshift({ kind: 'set', path: containerPath, value })
       break
     }
     if (!isPlainObject(container))
       throw new SojournError(
         'INVALID_DATA',
-        `${formatValue(path)} cannot be incremented: ${formatValue(at)} holds ${kindOfData(container)} instead of an object`,
+        `${formatValue(path)} cannot be incremented: ${formatValue(containerPath)} holds ${kindOfData(container)} instead of an object`,
         { path },
       )
     container = Object.hasOwn(container, segment) ? (container as Data)[segment] : undefined
-    at = childOf(at, segment)
+    containerPath = childOf(containerPath, segment)
   }
   return edits
 }
 
-type Bounds = Pick<ContentOptions, 'maxDepth' | 'maxKeyBytes'>
-const NO_BOUNDS: Bounds = { maxDepth: Number.POSITIVE_INFINITY }
+type PathLimits = Pick<ContentOptions, 'maxDepth' | 'maxKeyBytes'>
+const NO_LIMITS: PathLimits = { maxDepth: Number.POSITIVE_INFINITY }
 
-const checkPathLimits = (path: Pointer, { maxDepth, maxKeyBytes = Number.POSITIVE_INFINITY }: Bounds): void => {
+const checkPathLimits = (path: Pointer, { maxDepth, maxKeyBytes = Number.POSITIVE_INFINITY }: PathLimits): void => {
   const keys = keysOf(path)
   const tooDeep = keys.length > maxDepth ? 'a field nested too deep (limits.maxDepth)' : undefined
   const fault = tooDeep ?? keys.map((key) => lengthFault(key, maxKeyBytes)).find(Boolean)

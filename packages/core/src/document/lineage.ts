@@ -1,7 +1,7 @@
 /**
- * Matches the objects and array elements of new data with those that the caller read. diff.ts needs this to distinguish
- * an edited object from an assigned one, and a moved element from a new one. Matching is by reference where possible,
- * and otherwise by value or by an id field.
+ * Matches the objects and array elements of new data with those that the caller read. diff.ts needs this to tell an
+ * edited object (`cart.tea = 1`) from an assigned one (`cart = { tea: 1 }`), and a moved element from a new one.
+ * Matching is by reference where possible, and otherwise by value or by an id field.
  */
 import { isDate } from '../ports/platform.js'
 import { childOf, type Pointer } from './pointer.js'
@@ -34,6 +34,7 @@ export const assignedBy = (sourceOfNext: SourceOf, sourceOfBase: SourceOf): IsAs
   return isAssigned
 }
 
+/** Implements `originsOf`: an element's origin is the element of `base` that has the same source object. */
 const originsBy = (
   next: readonly unknown[],
   sourceOfNext: SourceOf,
@@ -53,7 +54,7 @@ const originsBy = (
 
 export const selfAsSource: SourceOf = (value) => (isContainer(value) ? value : undefined)
 
-/** The option by which a server passes on the origins that its client has found. Not for applications. */
+/** An internal option with the origins that a client has found, because references do not survive the network. */
 export const ORIGINS: unique symbol = Symbol('sojourn.origins')
 
 /** Builds the {@link IsAssigned} for `replace`, from its `assigned` option and the elements shared with the base. */
@@ -61,7 +62,7 @@ export const assignedFor = (options: { readonly assigned?: readonly Pointer[] | 
   const clientOrigins = (options as { readonly [ORIGINS]?: ReadonlyMap<Pointer, Origins> })[ORIGINS]
   return clientOrigins || options.assigned?.length
     ? assignedAt(new Set(options.assigned), clientOrigins)
-    : NONE_ASSIGNED
+    : NOTHING_ASSIGNED
 }
 
 const assignedAt = (paths: ReadonlySet<Pointer>, clientOrigins?: ReadonlyMap<Pointer, Origins>): IsAssigned => {
@@ -75,7 +76,7 @@ const assignedAt = (paths: ReadonlySet<Pointer>, clientOrigins?: ReadonlyMap<Poi
   return isAssigned
 }
 
-const NONE_ASSIGNED = assignedAt(new Set())
+const NOTHING_ASSIGNED = assignedAt(new Set())
 
 /** The results of an {@link IsAssigned}, in a form that can be sent to another process. */
 export interface Lineage {
@@ -83,34 +84,35 @@ export interface Lineage {
   readonly origins: (readonly [Pointer, Origins])[]
 }
 
-/** Adds the results for everything that differs inside a value to `into`. `next` must have been validated. */
+/** Asks `isAssigned` about each changed object and array, and collects the answers. `next` must be validated. */
 export const traceLineage = (
   base: unknown,
   next: unknown,
   path: Pointer,
   isAssigned: IsAssigned,
-  into: Lineage,
+  lineage: Lineage,
 ): Lineage => {
   const trace = (was: unknown, current: unknown, key: string): void => {
     if (!isContainer(was) || sameValue(was, current)) return
     const at = childOf(path, key)
-    if (isPlainObject(was) && isPlainObject(current) && isAssigned(current, was, at)) into.assigned.push(at)
-    traceLineage(was, current, at, isAssigned, into)
+    if (isPlainObject(was) && isPlainObject(current) && isAssigned(current, was, at)) lineage.assigned.push(at)
+    traceLineage(was, current, at, isAssigned, lineage)
   }
   if (isPlainObject(base) && isPlainObject(next)) {
     for (const key of Object.keys(next)) if (Object.hasOwn(base, key)) trace(base[key], next[key], key)
   } else if (Array.isArray(base) && Array.isArray(next)) {
     const knownOrigins = isAssigned.originsOf?.(next, base, path)
-    if (knownOrigins) into.origins.push([path, knownOrigins])
+    if (knownOrigins) lineage.origins.push([path, knownOrigins])
     for (const [index, from] of matchElements(base, next, knownOrigins).entries())
       trace(base[from], next[index], `${index}`)
   }
-  return into
+  return lineage
 }
 
 /**
- * Completes the origins of an array's elements: by equal values, and then by equal ids. Each origin is used once.
- * @param knownOrigins origins found by reference. They may come from a client, so invalid ones are ignored
+ * Returns each element's index in `base`, or {@link NEW}. It matches by reference, then by equal value, and then, if
+ * `byIds` is set, by id fields. Each element of `base` is matched at most once.
+ * @param knownOrigins the matches by reference. They may come from a client, so invalid ones are ignored
  */
 export const matchElements = (
   base: readonly unknown[],
@@ -119,34 +121,35 @@ export const matchElements = (
   byIds = true,
 ): number[] => {
   const origins = new Array<number>(next.length).fill(NEW)
-  const isTaken = new Array<boolean>(base.length).fill(false)
-  const take = (index: number, from: number | undefined): boolean => {
-    if (from === undefined || origins[index] !== NEW || isTaken[from] !== false) return false
+  const isMatched = new Array<boolean>(base.length).fill(false)
+  const match = (index: number, from: number | undefined): boolean => {
+    if (from === undefined || origins[index] !== NEW || isMatched[from] !== false) return false
     origins[index] = from
-    isTaken[from] = true
+    isMatched[from] = true
     return true
   }
-  const takeEqual = (index: number, from: number) =>
-    origins[index] === from || (isTaken[from] === false && sameValue(base[from], next[index]) && take(index, from))
-  const takeBy = (nameOf: (element: unknown) => string | undefined, match: typeof takeEqual) => {
+  const matchIfEqual = (index: number, from: number) =>
+    origins[index] === from || (isMatched[from] === false && sameValue(base[from], next[index]) && match(index, from))
+  // Groups the unmatched elements of `base` by a key. Each unmatched new element tries the first one with its key.
+  const matchByKey = (keyOf: (element: unknown) => string | undefined, tryMatch: typeof matchIfEqual) => {
     if (!origins.includes(NEW)) return
     const unmatched = new Map<string | undefined, number[]>()
     for (let from = base.length - 1; from >= 0; from--) {
-      const name = isTaken[from] ? undefined : nameOf(base[from])
-      if (name !== undefined) unmatched.get(name)?.push(from) ?? unmatched.set(name, [from])
+      const key = isMatched[from] ? undefined : keyOf(base[from])
+      if (key !== undefined) unmatched.get(key)?.push(from) ?? unmatched.set(key, [from])
     }
     for (let index = 0; index < next.length && unmatched.size > 0; index++) {
-      const candidates = origins[index] === NEW ? unmatched.get(nameOf(next[index])) : undefined
-      if (candidates?.length && match(index, candidates.at(-1)!)) candidates.pop()
+      const candidates = origins[index] === NEW ? unmatched.get(keyOf(next[index])) : undefined
+      if (candidates?.length && tryMatch(index, candidates.at(-1)!)) candidates.pop()
     }
   }
-  for (let index = 0; index < next.length; index++) take(index, knownOrigins[index])
+  for (let index = 0; index < next.length; index++) match(index, knownOrigins[index])
   // Among equal values, prefer those at the same distance from the start or the end.
   const shift = base.length - next.length
-  for (let index = 0; index < next.length; index++) if (!takeEqual(index, index) && shift !== 0) break
-  for (let index = next.length - 1; index >= 0 && takeEqual(index, index + shift); index--);
-  takeBy(lookupKeyOf, takeEqual)
-  if (byIds) takeBy(itemIdOf, take)
+  for (let index = 0; index < next.length; index++) if (!matchIfEqual(index, index) && shift !== 0) break
+  for (let index = next.length - 1; index >= 0 && matchIfEqual(index, index + shift); index--);
+  matchByKey(lookupKeyOf, matchIfEqual)
+  if (byIds) matchByKey(itemIdOf, match)
   return origins
 }
 

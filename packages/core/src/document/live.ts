@@ -1,9 +1,9 @@
 /**
- * The in-memory structure of a document. A map holds a register for each key, and a register holds the key's live
- * operations: those that nothing has overwritten. There are several after concurrent writes.
+ * The in-memory structure of a document (a session's data). A map holds a register for each key, and a register holds
+ * the key's live operations: those that nothing has overwritten. There are several after concurrent writes.
  *
  * Each map also remembers its initial content, the values that it was created with. visible.ts compares these to decide
- * whether concurrently created maps merge.
+ * whether concurrently created maps merge: `{ tea: 1 }` and `{ cup: 1 }` do, but `{ id: 1 }` and `{ id: 2 }` do not.
  */
 import { sha256Of } from '../ports/platform.js'
 import { type ActorId, compareOpIds, isInteger, NO_TIME, type OpId, type Scalar } from './automerge/op.js'
@@ -19,7 +19,7 @@ export interface LiveOp extends OpId {
   readonly time: number
 }
 
-/** Creates a live operation. All of them get the same hidden class, because they are a replica's hottest objects. */
+/** Creates a live operation. All get the same V8 hidden class, because they are a replica's hottest objects. */
 export const liveOp = (
   counter: number,
   actor: ActorId,
@@ -37,15 +37,10 @@ export const liveOp = (
 /** The live operations of a key in the order of their ids, never empty. */
 export type Register = readonly LiveOp[]
 
-/**
- * The fields of a map. Invariant: each nested map belongs to one operation, so it is dropped when that is overwritten.
- */
+/** The fields of a map. A nested map belongs to one operation, and is dropped when that operation is overwritten. */
 export type Registers = ReadonlyMap<string, Register>
 
-/**
- * A summary of a value, for comparing the initial contents of maps: the short hash of a scalar, or a summary for each
- * key of a nested map.
- */
+/** Stands for a value when initial contents are compared: a scalar's short hash, or a map of summaries. */
 export type ValueSummary = string | SummaryMap
 export type SummaryMap = ReadonlyMap<string, ValueSummary>
 
@@ -54,7 +49,7 @@ export const NOTHING_OVERWRITTEN: SummaryMap = new Map()
 /** A map, with the facts about its creation that the merge rule in visible.ts needs, regardless of later edits. */
 export class MapNode {
   declare readonly registers: Registers
-  /** True if the key was empty for the author that created the map. */
+  /** True if the map overwrote nothing when it was created. Only such maps merge with concurrently created ones. */
   readonly isFresh: boolean
   /** The last operation of the change that created it. Operations up to this one set its initial content. */
   readonly end: number
@@ -105,8 +100,8 @@ export const isList = (live: LiveOp): boolean => isMap(live) && hasListTag(live.
 
 /** Returns the data of a session that is stored as one value, which hides all other fields. */
 export const singleValueIn = (root: Registers): Uint8Array | undefined => {
-  const wholes = root.get(TAG_KEY)?.filter(({ value }) => isWholeData(value))
-  return wholes?.length ? (winnerOf(wholes).value as Uint8Array) : undefined
+  const wholeDataOps = root.get(TAG_KEY)?.filter(({ value }) => isWholeData(value))
+  return wholeDataOps?.length ? (winnerOf(wholeDataOps).value as Uint8Array) : undefined
 }
 
 /** The latest time of the operations in a map; 0 if none has one. */
@@ -117,9 +112,9 @@ export const latestTimeIn = (registers: Registers): number => {
   return latest
 }
 
+/** Copies only the id of an operation, so that a reference to it does not retain its value. */
 export const idOf = ({ counter, actor }: OpId): OpId => ({ counter, actor })
 
-/** A string form of an operation id, for use as a key. */
 export const formatOpId = ({ counter, actor }: OpId): string => `${counter}@${actor}`
 
 /** The visible value of a scalar, including a counter's increments. */
@@ -135,20 +130,15 @@ export const liveValue = (live: LiveOp): Scalar => {
   return isExact ? sum : clampCount(counterSum(live))
 }
 
-/**
- * The exact sum of a counter. Beyond 2^53, a floating-point sum would depend on the order of its terms, which differs
- * between regions.
- */
+/** The exact sum of a counter. Beyond 2^53, a float sum would depend on the order, which differs between regions. */
 export const counterSum = (live: LiveOp): bigint => BigInt(live.value as number) + sumOfIncrements(live)
 
-/** The sum of a counter's increments. */
 export const sumOfIncrements = (live: LiveOp): bigint => {
   let sum = 0n
   for (const by of live.increments?.values() ?? []) sum += BigInt(by)
   return sum
 }
 
-/** True for a counter, which others can increment. */
 export const isCounter = (live: LiveOp): boolean => isInteger(live.value)
 
 /** The index of an operation in a sorted register, or -1. */
@@ -171,7 +161,7 @@ export const indexIn = (register: Register, id: OpId): number => {
 export const compareLive = (a: LiveOp, b: LiveOp): number =>
   a.time - b.time || (a.time === 0 || a.actor === b.actor ? compareOpIds(a, b) : a.actor < b.actor ? -1 : 1)
 
-/** The visible operation. */
+/** Returns the operation that wins among concurrent ones, and so is visible. */
 export const winnerOf = (register: Register): LiveOp => register.reduce((a, b) => (compareLive(a, b) < 0 ? b : a))
 
 // A map's initial content never changes, so all regions get the same result when they compare two of them.

@@ -43,8 +43,8 @@ export interface Mutation {
 
 export interface MutateOptions {
   /**
-   * Returns the time of the change, given the latest one in the document. Undefined for format 1, which has neither
-   * times nor lists: the edits must then write arrays as one value.
+   * Returns the time of the change, given the latest one in the document. Undefined for document format 1, which has
+   * neither times nor lists: the edits must then write arrays as one value.
    */
   readonly timeAfter?: ((latest: number) => number) | undefined
   readonly maxKeyBytes?: number | undefined
@@ -55,8 +55,7 @@ export interface MutateOptions {
 }
 
 /**
- * Writes edits as changes by `actor`, usually a single one. It is preceded by the changes that are the same in every
- * region: those that create missing counters, and those that convert arrays to lists.
+ * Writes edits as a change by `actor` (a writer id). Edits that are marked `isLate` go into a second change.
  * @returns undefined if the edits change nothing
  * @throws INVALID_DATA if an increment applies to a value that is not an integer
  */
@@ -72,11 +71,15 @@ export const mutate = (
     edits.filter(({ isLate }) => !isLate),
     options,
   )
-  const late = edits.filter(({ isLate }) => isLate)
-  const second = first && late.length > 0 && writeChange(first.fold, actor, late, options)
+  const lateEdits = edits.filter(({ isLate }) => isLate)
+  const second = first && lateEdits.length > 0 && writeChange(first.fold, actor, lateEdits, options)
   return second ? { fold: second.fold, changes: [...first.changes, ...second.changes] } : first
 }
 
+/**
+ * Writes one change for the edits. Before it come the preparatory changes, which are identical in every region: those
+ * that create missing counters (first-increment.ts), and those that convert arrays to lists (arrays/conversion.ts).
+ */
 const writeChange = (
   fold: Fold,
   actor: ActorId,
@@ -86,10 +89,10 @@ const writeChange = (
   const { timeAfter, maxKeyBytes, conflicts, isCrowded } = options
   let current = fold
   const changes: ChangeDelta[] = []
-  const commit = (change: Change, registers?: Registers, needs?: ChangeContext) => {
+  const addChange = (change: Change, registers?: Registers, needs?: ChangeContext) => {
     const context = needs ?? current.heads.filter((head) => change.deps.includes(head.hash))
     const { bytes, hash: changeHash } = encodeChange(change)
-    changes.push({ bytes, context: context.map(({ actor: by, seq }) => ({ actor: by, seq })) })
+    changes.push({ bytes, context: context.map(({ actor: headActor, seq }) => ({ actor: headActor, seq })) })
     current = registers
       ? foldAfterChange(current, change, changeHash, registers)
       : applyChange(current, change, changeHash)
@@ -97,17 +100,17 @@ const writeChange = (
   const wholeData = wholeDataAfter(fold, edits)
   for (const edit of wholeData ? [] : edits) {
     const creation = edit.kind === 'increment' && counterCreationFor(current, edit)
-    if (creation) commit(creation)
+    if (creation) addChange(creation)
   }
-  for (let left = wholeData || isCrowded ? 0 : MAX_CONVERSIONS; left > 0; left--) {
+  for (let remaining = wholeData || isCrowded ? 0 : MAX_CONVERSIONS; remaining > 0; remaining--) {
     const conversion = nextConversion(current, edits, ROOT_SCOPE, maxKeyBytes)
     if (conversion === undefined) break
-    commit(conversion.change, undefined, conversion.needs)
+    addChange(conversion.change, undefined, conversion.needs)
   }
   const maxOp = maxOpOf(current)
-  const head = { actor, startOp: maxOp + 1, time: timeAfter?.(latestTimeIn(fold.registers)) }
+  const header = { actor, startOp: maxOp + 1, time: timeAfter?.(latestTimeIn(fold.registers)) }
   const prefersLists = timeAfter !== undefined && !isCrowded && hasMaxConversions(current.seen.keys())
-  const author = new Author(current.registers, { ...head, prefersLists, maxKeyBytes, conflicts })
+  const author = new Author(current.registers, { ...header, prefersLists, maxKeyBytes, conflicts })
   if (wholeData) author.writeAll(wholeData, timeAfter !== undefined || singleValueIn(fold.registers) !== undefined)
   else for (const edit of edits) author.write(edit)
   const registers = author.finish()
@@ -118,7 +121,7 @@ const writeChange = (
       limit: MAX_COUNTER,
     })
   const seq = (current.seen.get(actor)?.seq ?? 0) + 1
-  if (ops.length > 0) commit({ ...head, seq, deps: current.heads.map(({ hash }) => hash), ops }, registers)
+  if (ops.length > 0) addChange({ ...header, seq, deps: current.heads.map(({ hash }) => hash), ops }, registers)
   return changes.length === 0 ? undefined : { fold: current, changes }
 }
 
@@ -132,7 +135,7 @@ const wholeDataAfter = ({ registers }: Fold, edits: readonly Edit[]): Data | und
   )
 }
 
-interface Conversion {
+interface PendingConversion {
   readonly change: Change
   /** The change that wrote the array. A receiver must have it first, or it would drop the list. */
   readonly needs: ChangeContext
@@ -144,7 +147,7 @@ const nextConversion = (
   edits: readonly Edit[],
   scope: EditScope,
   maxKeyBytes: number | undefined,
-): Conversion | undefined => {
+): PendingConversion | undefined => {
   const read: ReadRegisters = (map) => map?.value.registers ?? fold.registers
   for (const edit of edits) {
     if (edit.kind !== 'list') continue
@@ -159,16 +162,17 @@ const nextConversion = (
       if (fold.seen.has(change.actor)) continue
       return { change, needs: [{ actor: winner.actor, seq: fold.seen.get(winner.actor)!.seq }] }
     }
+    // The array is already a list, but its elements may contain arrays that are not.
     let elements: ReturnType<typeof elementsRead> | undefined
     for (let index = 0; maps && index < edit.elements.length; index++) {
       const elementEdit = edit.elements[index]!
       if (elementEdit.from === undefined || !elementEdit.edits.some(({ kind }) => kind === 'list')) continue
       elements ??= elementsRead(edit, slot.visible, elementsOf(maps))
       const element = elements[elementEdit.from]
-      const inner =
+      const nested =
         element &&
         nextConversion(fold, elementEdit.edits, scopeOf(edit, scope, slot.visible, index, element), maxKeyBytes)
-      if (inner) return inner
+      if (nested) return nested
     }
   }
   return undefined

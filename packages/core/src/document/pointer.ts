@@ -6,10 +6,7 @@ import { utf8Length } from '../ports/platform.js'
 /** `''` is the whole data, `/cart/items` a field two levels down. */
 export type Pointer = string
 
-/**
- * Assigning this key replaces an object's prototype. `constructor` and `prototype` are safe, because an assignment
- * creates own properties.
- */
+/** Assigning this key would replace an object's prototype. `constructor` and `prototype` just become own keys. */
 const RESERVED_KEY = '__proto__'
 
 /** Returns the reason why a key is invalid, or undefined. */
@@ -48,9 +45,9 @@ export const pointerSet = (pointers: readonly Pointer[] = []): PointerSet | unde
   if (patterns.length === 0) return exact
   return {
     has(pointer) {
-      const given = pointer.split('/')
+      const keys = pointer.split('/')
       const matches = (pattern: readonly string[]) =>
-        pattern.length === given.length && pattern.every((segment, at) => segment === '*' || segment === given[at])
+        pattern.length === keys.length && pattern.every((segment, at) => segment === '*' || segment === keys[at])
       return exact.has(pointer) || patterns.some(matches)
     },
   }

@@ -21,7 +21,7 @@ export interface Data {
 const TAG_BYTES = 0
 const TAG_ARRAY = 1
 const TAG_OBJECT = 2
-/** Tags of format 2: an array that has become a list, the tag of a list, and a whole session as one object. */
+/** Tags of document format 2: an array that became a list, the marker of a list, and a session as one object. */
 const TAG_CONVERTED = 3
 export const TAG_LIST = 4
 export const TAG_WHOLE = 5
@@ -39,7 +39,7 @@ export const isConverted = hasTag(TAG_CONVERTED)
 export const isListTag = hasTag(TAG_LIST)
 export const isWholeData = hasTag(TAG_WHOLE)
 
-/** True for the values that only format 2 has. */
+/** True for the values that only document format 2 can hold. */
 export const isFormat2Scalar = (value: unknown): boolean => value instanceof Uint8Array && value[0]! >= TAG_CONVERTED
 
 /** The scalar that remains of an array once it has become a list: only the hash of its content. */
@@ -48,12 +48,12 @@ export const listTag = (name: string): Scalar => utf8(String.fromCharCode(TAG_LI
 /** Retags an atomic object as the whole data of a session. */
 export const wholeData = (object: Scalar): Scalar => (object as Uint8Array).with(0, TAG_WHOLE)
 
-const refuse = (path: Pointer, problem: string): never => {
+const throwInvalid = (path: Pointer, problem: string): never => {
   throw new SojournError('INVALID_DATA', `${problem} at ${path === '' ? 'the top level' : formatValue(path)}`, { path })
 }
 
-const refuseDepth = (path: Pointer): never =>
-  refuse(path, 'the data is nested too deep (limits.maxDepth), or in a cycle,')
+const throwTooDeep = (path: Pointer): never =>
+  throwInvalid(path, 'the data is nested too deep (limits.maxDepth), or in a cycle,')
 
 export const isPlainObject = (value: unknown): value is Record<string, unknown> => {
   if (typeof value !== 'object' || value === null) return false
@@ -98,7 +98,7 @@ export interface ContentOptions {
 export const contentOf = (value: unknown, path: Pointer, options: ContentOptions): Content => {
   const { maxDepth, maxKeyBytes, allowance, atomic, skips } = options
   if (!isPlainObject(value) || atomic?.has(path)) return toScalar(value, path, maxDepth, allowance)
-  if (maxDepth === 0) refuseDepth(path)
+  if (maxDepth === 0) throwTooDeep(path)
   const content = new Map<string, Content>()
   const childOptions = { maxDepth: maxDepth - 1, maxKeyBytes, allowance, atomic, skips }
   for (const key of dataKeys(value, path, maxKeyBytes, allowance)) {
@@ -122,7 +122,6 @@ const isValidPrimitive = (value: unknown): value is string | number | boolean | 
       ? Number.isFinite(value)
       : typeof value === 'boolean' || value === null
 
-/** Converts maps and scalars back to a value. */
 export const contentToValue = (content: Content): Value =>
   isContentMap(content)
     ? Object.fromEntries([...content].map(([key, value]) => [key, contentToValue(value)]))
@@ -140,9 +139,9 @@ export const dataKeys = (
   for (const key of keys) {
     allowance?.spend(key.length)
     const fault = segmentFault(key) ?? lengthFault(key, maxKeyBytes)
-    if (fault) refuse(path, fault)
+    if (fault) throwInvalid(path, fault)
   }
-  for (const symbol of Object.getOwnPropertySymbols(object)) refuse(path, `a symbol key (${String(symbol)})`)
+  for (const symbol of Object.getOwnPropertySymbols(object)) throwInvalid(path, `a symbol key (${String(symbol)})`)
   return keys
 }
 
@@ -169,7 +168,7 @@ export const toScalar = (value: unknown, path: Pointer, maxDepth: number, allowa
   return checkLeaf(value, path)
 }
 
-/** Like {@link toScalar}, for a value that has been checked. */
+/** Like {@link toScalar}, for a value that is already validated. */
 export const asScalar = (value: Value): Scalar => toScalar(value, '', Number.POSITIVE_INFINITY)
 
 /** A lower bound on the encoded size: a UTF-16 code unit or an array item takes at least one byte. */
@@ -185,32 +184,32 @@ const checkLeaf = (value: unknown, path: Pointer): null | boolean | string | num
     case 'boolean':
       return value
     case 'string':
-      return value.isWellFormed() ? value : refuse(path, 'a string with a lone surrogate')
+      return value.isWellFormed() ? value : throwInvalid(path, 'a string with a lone surrogate')
     case 'number':
-      return Number.isFinite(value) ? value : refuse(path, String(value))
+      return Number.isFinite(value) ? value : throwInvalid(path, String(value))
     case 'undefined':
-      return refuse(path, 'undefined (delete the key instead)')
+      return throwInvalid(path, 'undefined (delete the key instead)')
     case 'object':
       if (value === null) return null
       // Copied, because the caller could change its Date later.
-      if (isDate(value)) return Number.isNaN(value.getTime()) ? refuse(path, 'an invalid Date') : new Date(value)
-      return refuse(path, `an instance of ${value.constructor?.name ?? 'a class'}; sessions hold plain data`)
+      if (isDate(value)) return Number.isNaN(value.getTime()) ? throwInvalid(path, 'an invalid Date') : new Date(value)
+      return throwInvalid(path, `an instance of ${value.constructor?.name ?? 'a class'}; sessions hold plain data`)
     default:
-      return refuse(path, `a ${typeof value}`)
+      return throwInvalid(path, `a ${typeof value}`)
   }
 }
 
 /**
- * Stores arrays and atomic objects as JSON (RFC 8259). Types that JSON lacks become an object with one key that starts
- * with `$`, and such keys in the data get another `$`.
+ * Converts a value inside an array or atomic object to JSON. Types that JSON lacks become `{ $date }`, `{ $bytes }` or
+ * `{ $number: '-0' }`. To keep these unambiguous, a key in the data that starts with `$` gets a second `$`.
  */
 const toJson = (value: unknown, path: Pointer, maxDepth: number, allowance?: Allowance): unknown => {
-  if (maxDepth === 0 && (Array.isArray(value) || isPlainObject(value))) refuseDepth(path)
+  if (maxDepth === 0 && (Array.isArray(value) || isPlainObject(value))) throwTooDeep(path)
   if (Array.isArray(value)) {
     // Array indexes come first, in order, so the last key reveals additional ones.
     const keys = Object.keys(value)
     if (keys.length !== value.length || (keys.length > 0 && keys.at(-1) !== String(keys.length - 1)))
-      refuse(path, 'an array with holes or with extra keys')
+      throwInvalid(path, 'an array with holes or with extra keys')
     return value.map((item, index) => {
       allowance?.spend(lengthOf(item))
       return isValidPrimitive(item) && !Object.is(item, -0)
@@ -231,16 +230,16 @@ const fieldsToJson = (
   maxDepth: number,
   allowance?: Allowance,
 ): object => {
-  if (maxDepth === 0) refuseDepth(path)
-  const out: Record<string, unknown> = {}
+  if (maxDepth === 0) throwTooDeep(path)
+  const json: Record<string, unknown> = {}
   for (const key of dataKeys(value, path, undefined, allowance)) {
     allowance?.spend(lengthOf(value[key]))
-    out[key.startsWith('$') ? `$${key}` : key] = toJson(value[key], childOf(path, key), maxDepth - 1, allowance)
+    json[key.startsWith('$') ? `$${key}` : key] = toJson(value[key], childOf(path, key), maxDepth - 1, allowance)
   }
-  return out
+  return json
 }
 
-/** Internal to this file; {@link scalarFault} converts it to text. */
+/** Never leaves this file: {@link scalarFault} and {@link dataFromJson} catch it. */
 class MalformedError extends Error {}
 
 const fromJson = (json: unknown, depth: number): Value => {
@@ -249,23 +248,23 @@ const fromJson = (json: unknown, depth: number): Value => {
   if (typeof json !== 'object' || json === null) return json as Value
   const keys = Object.keys(json)
   const onlyKey = keys.length === 1 ? keys[0]! : ''
-  if (/^\$[^$]/.test(onlyKey)) return fromSpecial(onlyKey, (json as Record<string, unknown>)[onlyKey])
+  if (/^\$[^$]/.test(onlyKey)) return decodeSpecialValue(onlyKey, (json as Record<string, unknown>)[onlyKey])
   return fieldsFromJson(json as Record<string, unknown>, depth)
 }
 
 const fieldsFromJson = (json: Record<string, unknown>, depth: number): Data => {
-  const out: Record<string, Value> = {}
+  const data: Record<string, Value> = {}
   // Sorted here, because the stored order is that of the writer.
   for (const key of Object.keys(json).sort()) {
     const dataKey = key.startsWith('$$') ? key.slice(1) : key
     const fault = key.startsWith('$') && dataKey === key ? 'it has an unknown special value' : segmentFault(dataKey)
     if (fault) throw new MalformedError(fault)
-    out[dataKey] = fromJson(json[key], depth + 1)
+    data[dataKey] = fromJson(json[key], depth + 1)
   }
-  return Object.freeze(out)
+  return Object.freeze(data)
 }
 
-const fromSpecial = (kind: string, body: unknown): Value => {
+const decodeSpecialValue = (kind: string, body: unknown): Value => {
   if (kind === '$date' && typeof body === 'number' && Math.abs(body) <= 8.64e15) return new Date(body)
   if (kind === '$bytes' && typeof body === 'string') return fromBase64(body)
   if (kind === '$number' && body === '-0') return -0
@@ -277,25 +276,19 @@ const MAX_STORED_DEPTH = 256
 
 const decodeTaggedJson = (scalar: Uint8Array): Value => {
   const json: unknown = JSON.parse(Buffer.from(scalar.buffer, scalar.byteOffset + 1, scalar.length - 1).toString())
-  if (scalar[0] === TAG_ARRAY) return Array.isArray(json) ? fromJson(json, 0) : malformed('it is not an array')
-  if (!isPlainObject(json)) return malformed('it is not an object')
+  if (scalar[0] === TAG_ARRAY) return Array.isArray(json) ? fromJson(json, 0) : throwMalformed('it is not an array')
+  if (!isPlainObject(json)) return throwMalformed('it is not an object')
   return fieldsFromJson(json, 0)
 }
 
-const malformed = (problem: string): never => {
+const throwMalformed = (problem: string): never => {
   throw new MalformedError(problem)
 }
 
-/**
- * Converts session data to JSON, with the same special objects as in stored arrays.
- * @throws INVALID_DATA
- */
+/** Converts session data to JSON, with `$date` and the like as in stored arrays. @throws INVALID_DATA */
 export const dataToJson = (data: object): object => fieldsToJson(checkTopLevel(data), '', MAX_STORED_DEPTH)
 
-/**
- * The reverse of {@link dataToJson}. The result is frozen.
- * @throws INVALID_DATA
- */
+/** The reverse of {@link dataToJson}. The result is frozen. @throws INVALID_DATA */
 export const dataFromJson = (json: unknown): Data => {
   try {
     return fieldsFromJson(checkTopLevel(json), 0)
@@ -306,7 +299,7 @@ export const dataFromJson = (json: unknown): Data => {
   }
 }
 
-const CONVERTED = /^[0-9a-f]{16}$/
+const ARRAY_HASH = /^[0-9a-f]{16}$/
 
 /** Returns the reason why a scalar from a socket or disk is invalid, or undefined. */
 export const scalarFault = (scalar: Scalar): string | undefined => {
@@ -314,7 +307,9 @@ export const scalarFault = (scalar: Scalar): string | undefined => {
   const [tag] = scalar
   if (tag === TAG_BYTES || tag === TAG_LIST) return undefined
   if (tag === TAG_CONVERTED)
-    return CONVERTED.test(String.fromCharCode(...scalar.subarray(1, 18))) ? undefined : 'a converted array is malformed'
+    return ARRAY_HASH.test(String.fromCharCode(...scalar.subarray(1, 18)))
+      ? undefined
+      : 'a converted array is malformed'
   if (tag !== TAG_ARRAY && tag !== TAG_OBJECT && tag !== TAG_WHOLE) return 'a bytes value has an unknown tag'
   try {
     decodeTaggedJson(scalar)
@@ -393,11 +388,11 @@ export const mutableCopy = <T>(value: T, onCopy?: OnCopy): T => {
   }
   if (!isPlainObject(value))
     return (isDate(value) ? new Date(value) : isBytes(value) ? new Uint8Array(value) : value) as T
-  const out: Record<string, unknown> = { ...value }
-  for (const key in out)
-    if (typeof out[key] === 'object' && hasKey.call(out, key)) out[key] = mutableCopy(out[key], onCopy)
-  onCopy?.(out, value)
-  return out as T
+  const copy: Record<string, unknown> = { ...value }
+  for (const key in copy)
+    if (typeof copy[key] === 'object' && hasKey.call(copy, key)) copy[key] = mutableCopy(copy[key], onCopy)
+  onCopy?.(copy, value)
+  return copy as T
 }
 
 export type OnCopy = (copy: object, original: object) => void

@@ -1,6 +1,6 @@
 /**
- * Builds the view of a document: the plain, frozen data that callers read. After a change, the new view is derived from
- * the previous one, so that unchanged objects are shared and not rebuilt.
+ * Builds the view of a document: the plain, frozen data that callers read. `materialize` builds it from scratch. After
+ * a change, `deriveView` and `setInView` build it from the previous view, and share the unchanged objects with it.
  */
 
 import { createIndexFinder, elementsOf, keysIn, registersOf, VALUE } from './arrays/list.js'
@@ -18,7 +18,7 @@ export interface View {
   readonly shareable: boolean
 }
 
-/** Builds the data from the registers. */
+/** Builds the view of a document from scratch. */
 export const materialize = (fold: Fold): View => {
   const whole = singleValueIn(fold.registers)
   if (whole) {
@@ -41,10 +41,10 @@ const copyMutableParts = (value: Value): Value => {
   let copy: object | undefined
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
     const original = (value as Data)[key]!
-    const inner = copyMutableParts(original)
-    if (inner === original) continue
+    const child = copyMutableParts(original)
+    if (child === original) continue
     copy ??= Array.isArray(value) ? [...value] : { ...value }
-    ;(copy as Record<string, Value>)[key] = inner
+    ;(copy as Record<string, Value>)[key] = child
   }
   if (copy === undefined) return value
   copyIdentity(copy, value)
@@ -59,12 +59,12 @@ interface BuildState {
 
 /** @param objects the registers of the merged maps, the latest first */
 const buildObject = (objects: readonly Registers[], state: BuildState): Data => {
-  const out: Record<string, Value> = {}
+  const data: Record<string, Value> = {}
   for (const key of [...keysIn(objects)].sort()) {
     const value = valueAt(objects, key, state)
-    if (value !== undefined) out[key] = value
+    if (value !== undefined) data[key] = value
   }
-  return Object.freeze(out)
+  return Object.freeze(data)
 }
 
 /** Returns an element's value from the previous view, if the element is unchanged. */
@@ -74,19 +74,18 @@ const valueAt = (
   objects: readonly Registers[],
   key: string,
   state: BuildState,
-  cached?: ElementCache,
+  cache?: ElementCache,
 ): Value | undefined => {
   const visible = visibleAt(objects, key)
   if (visible === undefined) return undefined
   if (visible.maps)
-    return isList(visible.maps[0]!) ? arrayOf(visible, visible.maps, state, cached) : objectOf(visible.maps, state)
+    return isList(visible.maps[0]!) ? arrayOf(visible, visible.maps, state, cache) : objectOf(visible.maps, state)
   const value = fromScalar(scalarAt(objects, key, visible.winner))
   if (Array.isArray(value)) setIdentity(value, [visible.winner])
   state.shareable &&= isShareable(value)
   return value
 }
 
-/** The visible value of a key. */
 export const valueIn = (objects: readonly Registers[], key: string): Value | undefined =>
   valueAt(objects, key, { shareable: true })
 
@@ -94,11 +93,11 @@ const arrayOf = (
   { winner }: VisibleContent,
   lists: readonly LiveMap[],
   state: BuildState,
-  cached?: ElementCache,
+  cache?: ElementCache,
 ): readonly Value[] => {
   const elements = elementsOf(lists)
   const array = Object.freeze(
-    elements.map(({ id, maps }) => cached?.(id, lists) ?? valueAt(registersOf(maps), VALUE, state)!),
+    elements.map(({ id, maps }) => cache?.(id, lists) ?? valueAt(registersOf(maps), VALUE, state)!),
   )
   // A converted array keeps its identity.
   setIdentity(array, isMap(winner) ? lists : [winner])
@@ -123,7 +122,7 @@ export const deriveView = (view: View, before: Fold, after: Fold): View | undefi
   return { data, shareable: state.shareable && (view.shareable || isShareable(data)) }
 }
 
-/** @param data the data of `before`, which is not merged with other maps */
+/** Rebuilds only the fields whose registers differ. @param data the view of `before`, a single unmerged map */
 const deriveObject = (data: Data, before: Registers, after: Registers, state: BuildState): Data => {
   if (before === after) return data
   let hasSameKeys = before.size === after.size
@@ -142,20 +141,21 @@ const deriveObject = (data: Data, before: Registers, after: Registers, state: Bu
       !isList(current) &&
       compareOpIds(was, current) === 0
     ) {
-      const inner = deriveObject(data[key] as Data, was.value.registers, current.value.registers, state)
-      if (inner !== data[key]) setIdentity(inner, [current])
-      changed.set(key, inner)
-    } else changed.set(key, valueAt([after], key, state, unchangedIn(data[key], visibleAt([before], key)?.maps))!)
+      // The key holds the same object as before, so only its content can differ.
+      const child = deriveObject(data[key] as Data, was.value.registers, current.value.registers, state)
+      if (child !== data[key]) setIdentity(child, [current])
+      changed.set(key, child)
+    } else changed.set(key, valueAt([after], key, state, elementCacheOf(data[key], visibleAt([before], key)?.maps))!)
   }
   if (hasSameKeys && changed.size === 0) return data
-  const out: Record<string, Value> = {}
+  const result: Record<string, Value> = {}
   for (const key of hasSameKeys ? Object.keys(data) : [...after.keys()].sort())
-    out[key] = changed.has(key) ? changed.get(key)! : data[key]!
-  return Object.freeze(out)
+    result[key] = changed.has(key) ? changed.get(key)! : data[key]!
+  return Object.freeze(result)
 }
 
 /** Returns a lookup for the elements of the previous array whose operations have not changed. */
-const unchangedIn = (array: Value | undefined, before: readonly LiveMap[] | undefined): ElementCache | undefined => {
+const elementCacheOf = (array: Value | undefined, before: readonly LiveMap[] | undefined): ElementCache | undefined => {
   const ids = Array.isArray(array) ? elementIdsOf(array) : undefined
   if (ids === undefined || before === undefined) return undefined
   const indexOf = createIndexFinder(ids)
@@ -166,7 +166,7 @@ const unchangedIn = (array: Value | undefined, before: readonly LiveMap[] | unde
       : undefined
 }
 
-/** A scalar that a fast path has set. No object on its path consists of merged maps. */
+/** A field that a fast path (encoded/splice.ts) has set to a scalar. No object on its path consists of merged maps. */
 export interface FieldSet {
   /** Keys from the top down. */
   readonly path: readonly string[]
@@ -175,7 +175,7 @@ export interface FieldSet {
   readonly id?: OpId
 }
 
-/** Updates a view after fields were set. */
+/** Returns the view with these fields set, without consulting the document. */
 export const setInView = (view: View, sets: readonly FieldSet[]): View => {
   let { data, shareable } = view
   for (const { path, value, id } of sets) {
@@ -189,17 +189,17 @@ export const setInView = (view: View, sets: readonly FieldSet[]): View => {
 
 const withField = (data: Data, path: readonly string[], depth: number, value: Value): Data => {
   const key = path[depth]!
-  let inner = value
+  let child = value
   if (depth < path.length - 1) {
     const old = data[key] as Data
     const object = withField(old, path, depth + 1, value)
     copyIdentity(object, old)
-    inner = object
+    child = object
   }
   const isNew = !Object.hasOwn(data, key)
   const names = isNew ? [...Object.keys(data), key].sort() : Object.keys(data)
   // Copied field by field, because a spread can give each object its own hidden class, which is larger than the object.
-  const out: Record<string, Value> = {}
-  for (const name of names) out[name] = name === key ? inner : data[name]!
-  return Object.freeze(out)
+  const result: Record<string, Value> = {}
+  for (const name of names) result[name] = name === key ? child : data[name]!
+  return Object.freeze(result)
 }

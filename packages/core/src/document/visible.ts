@@ -1,6 +1,7 @@
 /**
- * Decides which of a key's concurrent values is visible. The latest one wins, except that maps which were created
- * concurrently merge if their initial contents do not contradict each other.
+ * Decides which of a key's concurrent values is visible. The latest one wins, except that concurrently created maps
+ * merge if their initial contents do not contradict each other. Example: `cart = { tea: 1 }` and `cart = { cup: 1 }`
+ * give a cart with both, while `user = { id: 1 }` and `user = { id: 2 }` give only the later user.
  */
 
 import { isConvertedList, listOf } from './arrays/conversion.js'
@@ -21,11 +22,10 @@ import {
 } from './live.js'
 import { isConverted } from './value.js'
 
-/** The content of a key, across all the merged maps of its object. */
+/** The content of a key. If its object consists of several merged maps, this covers all of them. */
 export interface VisibleContent {
   /** The competing operations, the visible one last. Never empty. */
   readonly live: Register
-  /** The winning operation. */
   readonly winner: LiveOp
   /** The maps that are merged into one object or list, the latest first. Undefined for a scalar. */
   readonly maps: readonly LiveMap[] | undefined
@@ -40,12 +40,13 @@ const NO_OPS: Register = []
  * @param objects the registers of the merged maps, the latest first
  */
 export const visibleAt = (objects: readonly Registers[], key: string): VisibleContent | undefined => {
-  const all = liveAt(objects, key)
-  const live = all.length < 2 ? all : all.filter((op) => !isConvertedList(op)).sort(compareLive)
+  const allOps = liveAt(objects, key)
+  const live = allOps.length < 2 ? allOps : allOps.filter((op) => !isConvertedList(op)).sort(compareLive)
   const winner = live[live.length - 1]
   if (winner === undefined) return undefined
   if (isMap(winner)) return { live, winner, maps: mapsMergedWith(winner, live) }
-  const list = isConverted(winner.value) ? listOf(winner, all) : undefined
+  // An array that has been converted shows the list that its conversion created (arrays/conversion.ts).
+  const list = isConverted(winner.value) ? listOf(winner, allOps) : undefined
   return { live, winner, maps: list && [list] }
 }
 

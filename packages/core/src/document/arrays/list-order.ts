@@ -1,6 +1,9 @@
 /**
- * Applies the edit of an array to its list, which other writers may have changed since the array was read: finds the
- * elements that were read, and decides the new order.
+ * Helps author.ts apply the edit of an array to the stored list (list.ts), which other writers may have changed since
+ * the caller read it. Example: the caller read [a, b] and saves [a, b, c], but the list has become [b, x].
+ * 1. `elementsRead` finds b in the current list, and that a has been removed.
+ * 2. `addedByOthers` finds x.
+ * 3. `arrangeElements` returns the new order, [b, x, c].
  */
 import type { ElementEdit, ListEdit } from '../edit.js'
 import { isArrayThatWasRead } from '../field-slot.js'
@@ -14,8 +17,8 @@ import { createIndexFinder, type Element, idsOf, registersOf, VALUE } from './li
 export const valueOfElement = ({ maps }: Element): unknown => valueIn(registersOf(maps), VALUE)
 
 /**
- * Finds each element that was read in the current list; an entry is undefined if its element has been removed. If
- * another array has replaced the one that was read, elements are matched by value.
+ * Returns the current element for each item of the array that the caller read, or undefined where it has been removed.
+ * If another array has replaced the one that was read, items are matched by value instead of by id.
  */
 export const elementsRead = (
   edit: ListEdit,
@@ -30,14 +33,14 @@ export const elementsRead = (
   return idsOf(was).map((id) => current[indexOf(id)])
 }
 
-/** Returns the elements that other writers have added since the read. */
+/** Returns the current elements that the caller has not read, because other writers have added them since. */
 export const addedByOthers = (current: readonly Element[], read: readonly (Element | undefined)[]): Element[] => {
   const others: (Element | undefined)[] = current.slice()
   for (const element of read) if (element) others[element.index] = undefined
   return others.filter((element) => element !== undefined)
 }
 
-/** True if one of the elements may be a changed version of one of the values, judging by their ids and types. */
+/** True if an element may be an edited version of one of `values`, because their id fields do not rule that out. */
 export const mayBeAmong = (values: readonly unknown[], elements: readonly Element[]): boolean => {
   const ids = new Set(values.filter(isContainer).map(itemIdOf))
   return elements.map(valueOfElement).some((value) => isContainer(value) && ids.has(itemIdOf(value)))
@@ -49,20 +52,21 @@ export const withoutDuplicateAdds = (
   others: readonly Element[],
 ): readonly ElementEdit[] => {
   if (others.length === 0) return edits
-  const added = edits.map((one) => (one.from === undefined ? contentToValue(one.value) : undefined))
+  const added = edits.map((edit) => (edit.from === undefined ? contentToValue(edit.value) : undefined))
   const duplicateIndexes = matchElements(others.map(valueOfElement), added, [], false)
   return edits.filter((_, index) => duplicateIndexes[index] === NEW)
 }
 
 /** Returns a function that derives ids from values, so that equal values added in two regions become one element. */
 export const idsByValue = (lists: readonly Registers[]): ((value: Content) => string) => {
-  const last = new Map<string, number>()
+  const lastIdByHash = new Map<string, number>()
   return (value) => {
     // The round trip through a scalar sorts the keys, so their order does not affect the hash.
     const hash = scalarHash(asScalar(fromScalar(asScalar(contentToValue(value)))))
-    let id = (last.get(hash) ?? Number.parseInt(hash.slice(0, 11), 16)) + 1
+    // An id has up to 12 hex digits. Starting with 11 leaves room to count up for repeated values and ids in use.
+    let id = (lastIdByHash.get(hash) ?? Number.parseInt(hash.slice(0, 11), 16)) + 1
     while (lists.some((list) => list.has(id.toString(16)))) id++
-    last.set(hash, id)
+    lastIdByHash.set(hash, id)
     return id.toString(16)
   }
 }
@@ -83,16 +87,16 @@ export const arrangeElements = (
   read: readonly (Element | undefined)[],
   others: readonly Element[],
 ): OrderedElement[] => {
-  const isStaying = longestIncreasingRun(edits)
+  const isStaying = flagUnmovedElements(edits)
   const lastStayingIndex = isStaying.lastIndexOf(true)
-  const slots: OrderedElement[] = []
-  const last: OrderedElement[] = []
-  /** Runs of consecutive slots, by the current index of their first element. */
+  const ordered: OrderedElement[] = []
+  const trailing: OrderedElement[] = []
+  /** Each element that stays starts a run, which the new and moved elements after it join. Indexed by list position. */
   const runs: (OrderedElement[] | undefined)[] = new Array(read.length + others.length)
   for (const element of others) runs[element.index] = [{ element, isMoved: false }]
-  let run = slots
+  let run = ordered
   edits.forEach((edit, index) => {
-    if (index > lastStayingIndex) run = last
+    if (index > lastStayingIndex) run = trailing
     const element = edit.from === undefined ? undefined : read[edit.from]
     if (edit.from === undefined) run.push({ element: undefined, value: edit.value })
     else if (element && !isStaying[index]) run.push({ element, isMoved: true })
@@ -101,26 +105,27 @@ export const arrangeElements = (
       runs[element.index] = run
     }
   })
-  for (const each of runs) if (each) for (const slot of each) slots.push(slot)
-  return slots.concat(last)
+  for (const group of runs) if (group) for (const entry of group) ordered.push(entry)
+  return ordered.concat(trailing)
 }
 
-/** Flags the longest subsequence of elements that kept their order (patience sorting). The others have moved. */
-const longestIncreasingRun = (edits: readonly ElementEdit[]): boolean[] => {
-  const ends: number[] = []
+/** Flags the longest subsequence of elements that kept their order (patience sorting). The others count as moved. */
+const flagUnmovedElements = (edits: readonly ElementEdit[]): boolean[] => {
+  // `tails[n]` ends the best subsequence of length n + 1 so far. `previous` links each element to its predecessor.
+  const tails: number[] = []
   const previous = new Array<number | undefined>(edits.length)
   edits.forEach(({ from }, index) => {
     if (from === undefined) return
     let low = 0
     // The search begins at the end, where most elements belong.
-    for (let high = ends.length, middle = high - 1; low < high; middle = (low + high) >>> 1) {
-      if (edits[ends[middle]!]!.from! < from) low = middle + 1
+    for (let high = tails.length, middle = high - 1; low < high; middle = (low + high) >>> 1) {
+      if (edits[tails[middle]!]!.from! < from) low = middle + 1
       else high = middle
     }
-    if (low > 0) previous[index] = ends[low - 1]
-    ends[low] = index
+    if (low > 0) previous[index] = tails[low - 1]
+    tails[low] = index
   })
-  const isInRun = edits.map(() => false)
-  for (let index = ends.at(-1); index !== undefined; index = previous[index]) isInRun[index] = true
-  return isInRun
+  const isInSubsequence = edits.map(() => false)
+  for (let index = tails.at(-1); index !== undefined; index = previous[index]) isInSubsequence[index] = true
+  return isInSubsequence
 }

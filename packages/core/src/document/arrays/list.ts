@@ -1,9 +1,12 @@
 /**
  * The layout of a list, which is how a document stores an array whose elements merge one by one (ADR 46).
  *
- * A list is a map with a tag under the empty key. Each element is a map under the element's id, with a position and a
- * value. Removing an element deletes its key, so a list keeps no tombstones, and a concurrent move or edit of that
- * element is dropped.
+ * A list is a map with a tag under the empty key, and one map for each element under the element's id:
+ *
+ *   { '': <list tag>, '1': { p: 'V---', v: 'tea' }, '2': { p: 'V--0', v: 'cup' } }
+ *
+ * Elements are sorted by their position `p` (position.ts). Removing an element deletes its key, so a list keeps no
+ * tombstones, and a concurrent move or edit of that element is dropped.
  */
 
 import type { Change, Op, OpId } from '../automerge/op.js'
@@ -12,16 +15,17 @@ import { isMap, type LiveMap, type LiveOp, type Registers, TAG_KEY } from '../li
 import { keysOf, type Pointer } from '../pointer.js'
 import { type Content, contentOf, isContentMap, isPlainObject, lengthFault, listTag } from '../value.js'
 import { visibleAt } from '../visible.js'
-import { converterOf } from './conversion.js'
+import { conversionActorOf } from './conversion.js'
 import { initialPosition } from './position.js'
 
-/** The keys of an element's map. */
+/** The two keys of an element's map. */
 export const POSITION = 'p'
 export const VALUE = 'v'
 
 export interface Element {
   readonly id: string
   readonly position: string
+  /** The map with its position and value. There are several if regions added the same element concurrently. */
   readonly maps: readonly LiveMap[]
   /** Its index among the visible elements. */
   index: number
@@ -37,11 +41,13 @@ export const elementsOf = (lists: readonly LiveMap[]): Element[] => {
   }
   objects.forEach((registers, at) => {
     registers.forEach((register, id) => {
+      // Skip the tag, and ids that an earlier one of the merged lists has already contributed.
       if (id === TAG_KEY || (at > 0 && objects.findIndex((other) => other.has(id)) < at)) return
-      const isAlone = objects.length === 1 && register.length === 1 && isMap(register[0]!)
-      add(id, isAlone ? (register as readonly LiveMap[]) : visibleAt(objects, id)?.maps)
+      const isSingleMap = objects.length === 1 && register.length === 1 && isMap(register[0]!)
+      add(id, isSingleMap ? (register as readonly LiveMap[]) : visibleAt(objects, id)?.maps)
     })
   })
+  // Elements are usually stored in order already, which saves the sort.
   if (elements.every((element, at) => at === 0 || compareElements(elements[at - 1]!, element) < 0)) return elements
   for (const [index, element] of elements.sort(compareElements).entries()) element.index = index
   return elements
@@ -57,16 +63,16 @@ const positionOf = (maps: readonly LiveMap[]): unknown => {
   return visibleAt(fields, VALUE) && visibleAt(fields, POSITION)?.winner.value
 }
 
-/** Returns a search for the index of an id. It builds a table only if the ids come out of order, or skip several. */
+/** Returns an `indexOf` for `ids` that is cheap for lookups in order. It builds a table only when its guess fails. */
 export const createIndexFinder = (ids: readonly string[]): ((id: string) => number) => {
-  let next = 0
+  let expectedIndex = 0
   let indexes: Map<string, number> | undefined
   return (id) => {
-    if (ids[next + 1] === id) next++
-    if (ids[next] === id) return next++
+    if (ids[expectedIndex + 1] === id) expectedIndex++
+    if (ids[expectedIndex] === id) return expectedIndex++
     indexes ??= new Map(ids.map((other, index) => [other, index]))
-    next = (indexes.get(id) ?? -1) + 1
-    return next - 1
+    expectedIndex = (indexes.get(id) ?? -1) + 1
+    return expectedIndex - 1
   }
 }
 
@@ -83,7 +89,7 @@ export const idsOf = (array: readonly unknown[]): readonly string[] =>
   elementIdsOf(array) ?? array.map((_, index) => initialElementId(index))
 
 /** Larger arrays stay one value, because each write to a list reads all of its operations. */
-const MAX_ELEMENTS = 2_048
+const MAX_LIST_ELEMENTS = 2_048
 const MAX_VALUES = 8_192
 /** Each level of lists takes two levels of maps, so this stays below `MAX_MAP_DEPTH`. */
 const MAX_DEPTH = 64
@@ -99,28 +105,26 @@ export const fitsList = (array: readonly unknown[], path: Pointer, maxKeyBytes =
     for (const key in value) if (lengthFault(key, maxKeyBytes) || !fits(value[key], depth + 1)) return false
     return true
   }
-  return array.length <= MAX_ELEMENTS && fits(array, keysOf(path).length)
+  return array.length <= MAX_LIST_ELEMENTS && fits(array, keysOf(path).length)
 }
 
-/** The maps and scalars of an element of a stored array. */
+/** Converts one item of a stored array to the maps and scalars of a list element. */
 export const contentOfElement = (value: unknown): Content => contentOf(value, '', { maxDepth: MAX_DEPTH })
 
-/**
- * Builds the change that converts an array. It depends only on the array's operation, so all regions build the same.
- */
+/** Builds the change that converts an array to a list (conversion.ts). Every region builds the identical change. */
 export const conversionOf = (obj: OpId | undefined, key: string, array: LiveOp, values: readonly unknown[]): Change => {
-  const [actor, startOp] = [converterOf(array), array.counter + 1]
+  const [actor, startOp] = [conversionActorOf(array), array.counter + 1]
   const ops: Op[] = []
-  const put = (obj: OpId | undefined, key: string, content: Content): void => {
+  const appendOps = (obj: OpId | undefined, key: string, content: Content): void => {
     const id = { counter: startOp + ops.length, actor }
     if (!isContentMap(content)) return void ops.push({ action: 'set', obj, key, value: content, pred: [] })
     ops.push({ action: 'make', obj, key, pred: [] })
-    for (const [name, value] of content) put(id, name, value)
+    for (const [name, value] of content) appendOps(id, name, value)
   }
   const list = new Map<string, Content>([[TAG_KEY, listTag('')]])
   for (const [index, value] of values.entries())
     list.set(initialElementId(index), elementContent(initialPosition(index), contentOfElement(value)))
-  put(obj, key, list)
+  appendOps(obj, key, list)
   return { actor, seq: 1, startOp, deps: [], ops }
 }
 

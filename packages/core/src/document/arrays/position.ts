@@ -1,17 +1,16 @@
 /**
- * Positions are the strings by which the elements of a list are sorted. There is always space for another position
- * between two of them (fractional indexing). Elements that one write inserts side by side share a prefix that includes
- * a tag of that write, so concurrent insertions never interleave.
+ * Positions are the strings by which the elements of a list are sorted. A new one can be made between two others
+ * (fractional indexing), so an insertion rarely has to touch its neighbours.
+ *
+ * A new position is `prefix + tag + index`. The prefix sorts into the gap, the tag differs between writes so that
+ * concurrent insertions do not interleave, and the index numbers the elements of one insertion.
  */
 
 /** In the order of their code points. */
 const DIGITS = '-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz'
 const BASE = DIGITS.length
 
-/**
- * The first digits of a position, its head, count up for appends and down for prepends, so that a queue keeps short
- * positions.
- */
+/** A position's first digits, its head, count up for appends and down for prepends, so a queue keeps short ones. */
 const HEAD_DIGITS = 4
 const HEAD_COUNT = BASE ** HEAD_DIGITS
 const TAG_DIGITS = 4
@@ -22,7 +21,7 @@ const SHORT_PREFIX_DIGITS = 12
 
 const encodeDigits = (number: number, count: number): string => {
   let text = ''
-  for (let left = number; text.length < count; left = Math.floor(left / BASE)) text = DIGITS[left % BASE] + text
+  for (let rest = number; text.length < count; rest = Math.floor(rest / BASE)) text = DIGITS[rest % BASE] + text
   return text
 }
 
@@ -43,30 +42,33 @@ const prefixBetween = (left: string | undefined, right: string | undefined): str
     const head = left !== undefined ? headOf(left) + 1 : right !== undefined ? headOf(right) - 1 : HEAD_COUNT / 2
     if (head >= 0 && head < HEAD_COUNT) return encodeDigits(head, HEAD_DIGITS)
   }
+  // Copy digits from `left` until there is room for a digit between the two positions.
   let prefix = ''
-  for (let bound = right; prefix.length < MAX_PREFIX_DIGITS; ) {
+  for (let upperBound = right; prefix.length < MAX_PREFIX_DIGITS; ) {
     const low = digitAt(left ?? '', prefix.length)
-    const high = bound === undefined ? BASE : digitAt(bound, prefix.length)
+    const high = upperBound === undefined ? BASE : digitAt(upperBound, prefix.length)
     if (high < low || high < 0) return undefined
     if (high - low > 1) return prefix + DIGITS[(low + high) >> 1]
     prefix += DIGITS[Math.max(low, 0)]
-    if (low >= 0 && low < high) bound = undefined
+    // The prefix already sorts before `right`, so `right` does not limit the remaining digits.
+    if (low >= 0 && low < high) upperBound = undefined
   }
   return undefined
 }
 
 /**
  * Assigns a position to each element that has none, and repositions its neighbours if the gap is full.
- * @param given the positions of all elements, in their new order
+ * @param existing the positions of all elements in their new order; undefined for new and moved ones
  * @param seed a random number that is not negative, different for each write
  */
-export const fillPositions = (given: readonly (string | undefined)[], seed: number): string[] => {
-  const positions = [...given]
+export const fillPositions = (existing: readonly (string | undefined)[], seed: number): string[] => {
+  const positions = [...existing]
   const tag = encodeDigits(seed, TAG_DIGITS)
   for (let to = 0; to < positions.length; to++) {
     if (positions[to] !== undefined) continue
     let from = to
     let prefix: string | undefined
+    // `from`..`to` is a run without positions. Widen it by 1, 2, 4, … neighbours until its gap has room.
     for (let radius = 0; prefix === undefined; radius = 2 * radius || 1) {
       from = Math.max(0, from - radius)
       to = Math.min(positions.length, to + radius)

@@ -1,6 +1,7 @@
 /**
- * Recognizes the array edits that merge without the `merge` option: adding at one end, removing items, and changing one
- * item. After any other edit, diff.ts writes the array as one value (ADR 46).
+ * Recognizes the array edits that merge with concurrent ones even without the `merge` option: adding at one end,
+ * removing items, and changing one item. After any other edit, such as a sort, diff.ts writes the array as one value,
+ * because merging it could give a result that no order of the requests would give (ADR 46).
  */
 
 import { isInteger } from '../automerge/op.js'
@@ -18,10 +19,10 @@ interface MergingFields {
 export const hasMergingField = (value: unknown, path: Pointer, merging: MergingFields): boolean =>
   isContainer(value)
     ? merging.merge?.has(path) === true ||
-      Object.entries(value).some(([key, inner]) => hasMergingField(inner, childOf(path, key), merging))
+      Object.entries(value).some(([key, child]) => hasMergingField(child, childOf(path, key), merging))
     : isInteger(value) && merging.counters?.has(path) === true
 
-/** True if two values are equal, apart from their declared fields. */
+/** True if two values are equal, apart from fields that are declared as counters or in `merge`. */
 export const isUnchanged = (was: unknown, current: unknown, path: Pointer, merging: MergingFields): boolean => {
   if (sameValue(was, current)) return true
   const { counters, merge } = merging
@@ -30,16 +31,16 @@ export const isUnchanged = (was: unknown, current: unknown, path: Pointer, mergi
     return false
   return Object.keys({ ...was, ...current }).every((key) => {
     const [old, value] = [was, current].map((side) => (Object.hasOwn(side, key) ? Reflect.get(side, key) : undefined))
-    const at = childOf(path, key)
-    const isCount = isInteger(value) && (old === undefined || isInteger(old)) && counters?.has(at)
-    return isCount || merge?.has(at) || isUnchanged(old, value, at, merging)
+    const childPath = childOf(path, key)
+    const isCounter = isInteger(value) && (old === undefined || isInteger(old)) && counters?.has(childPath)
+    return isCounter || merge?.has(childPath) || isUnchanged(old, value, childPath, merging)
   })
 }
 
 /**
  * Returns each item's index in the array that was read, or undefined if the edit is not a simple one.
- * @param knownOrigins the origins that are known by reference
- * @param isEqual compares two items by their indexes
+ * @param knownOrigins those of the indexes that object identity has already revealed
+ * @param isEqual compares `base[from]` with `next[index]`
  */
 export const simpleOrigins = (
   base: readonly unknown[],
@@ -54,10 +55,12 @@ export const simpleOrigins = (
     (isEqual(from, index) || isUnchanged(base[from], next[index], `${path}/${index}`, merging))
   const addedCount = next.length - base.length
   if (addedCount > 0) {
+    // The array has grown: all old items must be unchanged and side by side, at its start or at its end.
     const start = [0, addedCount].find((at) => base.every((_, from) => isSameItem(from, at + from)))
     if (start === undefined) return undefined
     return next.map((_, index) => (index >= start && index < start + base.length ? index - start : NEW))
   }
+  // A shorter array must be a subsequence of the old one. At equal length, one item may differ, apart from counters.
   const origins: number[] = []
   let changedCount = 0
   for (let from = 0; from < base.length && origins.length < next.length; from++) {

@@ -1,16 +1,16 @@
-/** Encodes and decodes changes as Automerge's change chunks, the form in which regions exchange writes. */
+/**
+ * Encodes and decodes changes as Automerge's change chunks, the form in which regions exchange writes.
+ *
+ * The format (https://automerge.org/automerge-binary-format-spec/#change-chunks) is used uncompressed, for the subset
+ * in op.ts. The output must match Automerge's byte for byte: Automerge recomputes hashes when it loads a document, so
+ * an equivalent encoding would count as a different change.
+ */
 import { hash as digest } from 'node:crypto'
 import { BLOCK_BYTES, ByteReader, ByteWriter } from '../../encoding/bytes.js'
 import { wordOf } from '../../encoding/hex.js'
 import { type ActorId, type Change, type ChangeHash, type ChangeLimits, NO_TIME } from './op.js'
 import { otherActors, writeOps } from './operations.js'
 import { readOps } from './read-operations.js'
-
-/**
- * The format (https://automerge.org/automerge-binary-format-spec/#change-chunks) is used uncompressed, for the subset
- * in op.ts. The output must match Automerge's byte for byte: Automerge recomputes hashes when it loads a document, so
- * an equivalent encoding would count as a different change.
- */
 
 export interface EncodedChange {
   readonly bytes: Uint8Array
@@ -28,13 +28,13 @@ export const CHUNK_HEADER = Uint8Array.of(...MAGIC, 0, 0, 0, 0, CHUNK_CHANGE)
 
 const hashOf = (bytes: Uint8Array): ChangeHash => digest('sha256', bytes.subarray(UNHASHED_BYTES), 'hex')
 
-/** The first four bytes of the hash. */
+/** The checksum of a chunk is the first four bytes of its hash. */
 const checksumOf = (hash: ChangeHash): number => wordOf(hash, 0) >>> 0
 
 // Shared by all calls, because encoding is synchronous.
-const content = new ByteWriter()
-const columns = new ByteWriter()
-const chunk = new ByteWriter(BLOCK_BYTES)
+const contentWriter = new ByteWriter()
+const columnWriter = new ByteWriter()
+const chunkWriter = new ByteWriter(BLOCK_BYTES)
 
 /**
  * Encodes a change as an uncompressed chunk without a message, and computes its hash. An operation's predecessors may
@@ -46,19 +46,19 @@ export const encodeChange = (change: Change): EncodedChange => {
   const { actor, seq, startOp, deps, time = NO_TIME } = change
   const others = otherActors(change)
   // A failed call may have left partial output.
-  content.clear()
-  columns.clear()
-  content.uint(deps.length)
-  for (const dep of deps) content.hex(dep)
-  content.u8(ACTOR_BYTES).hex(actor).uint(seq).uint(startOp)
+  contentWriter.clear()
+  columnWriter.clear()
+  contentWriter.uint(deps.length)
+  for (const dep of deps) contentWriter.hex(dep)
+  contentWriter.u8(ACTOR_BYTES).hex(actor).uint(seq).uint(startOp)
   // The message is empty.
-  content.int(time).u8(0)
-  content.uint(others.length)
-  for (const other of others) content.u8(ACTOR_BYTES).hex(other)
-  writeOps(content, columns, change, others)
-  chunk.raw(CHUNK_HEADER).uint(content.length + columns.length)
-  chunk.append(content).append(columns)
-  const bytes = chunk.take()
+  contentWriter.int(time).u8(0)
+  contentWriter.uint(others.length)
+  for (const other of others) contentWriter.u8(ACTOR_BYTES).hex(other)
+  writeOps(contentWriter, columnWriter, change, others)
+  chunkWriter.raw(CHUNK_HEADER).uint(contentWriter.length + columnWriter.length)
+  chunkWriter.append(contentWriter).append(columnWriter)
+  const bytes = chunkWriter.take()
   const hash = hashOf(bytes)
   const checksum = checksumOf(hash)
   bytes[4] = checksum >>> 24

@@ -1,22 +1,21 @@
-/** Encodes and decodes the columns of a change chunk, which hold run-length encoded integers and strings. */
-import type { ByteReader, ByteWriter } from '../../encoding/bytes.js'
-
 /**
- * The format is Automerge's (https://automerge.org/automerge-binary-format-spec/#column-encodings): run-length encoded
- * integers and texts, and deltas. Each run starts with a signed LEB128 integer: `n > 1` and a value, for n equal
- * values; `-n` and n values, no two neighbours equal; or `0` and a length, for nulls. Only the columns of objects have
- * nulls, because the root has no id.
+ * Encodes and decodes the columns of an Automerge change chunk, which hold run-length encoded integers and strings
+ * (https://automerge.org/automerge-binary-format-spec/#column-encodings). Each run starts with a signed LEB128 integer:
+ * - `n > 1`, then one value: that value n times.
+ * - `-n`, then n values: a literal run, in which no two neighbours are equal.
+ * - `0`, then a length: that many nulls. Only the object columns have nulls, because the root map has no id.
  *
  * Each list of values has exactly one valid encoding: Automerge's, with the longest possible runs. A decoded change can
  * therefore be encoded again without changing its hash.
  */
+import type { ByteReader, ByteWriter } from '../../encoding/bytes.js'
 
-type Write<T> = (out: ByteWriter, value: T) => void
+type WriteValue<T> = (out: ByteWriter, value: T) => void
 
 const writeRuns = <T extends number | string>(
   out: ByteWriter,
   values: readonly (T | null)[],
-  write: Write<T>,
+  write: WriteValue<T>,
 ): void => {
   const count = values.length
   let at = 0
@@ -38,18 +37,14 @@ const writeRuns = <T extends number | string>(
   }
 }
 
-const writeUint: Write<number> = (out, value) => void out.uint(value)
-const writeInt: Write<number> = (out, value) => void out.int(value)
-const writeText: Write<string> = (out, value) => void out.text(value)
+const writeUint: WriteValue<number> = (out, value) => void out.uint(value)
+const writeInt: WriteValue<number> = (out, value) => void out.int(value)
+const writeText: WriteValue<string> = (out, value) => void out.text(value)
 
-/**
- * Writes a column of non-negative safe integers and nulls. At least one value must not be null, because a column of
- * only nulls is omitted.
- */
+/** Writes non-negative safe integers and nulls. Not all may be null: the caller must omit such a column. */
 export const writeNullableUints = (out: ByteWriter, values: readonly (number | null)[]): void =>
   writeRuns(out, values, writeUint)
 
-/** Writes a column of non-negative safe integers. */
 export const writeUints = (out: ByteWriter, values: readonly number[]): void => writeRuns(out, values, writeUint)
 
 /** Writes a column of safe integers as the differences between them, starting from 0. */
@@ -63,20 +58,19 @@ export const writeDeltas = (out: ByteWriter, values: readonly number[]): void =>
   writeRuns(out, deltas, writeInt)
 }
 
-/** Writes a column of strings. */
 export const writeTexts = (out: ByteWriter, values: readonly string[]): void => writeRuns(out, values, writeText)
 
-type Read<T> = (reader: ByteReader, bound: number) => T
+type ReadValue<T> = (reader: ByteReader, bound: number) => T
 
 /**
- * Reads a column of `size` bytes with at most `max` values. The length of a run is checked first, because six bytes can
- * announce a billion values.
+ * Reads a column of `size` bytes with at most `max` values, and refuses any encoding but the canonical one. The length
+ * of a run is checked first, because six bytes can announce a billion values. `bound` is passed on to `read`.
  */
 const readRuns = <T extends number | string>(
   reader: ByteReader,
   size: number,
   max: number,
-  read: Read<T>,
+  read: ReadValue<T>,
   bound: number,
   mayBeNull = false,
 ): T[] => {
@@ -116,9 +110,9 @@ const readRuns = <T extends number | string>(
   return values as T[]
 }
 
-const readUint: Read<number> = (reader, bound) => reader.uint(bound)
-const readInt: Read<number> = (reader) => reader.int()
-const readText: Read<string> = (reader, bound) => reader.text(bound)
+const readUint: ReadValue<number> = (reader, bound) => reader.uint(bound)
+const readInt: ReadValue<number> = (reader) => reader.int()
+const readText: ReadValue<string> = (reader, bound) => reader.text(bound)
 
 /** Reads a column of at most `max` integers from 0 to `bound`. */
 export const readUints = (reader: ByteReader, size: number, max: number, bound = Number.MAX_SAFE_INTEGER): number[] =>

@@ -4,7 +4,7 @@
  * (https://automerge.org/automerge-binary-format-spec/) that has nested maps and scalars, without sequences and tables.
  */
 
-/** 16 random bytes as 32 hex digits, which identify a writer in one run of one store. */
+/** An actor is a writer of changes. Its id is 16 bytes as 32 hex digits, and belongs to one run of one store. */
 export type ActorId = string
 
 /** SHA-256 of a change chunk from its type byte on, as 64 hex digits. */
@@ -17,13 +17,13 @@ export interface OpId {
 }
 
 /**
- * A value of a register, with its Automerge type: `null`, `boolean`; `string` (str); a safe integer other than -0
- * (counter, so that it can be incremented); any other finite number (f64); `Date` (timestamp, milliseconds);
+ * A value that is not a map. The Automerge type of each is: `null`, `boolean`; `string` (str); a safe integer other
+ * than -0 (counter, so that it can be incremented); any other finite number (f64); `Date` (timestamp, milliseconds);
  * `Uint8Array` (bytes, whose first byte is a tag, see value.ts).
  */
 export type Scalar = null | boolean | string | number | Date | Uint8Array
 
-/** The field that an operation applies to, and the operations that it overwrites. */
+/** The field that an operation applies to, and its predecessors (`pred`): the operations that it overwrites. */
 interface OpTarget {
   /** The operation that created the map; undefined for the root. */
   readonly obj: OpId | undefined
@@ -43,9 +43,9 @@ export interface Change {
   /** Counts the actor's changes to this document, from 1. */
   readonly seq: number
   readonly startOp: number
-  /** The heads on which the change builds, sorted. */
+  /** The hashes of the latest changes that the author had seen (the heads), sorted. */
   readonly deps: readonly ChangeHash[]
-  /** The writer's hybrid clock, in milliseconds since the epoch. Changes of format 1 have no time. */
+  /** The writer's hybrid clock, in milliseconds since the epoch. Changes of document format 1 have none. */
   readonly time?: number | undefined
   readonly ops: readonly Op[]
 }

@@ -66,13 +66,13 @@ const writeScalar = (value: Scalar): number => {
   return TIMESTAMP
 }
 
-/** Writes the operation's value and returns its metadata. */
+/** Writes the operation's value, and returns its metadata: the length in bytes times 16, plus the type. */
 const writeValue = (op: Op): number => {
   if (op.action === 'del' || op.action === 'make') return NULL
-  const before = valueWriter.length
+  const start = valueWriter.length
   if (op.action === 'inc') writeInteger(op.value)
   const type = op.action === 'inc' ? INT : writeScalar(op.value)
-  return (valueWriter.length - before) * 16 + type
+  return (valueWriter.length - start) * 16 + type
 }
 
 const NO_ACTORS: readonly ActorId[] = Object.freeze([])
@@ -100,7 +100,7 @@ const addOtherActor = (
 
 const ACTIONS: { readonly [action in Op['action']]: number } = { make: MAKE_MAP, set: SET, del: DEL, inc: INC }
 
-/** Splits operations into one array for each column (undefined if it is empty), and writes their values to `values`. */
+/** Splits operations into one array for each column (undefined if it is empty), and writes values to `valueWriter`. */
 const columnsOf = (ops: readonly Op[], others: readonly ActorId[]) => {
   const count = ops.length
   const keys = new Array<string>(count)
@@ -112,14 +112,14 @@ const columnsOf = (ops: readonly Op[], others: readonly ActorId[]) => {
   let predActors: number[] | undefined
   let predCounters: number[] | undefined
   // Most changes name only their author.
-  const indexes = others.length === 0 ? undefined : new Map(others.map((other, index) => [other, index + 1]))
+  const actorIndexes = others.length === 0 ? undefined : new Map(others.map((other, index) => [other, index + 1]))
   for (let index = 0; index < count; index++) {
     const op = ops[index]!
     const { obj, pred } = op
     if (obj) {
       objectActors ??= new Array<number | null>(count).fill(null)
       objectCounters ??= new Array<number | null>(count).fill(null)
-      objectActors[index] = indexes?.get(obj.actor) ?? 0
+      objectActors[index] = actorIndexes?.get(obj.actor) ?? 0
       objectCounters[index] = obj.counter
     }
     keys[index] = op.key
@@ -130,7 +130,7 @@ const columnsOf = (ops: readonly Op[], others: readonly ActorId[]) => {
     predActors ??= []
     predCounters ??= []
     for (const predId of pred.length > 1 ? pred.toSorted(compareOpIds) : pred) {
-      predActors.push(indexes?.get(predId.actor) ?? 0)
+      predActors.push(actorIndexes?.get(predId.actor) ?? 0)
       predCounters.push(predId.counter)
     }
   }
@@ -158,6 +158,7 @@ export const writeOps = (
     others,
   )
   const hasValues = valueWriter.length > 0
+  // The number of columns. Objects and predecessors have two optional columns each, and the values have one.
   header.uint(COLUMNS.length - (objectActors ? 0 : 2) - (hasValues ? 0 : 1) - (predActors ? 0 : 2))
 
   let start = 0

@@ -73,11 +73,11 @@ const readScalar = (reader: ByteReader, type: number, size: number): Scalar => {
   }
 }
 
-/** Takes the predecessors of one operation from the columns. */
+/** Builds the predecessors of one operation from the rows `from`..`to`. @param counter the operation's number */
 const takePreds = (
   reader: ByteReader,
   actors: readonly ActorId[],
-  { actors: predActors, counters: predCounters }: Preds,
+  { actors: predActors, counters: predCounters }: PredColumns,
   from: number,
   to: number,
   counter: number,
@@ -96,7 +96,7 @@ const takePreds = (
   return preds
 }
 
-/** Takes the map of one operation from the columns; undefined for the root. */
+/** Returns the id of the map that an operation writes to; undefined for the root. */
 const takeObject = (
   reader: ByteReader,
   actors: readonly ActorId[],
@@ -125,7 +125,7 @@ const readColumnSizes = (reader: ByteReader): number[] => {
   return sizes
 }
 
-/** Reads the values of sets and increments. Other operations get null. */
+/** Reads the value of each set and increment from VALUE_META (`sizes[5]`) and VALUE_RAW. Other operations get null. */
 const readOperands = (
   reader: ByteReader,
   sizes: readonly number[],
@@ -155,7 +155,7 @@ const readOperands = (
 }
 
 /** The predecessors of all operations in one list, and their number for each operation. */
-interface Preds {
+interface PredColumns {
   readonly counts: readonly number[]
   readonly actors: readonly number[]
   readonly counters: readonly number[]
@@ -165,9 +165,9 @@ const readPreds = (
   reader: ByteReader,
   sizes: readonly number[],
   count: number,
-  actors: number,
+  actorCount: number,
   { maxPreds }: ChangeLimits,
-): Preds => {
+): PredColumns => {
   const counts = readUints(reader, sizes[7]!, count, maxPreds)
   if (counts.length !== count) reader.fail('the columns differ in their number of values')
   let total = 0
@@ -175,7 +175,7 @@ const readPreds = (
   if (total > maxPreds) reader.fail(`there are more than ${maxPreds} predecessors`)
   const preds = {
     counts,
-    actors: readUints(reader, sizes[8]!, total, actors - 1),
+    actors: readUints(reader, sizes[8]!, total, actorCount - 1),
     counters: readDeltas(reader, sizes[9]!, total),
   }
   if (preds.actors.length !== total || preds.counters.length !== total)
@@ -218,6 +218,7 @@ export const readOps = (
   if (hasObjects && objectActors.every((actor) => actor === null)) reader.fail('a column has nothing but nulls')
   if (startOp + count - 1 > MAX_COUNTER) reader.fail(`operations are numbered beyond ${MAX_COUNTER}`)
 
+  // The INSERT column must be a single run of `false`, because only sequences insert.
   const insertEnd = reader.offset + sizes[3]!
   if ((count > 0 && reader.uint() !== count) || reader.offset !== insertEnd)
     reader.fail('an operation inserts, or has no key')
@@ -228,11 +229,11 @@ export const readOps = (
   checkAllActorsUsed(reader, actors, preds.actors, objectActors)
 
   const ops: Op[] = []
-  let pred = 0
+  let predEnd = 0
   for (let index = 0; index < count; index++) {
-    const from = pred
-    pred += preds.counts[index]!
-    const overwritten = takePreds(reader, actors, preds, from, pred, startOp + index)
+    const predStart = predEnd
+    predEnd += preds.counts[index]!
+    const overwritten = takePreds(reader, actors, preds, predStart, predEnd, startOp + index)
     const key = keys[index]!
     const obj = hasObjects ? takeObject(reader, actors, objectActors[index]!, objectCounters[index]!) : undefined
     // In Automerge, an operation's number is higher than all that its author has seen.

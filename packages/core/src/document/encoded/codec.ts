@@ -16,10 +16,8 @@ import { scalarFault } from '../value.js'
 import { DocumentCursor } from './cursor.js'
 import { ACTOR_BYTES, HASH_BYTES, SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
 
-/**
- * The limit for sequences and operation numbers. Writers have lower limits, so that every document can be read back.
- */
-const MAX_COUNT = MAX_COUNTER
+/** The limit for sequence and operation numbers. Writers stay within it, so every document can be read back. */
+const MAX_SEQ_OR_OP = MAX_COUNTER
 
 export interface DocumentLimits {
   readonly maxKeyBytes: number
@@ -38,10 +36,12 @@ export const decodeDocument = (bytes: Uint8Array): Fold =>
  * runs at every commit.
  */
 export const forEachHeadWord = (document: Uint8Array, visit: (word: number) => void): void => {
+  // Skip the table of actors (id, seq, maxOp). Then each head is an actor's index, a seq and a hash.
   let at = afterUint(document, 0)
-  for (let left = uintAt(document, 0); left > 0; left--) at = afterUint(document, afterUint(document, at + ACTOR_BYTES))
-  let left = uintAt(document, at)
-  for (at = afterUint(document, at); left > 0; left--) {
+  for (let count = uintAt(document, 0); count > 0; count--)
+    at = afterUint(document, afterUint(document, at + ACTOR_BYTES))
+  let count = uintAt(document, at)
+  for (at = afterUint(document, at); count > 0; count--) {
     at = afterUint(document, afterUint(document, at))
     visit(wordAt(document, at))
     visit(wordAt(document, at + 4))
@@ -66,21 +66,21 @@ export const writeDocument = (out: ByteWriter, fold: Fold): void => {
 
 const writeRegisters = (out: ByteWriter, registers: Registers, actorIndexes: ActorIndexes, map?: LiveMap): void => {
   out.uint(registers.size)
-  // Adjacent elements that are still encoded are copied in one piece.
-  let first: EncodedNode | undefined
-  let last: EncodedNode | undefined
+  // Unchanged list elements are copied as bytes. `runStart`..`runEnd` collects adjacent ones for a single copy.
+  let runStart: EncodedNode | undefined
+  let runEnd: EncodedNode | undefined
   registers.forEach((register, key) => {
     const node = register.length === 1 ? register[0]!.value : undefined
-    if (node instanceof EncodedNode && last?.precedes(node)) last = node
+    if (node instanceof EncodedNode && runEnd?.precedes(node)) runEnd = node
     else {
-      first?.copyTo(out, last!)
-      first = last = node instanceof EncodedNode && node.fits(actorIndexes) ? node : undefined
-      if (first) return
+      runStart?.copyTo(out, runEnd!)
+      runStart = runEnd = node instanceof EncodedNode && node.fits(actorIndexes) ? node : undefined
+      if (runStart) return
       out.text(key).uint(register.length)
       for (const op of register) writeOp(out, op, actorIndexes, map)
     }
   })
-  first?.copyTo(out, last!)
+  runStart?.copyTo(out, runEnd!)
 }
 
 /** The index of each actor in the table. */
@@ -90,7 +90,7 @@ type ActorIndexes = ReadonlyMap<ActorId, number>
 export const readDocument = (reader: ByteReader, { maxKeyBytes }: DocumentLimits, trusted?: DocumentCursor): Fold => {
   const { actors, seen, heads } = readFrontier(reader)
   const context: DecodeContext = { actors, seen, maps: trusted ? undefined : new Set(), maxKeyBytes, trusted }
-  return { seen, heads, registers: readRegisters(reader, context, ROOT) }
+  return { seen, heads, registers: readRegisters(reader, context, ROOT_MAP) }
 }
 
 /**
@@ -126,6 +126,7 @@ class EncodedNode extends MapNode {
     cursor.latestTime = 0
     let fields = cursor.uint()
     let position: string | undefined
+    // Every read of a list needs the position, so decode that if the element has the usual two fields. Skip the rest.
     if (fields === 2 && cursor.isAtSingleOpField(POSITION) && cursor.skipToValue() === SCALAR.text) {
       reader.skip(cursor.at - reader.offset)
       position = reader.text(reader.left)
@@ -180,7 +181,7 @@ class EncodedNode extends MapNode {
   }
 }
 
-/** Reads only which changes an encoded document includes. The bytes must have been validated before. */
+/** Reads only the actors and heads, which say which changes a document includes. The bytes must be trusted. */
 export const decodeFrontier = (bytes: Uint8Array): Pick<Fold, 'seen' | 'heads'> =>
   readFrontier(new ByteReader(bytes, 'RECORD_INVALID'))
 
@@ -190,7 +191,7 @@ const readFrontier = (reader: ByteReader): Pick<Fold, 'seen' | 'heads'> & { read
   for (let count = reader.uint(reader.left); count > 0; count--) {
     const actor = reader.hex(ACTOR_BYTES)
     actors.push(actor)
-    const { seq, maxOp } = { seq: reader.uint(MAX_COUNT), maxOp: reader.uint(MAX_COUNT) }
+    const { seq, maxOp } = { seq: reader.uint(MAX_SEQ_OR_OP), maxOp: reader.uint(MAX_SEQ_OR_OP) }
     if (seq === 0 || maxOp < seq) reader.fail('an actor has changes without operations')
     seen.set(actor, { seq, maxOp })
   }
@@ -210,14 +211,14 @@ const readFrontier = (reader: ByteReader): Pick<Fold, 'seen' | 'heads'> & { read
 interface DecodeContext {
   readonly actors: readonly ActorId[]
   readonly seen: ReadonlyMap<ActorId, Seen>
-  /** The maps found so far. Edits refer to a map by its operation, so each must occur once. */
+  /** The ids of the maps found so far, if validating. Edits refer to a map by its id, so each must occur once. */
   readonly maps: Set<string> | undefined
   readonly maxKeyBytes: number
   /** A cursor on the same bytes if they were validated before, so that checks can be skipped. */
   readonly trusted: DocumentCursor | undefined
 }
 
-/** The map that is being read. */
+/** The map whose fields are being read: the id and time of the operation that created it, and its nesting depth. */
 interface EnclosingMap {
   readonly counter: number
   readonly actor: ActorId
@@ -226,7 +227,7 @@ interface EnclosingMap {
   readonly time: number
   readonly depth: number
 }
-const ROOT: EnclosingMap = { counter: 0, actor: '', end: 0, time: 0, depth: 0 }
+const ROOT_MAP: EnclosingMap = { counter: 0, actor: '', end: 0, time: 0, depth: 0 }
 
 const readRegisters = (reader: ByteReader, context: DecodeContext, enclosing: EnclosingMap): Registers => {
   const registers = new Map<string, Register>()
@@ -267,6 +268,7 @@ const readRegister = (
 
 const writeOp = (out: ByteWriter, op: LiveOp, actorIndexes: ActorIndexes, map: LiveMap | undefined): void => {
   out.uint(actorIndexes.get(op.actor)!).uint(op.counter)
+  // The time is omitted if a reader can infer it: the map's time for an operation that came with the map, otherwise 0.
   if (op.time !== (map && isInitialOp(map, op) ? map.time : 0)) out.u8(TIME_PREFIX).uint(op.time)
   if (isMap(op)) {
     const node = op.value
@@ -296,12 +298,13 @@ const readOp = (reader: ByteReader, context: DecodeContext, enclosing: Enclosing
   let type = reader.u8()
   let time = actor === enclosing.actor && counter <= enclosing.end ? enclosing.time : 0
   if (type === TIME_PREFIX) {
-    const implied = time
+    const impliedTime = time
     time = reader.uint()
-    if (time === implied) reader.fail('a time is not in its own form')
+    if (time === impliedTime) reader.fail('a time is not in its own form')
     type = reader.u8()
   }
   if (type === SCALAR.map) {
+    // If adding the id does not grow the set, the map has occurred before.
     if (context.maps && context.maps.size === context.maps.add(formatOpId({ counter, actor })).size)
       reader.fail('a map appears twice')
     const node = readMap(reader, context, { counter, actor, end: maxOp, time, depth: enclosing.depth + 1 }, keyAt)
@@ -318,11 +321,11 @@ const readOp = (reader: ByteReader, context: DecodeContext, enclosing: Enclosing
   return liveOp(counter, actor, value, increments, time)
 }
 
-/** @param map its `end` is the last operation of its actor at first, and is set to the stored value here */
+/** @param map on entry, its `end` is an upper bound, the last operation of its actor. It is set to the stored value */
 const readMap = (reader: ByteReader, context: DecodeContext, map: EnclosingMap, keyAt: number | undefined): MapNode => {
   if (map.depth > MAX_MAP_DEPTH) reader.fail(`maps are nested deeper than ${MAX_MAP_DEPTH}`)
   const isFresh = reader.flag()
-  const end = map.counter + reader.uint(MAX_COUNT)
+  const end = map.counter + reader.uint(MAX_SEQ_OR_OP)
   if (end > map.end) reader.fail('the making of a map ends ahead of its actor')
   map.end = end
   const overwritten = readInitialValues(reader, context, map.depth)

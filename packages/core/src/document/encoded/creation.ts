@@ -1,6 +1,6 @@
 /**
- * The fast path for new sessions: encodes a document directly from the caller's data, without computing edits or
- * building registers. The change is encoded only to get its hash.
+ * The fast path for new sessions: encodes a document (see codec.ts) directly from the caller's data, without computing
+ * edits or building it in memory. The Automerge change that creates it is encoded only to get its hash.
  */
 import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
 import { Allowance } from '../allowance.js'
@@ -16,11 +16,11 @@ import { SCALAR, TIME_PREFIX } from './layout.js'
 
 export type CreationOptions = Pick<DiffOptions, 'maxDepth' | 'maxBytes' | 'maxKeyBytes' | 'atomic' | 'merge'>
 
-const out = new ByteWriter(BLOCK_BYTES)
+const writer = new ByteWriter(BLOCK_BYTES)
 
 /**
  * Returns a document with a single change by `actor` that sets the data, identical to the result of `mutate`.
- * @param time selects format 2, for a session that another region may create at the same time
+ * @param time the change's time, which needs document format 2. It settles concurrent creations of the same session
  * @throws INVALID_DATA, SESSION_TOO_LARGE
  */
 export const createDocument = (data: unknown, actor: ActorId, options: CreationOptions, time?: number): Uint8Array => {
@@ -34,15 +34,16 @@ export const createDocument = (data: unknown, actor: ActorId, options: CreationO
     allowance,
   }) as ContentMap
   // A failed call may have left partial output.
-  out.clear()
-  // Without a change, there are no actors and heads.
-  if (content.size === 0) return out.u8(0).u8(0).u8(0).take()
+  writer.clear()
+  // An empty document: no actors, no heads, no fields.
+  if (content.size === 0) return writer.u8(0).u8(0).u8(0).take()
   const ops = appendOps(content, undefined, actor, [])
   const { hash } = encodeChange({ actor, seq: 1, startOp: 1, deps: [], time, ops })
-  out.u8(1).hex(actor).u8(1).uint(ops.length)
-  out.u8(1).u8(0).u8(1).hex(hash)
+  // One actor (id, seq 1, last operation), then one head (actor 0, seq 1, hash).
+  writer.u8(1).hex(actor).u8(1).uint(ops.length)
+  writer.u8(1).u8(0).u8(1).hex(hash)
   writeFields(content, 0, ops.length, time)
-  return out.take()
+  return writer.take()
 }
 
 /** Removes the root from `atomic`, because a new session is always written field by field. */
@@ -62,35 +63,36 @@ const appendOps = (map: ContentMap, obj: OpId | undefined, actor: ActorId, ops: 
 
 /** Takes the general path, which writes the arrays in `merge` as lists that merge with a concurrent creation's. */
 const createWithLists = (data: unknown, actor: ActorId, options: CreationOptions, time: number): Uint8Array => {
-  const writing = { timeAfter: () => time, maxKeyBytes: options.maxKeyBytes }
-  const fold = mutate(EMPTY_FOLD, actor, editsFor(data, options), writing)?.fold ?? EMPTY_FOLD
-  out.clear()
-  writeDocument(out, fold)
-  return out.take()
+  const mutateOptions = { timeAfter: () => time, maxKeyBytes: options.maxKeyBytes }
+  const fold = mutate(EMPTY_FOLD, actor, editsFor(data, options), mutateOptions)?.fold ?? EMPTY_FOLD
+  writer.clear()
+  writeDocument(writer, fold)
+  return writer.take()
 }
 
 /**
- * Writes each field with its only operation, by the only actor, in the order of {@link appendOps}.
- * @returns the last operation that it has written
+ * Writes the fields of a map, with their operations numbered as in {@link appendOps}. Returns the last number.
+ * @param end the last operation of the whole change
  */
-const writeFields = (map: ContentMap, after: number, end: number, time?: number): number => {
-  let counter = after
-  out.uint(map.size)
+const writeFields = (map: ContentMap, previousCounter: number, end: number, time?: number): number => {
+  let counter = previousCounter
+  writer.uint(map.size)
   for (const [key, value] of map) {
-    out.text(key).u8(1).u8(0).uint(++counter)
-    if (time) out.u8(TIME_PREFIX).uint(time)
+    // The key, then one operation, by actor 0.
+    writer.text(key).u8(1).u8(0).uint(++counter)
+    if (time) writer.u8(TIME_PREFIX).uint(time)
     if (isContentMap(value)) {
-      // The flags say that the map is fresh and has no overwritten values.
-      out
+      // The map replaced nothing (1), its change ends at `end`, and none of its values has been overwritten (0).
+      writer
         .u8(SCALAR.map)
         .u8(1)
         .uint(end - counter)
         .u8(0)
       counter = writeFields(value, counter, end)
     } else {
-      writeScalar(out, value)
+      writeScalar(writer, value)
       // The counter has no increments yet.
-      if (isInteger(value)) out.u8(0)
+      if (isInteger(value)) writer.u8(0)
     }
   }
   return counter

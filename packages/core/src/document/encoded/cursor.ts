@@ -7,7 +7,7 @@ import { hexAt } from '../../encoding/hex.js'
 import { TAG_LIST, TAG_WHOLE } from '../value.js'
 import { SCALAR, SCALAR_HASH_BYTES, TIME_PREFIX } from './layout.js'
 
-/** A map on the path to a field. */
+/** A map on the path to a field. `counter` and `actor` name the operation that created it. */
 export interface MapPosition {
   readonly counter: number
   /** The index of its actor in the table. */
@@ -74,8 +74,8 @@ export class DocumentCursor {
   }
 
   /** A separate method, so that V8 inlines {@link uint} into the loops that skip fields. */
-  #longUint(first: number): number {
-    let value = first & 0x7f
+  #longUint(firstByte: number): number {
+    let value = firstByte & 0x7f
     for (let scale = 0x80; ; scale *= 0x80) {
       const next = this.bytes[this.at++]!
       value += (next & 0x7f) * scale
@@ -93,7 +93,7 @@ export class DocumentCursor {
     }
   }
 
-  /** Reads the type of a value, and the time that may precede it. */
+  /** Returns the type of the next value. A time that precedes it is consumed, and counts toward `latestTime`. */
   type(): number {
     const type = this.bytes[this.at++]!
     if (type !== TIME_PREFIX) return type
@@ -141,7 +141,7 @@ export class DocumentCursor {
       if (type === SCALAR.bytes) this.#skipTagged(map)
       else if (type !== SCALAR.map) this.#skipScalar(type)
       else {
-        // Skips the flag for fresh maps.
+        // A map has a flag (`isFresh`), the end of the change that created it, its overwritten values, and its fields.
         this.at++
         const end = counter + this.uint()
         this.#skipOverwrittenValues()
@@ -191,6 +191,7 @@ export class DocumentCursor {
     }
   }
 
+  /** Skips a bytes value, and notes if its tag marks a list or a session that is stored as one value. */
   #skipTagged(map: MapPosition | undefined): void {
     const length = this.uint()
     const tag = this.bytes[this.at]
@@ -204,6 +205,7 @@ export class DocumentCursor {
     else if (type === SCALAR.date) this.#skipInt()
     else if (type === SCALAR.float) this.at += FLOAT_BYTES
     else if (type === SCALAR.integer) {
+      // The value, then an actor and a sum for each writer that has incremented it.
       this.#skipInt()
       for (let count = this.uint(); count > 0; count--) {
         this.#skipInt()
@@ -212,6 +214,7 @@ export class DocumentCursor {
     }
   }
 
+  /** Skips a map's overwritten initial values. Each key is followed by 0 and a hash, or by 1 and a nested map. */
   #skipOverwrittenValues(): void {
     for (let count = this.uint(); count > 0; count--) {
       this.#skipBytes()

@@ -3,9 +3,7 @@ import { SCALAR_HASH_DIGITS } from '../live.js'
 
 /** The types of values. An integer is followed by each actor's sum of increments. */
 export const SCALAR = { null: 0, false: 1, true: 2, text: 3, integer: 4, float: 5, date: 6, bytes: 7, map: 8 } as const
-/**
- * Precedes an operation's time, which precedes its value. A map's initial operations omit it and use the map's time.
- */
+/** Marks an operation's time, before its value. Operations that were created with their map inherit its time. */
 export const TIME_PREFIX = 9
 export const ACTOR_BYTES = 16
 export const HASH_BYTES = 32

@@ -1,6 +1,8 @@
 /**
  * The fast path for common changes: sets a scalar or increments a counter directly in an encoded document, without
- * decoding it. The functions return undefined for any other change, and the caller then takes the general path.
+ * decoding it. `spliceEdits` handles local writes, and `spliceChange` those of peers. Both locate the fields
+ * (targets.ts), write a new table of actors and a new head, and copy the old fields with the changed byte ranges
+ * replaced. For any other change they return undefined, and the caller takes the general path (mutate.ts, fold.ts).
  */
 import { BLOCK_BYTES, ByteWriter } from '../../encoding/bytes.js'
 import { hasMaxConversions, isConversion } from '../arrays/conversion.js'
@@ -34,12 +36,13 @@ import {
  * The document after a change, identical byte for byte to the result of mutate.ts and fold.ts. It is a view of a shared
  * buffer, so copy it to keep it.
  */
-export interface Spliced {
+export interface SplicedDocument {
   readonly document: Uint8Array
+  /** The fields that the change has set, from which the cached data is updated (view.ts). */
   readonly sets: readonly FieldSet[]
 }
 
-export interface SplicedEdits extends Spliced {
+export interface SplicedEdits extends SplicedDocument {
   readonly change: ChangeDelta
 }
 
@@ -54,7 +57,7 @@ interface ActorRow {
   readonly maxOp: number
 }
 
-/** The parts of the document before the fields. */
+/** The parts of a document before its fields: the table of actors (writers), and the heads (latest changes). */
 interface Preamble {
   readonly cursor: DocumentCursor
   readonly actors: readonly ActorRow[]
@@ -105,7 +108,7 @@ const newFieldValues = (
   return sets
 }
 
-/** Adds the operation id to each set of an array, because that id is the array's identity. */
+/** Adds the operation's id to each field that holds an array, because identity.ts identifies an array by that id. */
 const withArrayIds = (sets: FieldSet[], { actor, startOp }: Change): FieldSet[] => {
   for (let index = 0; index < sets.length; index++)
     if (isArrayScalar(sets[index]!.value)) sets[index] = { ...sets[index]!, id: { counter: startOp + index, actor } }
@@ -153,7 +156,7 @@ export const spliceEdits = (
   const seq = (actors.find(({ id }) => id === actor)?.seq ?? 0) + 1
   const change = { actor, seq, startOp, deps: heads.map(({ hash }) => hash), time: timeAfter?.(cursor.latestTime), ops }
   const { bytes, hash } = encodeChange(change)
-  const context = heads.map(({ actor: by, seq: last }) => ({ actor: by, seq: last }))
+  const context = heads.map(({ actor: headActor, seq: headSeq }) => ({ actor: headActor, seq: headSeq }))
   return {
     document: splice(preamble, targets, change, hash),
     sets: withArrayIds(sets, change),
@@ -185,7 +188,7 @@ export const spliceChange = (
   change: Change,
   hash: ChangeHash,
   context: ChangeContext,
-): Spliced | undefined => {
+): SplicedDocument | undefined => {
   const { ops } = change
   if (ops.length === 0 || ops.length > MAX_IN_PLACE_OPS || isConversion(change)) return undefined
   const preamble = readPreamble(document)
@@ -199,6 +202,7 @@ export const spliceChange = (
     targets.push(targetOf(action, key, (map) => map?.counter === obj?.counter && map?.actor === actor))
   }
   if (!findTargets(cursor, targets)) return undefined
+  // Each operation must name exactly the field's current value. Otherwise, concurrent values would have to be kept.
   for (const [index, { found }] of targets.entries()) {
     const { pred } = ops[index]!
     if (pred.length !== (found ? 1 : 0)) return undefined
@@ -216,7 +220,7 @@ const followsAllHeads = ({ actors, heads }: Preamble, change: Change, context: C
   change.deps.every((dep, index) => dep === heads[index]!.hash) &&
   context.every((dep) => (actors.find(({ id }) => id === dep.actor)?.seq ?? 0) >= dep.seq)
 
-const out = new ByteWriter(BLOCK_BYTES)
+const documentWriter = new ByteWriter(BLOCK_BYTES)
 const patch = new ByteWriter(256)
 
 /** Replaces the document's bytes `from`..`to` with the bytes `start`..`end` of `patch`. */
@@ -230,28 +234,29 @@ interface Patch {
 /** Builds the document after a change that sets the targets in order and has seen all heads. */
 const splice = (preamble: Preamble, targets: readonly FieldTarget[], change: Change, hash: ChangeHash): Uint8Array => {
   // A failed call may have left partial output.
-  out.clear()
+  documentWriter.clear()
   patch.clear()
   const { cursor, actors, actorsAt, actorsEnd } = preamble
   const { bytes } = cursor
   const maxOp = change.startOp + change.ops.length - 1
   const existingIndex = actors.findIndex(({ id }) => id === change.actor)
   const actorIndex = existingIndex < 0 ? actors.length : existingIndex
-  out.uint(existingIndex < 0 ? actors.length + 1 : actors.length)
-  out
+  // Copy the table of actors, with the author's row replaced or appended. The change becomes the only head.
+  documentWriter.uint(existingIndex < 0 ? actors.length + 1 : actors.length)
+  documentWriter
     .copy(bytes, actorsAt, actors[actorIndex]?.at ?? actorsEnd)
     .hex(change.actor)
     .uint(change.seq)
     .uint(maxOp)
-  if (existingIndex >= 0) out.copy(bytes, actors[actorIndex + 1]?.at ?? actorsEnd, actorsEnd)
-  out.uint(1).uint(actorIndex).uint(change.seq).hex(hash)
+  if (existingIndex >= 0) documentWriter.copy(bytes, actors[actorIndex + 1]?.at ?? actorsEnd, actorsEnd)
+  documentWriter.uint(1).uint(actorIndex).uint(change.seq).hex(hash)
   const patches = patchesOf(cursor, targets, change, actorIndex)
   let from = preamble.fieldsAt
   for (const { from: until, to, start, end } of patches) {
-    out.copy(bytes, from, until).part(patch, start, end)
+    documentWriter.copy(bytes, from, until).part(patch, start, end)
     from = to
   }
-  return out.copy(bytes, from, bytes.length).take()
+  return documentWriter.copy(bytes, from, bytes.length).take()
 }
 
 /** Returns the patches, sorted by offset. @param actorIndex the author's index in the table of actors */
@@ -271,6 +276,7 @@ const patchesOf = (
     if (action === 'inc') from = patchIncrements(counterAt(cursor, found!), actorIndex, value)
     else {
       if (!found) {
+        // A new field: raise the map's field count, and append the key with one operation at the end of the map.
         patch.uint(count + 1)
         patches.push({ from: countAt, to: firstAt, start, end: patch.length })
         start = patch.length
@@ -286,7 +292,7 @@ const patchesOf = (
   return patches.length < 2 ? patches : patches.sort((a, b) => a.from - b.from)
 }
 
-/** Writes a counter's increments, including a new one. Returns the offset at which they replace the old ones. */
+/** Writes a counter's increments, with a new one, to `patch`. Returns the offset of the old ones in the document. */
 const patchIncrements = ({ increments, incrementsAt }: EncodedCounter, actorIndex: number, by: number): number => {
   increments.set(actorIndex, (increments.get(actorIndex) ?? 0) + by)
   patch.uint(increments.size)

@@ -54,7 +54,6 @@ class TargetFinder implements FieldVisitor {
   }
 }
 
-/** Compares a key with an ASCII string. */
 const keyEquals = (bytes: Uint8Array, keyAt: number, keyLength: number, key: string): boolean => {
   if (keyLength !== key.length) return false
   for (let index = 0; index < keyLength; index++) if (bytes[keyAt + index] !== key.charCodeAt(index)) return false
@@ -67,8 +66,9 @@ export const isAscii = (text: string): boolean => {
 }
 
 /**
- * True if the field can be changed in place: it has at most one value, which is not a map and not part of its own map's
- * initial content. For an increment, the value must be an integer.
+ * True if the field can be changed in place. Its map must be outside any list and have no concurrent sibling. The field
+ * must have at most one value, which is not a map. An increment needs an integer. A set must not overwrite a value that
+ * the map was created with, because the general path has to remember such values (live.ts).
  */
 const canChangeInPlace = (target: FieldTarget): boolean => {
   const { action, found, fields } = target
@@ -130,8 +130,8 @@ export const countAfter = ({ value, increments }: EncodedCounter, by: number): n
 /** True if the map contains the field with this path. */
 export const isOnPath = (bytes: Uint8Array, map: MapPosition | undefined, path: readonly string[]): boolean => {
   if ((map?.depth ?? 0) !== path.length - 1) return false
-  for (let at = map; at; at = at.parent)
-    if (!keyEquals(bytes, at.keyAt, at.keyLength, path[at.depth - 1]!)) return false
+  for (let ancestor = map; ancestor; ancestor = ancestor.parent)
+    if (!keyEquals(bytes, ancestor.keyAt, ancestor.keyLength, path[ancestor.depth - 1]!)) return false
   return true
 }
 

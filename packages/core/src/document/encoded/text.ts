@@ -36,9 +36,9 @@ const OVERHEAD_BYTES = 384
 /** Larger writes take the next slower path, because they would waste much of a block. */
 const MAX_BYTES = BLOCK_BYTES / 2
 /** Up to this length, a loop is faster than a native call. */
-const FEW_BYTES = 48
+const MAX_LOOP_BYTES = 48
 
-/** Results share a block, which is replaced when it is full. */
+/** Results are views into a shared block of memory, which is replaced when it is full. */
 let memory = new ArrayBuffer(0)
 let block = new Uint8Array(memory)
 let blockAsBuffer = Buffer.from(memory)
@@ -54,7 +54,7 @@ const reserve = (count: number): void => {
 
 // Each `put` function writes at an offset, and returns the offset after its output.
 
-/** Writes a non-negative safe integer as LEB128. @param bound 0x40 for the signed form */
+/** Writes a non-negative safe integer as LEB128. @param bound 0x40 for signed LEB128, which needs a sign bit */
 const putInteger = (out: Uint8Array, start: number, value: number, bound = 0x80): number => {
   let at = start
   let rest = value
@@ -70,7 +70,7 @@ const putPair = (out: Uint8Array, at: number, first: number, second: number): nu
 }
 
 const putRange = (out: Uint8Array, at: number, bytes: Uint8Array, from: number, until: number): number => {
-  if (until - from > 4 * FEW_BYTES) out.set(bytes.subarray(from, until), at)
+  if (until - from > 4 * MAX_LOOP_BYTES) out.set(bytes.subarray(from, until), at)
   else for (let index = from; index < until; index++) out[at + index - from] = bytes[index]!
   return at + until - from
 }
@@ -83,7 +83,7 @@ const putHex = (out: Uint8Array, at: number, hex: string): number => {
 
 /** @param size the length of the text in UTF-8 bytes */
 const putText = (out: Uint8Array, at: number, text: string, size: number): number => {
-  if (size !== text.length || size > FEW_BYTES)
+  if (size !== text.length || size > MAX_LOOP_BYTES)
     blockAsBuffer.write(text, at, size, size === text.length ? 'latin1' : 'utf8')
   else for (let index = 0; index < size; index++) out[at + index] = text.charCodeAt(index)
   return at + size
@@ -98,8 +98,10 @@ const integerSize = (value: number, bound = 0x80): number => {
 /** The operation to write, and the offsets in the document that it needs. */
 interface Assignment {
   readonly document: Uint8Array
+  /** The field, with the operation that is overwritten. */
   readonly found: FieldPosition
   readonly text: string
+  /** The length of the text in UTF-8 bytes. */
   readonly size: number
   readonly actors: readonly ActorId[]
   /** The offset of each row in the table of actors, and of the table's end. */
@@ -127,10 +129,11 @@ export const spliceText = (
   const { value: text } = edit
   const path = keysOf(edit.path)
   if (path.length !== 1 || !isAscii(path[0]!)) return undefined
-  const size = text.length <= FEW_BYTES && isAscii(text) ? text.length : Buffer.byteLength(text)
+  const size = text.length <= MAX_LOOP_BYTES && isAscii(text) ? text.length : Buffer.byteLength(text)
   const neededBytes = OVERHEAD_BYTES + path[0]!.length + 2 * size + document.length
   if (neededBytes > MAX_BYTES) return undefined
   const cursor = new DocumentCursor(document)
+  // Read the table of actors (id, seq, maxOp). The new operation's number follows the highest one.
   const actors = new Array<ActorId>(cursor.uint())
   const rows = new Array<number>(actors.length + 1)
   let counter = 1
@@ -173,16 +176,18 @@ const writeChange = (assignment: Assignment): number => {
   const out = block
   const otherActorCount = found.actor === actorIndex ? 0 : 1
   const meta = size * 16 + STR
+  // One dependency (the document's head), the author, its sequence number, and the number of the operation.
   let at = putInteger(out, usedBytes + CONTENT_AT, 1)
   at = putRange(out, at, document, fieldsAt - HASH_BYTES, fieldsAt)
   at = putHex(out, putInteger(out, at, ACTOR_BYTES), actor)
   at = putInteger(out, putInteger(out, at, seq), counter)
-  // The message is empty.
+  // The time, an empty message, and the actor of the overwritten operation unless that is the author.
   at = putPair(out, putInteger(out, at, time, 0x40), 0, otherActorCount)
-  const other = rows[found.actor]!
-  if (otherActorCount > 0) at = putRange(out, putInteger(out, at, ACTOR_BYTES), document, other, other + ACTOR_BYTES)
+  const otherAt = rows[found.actor]!
+  if (otherActorCount > 0)
+    at = putRange(out, putInteger(out, at, ACTOR_BYTES), document, otherAt, otherAt + ACTOR_BYTES)
 
-  // The columns and their lengths. A top-level field has none for its object.
+  // The number of columns, then the id and length of each. A top-level field has no object columns.
   at = putPair(out, at, COLUMNS.length - (size > 0 ? 2 : 3), KEY)
   at = putInteger(out, at, 1 + integerSize(found.keyLength) + found.keyLength)
   at = putPair(out, putPair(out, at, INSERT, 1), ACTION, 2)
@@ -191,6 +196,7 @@ const writeChange = (assignment: Assignment): number => {
   at = putPair(out, putPair(out, at, PRED_COUNT, 2), PRED_ACTOR, 2)
   at = putPair(out, at, PRED_COUNTER, 1 + integerSize(found.counter, 0x40))
 
+  // The content of the columns, in the same order. Each has one value.
   at = putInteger(out, putInteger(out, at, ONE_VALUE), found.keyLength)
   at = putRange(out, at, document, found.keyAt, found.keyAt + found.keyLength)
   at = putPair(out, putInteger(out, at, 1), ONE_VALUE, SET)
@@ -212,6 +218,7 @@ const finishChunk = (end: number): { readonly bytes: Uint8Array; readonly digest
   return { bytes: new Uint8Array(memory, start, end - start), digest }
 }
 
+/** Writes the new document: the actors with the author's row updated, the new head, and the patched fields. */
 const writeDocument = (assignment: Assignment, digest: string): Uint8Array => {
   const { document, found, text, size, actors, rows, fieldsAt, actor, actorIndex, seq, counter, time } = assignment
   const out = block
