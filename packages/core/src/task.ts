@@ -22,14 +22,14 @@ export const deferred = <T = void>(): Deferred<T> => {
   return { promise, resolve, reject }
 }
 
-/** @param isHeld true to keep the process alive meanwhile */
-export const sleep = (clock: Pick<Clock, 'after'>, ms: number, isHeld = false): Promise<undefined> =>
+/** Resolves after `ms`. @param keepsAlive true to keep the process alive meanwhile */
+export const sleep = (clock: Pick<Clock, 'after'>, ms: number, keepsAlive = false): Promise<undefined> =>
   new Promise((resolve) => {
     const timer = clock.after(ms, () => resolve(undefined))
-    if (isHeld) timer.hold()
+    if (keepsAlive) timer.hold()
   })
 
-/** A pause that can be ended early. */
+/** A sleep that can be cut short: `over` resolves when the timer fires or `end` is called. */
 export interface Pause {
   readonly over: Promise<void>
   readonly end: () => void
@@ -72,7 +72,6 @@ export class WorkCounter {
     this.#idle = undefined
   }
 
-  /** Counts a step until it is over. */
   track<T>(step: Promise<T>): Promise<T> {
     this.enter()
     return step.finally(() => this.leave())
@@ -99,7 +98,7 @@ export class Task extends WorkCounter {
   #timer: Timer | undefined
   readonly #sleeps = new Set<Pause>()
   /** Created on first use, because most tasks need none. */
-  #abort: AbortController | undefined
+  #abortController: AbortController | undefined
   #isClosed = false
 
   constructor(clock: Pick<Clock, 'after'>) {
@@ -113,25 +112,21 @@ export class Task extends WorkCounter {
 
   /** For long steps: after {@link close}, its `throwIfAborted` throws `REPLICA_CLOSED`. */
   get signal(): AbortSignal {
-    this.#abort ??= new AbortController()
-    if (this.#isClosed) this.#abort.abort(closedError())
-    return this.#abort.signal
+    this.#abortController ??= new AbortController()
+    if (this.#isClosed) this.#abortController.abort(closedError())
+    return this.#abortController.signal
   }
 
-  /**
-   * Resolves after `ms`, or earlier at {@link wake} or {@link close}.
-   * @param isHeld true to keep the process alive meanwhile
-   */
-  async sleep(ms: number, isHeld = false): Promise<void> {
+  /** Resolves after `ms`, or at {@link wake} or {@link close}. `keepsAlive` keeps the process alive meanwhile. */
+  async sleep(ms: number, keepsAlive = false): Promise<void> {
     if (this.#isClosed) return
     const current = pause(this.#clock, ms)
-    if (isHeld) current.timer.hold()
+    if (keepsAlive) current.timer.hold()
     this.#sleeps.add(current)
     await current.over
     this.#sleeps.delete(current)
   }
 
-  /** Ends every sleep. */
   wake(): void {
     for (const { end } of this.#sleeps) end()
   }
@@ -159,7 +154,6 @@ export class Task extends WorkCounter {
     })
   }
 
-  /** Cancels the scheduled step. */
   cancel(): void {
     this.#timer?.cancel()
     this.#timer = undefined
@@ -170,7 +164,7 @@ export class Task extends WorkCounter {
     this.#isClosed = true
     this.cancel()
     this.wake()
-    this.#abort?.abort(closedError())
+    this.#abortController?.abort(closedError())
     return this.idle()
   }
 }

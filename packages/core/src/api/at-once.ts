@@ -11,15 +11,14 @@ import type { AnyData, Session } from './session.js'
 export type MaybePromise<T> = T | Promise<T>
 
 /**
- * Alternatives to `get`, `touch` and `replace` for adapters, if `sessions` has them. They return values instead of
- * promises if memory has the answer, and throw instead of rejecting. They are not for applications.
- *
+ * Variants of `get`, `touch` and `replace` that an implementation of the session API may offer to adapters. They return
+ * a value instead of a promise if the answer is in memory, and then throw instead of rejecting.
  * @internal
  */
 export interface AtOnce {
   getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined>
   touchNow<T extends object = AnyData>(id: string, options?: TouchOptions): MaybePromise<Session<T> | undefined>
-  /** @param isAssigned decides for each object, like the option `assigned`. Default: that option */
+  /** @param isAssigned tells assigned objects from edited ones. Default: derived from the option `assigned` */
   replaceNow<T extends object = AnyData>(
     id: string,
     next: T,

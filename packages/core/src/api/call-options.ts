@@ -28,6 +28,7 @@ import { END_REASONS, type EndReason } from '../record/lifetime.js'
 import { HANDLE_RULE, ID_RULE } from './session-id.js'
 import { WRITE_POSITION_RULE } from './write-position.js'
 
+// Sets of options that several calls share. `optional` takes a rule, a description, and the default in words.
 const TIMEOUT = {
   timeout: optional(DURATION_RULE, 'How long to wait for other regions', '`consistency.timeout`'),
 }
@@ -123,10 +124,9 @@ const LIFETIMES = {
 }
 
 export const LOCK_STEPS = ['take', 'keep', 'leave'] as const
-/** Must be shorter than the time after which a silent ticket loses its position in the lock queue. */
+/** Must be below `LOCK_TICKET_TTL_MS`, or a request would lose its place in the lock queue during its own poll. */
 const MAX_LOCK_POLL_MS = 1_000
 
-/** The default reason for ending a session. */
 export const DEFAULT_END_REASON = defaultsOf(END).reason
 
 /** The option tables, by the name of the type that is generated from each. */

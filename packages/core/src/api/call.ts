@@ -23,7 +23,7 @@ export class Call {
   readonly declaration: CallDeclaration
   /** The parameters in order, then the options. */
   readonly args: readonly unknown[]
-  /** Passed on to `replaceNow`: decides which objects the caller assigned rather than edited. */
+  /** Passed on to `replaceNow`. It tells the objects that the caller assigned from those that it edited in place. */
   readonly #isAssigned: IsAssigned | undefined
   #key: SessionKey | undefined
 
@@ -62,14 +62,12 @@ export class Call {
     return returns === 'new session' ? this.options?.subject : undefined
   }
 
-  /**
-   * Returns the same call with additional options. Options that are not an object are kept, so that validation fails.
-   */
-  with(added: object): Call {
+  /** Returns a copy with more options. If the options are not an object, returns this call, for validation to fail. */
+  with(extraOptions: object): Call {
     const { options, declaration } = this
     if (options !== undefined && (typeof options !== 'object' || options === null)) return this
     const args = [...this.args]
-    args[declaration.parameters.length] = Object.assign({}, options, added)
+    args[declaration.parameters.length] = Object.assign({}, options, extraOptions)
     const call = new Call(this.name, args, this.#isAssigned)
     call.#key = this.#key
     return call
@@ -99,15 +97,16 @@ export class Call {
 }
 
 /** Executes a call. It may return a value or a promise, and may throw. */
-export type Perform = (call: Call) => unknown
+export type PerformCall = (call: Call) => unknown
 
-type Methods = { readonly [name in CallName]: (...args: readonly unknown[]) => unknown }
+type CallMethods = { readonly [name in CallName]: (...args: readonly unknown[]) => unknown }
 
+/** The implementation of {@link SessionCalls}: each method wraps its arguments in a `Call`, and passes it on. */
 class ForwardingCalls {
-  static readonly #methods = {} as { -readonly [name in CallName]: Methods[name] }
-  readonly #perform: Perform
+  static readonly #methods = {} as { -readonly [name in CallName]: CallMethods[name] }
+  readonly #perform: PerformCall
 
-  constructor(perform: Perform) {
+  constructor(perform: PerformCall) {
     this.#perform = perform
   }
 
@@ -122,12 +121,13 @@ class ForwardingCalls {
 
   /** Executes a call, reusing the `Call` object unless `sessions` has overridden the method. */
   static execute(sessions: object, call: Call): unknown {
-    const method = (sessions as Methods)[call.name]
+    const method = (sessions as CallMethods)[call.name]
     const isInherited = method === ForwardingCalls.#methods[call.name] && #perform in sessions
     return isInherited ? sessions.#dispatch(call) : method.apply(sessions, call.args as unknown[])
   }
 
   static {
+    // Generates one method for each call. The object literal gives the function its name, for stack traces.
     for (const name of CALL_NAMES) {
       const { [name]: value } = {
         [name](this: ForwardingCalls, ...args: readonly unknown[]) {
@@ -142,5 +142,5 @@ class ForwardingCalls {
 
 /** A base class that forwards every method of the session API to one function. Subclasses add `lifetimes`. */
 export const SessionCalls = ForwardingCalls as unknown as new (
-  perform: Perform,
+  perform: PerformCall,
 ) => SessionApi & LockCalls & RecentEndsCall

@@ -23,16 +23,18 @@ interface CallTraits {
   readonly options?: keyof typeof CALL_OPTIONS
   /** The kind of result. `session?` may be undefined, and a `new session` has a new id. */
   readonly returns: 'session' | 'session?' | 'new session' | 'boolean' | 'number' | 'receipt' | 'ends' | 'list'
-  /** `one`: one session. `many`: all sessions, or those of a subject. */
+  /** `one` if the call concerns one session, `many` if it concerns all sessions or all of one subject (user). */
   readonly about: 'one' | 'many'
   /** True if the call changes sessions. */
   readonly changes: boolean
-  /** The scope that a token needs. */
+  /** The scope that a client's access token needs. */
   readonly scope: 'read' | 'write' | 'admin'
   /**
-   * Where a client may retry the call after a lost connection. `freely`: on any server, which executes it again.
-   * `anywhere`: on any server, but the first one replays its stored answer. `same server`: only on the server that
-   * stored the answer. `never`: the call depends on the lost connection.
+   * Where a client may retry the call after a lost connection:
+   * - `freely`: on any server, which executes it again.
+   * - `anywhere`: on any server. The original server replays its stored answer, and another one executes it again.
+   * - `same server`: only on the server that stored the answer.
+   * - `never`: the call depends on the lost connection.
    */
   readonly repeat: 'freely' | 'anywhere' | 'same server' | 'never'
   /** The regions that it may wait for: as many as its option `read` or `write` asks for, `any`, or `none`. */
@@ -96,7 +98,7 @@ const TRAITS: { readonly [name in CallName]: CallTraits } = {
 
 export const CALL_NAMES = Object.keys(TRAITS) as readonly CallName[]
 
-/** Gives all declarations the same hidden class, because every call reads one. */
+/** Lists the fields one by one, so that all declarations share one V8 hidden class. Every call reads one of them. */
 const declarationOf = (name: CallName): CallDeclaration => {
   const { parameters, options, returns, about, changes, scope, repeat, waits, ignoresTimeout = false } = TRAITS[name]
   const table = optionTable<Options>(options === undefined ? {} : CALL_OPTIONS[options])
@@ -107,10 +109,7 @@ export const CALLS = Object.fromEntries(CALL_NAMES.map((name) => [name, declarat
   readonly [name in CallName]: CallDeclaration
 }
 
-/**
- * Checks the names and values of a call's options.
- * @throws INVALID_OPTION
- */
+/** Checks the names and values of a call's options. @throws INVALID_OPTION */
 export const checkCall = (name: CallName, options: object | undefined): void => {
   const table = CALLS[name].options
   if (options !== undefined) {
@@ -120,7 +119,7 @@ export const checkCall = (name: CallName, options: object | undefined): void => 
   } else if (table.required.length > 0) checkOptions({}, table, name)
 }
 
-/** The option by which a server tags a call with its client. Clients do not send it. */
+/** An internal option, in which a server notes the client that a call came from. Clients do not send it. */
 export const CALLER: unique symbol = Symbol('sojourn.caller')
 
 /** The value may be any object, and is only compared by identity. */
@@ -128,11 +127,10 @@ export interface TaggedWithCaller {
   readonly [CALLER]?: object
 }
 
-/** Returns the client that a call is tagged with, if any. */
 export const callerOf = (options: object | undefined): object | undefined =>
   (options as TaggedWithCaller | undefined)?.[CALLER]
 
-/** The option that names the shard for which another process ends many sessions. Not for applications. */
+/** An internal option that limits a call about many sessions to one shard, when it is forwarded to another process. */
 export const SHARD: unique symbol = Symbol('sojourn.shard')
 
 export const shardOptionOf = (options: object | undefined): number | undefined =>

@@ -1,6 +1,4 @@
-/**
- * The session object that callers receive from a replica or a client. It decodes its data and login on first access.
- */
+/** The session object that callers receive from a replica or a client. It decodes data and login on first access. */
 
 import type { Authenticated, Session } from './session.js'
 import { type SessionKey, sessionKey } from './session-id.js'
@@ -23,7 +21,7 @@ export interface SessionSource {
   readonly createdAt: number
   readonly expiresAt: number
   readonly lastUsedAt: number
-  /** True if somebody logged in, or the device was named. */
+  /** True if the session has login details: a user has logged in, or a device label was given. */
   readonly isNamed: boolean
   /** Called until it succeeds, then never again. */
   data(): unknown
@@ -34,16 +32,15 @@ export interface SessionSource {
   now?(): number | undefined
   /** See {@link LazySession.opensUntil}. */
   opensUntil(): number | undefined
-  /** In milliseconds, if it is known. */
   idleTimeoutMs?(): number | undefined
 }
 
 /**
- * A session whose data is created on first access, because many callers of a write never read it. To users it looks
+ * A session whose data is decoded on first access, because many callers of a write never read it. To users it looks
  * like a plain object.
  *
- * All sessions share their getters. Otherwise each would get its own hidden class, which is larger than the session and
- * delays its garbage collection.
+ * All instances share the same getter functions. Otherwise each instance would get its own V8 hidden class, which is
+ * larger than the session and delays its garbage collection.
  */
 export class LazySession<T extends object> implements Session<T> {
   declare readonly id: string
@@ -59,7 +56,7 @@ export class LazySession<T extends object> implements Session<T> {
   #handle: SessionKey | undefined
   /** Undefined until the first access. */
   #data: unknown
-  #identity: LoginInfo | undefined
+  #cachedLogin: LoginInfo | undefined
 
   constructor(source: SessionSource) {
     this.#source = source
@@ -86,8 +83,8 @@ export class LazySession<T extends object> implements Session<T> {
   }
 
   /**
-   * @internal The time from which the id no longer opens the session, milliseconds since the epoch; undefined if it is
-   * not superseded. Caches must not return the session for this id after it.
+   * @internal If a rotation has replaced this id: the end of its grace period, in milliseconds since the epoch. Caches
+   * must not return the session for this id after that time.
    */
   get opensUntil(): number | undefined {
     return this.#source.opensUntil()
@@ -99,21 +96,20 @@ export class LazySession<T extends object> implements Session<T> {
   }
 
   /**
-   * @internal True if a touch would write nothing, because the last renewal still lasts long enough (see
-   * `renewIdleDeadline`).
+   * @internal True if a touch would write nothing, because the deadline is still a whole idle timeout away.
    * @param idleTimeoutMs the idle timeout that the touch asks for. Default: the current one
    */
   isRenewed(idleTimeoutMs = this.idleTimeoutMs): boolean {
     const now = this.#source.now?.()
     if (idleTimeoutMs === undefined || now === undefined || idleTimeoutMs !== this.idleTimeoutMs) return false
-    const leftMs = this.expiresAt - Math.max(now, this.lastUsedAt)
+    const remainingMs = this.expiresAt - Math.max(now, this.lastUsedAt)
     // No renewal lasts longer than twice the timeout. A later deadline comes from a wrong clock, and a touch fixes it.
-    return leftMs >= idleTimeoutMs && leftMs <= 2 * idleTimeoutMs
+    return remainingMs >= idleTimeoutMs && remainingMs <= 2 * idleTimeoutMs
   }
 
   get #login(): LoginInfo {
-    this.#identity ??= this.#source.identity()
-    return this.#identity
+    this.#cachedLogin ??= this.#source.identity()
+    return this.#cachedLogin
   }
 
   /** Shows the data in `console.log`, instead of a getter. */

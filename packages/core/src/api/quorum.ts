@@ -8,7 +8,7 @@ import { formatValue, quotedList } from '../errors/wording.js'
 /** How many regions must store a write or answer a read, including this one. */
 export type Level = 'local' | 'majority' | 'all' | number
 
-/** The number of regions for a level. @throws INVALID_OPTION */
+/** Returns how many of the cluster's `members` (its regions) a level needs. @throws INVALID_OPTION */
 export const regionsNeeded = (level: Level, members: number, option: string): number => {
   if (level === 'local') return 1
   if (level === 'majority') return Math.floor(members / 2) + 1
@@ -21,13 +21,15 @@ export const regionsNeeded = (level: Level, members: number, option: string): nu
   )
 }
 
-/** The state of a quorum call, as an immutable value. */
+/** The answers that a quorum read or write has received so far. Immutable. */
 export interface Tally {
+  /** The number of regions that must answer. */
   readonly need: number
   /** The regions that answered, without duplicates, starting with this one. */
   readonly answered: readonly string[]
   /** The regions that can no longer answer. */
   readonly failed: readonly string[]
+  /** The number of regions in the cluster. */
   readonly members: number
 }
 
@@ -48,7 +50,6 @@ export const withAnswer = (tally: Tally, region: string): Tally =>
     ? tally
     : { ...tally, answered: [...tally.answered, region], failed: tally.failed.filter((r) => r !== region) }
 
-/** Marks a region as unable to answer. */
 export const withFailure = (tally: Tally, region: string): Tally =>
   tally.answered.includes(region) || tally.failed.includes(region)
     ? tally
@@ -59,20 +60,20 @@ export const verdictOf = (tally: Tally): Verdict =>
 
 /**
  * Builds the QUORUM_UNMET error.
- * @param write true for a write, which is durable in this region despite the error
+ * @param isWrite true for a write, which is durable in this region despite the error
  * @param result the result of the write; if it is a session, it is attached to the error
  */
-export const quorumUnmet = (tally: Tally, write: boolean, result?: unknown): SojournError =>
+export const quorumUnmet = (tally: Tally, isWrite: boolean, result?: unknown): SojournError =>
   new SojournError(
     'QUORUM_UNMET',
     `${tally.answered.length} of the ${tally.need} regions needed answered in time (${quotedList(tally.answered)})${
-      write ? '. The write is durable here and will spread' : ''
+      isWrite ? '. The write is durable here and will spread' : ''
     }`,
     {
       need: tally.need,
       got: tally.answered.length,
       regions: tally.answered,
-      mayHaveApplied: write,
+      mayHaveApplied: isWrite,
       session: typeof result === 'object' ? result : undefined,
     },
   )

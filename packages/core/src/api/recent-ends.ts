@@ -10,9 +10,9 @@ import type { SessionKey } from './session-id.js'
 export const MAX_RECENT_ENDS = 8_192
 
 export interface RecentEnds {
-  /** One position for each shard, to pass as the option `since` of the next call. */
+  /** One opaque cursor for each shard, to pass as the option `since` of the next call. */
   readonly positions: readonly string[]
-  /** The sessions that have ended or expired since the given positions. Undefined if these are unknown or too old. */
+  /** The sessions that ended or expired after `since`. Undefined if the cursors in `since` are unknown or too old. */
   readonly handles?: readonly SessionKey[] | undefined
 }
 

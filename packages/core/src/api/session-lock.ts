@@ -1,7 +1,10 @@
 /**
- * The protocol of the session lock, which lets the requests of one session run one at a time (ADR 50). Each request has
- * a random ticket, and calls `turn` to take, keep and leave the lock. Middleware and the shard's owner share these
- * answers and time limits.
+ * The protocol of the session lock, which makes the requests of one session run one at a time (ADR 50). Middleware is
+ * the caller, and the process that runs the session's shard keeps the queue. A request identifies itself by a random
+ * ticket, and makes the call `turn` with one of three steps:
+ * 1. `take` polls until the lock is granted. The option `place` repeats the position that the last poll returned.
+ * 2. `keep` renews the lock while the request runs.
+ * 3. `leave` releases the lock, or leaves the queue.
  */
 
 import type { TurnOptions } from '../options/options.generated.js'
@@ -11,9 +14,8 @@ import type { SessionKey } from './session-id.js'
 export const GRANTED = 0
 
 /**
- * The answer to `keep` if the shard's owner did not grant the lock itself, but took the shard over and accepted the
- * holder's assertion that it has the lock. Only callers that pass it as their `place` receive it, because older ones
- * expect {@link GRANTED}.
+ * The answer to `keep` after the shard has moved, if its new owner has accepted the holder's claim to the lock. A
+ * caller passes this value as `place` to show that it understands it; older callers receive {@link GRANTED}.
  */
 export const REASSERTED = 2
 
@@ -35,9 +37,9 @@ export const LOCK_GRACE_MS = 1_000
 /** For adapters, not for applications. */
 export interface LockCalls {
   /**
-   * Takes, keeps or leaves the lock of a session. Every step is idempotent.
-   * @returns {@link GRANTED}. Otherwise, `take` returns the ticket's position, which the next `take` passes as `place`,
-   * and `keep` returns any other number
+   * Runs one step of the lock protocol. Every step is idempotent.
+   * @returns {@link GRANTED}. Otherwise, `take` returns the ticket's position in the queue, and `keep` returns
+   * {@link REASSERTED}, {@link DESTROYED}, or another number if the lock is lost
    * @throws OVERLOADED; LINK_VERSION if the session is run by a version without locks
    */
   turn(handle: SessionKey, options: TurnOptions): Promise<number>

@@ -25,10 +25,7 @@ export type AnyData = any
 export interface Session<T extends object = Data> {
   /** The bearer secret that opens the session. */
   readonly id: string
-  /**
-   * The public name of the session: 32 hex digits, which never change and are safe for logs and tokens. See
-   * `sessionKey`.
-   */
+  /** The session's public name (see `sessionKey`): 32 hex digits that never change, safe for logs and tokens. */
   readonly handle: SessionKey
   /** Deep-frozen, with sorted keys, and the same in every region. */
   readonly data: Readonly<T>
@@ -36,10 +33,7 @@ export interface Session<T extends object = Data> {
   readonly createdAt: number
   /** The first millisecond at which the session is expired, unless it is renewed. */
   readonly expiresAt: number
-  /**
-   * The time of the last recorded use, milliseconds since the epoch. Uses within `session.touchGranularity` are not
-   * recorded.
-   */
+  /** The last recorded use, in milliseconds since the epoch. Uses within `session.touchGranularity` are skipped. */
   readonly lastUsedAt: number
   /** The user who logged in, if any. */
   readonly subject?: string
@@ -47,9 +41,7 @@ export interface Session<T extends object = Data> {
   readonly device?: string
   /** The time and method of the login. */
   readonly auth?: Authenticated
-  /**
-   * The position of the last commit, for the option `after` of `get` in another region. It can be stored in a cookie.
-   */
+  /** A token for the last write, safe for cookies. Pass it as `after` to `get` to read that write in any region. */
   readonly written?: string | undefined
   /**
    * Milliseconds until `expiresAt` by the store's clock, which may differ from this machine's. Use it as the life of a

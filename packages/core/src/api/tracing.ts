@@ -16,21 +16,15 @@ interface TracedCall {
 
 const channel = node?.getBuiltinModule?.('node:diagnostics_channel')?.tracingChannel?.<unknown, TracedCall>('sojourn')
 
-/**
- * Lists are not traced, because their consumer decides how long they take, and `recentEnds` is a poll that belongs to
- * no request.
- */
-const TRACED = CALL_NAMES.filter((name) => CALLS[name].returns !== 'list' && name !== 'recentEnds')
+/** Lists are not traced, because their consumer sets their pace. `recentEnds` is a poll that belongs to no request. */
+const TRACED_CALLS = CALL_NAMES.filter((name) => CALLS[name].returns !== 'list' && name !== 'recentEnds')
 
 export const hasTracer = (): boolean => channel?.hasSubscribers === true
 
-/**
- * Makes and traces a call; only for use while `hasTracer()` is true. A synchronous call also emits all events, so
- * `asyncEnd` ends every span.
- */
+/** Runs and traces a call. Check `hasTracer()` first. A synchronous call emits `asyncEnd` too, which ends its span. */
 export const traceCall = (operation: CallName, perform: () => unknown): unknown => {
-  if (!TRACED.includes(operation)) return perform()
-  const { start, end, asyncStart, asyncEnd, error: failure } = channel!
+  if (!TRACED_CALLS.includes(operation)) return perform()
+  const { start, end, asyncStart, asyncEnd, error: errorChannel } = channel!
   const message: TracedCall = { operation }
   const finish = <T>(result: T): T => {
     asyncStart.publish(message)
@@ -40,7 +34,7 @@ export const traceCall = (operation: CallName, perform: () => unknown): unknown 
   const fail = (error: unknown): never => {
     const code = isSojournError(error) ? error.code : 'OTHER'
     message.error = Object.assign(new Error(code), { code })
-    failure.publish(message)
+    errorChannel.publish(message)
     throw finish(error)
   }
   const run = () => {
@@ -65,8 +59,8 @@ export const traceCall = (operation: CallName, perform: () => unknown): unknown 
  */
 export const withTraces = <T extends object>(sessions: T): T => {
   const methods = Object.getPrototypeOf(sessions) as Record<string, (...args: unknown[]) => unknown>
-  for (const operation of TRACED) {
-    // Where `getNow` exists, `get` calls it, and likewise for the others of `AtOnce`.
+  for (const operation of TRACED_CALLS) {
+    // `get` calls `getNow` where that exists, so wrapping `getNow` traces both. Likewise for `touch` and `replace`.
     const name = `${operation}Now` in methods ? `${operation}Now` : operation
     const value = (...args: unknown[]) =>
       hasTracer()

@@ -1,6 +1,6 @@
 /**
- * Identifies a write that one process of a region forwards to the owner of a shard. The owner stores the id, so that a
- * write which is retried after a failure or a handover is applied only once.
+ * Identifies a write that one process of a region forwards to the process that runs the shard. The receiver stores the
+ * id, so that a write which is retried after a failure or a handover is applied only once.
  */
 
 export interface WriteId {
@@ -14,13 +14,13 @@ export interface WriteId {
   readonly isRepeated?: boolean | undefined
   /** For a login or rotation: the new id or secret. The caller chooses it, because stores do not keep secrets. */
   readonly newId?: string | undefined
-  /** For an update with a function: its latest run, which all attempts share. It never leaves the calling process. */
+  /** For `update` with a draft function: the function's latest run, shared by all retries. It is never sent. */
   readonly draft?: { run?: unknown } | undefined
 }
 
 export const CALLER_BYTES = 8
 
-/** The option that carries the id. Not for applications. */
+/** The internal option that carries a {@link WriteId}. */
 export const WRITE_ID: unique symbol = Symbol('sojourn.write-id')
 
 export const writeIdOf = (options: object | undefined): WriteId | undefined =>

@@ -14,7 +14,7 @@ export const isPositionToken = (text: string): boolean => TOKEN_PATTERN.test(tex
 /** The option rule for position tokens. Errors do not show the value, because it may be an id. */
 export const WRITE_POSITION_RULE = secretOption(textRule('the `written` of a session', isPositionToken))
 
-/** A commit, by its original feed and sequence. */
+/** A commit, named by the feed of the store that made it and its sequence number there. */
 export interface WritePosition {
   readonly feed: FeedId
   readonly sequence: number
@@ -39,8 +39,8 @@ export const includesWrite = (written: string, after: string): boolean => {
   return feed !== undefined && feed === wantedFeed && Number.parseInt(digits, 36) >= Number.parseInt(wantedDigits, 36)
 }
 
-/** The option by which a server passes on the position at which its client read the session. Not for applications. */
+/** An internal option that makes a write conditional: the position at which the client read the session. */
 export const READ_AT: unique symbol = Symbol('sojourn.read-at')
 
-/** Returns the position that the session must still have, if any. Otherwise the write fails with SESSION_CHANGED. */
+/** Returns the {@link READ_AT} position, if any. If the session has changed since, the write gets SESSION_CHANGED. */
 export const readAtOf = (options: object): string | undefined => (options as { readonly [READ_AT]?: string })[READ_AT]

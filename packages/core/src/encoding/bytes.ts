@@ -1,13 +1,13 @@
-/** `ByteWriter` and `ByteReader`, on which all of Sojourn's binary formats are built. */
-import type { ErrorCode } from '../errors/errors.js'
-import { SojournError } from '../errors/errors.js'
-import { nibble } from './hex.js'
-
 /**
+ * `ByteWriter` and `ByteReader`, on which all of Sojourn's binary formats are built.
+ *
  * The encodings are LEB128 integers (as in DWARF and WebAssembly), length-prefixed bytes, and UTF-8. The reader checks
  * each length against the remaining input and the caller's limit before it copies anything, and accepts only the
  * shortest encoding of an integer.
  */
+import type { ErrorCode } from '../errors/errors.js'
+import { SojournError } from '../errors/errors.js'
+import { nibble } from './hex.js'
 
 /** Up to this length, strings are first tried as ASCII, which is faster than the native UTF-8 codec. */
 const SHORT_TEXT_CHARS = 48
@@ -34,6 +34,7 @@ export class ByteWriter {
     return this.#end - this.#start
   }
 
+  /** Extends the content by `count` bytes, and returns their offset. It may replace `#memory` and `#bytes`. */
   #reserve(count: number): number {
     if (this.#end + count > this.#memory.length) this.#grow(count)
     const at = this.#end
@@ -43,6 +44,7 @@ export class ByteWriter {
 
   #grow(count: number): void {
     const content = this.#memory.subarray(this.#start, this.#end)
+    // A buffer that `take` has used is followed by a block of the initial size. Any other doubles.
     const preferredBytes = this.#start === 0 ? 2 * this.#memory.length : this.#initialBytes
     this.#buffer = new ArrayBuffer(Math.max(content.length + count, preferredBytes))
     this.#bytes = Buffer.from(this.#buffer)
@@ -68,10 +70,7 @@ export class ByteWriter {
     return this.#leb128(value, 0x40)
   }
 
-  /**
-   * Writes seven bits at a time until the rest is within `bound`. The mask is exact for all safe integers, and far
-   * faster than `%`.
-   */
+  /** Writes seven bits at a time until the rest is within `bound`. Masking is exact here, and far faster than `%`. */
   #leb128(value: number, bound: number): this {
     let at = this.#reserve(MAX_INTEGER_BYTES)
     const memory = this.#memory
@@ -98,7 +97,6 @@ export class ByteWriter {
     return this
   }
 
-  /** Writes a range of bytes. */
   copy(bytes: Uint8Array, from: number, until: number): this {
     let at = this.#reserve(until - from)
     const memory = this.#memory
@@ -108,31 +106,29 @@ export class ByteWriter {
   }
 
   /** Copies a range of another writer's content. */
-  part(inner: ByteWriter, from: number, until: number): this {
-    if (until - from <= MAX_LOOP_COPY_BYTES) return this.copy(inner.#memory, inner.#start + from, inner.#start + until)
-    return this.raw(new Uint8Array(inner.#buffer, inner.#start + from, until - from))
+  part(other: ByteWriter, from: number, until: number): this {
+    if (until - from <= MAX_LOOP_COPY_BYTES) return this.copy(other.#memory, other.#start + from, other.#start + until)
+    return this.raw(new Uint8Array(other.#buffer, other.#start + from, until - from))
   }
 
-  /** Removes the content. */
   clear(): void {
     this.#end = this.#start
   }
 
   /** Moves another writer's content here. */
-  append(inner: ByteWriter): this {
-    this.part(inner, 0, inner.length)
-    inner.clear()
+  append(other: ByteWriter): this {
+    this.part(other, 0, other.length)
+    other.clear()
     return this
   }
 
-  /** Writes length-prefixed bytes. */
   bytes(bytes: Uint8Array): this {
     return this.uint(bytes.length).raw(bytes)
   }
 
   /** Moves another writer's content here, with its length. */
-  nested(inner: ByteWriter): this {
-    return this.uint(inner.length).append(inner)
+  nested(other: ByteWriter): this {
+    return this.uint(other.length).append(other)
   }
 
   /** Writes a string as length-prefixed UTF-8. */
@@ -159,7 +155,7 @@ export class ByteWriter {
     return this
   }
 
-  /** Writes a short string if it is ASCII. */
+  /** Writes a string and returns true if it is ASCII. Otherwise, writes nothing and returns false. */
   #tryAscii(value: string): boolean {
     const at = this.#reserve(value.length)
     const memory = this.#memory
@@ -186,9 +182,9 @@ export class ByteWriter {
 
   /** Returns a copy of the content in its own memory, and clears the writer. */
   finish(): Uint8Array {
-    const out = this.#memory.slice(this.#start, this.#end)
+    const result = this.#memory.slice(this.#start, this.#end)
     this.clear()
-    return out
+    return result
   }
 
   /** Moves the content into other memory, and returns a view of it there. */
@@ -205,10 +201,10 @@ export class ByteWriter {
    * short-lived results, because keeping one keeps the whole pool alive.
    */
   toPooledBytes(): Uint8Array {
-    const out = Buffer.allocUnsafe(this.length)
-    this.#bytes.copy(out, 0, this.#start, this.#end)
+    const result = Buffer.allocUnsafe(this.length)
+    this.#bytes.copy(result, 0, this.#start, this.#end)
     this.clear()
-    return out
+    return result
   }
 
   /**
@@ -217,9 +213,9 @@ export class ByteWriter {
    */
   take(): Uint8Array {
     if (this.length * MIN_TAKES_PER_BLOCK > this.#initialBytes) return this.finish()
-    const out = new Uint8Array(this.#buffer, this.#start, this.length)
+    const result = new Uint8Array(this.#buffer, this.#start, this.length)
     this.#start = this.#end
-    return out
+    return result
   }
 }
 
@@ -255,7 +251,7 @@ export const afterUint = (bytes: Uint8Array, at: number): number => {
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /** Up to this length, a text is read without a call into C++. */
-const TINY_TEXT = 12
+const TINY_TEXT_BYTES = 12
 
 // biome-ignore format: one argument for each byte
 const tinyText = (b: Uint8Array, at: number): string =>
@@ -277,6 +273,7 @@ export class ByteReader {
     return this.#at
   }
 
+  /** The number of unread bytes. */
   get left(): number {
     return this.#buffer.length - this.#at
   }
@@ -323,10 +320,10 @@ export class ByteReader {
       const byte = this.u8()
       const low = byte & 0x7f
       if (byte < 0x80) {
+        // A last byte that only repeats the sign of the previous byte is redundant.
         if (count > 1 && ((low === 0 && (previous & 0x40) === 0) || (low === 0x7f && (previous & 0x40) !== 0)))
           this.fail('an integer is not in its shortest form')
-        // The sign is applied together with the last seven bits. Applied later, the sum could already be beyond 2^53
-        // and rounded.
+        // Apply the sign with the last seven bits. Applied afterwards, the sum could exceed 2^53 and be rounded.
         value += (low & 0x40 ? low - 0x80 : low) * scale
         if (!Number.isSafeInteger(value)) this.fail('an integer is beyond 2^53')
         return value
@@ -352,7 +349,6 @@ export class ByteReader {
     return this.#buffer.subarray(at, this.#at)
   }
 
-  /** Skips `count` bytes. */
   skip(count: number): void {
     if (count > this.left) this.fail(`${count} bytes are announced, ${this.left} are left`)
     this.#at += count
@@ -383,7 +379,7 @@ export class ByteReader {
     const end = this.#at + size
     for (let at = this.#at; at < end; at++) if (this.#buffer[at]! >= 0x80) return undefined
     const text =
-      size <= TINY_TEXT && this.left >= TINY_TEXT
+      size <= TINY_TEXT_BYTES && this.left >= TINY_TEXT_BYTES
         ? tinyText(this.#buffer, this.#at).slice(0, size)
         : this.#buffer.toString('latin1', this.#at, end)
     this.#at = end
@@ -397,7 +393,7 @@ export class ByteReader {
     return this.#buffer.toString('hex', at, this.#at)
   }
 
-  /** Fails if there are bytes left. */
+  /** Asserts that the whole input has been read. */
   end(): void {
     if (this.left !== 0) this.fail(`${this.left} bytes are left over`)
   }

@@ -3,7 +3,7 @@
 /** Returns the value of a lower-case hex digit. It avoids a branch, which the CPU would mispredict for hashes. */
 export const nibble = (code: number): number => (code & 0x0f) + 9 * (code >> 6)
 
-/** Hex digits of a 32-bit word. */
+/** The number of hex digits in a 32-bit word. */
 export const WORD_DIGITS = 8
 
 /** Parses eight lower-case hex digits as a signed word. */

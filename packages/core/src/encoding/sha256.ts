@@ -17,13 +17,13 @@ const primes = (count: number): number[] => {
 }
 
 /** The round constants. They are computed on first use, because Node.js never needs them. */
-let constants: readonly number[] | undefined
+let roundConstants: readonly number[] | undefined
 
 const rotateRight = (word: number, bits: number): number => (word >>> bits) | (word << (32 - bits))
 
 /** @example sha256(new TextEncoder().encode('abc')) // 'ba7816bf…' */
 export const sha256 = (message: Uint8Array): string => {
-  constants ??= primes(64).map((prime) => fraction(Math.cbrt(prime)))
+  roundConstants ??= primes(64).map((prime) => fraction(Math.cbrt(prime)))
   const state = primes(8).map((prime) => fraction(Math.sqrt(prime)))
   const blocks = Math.ceil((message.length + 1 + LENGTH_BYTES) / BLOCK_BYTES)
   const padded = new DataView(new ArrayBuffer(blocks * BLOCK_BYTES))
@@ -34,16 +34,16 @@ export const sha256 = (message: Uint8Array): string => {
   for (let start = 0; start < padded.byteLength; start += BLOCK_BYTES) {
     for (let at = 0; at < 16; at++) words[at] = padded.getInt32(start + 4 * at)
     for (let at = 16; at < 64; at++) {
-      const [near, far] = [words[at - 15]!, words[at - 2]!]
-      const first = rotateRight(near, 7) ^ rotateRight(near, 18) ^ (near >>> 3)
-      const second = rotateRight(far, 17) ^ rotateRight(far, 19) ^ (far >>> 10)
-      words[at] = words[at - 16]! + first + words[at - 7]! + second
+      const [w15, w2] = [words[at - 15]!, words[at - 2]!]
+      const sigma0 = rotateRight(w15, 7) ^ rotateRight(w15, 18) ^ (w15 >>> 3)
+      const sigma1 = rotateRight(w2, 17) ^ rotateRight(w2, 19) ^ (w2 >>> 10)
+      words[at] = words[at - 16]! + sigma0 + words[at - 7]! + sigma1
     }
     let [a, b, c, d, e, f, g, h] = state as [number, number, number, number, number, number, number, number]
     for (let at = 0; at < 64; at++) {
-      const chosen = (e & f) ^ (~e & g)
+      const choice = (e & f) ^ (~e & g)
       const sum =
-        h + (rotateRight(e, 6) ^ rotateRight(e, 11) ^ rotateRight(e, 25)) + chosen + constants[at]! + words[at]!
+        h + (rotateRight(e, 6) ^ rotateRight(e, 11) ^ rotateRight(e, 25)) + choice + roundConstants[at]! + words[at]!
       const majority = (a & b) ^ (a & c) ^ (b & c)
       const next = sum + (rotateRight(a, 2) ^ rotateRight(a, 13) ^ rotateRight(a, 22)) + majority
       h = g

@@ -7,7 +7,7 @@ import type { Timer } from '../ports/ports.js'
 import { systemClock } from '../ports/system.js'
 import { printWarning } from './warning.js'
 
-/** The time in which an app without middleware can create its next part, whose findings then join the same warning. */
+/** How long to wait for more findings, so that those of all components that an app creates appear in one warning. */
 const COLLECT_MS = 2_000
 
 /** The value is true once the finding has been printed. Findings are constant texts, which bounds the map. */

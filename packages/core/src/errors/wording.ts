@@ -6,7 +6,7 @@ const MAX_UNKNOWN_CHARS = 15
 /** A name may have one typo per this many characters. In shorter names, only the case may differ. */
 const CHARS_PER_TYPO = 3
 
-/** Quotes a name from outside, so that it cannot be read as part of the sentence. */
+/** Quotes an untrusted name, so that it cannot be read as part of the sentence. */
 export const quoted = (name: string): string => JSON.stringify(name)
 
 /** Formats names as `"eu", "us"`. */
@@ -46,8 +46,8 @@ export const isThenable = (value: unknown): value is PromiseLike<unknown> =>
 export const withoutPassword = (text: string): string => {
   // Search only up to the last `@`. Otherwise the regular expression would backtrack from every colon.
   const end = text.lastIndexOf('@') + 1
-  const hidden = text.slice(0, end).replace(/(:\/\/?|\/\/|:(?![\\/])).*@/s, '$1…@') + text.slice(end)
-  return hidden.replace(/(password\s*=\s*).*/is, '$1…')
+  const masked = text.slice(0, end).replace(/(:\/\/?|\/\/|:(?![\\/])).*@/s, '$1…@') + text.slice(end)
+  return masked.replace(/(password\s*=\s*).*/is, '$1…')
 }
 
 /** Returns the name that was probably meant, allowing for a different case and a few typos, or undefined. */
@@ -67,18 +67,18 @@ export const nearestName = (name: string, names: Iterable<string>): string | und
 
 /** The number of letters to add, remove, change or swap (optimal string alignment distance). */
 const editDistance = (a: string, b: string): number => {
-  let beforeLast: number[] = []
-  let last = Array.from({ length: b.length + 1 }, (_, index) => index)
+  let twoRowsUp: number[] = []
+  let previousRow = Array.from({ length: b.length + 1 }, (_, index) => index)
   for (let i = 1; i <= a.length; i++) {
     const row = [i]
     for (let j = 1; j <= b.length; j++) {
-      const changed = last[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1)
+      const substitutionCost = previousRow[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1)
       const isSwap = i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1]
-      const swapped = isSwap ? beforeLast[j - 2]! + 1 : changed
-      row.push(Math.min(last[j]! + 1, row[j - 1]! + 1, changed, swapped))
+      const swapCost = isSwap ? twoRowsUp[j - 2]! + 1 : substitutionCost
+      row.push(Math.min(previousRow[j]! + 1, row[j - 1]! + 1, substitutionCost, swapCost))
     }
-    beforeLast = last
-    last = row
+    twoRowsUp = previousRow
+    previousRow = row
   }
-  return last[b.length]!
+  return previousRow[b.length]!
 }

@@ -1,7 +1,9 @@
 /**
- * A session's credentials are the hashes of the secrets that open it. A rotation adds a new secret and supersedes the
- * presented one, which stays valid for a grace period. Superseded secrets are remembered, so that the reuse of a stolen
- * id can be detected. Regions can rotate concurrently, and merge the results.
+ * A session's credentials are the hashes of the secrets that open it. A secret is the second half of a session id.
+ *
+ * A rotation adds a new secret and supersedes the one that the caller presented, which stays valid for a grace period.
+ * Superseded secrets are remembered, so that the reuse of a stolen id can be detected. Regions can rotate concurrently,
+ * and merge the results.
  */
 
 import { KEY_BYTES, type SecretHash } from '../api/session-id.js'
@@ -21,33 +23,35 @@ const UNTIL_BYTES = 8
 const ENTRY_BYTES = UNTIL_OFFSET + UNTIL_BYTES
 
 /**
- * The number of entries, including the floor, that a rotation usually keeps. Superseded secrets are dropped first,
- * oldest first. A dropped secret is refused like an unknown one, and is not reported as reused.
+ * The number of entries that a rotation usually keeps, including the floor (see below). Superseded secrets are dropped
+ * first, oldest first. A dropped secret is refused like an unknown one, and is not reported as reused.
  */
 const MAX_CREDENTIALS = 32
-/** Tabs that rotate concurrently each get a secret. Up to this many, none is dropped before its tab can use it. */
+/** Browser tabs that rotate concurrently each get a secret. Up to this many are safe from pruning for `FRESH_MS`. */
 export const MAX_FRESH_SECRETS = 128
 const FRESH_MS = 60_000
 /** The maximum number of secrets after a merge of partitioned regions. The next rotation prunes them. */
 const MAX_MERGED_CREDENTIALS = 1_024
 
 /**
- * The floor is a time before which only the listed secrets are valid. It keeps a dropped secret from coming back from a
- * region that still has it. It is stored as an entry with a zero hash, whose `until` decreases as the floor rises,
- * because earlier versions, which have no floors, keep the lower `until` in a merge.
+ * The floor is the latest `added` time of any dropped secret. A merge ignores a secret up to that time unless this side
+ * still lists it, so that a dropped secret cannot come back from another region.
+ *
+ * The floor is stored as an entry with this zero hash, and `until = MAX_SAFE_INTEGER - floor`. Earlier versions know no
+ * floors, but keep the lower `until` in a merge, and so the higher floor.
  */
 const FLOOR = '0'.repeat(2 * KEY_BYTES)
 const floorEntry = (floor: number): Credential => ({ secret: FLOOR, added: 0, until: Number.MAX_SAFE_INTEGER - floor })
 const floorOf = (all: readonly Credential[]): number => {
-  const entry = all.find(({ secret }) => secret === FLOOR)
-  return entry === undefined ? -1 : Number.MAX_SAFE_INTEGER - entry.until
+  const stored = all.find(({ secret }) => secret === FLOOR)
+  return stored === undefined ? -1 : Number.MAX_SAFE_INTEGER - stored.until
 }
 
 interface Credential {
   readonly secret: SecretHash
   /** Milliseconds since the epoch. */
   readonly added: number
-  /** Milliseconds since the epoch; 0: not superseded. */
+  /** The end of its grace period, in milliseconds since the epoch; 0 if it is not superseded. */
   readonly until: number
 }
 
@@ -56,20 +60,20 @@ const compareCredentials = (a: Credential, b: Credential): number =>
 
 const decode = (credentials: Credentials): Credential[] => {
   const buffer = Buffer.from(credentials.buffer, credentials.byteOffset, credentials.byteLength)
-  const out: Credential[] = []
+  const entries: Credential[] = []
   for (let at = 0; at < buffer.length; at += ENTRY_BYTES)
-    out.push({
+    entries.push({
       secret: buffer.toString('hex', at, at + KEY_BYTES),
       added: buffer.readDoubleLE(at + ADDED_OFFSET),
       until: buffer.readDoubleLE(at + UNTIL_OFFSET),
     })
-  return out
+  return entries
 }
 
 /** Sorts and encodes credentials into a new buffer. */
 const encode = (all: readonly Credential[]): Credentials => {
-  const kept = [...all].sort(compareCredentials).slice(-MAX_MERGED_CREDENTIALS)
-  for (const { secret, added, until } of kept) writer.hex(secret).f64(added).f64(until)
+  const sorted = [...all].sort(compareCredentials).slice(-MAX_MERGED_CREDENTIALS)
+  for (const { secret, added, until } of sorted) writer.hex(secret).f64(added).f64(until)
   return writer.finish()
 }
 
@@ -91,8 +95,8 @@ export const credentialsFault = (bytes: Uint8Array): string | undefined => {
       if (compareHashes(buffer, other, at) === 0) return 'a credential appears twice'
     if (at === 0) continue
     // The order must be exact, so that equal states have equal bytes.
-    const before = at - ENTRY_BYTES
-    const order = buffer.readDoubleLE(before + ADDED_OFFSET) - added || compareHashes(buffer, before, at)
+    const previousAt = at - ENTRY_BYTES
+    const order = buffer.readDoubleLE(previousAt + ADDED_OFFSET) - added || compareHashes(buffer, previousAt, at)
     if (order >= 0) return 'credentials are not in order'
   }
   return undefined
@@ -116,10 +120,10 @@ export const splitCredentials = (
 
 /** Combines the two parts of a record. An earlier version may have merged each of them separately. */
 export const combineCredentials = (latest: Credentials, earlier: Credentials): Credentials => {
-  const all = new Map(decode(earlier).map((each) => [each.secret, each]))
-  for (const each of decode(latest)) {
-    const until = earlierExpiry(each.until, all.get(each.secret)?.until ?? 0)
-    all.set(each.secret, { ...each, until })
+  const all = new Map(decode(earlier).map((entry) => [entry.secret, entry]))
+  for (const entry of decode(latest)) {
+    const until = earlierExpiry(entry.until, all.get(entry.secret)?.until ?? 0)
+    all.set(entry.secret, { ...entry, until })
   }
   return encode([...all.values()])
 }
@@ -144,10 +148,7 @@ const sameBytes = (a: Uint8Array, b: Uint8Array): boolean => {
 /** `reused`: the secret was superseded, and its grace is over. */
 export type SecretMatch = 'open' | 'unknown' | 'reused'
 
-/**
- * Checks if a secret opens a session at `now`. All hashes are compared, in constant time.
- * @param secret undefined for an id without one
- */
+/** Checks if a secret (undefined for an id without one) opens a session. Compares all hashes, in constant time. */
 export const matchSecret = (
   credentials: Credentials | undefined,
   secret: SecretHash | undefined,
@@ -155,30 +156,29 @@ export const matchSecret = (
 ): SecretMatch => {
   if (credentials === undefined || secret === undefined) return credentials === secret ? 'open' : 'unknown'
   for (let byte = 0; byte < KEY_BYTES; byte++)
-    PRESENTED[byte] = (nibble(secret.charCodeAt(2 * byte)) << 4) | nibble(secret.charCodeAt(2 * byte + 1))
-  let found = -1
-  for (let at = 0; at < credentials.length; at += ENTRY_BYTES) if (differenceAt(credentials, at) === 0) found = at
-  if (found < 0) return 'unknown'
-  for (let byte = 0; byte < UNTIL_BYTES; byte++) PRESENTED[byte] = credentials[found + UNTIL_OFFSET + byte]!
-  const until = PRESENTED_UNTIL.getFloat64(0, true)
+    scratch[byte] = (nibble(secret.charCodeAt(2 * byte)) << 4) | nibble(secret.charCodeAt(2 * byte + 1))
+  let matchAt = -1
+  for (let at = 0; at < credentials.length; at += ENTRY_BYTES) if (differenceAt(credentials, at) === 0) matchAt = at
+  if (matchAt < 0) return 'unknown'
+  for (let byte = 0; byte < UNTIL_BYTES; byte++) scratch[byte] = credentials[matchAt + UNTIL_OFFSET + byte]!
+  const until = scratchView.getFloat64(0, true)
   return until === 0 || now < until ? 'open' : 'reused'
 }
 
-/** Shared, so that reading a session allocates nothing. */
-const PRESENTED = new Uint8Array(KEY_BYTES)
-const PRESENTED_UNTIL = new DataView(PRESENTED.buffer)
+/** Holds the presented hash, and then the `until` of its entry. Shared, so that reading a session allocates nothing. */
+const scratch = new Uint8Array(KEY_BYTES)
+const scratchView = new DataView(scratch.buffer)
 
 /** Returns 0 if the hash at this position equals the presented one. Takes constant time. */
 const differenceAt = (credentials: Credentials, at: number): number => {
   let difference = 0
-  for (let byte = 0; byte < KEY_BYTES; byte++) difference |= credentials[at + byte]! ^ PRESENTED[byte]!
+  for (let byte = 0; byte < KEY_BYTES; byte++) difference |= credentials[at + byte]! ^ scratch[byte]!
   return difference
 }
 
 /**
- * The time from which a valid secret no longer opens the session, milliseconds since the epoch; undefined if it is not
- * superseded.
- * @param secretOf called only if a secret of the session was superseded, which is rare
+ * Returns the end of a secret's grace period, in milliseconds since the epoch; undefined if it is not superseded.
+ * @param secretOf returns the secret. It is called only if the session has a superseded one, which is rare
  */
 export const opensUntil = (
   credentials: Credentials | undefined,
@@ -186,7 +186,7 @@ export const opensUntil = (
 ): number | undefined => {
   if (credentials === undefined || !hasSupersededSecret(credentials)) return undefined
   const secret = secretOf()
-  const found = decode(credentials).find((each) => each.secret === secret)
+  const found = decode(credentials).find((entry) => entry.secret === secret)
   return found === undefined || found.until === 0 ? undefined : found.until
 }
 
@@ -201,7 +201,7 @@ const isJustIssued = ({ added, until }: Credential, now: number): boolean => unt
 /** True if the session has the maximum number of fresh secrets, so that another rotation must wait. */
 export const hasMaxFreshSecrets = (credentials: Credentials, now: number): boolean =>
   credentials.length >= MAX_FRESH_SECRETS * ENTRY_BYTES &&
-  decode(credentials).filter((each) => isJustIssued(each, now)).length >= MAX_FRESH_SECRETS
+  decode(credentials).filter((entry) => isJustIssued(entry, now)).length >= MAX_FRESH_SECRETS
 
 /** Rotations that are closer together may be parallel requests of one client, whatever their grace. */
 const PARALLEL_MS = 1_000
@@ -213,14 +213,11 @@ const PARALLEL_MS = 1_000
 export const isForked = (credentials: Credentials, presented: SecretHash, graceMs: number): boolean => {
   const all = decode(credentials)
   const own = all.find(({ secret }) => secret === presented)
-  // The secrets after a superseded one may be its own successors.
+  // Only a secret that is not superseded counts: the later secrets of a superseded one may be its own successors.
   return own?.until === 0 && all.some(({ added }) => added > own.added + Math.max(graceMs, PARALLEL_MS))
 }
 
-/**
- * Supersedes the secret `presented` with `next`. The old one stays valid for `graceMs`, but never longer than it
- * already was.
- */
+/** Replaces the secret `presented` with `next`. The old one stays valid for `graceMs`, unless it expires earlier. */
 export const supersede = (
   credentials: Credentials,
   presented: SecretHash,
@@ -233,18 +230,21 @@ export const supersede = (
   const before = decode(credentials)
   const latest = before.reduce((time, { added }) => Math.max(time, added), 0)
   const all = [
-    ...before.map((each) => (each.secret === presented ? { ...each, until: earlierExpiry(each.until, until) } : each)),
+    ...before.map((entry) =>
+      entry.secret === presented ? { ...entry, until: earlierExpiry(entry.until, until) } : entry,
+    ),
     // Later than all earlier secrets even if the clock is behind, so that the older ones are dropped first.
     { secret: next, added: Math.max(now, latest + 1), until: 0 },
   ]
   if (all.length <= MAX_CREDENTIALS) return encode(all)
-  const isFresh = (each: Credential) => isJustIssued(each, now) || (each.secret === presented && each.until > now)
+  // Never prune a secret that was just issued, or the presented one during its grace period: a client may still use it.
+  const isFresh = (entry: Credential) => isJustIssued(entry, now) || (entry.secret === presented && entry.until > now)
   return encode(prune(all, now, isFresh))
 }
 
 /** Drops expired secrets first, then those in their grace period, then the rest, oldest first. Fresh ones are kept. */
 const prune = (all: readonly Credential[], now: number, isFresh: (credential: Credential) => boolean): Credential[] => {
-  const keepPriority = (each: Credential) => (isFresh(each) ? 3 : each.until === 0 ? 2 : now < each.until ? 1 : 0)
+  const keepPriority = (entry: Credential) => (isFresh(entry) ? 3 : entry.until === 0 ? 2 : now < entry.until ? 1 : 0)
   const secrets = all
     .filter(({ secret }) => secret !== FLOOR)
     .sort((a, b) => keepPriority(b) - keepPriority(a) || compareCredentials(b, a))
@@ -263,15 +263,17 @@ const earlierExpiry = (a: number, b: number): number => (a === 0 ? b : b === 0 ?
 export const joinCredentials = (a: Credentials | undefined, b: Credentials | undefined): Credentials | undefined => {
   if (a === undefined || b === undefined) return a ?? b
   if (Buffer.compare(a, b) === 0) return a
-  const [mine, others] = [decode(a), decode(b)]
-  const [floor, theirFloor] = [floorOf(mine), floorOf(others)]
-  const known = new Set(others.map(({ secret }) => secret))
+  const [ourEntries, theirEntries] = [decode(a), decode(b)]
+  const [ourFloor, theirFloor] = [floorOf(ourEntries), floorOf(theirEntries)]
+  const theirSecrets = new Set(theirEntries.map(({ secret }) => secret))
   const joined = new Map<SecretHash, Credential>()
-  for (const each of mine)
-    if (each.secret === FLOOR || each.added > theirFloor || known.has(each.secret)) joined.set(each.secret, each)
-  for (const theirs of others) {
+  // Keep a secret that only one side has, unless it is at or below the other side's floor: that side has dropped it.
+  for (const entry of ourEntries)
+    if (entry.secret === FLOOR || entry.added > theirFloor || theirSecrets.has(entry.secret))
+      joined.set(entry.secret, entry)
+  for (const theirs of theirEntries) {
     const ours = joined.get(theirs.secret)
-    if (ours === undefined && theirs.secret !== FLOOR && theirs.added <= floor) continue
+    if (ours === undefined && theirs.secret !== FLOOR && theirs.added <= ourFloor) continue
     joined.set(
       theirs.secret,
       ours
@@ -283,6 +285,6 @@ export const joinCredentials = (a: Credentials | undefined, b: Credentials | und
         : theirs,
     )
   }
-  const out = encode([...joined.values()])
-  return Buffer.compare(out, a) === 0 ? a : out
+  const encoded = encode([...joined.values()])
+  return Buffer.compare(encoded, a) === 0 ? a : encoded
 }

@@ -1,7 +1,7 @@
 /**
- * A cutoff ends all sessions of a subject (a user) that logged in up to a given stamp, apart from listed exceptions.
- * `endSubject` and `endOthers` write one, so that they also end sessions that this region has not received yet. This
- * file merges, applies and encodes cutoffs.
+ * A cutoff is "log out everywhere": it ends all sessions of a subject (a user) that logged in up to a given stamp (a
+ * hybrid-clock time), apart from listed exceptions. `endSubject` and `endOthers` write one, so that they also end
+ * sessions that this region has not received yet. This file merges, applies and encodes cutoffs.
  */
 import { hash } from 'node:crypto'
 import { KEY_BYTES, type SessionKey } from '../api/session-id.js'
@@ -43,27 +43,24 @@ export interface Cutoff {
  * others did not know about.
  */
 const MAX_CUTOFF_ENTRIES = 1_024
-/** The maximum number of entries up to which a region adds its own. */
+/** A region refuses to grow a cutoff beyond this many entries. Only merges can exceed it. */
 export const MAX_OWN_ENTRIES = 64
-/** The limit of exceptions in one cutoff. */
 export const MAX_EXCEPT = 256
 
-/**
- * The key of the record with a subject's cutoffs. It cannot be a session's key, because it is not the hash of an id.
- */
+/** The key of the record with a subject's cutoffs. No session can have it, because it is not the hash of an id. */
 export const cutoffKey = (subject: SubjectHash): SessionKey =>
   hash('sha256', `sojourn cutoff of ${subject}`, 'hex').slice(0, 2 * KEY_BYTES)
 
-/** True if `by` ends every session that the entry ends. Transitive, so the order of merging does not matter. */
-const isCovered = (entry: CutoffEntry, by: CutoffEntry): boolean =>
-  entry.horizon <= by.horizon &&
-  compareStamps(entry.stamp, by.stamp) <= 0 &&
-  by.except.every((exception) => isSparedBy(entry, exception))
+/** True if `other` ends every session that the entry ends. Transitive, so the order of merging does not matter. */
+const isCovered = (entry: CutoffEntry, other: CutoffEntry): boolean =>
+  entry.horizon <= other.horizon &&
+  compareStamps(entry.stamp, other.stamp) <= 0 &&
+  other.except.every((exception) => isSparedBy(entry, exception))
 
 /** True if the entry does not end this session either, because it was authenticated later or is an exception. */
 const isSparedBy = ({ stamp, except }: CutoffEntry, { key, since }: SparedSession): boolean => {
   if (since && compareStamps(since, stamp) > 0) return true
-  const own = except.find((each) => each.key === key)
+  const own = except.find((exception) => exception.key === key)
   return own !== undefined && (own.since === undefined || (since !== undefined && compareStamps(since, own.since) >= 0))
 }
 
@@ -75,6 +72,7 @@ const withoutRedundant = (entries: readonly CutoffEntry[]): CutoffEntry[] => {
   return all.filter(
     (entry, index) =>
       entry.horizon >= latest &&
+      // Of two entries that cover each other, the later one in the order stays.
       !all.some((by, byIndex) => by !== entry && isCovered(entry, by) && (!isCovered(by, entry) || byIndex > index)),
   )
 }
@@ -167,7 +165,6 @@ const readException = (reader: ByteReader, readStamp: (reader: ByteReader) => St
   return { key, since: reader.flag() ? readStamp(reader) : undefined }
 }
 
-/** Adds an entry to the cutoffs of a subject. */
 export const withCutoff = (before: Cutoff | undefined, subject: SubjectHash, entry: CutoffEntry): Cutoff => ({
   subject,
   entries: withoutRedundant([...(before?.entries ?? []), entry]),

@@ -1,7 +1,7 @@
 /**
- * Decides how a login, a rotation or a cutoff changes a record. Like those in record/decide.ts, the functions are pure:
- * the store commits their result. A cutoff ends all sessions that a user logged in to before a given time. In requests,
- * `stamps` is this region's writer id for new timestamps.
+ * Decides how a login, a rotation of the id, or a cutoff (cutoff.ts) changes a record. Like those in record/decide.ts,
+ * the functions are pure: the store commits their result. In requests, `stamps` is this region's writer id for new
+ * timestamps, and `renewal` says how to renew the idle deadline.
  */
 
 import type { SecretHash, SessionKey } from '../api/session-id.js'
@@ -16,7 +16,7 @@ import { type CutoffEntry, MAX_OWN_ENTRIES, withCutoff } from './cutoff.js'
 import { type NewIdentity, newIdentity, type SubjectHash } from './identity.js'
 import { withProviderSession } from './provider-session.js'
 
-/** Logs a user in: a new secret, a subject and a new limit in one commit. All previous secrets become invalid. */
+/** Logs a user in: a new secret, a subject and a new lifetime in one commit. All previous secrets become invalid. */
 export const elevateSession = (
   current: SessionRecord | undefined,
   now: number,
@@ -76,13 +76,12 @@ export const rotateSecret = (
 
 const partsOf = ({ idle, limit, identity, others }: LiveRecord): RecordParts => ({ idle, limit, identity, others })
 
-/** The tombstone of a session that a cutoff ends. It is the same in every region. */
+/** The tombstone (the record of an ended session) that a cutoff leaves. It is the same in every region. */
 const tombstoneFor = (record: LiveRecord, { reason, stamp }: CutoffEntry): EndedRecord => ({
   kind: 'ended',
   end: { reason, stamp, horizon: record.limit.horizon },
 })
 
-/** Ends a session to which a cutoff applies. */
 export const endByCutoff = (key: SessionKey, record: LiveRecord, entry: CutoffEntry): Decision => {
   const next = tombstoneFor(record, entry)
   return { next, item: { type: 'end', key, end: next.end }, event: { name: 'ended', reason: entry.reason } }
@@ -108,7 +107,10 @@ export const addCutoff = (
 
 const endOf = ({ reason, stamp, horizon }: CutoffEntry): End => ({ reason, stamp, horizon })
 
-/** Creates the session that succeeds another one under a new id. The caller must also end the old one. */
+/**
+ * Creates a session under a new key that takes over from `current`, for a login or rotation that cannot keep the key,
+ * as when middleware chose the id. The caller must also end the old session.
+ */
 export const createSuccessorSession = (
   current: SessionRecord | undefined,
   now: number,

@@ -15,7 +15,7 @@ import { MAX_ACR_BYTES, MAX_AMR, MAX_AMR_BYTES, MAX_DEVICE_BYTES } from './login
 /** The first 16 bytes of an HMAC of the subject under a key of the cluster, as 32 hex digits. */
 export type SubjectHash = string
 
-/** The user, time and method of a login. In a merge, the later login wins whole, with its limit and credentials. */
+/** The user, time and method of a login. In a merge, the later login wins, with its lifetime and credentials. */
 export interface Authentication {
   readonly stamp: Stamp
   /** Undefined if nobody logged in, and only the device was named. */
@@ -53,6 +53,7 @@ const truncateLabel = (text: string | null | undefined, maxBytes: number): strin
   // A UTF-16 code unit takes at least one byte, so no more than this can fit.
   const bytes = Buffer.from(text?.slice(0, maxBytes).toWellFormed() ?? '')
   let end = Math.min(bytes.length, maxBytes)
+  // Step back over UTF-8 continuation bytes, so that no character is cut in half.
   while (end < bytes.length && (bytes[end]! & 0xc0) === 0x80) end--
   return end === 0 ? undefined : bytes.toString('utf8', 0, end)
 }
@@ -165,15 +166,15 @@ export const sameIdentity = (a: Identity | undefined, b: Identity | undefined): 
   (compareAuthentications(a?.authentication, b?.authentication) === 0 &&
     Buffer.compare(a?.credentials ?? NO_BYTES, b?.credentials ?? NO_BYTES) === 0)
 
-const hex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? NO_BYTES).toString('hex')
+const toHex = (bytes: Uint8Array | undefined): string => Buffer.from(bytes ?? NO_BYTES).toString('hex')
 
 /** Serializes an identity for the record's version hash. Empty if there is none. */
 export const identityText = (identity: Identity | undefined): string => {
   if (identity === undefined) return ''
   const { authentication, credentials } = identity
   const { stamp, subject = '', details } = authentication ?? {}
-  const loginText = stamp ? `${stampText(stamp)} ${subject} ${hex(details)}` : ''
-  return ` identity ${loginText} ${hex(credentials)}`
+  const loginText = stamp ? `${stampText(stamp)} ${subject} ${toHex(details)}` : ''
+  return ` identity ${loginText} ${toHex(credentials)}`
 }
 
 /** The identity of a new login or session. */

@@ -10,7 +10,7 @@ export const MAX_SID_CHARS = 512
 export const MAX_SUBJECT_CHARS = 256
 
 /**
- * The prefix of the subject of a reused Redis or Memcached key (ADR 33). Such a subject is not a user, so it needs no
- * `subjectKey`.
+ * When a deleted Redis or Memcached key is set again, its new session is found through a subject with this prefix (ADR
+ * 33). Such a subject is not a user, so it needs no `subjectKey`.
  */
 export const KEY_SUBJECT = '\0key:'

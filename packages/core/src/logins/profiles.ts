@@ -3,9 +3,7 @@ import type { Duration } from '../options/duration.js'
 
 /** The timeouts of a profile, for `session` of `openReplica`, `create` and `elevate`. */
 export interface Profile {
-  /**
-   * The inactivity timeout. Sessions can live longer by `session.touchGranularity`; set that to 0 for an exact timeout.
-   */
+  /** The inactivity timeout. Sessions can live longer by `session.touchGranularity`, unless that is set to 0. */
   readonly idleTimeout: Duration
   /** The overall timeout, which is exact. A new login restarts it. */
   readonly maxLifetime: Duration

@@ -1,7 +1,9 @@
 /**
  * Supports OpenID Connect back-channel logouts, which name the identity provider's session (`sid`). A session's record
- * stores the `sid` of its login, and a tombstone maps each `sid` to its subject. Earlier versions keep both record
- * parts without understanding them, and take the larger bytes in a merge.
+ * stores the hashed `sid` of its login, and a separate record maps each `sid` to its subject (user). That record has
+ * the form of a tombstone, so that it is replicated and purged like one.
+ *
+ * Both are optional parts of a record, which earlier versions keep unread and merge by taking the larger bytes.
  */
 
 import { KEY_BYTES } from '../api/session-id.js'
@@ -27,6 +29,7 @@ const LOGIN_TAG = 8
 /** The tag of the part in a `sid`'s tombstone: the subject, by which the index finds the sessions. */
 const SUBJECT_TAG = 9
 
+// Offsets in the login's part. The stamp comes first and is big endian, so the later login has the larger bytes.
 const COUNT_AT = 8
 const ACTOR_AT = COUNT_AT + 4
 const SESSION_AT = ACTOR_AT + KEY_BYTES
@@ -43,7 +46,6 @@ const loginPart = ({ time, count, actor }: Stamp, session: ProviderSession): Uin
 const withPart = (others: OtherParts | undefined, tag: number, bytes: Uint8Array): OtherParts =>
   new Map([...(others ?? []), [tag, bytes] as const].sort(([a], [b]) => a - b))
 
-/** Adds the provider's session of the login to a record. */
 export const withProviderSession = (record: LiveRecord, session: ProviderSession | undefined): LiveRecord => {
   const { idle, limit, identity, others } = record
   const { authentication } = identity ?? {}

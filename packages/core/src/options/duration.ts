@@ -1,6 +1,4 @@
-/**
- * Parses durations such as `'30m'` for options, and warns about numbers that were probably not meant as milliseconds.
- */
+/** Parses durations such as `'30m'` for options, and warns about numbers that were probably meant in another unit. */
 import { SojournError } from '../errors/errors.js'
 import { warnOnce } from '../errors/warning.js'
 import { formatValue } from '../errors/wording.js'
@@ -36,21 +34,21 @@ export const DURATION_ALLOWED =
   "milliseconds (1 or more) or a number with a unit, such as '90s', '30m', '1.5h', '7 days'"
 
 /** One or more numbers with units: `1h 30m`. */
-const PARTS = /(\d+(?:\.\d+)?)\s*([a-z]+)\s*/giy
+const PART_PATTERN = /(\d+(?:\.\d+)?)\s*([a-z]+)\s*/giy
 const MAX_CHARS = 100
 
 const parseDurationText = (text: string): number | undefined => {
   const trimmed = text.trim()
   if (trimmed.length > MAX_CHARS) return undefined
-  let [ms, end] = [0, 0]
-  for (const [part, count, unit] of trimmed.matchAll(PARTS)) {
+  let [ms, parsedChars] = [0, 0]
+  for (const [part, count, unit] of trimmed.matchAll(PART_PATTERN)) {
     // In other notations, a capital M means a month.
     const name = unit === 'M' ? '' : unit!.toLowerCase()
     if (!Object.hasOwn(UNIT_MS, name)) return undefined
     ms += Number(count) * UNIT_MS[name as Unit]
-    end += part.length
+    parsedChars += part.length
   }
-  return end === trimmed.length ? ms : undefined
+  return parsedChars === trimmed.length ? ms : undefined
 }
 
 /** Returns the duration in whole milliseconds, at least 1, or undefined if it is invalid. */
@@ -59,11 +57,7 @@ export const durationMs = (value: unknown): number | undefined => {
   return typeof ms === 'number' && ms >= 1 && ms <= MAX_MS ? Math.round(ms) : undefined
 }
 
-/**
- * Returns the duration in whole milliseconds, at least 1.
- * @param option the option's path, for the error
- * @throws INVALID_OPTION
- */
+/** Like {@link durationMs}, but throws INVALID_OPTION. @param option the option's path, for the error */
 export const parseDuration = (value: unknown, option: string): number => {
   const ms = durationMs(value)
   if (ms === undefined)
@@ -76,7 +70,7 @@ export const optionalDuration = (value: unknown, option: string): number | undef
   value === undefined ? undefined : parseDuration(value, option)
 
 /** A lower number was most likely meant as seconds or minutes. */
-const SHORT_MS = 1_000
+const SUSPICIOUSLY_SHORT_MS = 1_000
 
 interface Timeouts {
   readonly idleTimeout?: unknown
@@ -107,7 +101,7 @@ export const printShortWarning = (warning: string | undefined): void => {
   if (warning !== undefined) warnOnce('SOJOURN_SHORT_TIMEOUT', warning)
 }
 
-const isShort = (value: unknown): value is number => typeof value === 'number' && value < SHORT_MS
+const isShort = (value: unknown): value is number => typeof value === 'number' && value < SUSPICIOUSLY_SHORT_MS
 
 const warningText = (option: string, value: number): string =>
   `${option}: ${value} is ${value} milliseconds; for ${value} minutes write '${value}m'`

@@ -10,7 +10,7 @@ import { DURATION_ALLOWED, type Duration, durationMs } from './duration.js'
 import { checkOption, checkOptions, type OptionRule, type OptionTable, refuseOption } from './options.js'
 
 /** Marks a rule, so that errors never show the value. */
-export const secretOption = <Given, Set>(rule: OptionRule<Given, Set>): OptionRule<Given, Set> => ({
+export const secretOption = <Given, Setting>(rule: OptionRule<Given, Setting>): OptionRule<Given, Setting> => ({
   ...rule,
   isSecret: true,
 })
@@ -53,9 +53,7 @@ export const DURATION_RULE: OptionRule<Duration, number> = {
   read: (given) => durationMs(given)!,
 }
 
-/**
- * Like {@link DURATION_RULE}, but refuses a small number without a unit, which was probably meant as seconds or days.
- */
+/** Like {@link DURATION_RULE}, but refuses a small bare number, which was probably meant as seconds or days. */
 export const longDurationRule = (minMs: number, example: string): OptionRule<Duration, number> => ({
   ...DURATION_RULE,
   allowed: `a number with a unit, such as '${example}', or ${minMs} milliseconds or more`,
@@ -106,7 +104,7 @@ export const choiceRule = <C extends string>(choices: readonly C[]): OptionRule<
   words: choices,
 })
 
-/** Accepts an object from the application that has these methods. */
+/** Accepts an implementation of a port, such as a clock or a sink: an object that has these methods. */
 export const portRule = (...methods: readonly string[]): OptionRule => ({
   allowed: `an object with ${methods.join(', ')}`,
   type: 'object',
@@ -146,8 +144,8 @@ export const listRule = <Given>(
   kind: 'list',
   takes: (value, option, owner) => {
     if (!Array.isArray(value) || value.length < min) return false
-    value.forEach((each, index) => {
-      checkOption(each, `${option}.${index}`, item, owner)
+    value.forEach((element, index) => {
+      checkOption(element, `${option}.${index}`, item, owner)
     })
     return true
   },

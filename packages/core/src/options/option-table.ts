@@ -7,22 +7,21 @@ import { tableRule, wholeNumberRule } from './option-rules.js'
 import { checkOptions, type OptionRule, type OptionTable, optionTable } from './options.js'
 
 /** A declared option. Its unit is part of its name, or of its value (`'30m'`). */
-export interface Option<in Given = never, out Set = unknown, out Required extends boolean = boolean>
-  extends OptionRule<Given, Set> {
+export interface Option<in Given = never, out Setting = unknown, out Required extends boolean = boolean>
+  extends OptionRule<Given, Setting> {
   /** The description for documentation, help and docstrings, without its full stop. */
   readonly about: string
   /** The default, as a caller would write it, if there is one. */
   readonly fallback: unknown
-  /** Describes the behaviour without a default value. */
+  /** For an option without `fallback`: what happens if it is omitted, in words for the documentation. */
   readonly otherwise: string | undefined
   readonly isRequired: Required
   /** True if it must be the same in all regions: see {@link shared}. */
   readonly isShared?: boolean
-  /** The name of a group's generated type, if it has one in which all members are present. */
+  /** For a group: the name of an additional generated type, in which all of its options are present. */
   readonly named?: string
 }
 
-/** The options of one object, by name. */
 export interface Options {
   readonly [name: string]: Option
 }
@@ -45,27 +44,25 @@ export type SettingsOf<T extends Options> = {
 
 /**
  * Declares an option with a default.
- *
  * @example option(DURATION_RULE, '5s', 'A peer whose clock is off by more is refused')
  */
-export const option = <Given, Set>(
-  rule: OptionRule<Given, Set>,
+export const option = <Given, Setting>(
+  rule: OptionRule<Given, Setting>,
   fallback: NoInfer<Given>,
   about: string,
-): Option<Given, Set, false> => ({ ...rule, about, fallback, otherwise: undefined, isRequired: false })
+): Option<Given, Setting, false> => ({ ...rule, about, fallback, otherwise: undefined, isRequired: false })
 
-/**
- * Declares an optional value without a default.
- * @param otherwise describes the behaviour without it, after "Default:"
- */
-export const optional = <Given, Set>(
-  rule: OptionRule<Given, Set>,
+/** Declares an option without a default. @param otherwise says what happens if it is omitted, after "Default:" */
+export const optional = <Given, Setting>(
+  rule: OptionRule<Given, Setting>,
   about: string,
   otherwise?: string,
-): Option<Given, Set | undefined, false> => ({ ...rule, about, fallback: undefined, otherwise, isRequired: false })
+): Option<Given, Setting | undefined, false> => ({ ...rule, about, fallback: undefined, otherwise, isRequired: false })
 
-/** Declares a required option. */
-export const required = <Given, Set>(rule: OptionRule<Given, Set>, about: string): Option<Given, Set, true> => ({
+export const required = <Given, Setting>(
+  rule: OptionRule<Given, Setting>,
+  about: string,
+): Option<Given, Setting, true> => ({
   ...rule,
   about,
   fallback: undefined,
@@ -77,7 +74,9 @@ export const required = <Given, Set>(rule: OptionRule<Given, Set>, about: string
  * Declares an option that must be the same in all regions. Regions compare it when they link, unless it is secret.
  * @example shared(option(DURATION_RULE, '30d', 'A session expires after this, even if in use'))
  */
-export const shared = <Given, Set, R extends boolean>(option: Option<Given, Set, R>): Option<Given, Set, R> => ({
+export const shared = <Given, Setting, R extends boolean>(
+  option: Option<Given, Setting, R>,
+): Option<Given, Setting, R> => ({
   ...option,
   about: `${option.about}. Set the same in all regions`,
   isShared: true,
@@ -106,7 +105,7 @@ export const group = <T extends Options>(
   ...(named !== undefined && { named }),
 })
 
-/** Declares a group whose absence has its own meaning. */
+/** Declares a group that is undefined if it is omitted, instead of taking the defaults of its options. */
 export const optionalGroup = <T extends Options>(
   options: T,
   about: string,
@@ -120,20 +119,19 @@ export const optionsOfGroup = ({ inside }: Option): Options | undefined =>
 /** Converts checked options to settings. */
 export const readOptions = <T extends Options>(options: T, given: NoInfer<GivenOf<T>>): SettingsOf<T> =>
   Object.fromEntries(
-    Object.entries(options).map(([name, each]) => [name, readOption(each, given[name as keyof typeof given])]),
+    Object.entries(options).map(([name, declared]) => [name, readOption(declared, given[name as keyof typeof given])]),
   ) as SettingsOf<T>
 
-/** Converts one option or its default. */
 const readOption = (option: Option, given: unknown): unknown => {
   const value = given === undefined ? option.fallback : given
   return value === undefined || option.read === undefined ? value : option.read(value as never)
 }
 
-/** The default settings. */
 export const defaultsOf = <T extends Options>(options: T): SettingsOf<T> => readOptions(options, {} as GivenOf<T>)
 
 /**
  * Returns a function that checks options and converts them to settings.
+ * @param owner the function that receives the options, for error messages
  * @throws INVALID_OPTION, with the option, the fault, and the allowed values
  */
 export const settingsReader = <T extends Options>(

@@ -10,11 +10,11 @@ import { formatUnknownValue, formatValue, maskedValue, nearestName } from '../er
  * @example refuseOption('tls', 'the transport in ports.transport does not use it. Give one of them')
  * @throws INVALID_OPTION
  */
-export const refuseOption = (option: string, what: string): never => {
-  throw new SojournError('INVALID_OPTION', `${option}: ${what}`, { option })
+export const refuseOption = (option: string, problem: string): never => {
+  throw new SojournError('INVALID_OPTION', `${option}: ${problem}`, { option })
 }
 
-/** The reason why values that are each valid do not fit together. `option` and `what` form a sentence. */
+/** The reason why values that are each valid do not fit together. The error message is `option`, then `what`. */
 export interface OptionFault {
   readonly option: string
   readonly what: string
@@ -29,10 +29,8 @@ export const throwFirstFault = ([fault]: readonly OptionFault[]): void => {
 /** The format of an option in environment variables and flags. */
 export type TextKind = 'text' | 'integer' | 'boolean' | 'duration' | 'level' | 'map' | 'list'
 
-/**
- * The rule of an option. `Given` is the type that a caller passes, and `Set` is the type after conversion to a setting.
- */
-export interface OptionRule<in Given = never, out Set = unknown> {
+/** The rule of an option. `Given` is the type that a caller passes, and `Setting` is the type after conversion. */
+export interface OptionRule<in Given = never, out Setting = unknown> {
   /** The allowed values, as error messages put them after "give". */
   readonly allowed: string
   /** The same for environment variables and flags, if it differs. */
@@ -54,14 +52,14 @@ export interface OptionRule<in Given = never, out Set = unknown> {
   /** The options of a group. */
   readonly inside?: OptionTable
   /** Converts the value to a setting. Default: unchanged. */
-  read?(given: Given): Set
+  read?(given: Given): Setting
 }
 
 /** The valid options of one object, by name. */
 export interface OptionTable {
   readonly rules: ReadonlyMap<string, OptionRule>
   readonly required: readonly string[]
-  /** Advice for names that callers know from other products. */
+  /** Advice by option name, for names that are invalid here but that callers know from other products. */
   readonly elsewhere: ReadonlyMap<string, string>
 }
 
@@ -85,25 +83,25 @@ export const optionTable = <T extends object>(
  *
  * @example checkOptions({ wirte: 'all' }, table, 'update') // wirte is no option of update: it is "all". Did you mean write? …
  * @param owner the function that receives the options
- * @param at the path of a group, if not all options are checked
+ * @param groupPath the path of the group that `given` is, or '' for the top level
  * @throws INVALID_OPTION, with the name, the value, the allowed values, and a suggestion for a misspelt name
  */
-export const checkOptions = (given: unknown, table: OptionTable, owner: string, at = ''): void => {
+export const checkOptions = (given: unknown, table: OptionTable, owner: string, groupPath = ''): void => {
   if (typeof given !== 'object' || given === null || Array.isArray(given)) throw notAnObjectError(given, table, owner)
   const options = given as { readonly [name: string]: unknown }
   for (const name in options) {
     const rule = table.rules.get(name)
-    if (rule === undefined) throw unknownOptionError(name, options[name], table, owner, at)
+    if (rule === undefined) throw unknownOptionError(name, options[name], table, owner, groupPath)
     const value = options[name]
-    if (value !== undefined) checkOption(value, at === '' ? name : `${at}.${name}`, rule, owner)
+    if (value !== undefined) checkOption(value, groupPath === '' ? name : `${groupPath}.${name}`, rule, owner)
   }
-  if (table.required.length > 0) checkRequired(options, table, at)
+  if (table.required.length > 0) checkRequired(options, table, groupPath)
 }
 
-const checkRequired = (options: { readonly [name: string]: unknown }, table: OptionTable, at: string): void => {
-  const name = table.required.find((each) => options[each] === undefined)
+const checkRequired = (options: { readonly [name: string]: unknown }, table: OptionTable, groupPath: string): void => {
+  const name = table.required.find((requiredName) => options[requiredName] === undefined)
   if (name === undefined) return
-  const option = at === '' ? name : `${at}.${name}`
+  const option = groupPath === '' ? name : `${groupPath}.${name}`
   throw new SojournError('INVALID_OPTION', `${option} is not set; give ${table.rules.get(name)!.allowed}`, { option })
 }
 
@@ -134,9 +132,9 @@ const unknownOptionError = (
   value: unknown,
   table: OptionTable,
   owner: string,
-  at: string,
+  groupPath: string,
 ): SojournError => {
-  const prefix = at === '' ? '' : `${at}.`
+  const prefix = groupPath === '' ? '' : `${groupPath}.`
   const names = [...table.rules.keys()]
   const hint = table.elsewhere.get(name)
   const suggestion = hint === undefined ? (nearestName(name, names) ?? findInGroups(name, table)) : undefined
@@ -146,7 +144,7 @@ const unknownOptionError = (
     'INVALID_OPTION',
     `${option} is not an option of ${owner}. It is ${isSecret ? maskedValue(value) : formatUnknownValue(value)}. ${
       hint === undefined ? (suggestion === undefined ? '' : `Did you mean ${prefix}${suggestion}? `) : `${hint}. `
-    }${at === '' ? 'There are' : `In ${at} there are`} ${names.join(', ')}`,
+    }${groupPath === '' ? 'There are' : `In ${groupPath} there are`} ${names.join(', ')}`,
     { option },
   )
 }

@@ -18,17 +18,17 @@ import type { OptionRule } from './options.js'
 
 export const RETENTION_RULE = longDurationRule(1_000, '90d')
 
-const POINTERS = pointersRule('/user')
+const POINTERS_RULE = pointersRule('/user')
 const DATA_RULE = typedOption<NonNullable<EventSink['data']>>("readonly string[] | 'all' | 'none'", {
-  allowed: `'all', 'none', or ${POINTERS.allowed}`,
-  allowedText: `all, none, or ${POINTERS.allowedText}`,
+  allowed: `'all', 'none', or ${POINTERS_RULE.allowed}`,
+  allowedText: `all, none, or ${POINTERS_RULE.allowedText}`,
   kind: 'list',
   words: ['all', 'none'],
-  takes: (value, ...context) => value === 'all' || value === 'none' || POINTERS.takes(value, ...context),
+  takes: (value, ...context) => value === 'all' || value === 'none' || POINTERS_RULE.takes(value, ...context),
 })
 
-const NAME = textRule('1 to 40 letters, digits, "_" or "-"', (name) => /^[\w-]{1,40}$/.test(name))
-const TYPES = listRule(choiceRule(EVENT_KINDS), { allowed: "an array such as ['ended', 'expired']", min: 1 })
+const NAME_RULE = textRule('1 to 40 letters, digits, "_" or "-"', (name) => /^[\w-]{1,40}$/.test(name))
+const TYPES_RULE = listRule(choiceRule(EVENT_KINDS), { allowed: "an array such as ['ended', 'expired']", min: 1 })
 
 /** Errors do not show a URL, because it may contain a password. */
 export const urlRule = (example: string, prefixPattern: RegExp): OptionRule<string, string> =>
@@ -36,12 +36,12 @@ export const urlRule = (example: string, prefixPattern: RegExp): OptionRule<stri
 
 export const SINK_OPTIONS = {
   name: optional(
-    NAME,
+    NAME_RULE,
     'Names the sink in metrics and in the journal. Two sinks of one kind need different names',
     'its kind, such as `kafka`',
   ),
   types: optional(
-    typedOption<readonly EventKind[]>('readonly EventKind[]', TYPES),
+    typedOption<readonly EventKind[]>('readonly EventKind[]', TYPES_RULE),
     'The types of events to deliver',
     'all transitions',
   ),
@@ -53,7 +53,7 @@ export const SINK_OPTIONS = {
   ),
 }
 
-const ARCHIVE_URL = urlRule(
+const ARCHIVE_URL_RULE = urlRule(
   'postgres://user@host/database, mongodb://host/database or file:./archive',
   /^((postgres(ql)?|mongodb(\+srv)?):\/\/|file:)./,
 )
@@ -61,8 +61,8 @@ const ARCHIVE_URL = urlRule(
 export const ARCHIVE_OPTIONS = {
   to: required(
     typedOption<string | (() => string | Promise<string>)>('string | (() => string | Promise<string>)', {
-      ...ARCHIVE_URL,
-      takes: (value, ...context) => typeof value === 'function' || ARCHIVE_URL.takes(value, ...context),
+      ...ARCHIVE_URL_RULE,
+      takes: (value, ...context) => typeof value === 'function' || ARCHIVE_URL_RULE.takes(value, ...context),
     }),
     'The database or directory of the archive',
   ),

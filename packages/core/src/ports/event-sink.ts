@@ -9,10 +9,8 @@ import type { EndReason } from '../record/lifetime.js'
 import type { Clock } from './ports.js'
 
 /**
- * The journal stores a kind by its index, so add new ones at the end.
- *
- * The transitions of a session, and two other kinds: `state` describes a session as it is now, and `gap` says that a
- * sink fell so far behind that transitions were dropped.
+ * The transitions of a session, and two other kinds: `state` is a snapshot of a session, and `gap` says that a sink
+ * fell so far behind that transitions were dropped. The journal stores a kind by its index, so add new ones at the end.
  */
 export const EVENT_KINDS = [
   'created',

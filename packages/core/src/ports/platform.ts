@@ -32,7 +32,6 @@ export const isBytes = (types?.isUint8Array ?? ((value) => typedArrayName.call(v
   value: unknown,
 ) => value is Uint8Array
 
-/** The UTF-8 bytes of a text. */
 export const utf8 = (text: string): Uint8Array => {
   if (Buffer === undefined) return new TextEncoder().encode(text)
   const { buffer, byteOffset, length } = Buffer.from(text)
@@ -44,7 +43,6 @@ export const utf8Length = (text: string): number => Buffer?.byteLength(text) ?? 
 /** SHA-256 of a text, as hex digits. */
 export const sha256Of = (text: string): string => hash?.('sha256', text, 'hex') ?? sha256(utf8(text))
 
-/** Bytes in Base64 (RFC 4648). */
 export const base64 = (bytes: Uint8Array): string =>
   Buffer?.from(bytes).toString('base64') ?? btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
 

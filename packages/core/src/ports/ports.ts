@@ -1,11 +1,11 @@
-/** The interfaces (ports) through which Sojourn reaches the outside world: clock, randomness, storage and transport. */
-import type { ErrorCode } from '../errors/errors.js'
-
 /**
- * All effects of Sojourn go through the ports, so a simulator that implements them controls the order of all events.
- * The real clock and randomness are in `system.ts`, the storage in @sojourn/store (`engines/`), and the transport in
+ * The interfaces (ports) through which Sojourn reaches the outside world: clock, randomness, storage and transport.
+ *
+ * All effects go through the ports, so a simulator that implements them controls the order of all events. The real
+ * clock and randomness are in `system.ts`, the storage in @sojourn/store (`engines/`), and the transport in
  * @sojourn/replica (`websocket.ts`).
  */
+import type { ErrorCode } from '../errors/errors.js'
 
 export interface Timer {
   cancel(): void
@@ -14,7 +14,7 @@ export interface Timer {
    * open could exit during an `await`.
    */
   hold(): void
-  /** No longer keeps the process alive. */
+  /** Undoes {@link hold}. */
   release(): void
 }
 
@@ -23,10 +23,7 @@ export interface Clock {
   now(): number
   /** Milliseconds since an arbitrary start, which never decrease. May have a fraction. */
   monotonic(): number
-  /**
-   * Milliseconds since the machine started, including time in suspension, which `monotonic` may not count. Undefined or
-   * missing if unknown.
-   */
+  /** Milliseconds since boot, including time in suspension, which `monotonic` may not count. Undefined if unknown. */
   uptime?(): number | undefined
   /** Calls once after `delayMs`. The process may exit before, unless {@link Timer.hold} is called. */
   after(delayMs: number, callback: () => void): Timer
@@ -65,10 +62,7 @@ export interface Journal {
   append(after: number, bytes: Uint8Array): Promise<void> | undefined
   /** Resolves when all earlier entries survive a power failure. @throws STORE_FAILED */
   sync(): Promise<void>
-  /**
-   * Yields the entries after a number in order, in chunks. Only valid before the first append, unless {@link
-   * readsAnytime} is set.
-   */
+  /** Yields the entries after a number, in order and in chunks. After the first append, it needs `readsAnytime`. */
   read(after: number): AsyncIterable<readonly JournalEntry[]>
   /** True if entries can be read during appends, so that others can follow the journal. Default: false. */
   readonly readsAnytime?: boolean
@@ -150,7 +144,7 @@ export interface ConnectionHandler {
   /** The connection is ready for `send`. */
   opened(): void
   received(frame: Uint8Array): void
-  /** Some buffered data was sent. */
+  /** Some buffered data has been sent, so `bufferedBytes` has decreased. */
   drained(): void
   /**
    * @param why a human-readable reason, from the other side or the operating system

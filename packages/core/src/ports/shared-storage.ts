@@ -1,7 +1,9 @@
 /**
  * The port for storage that several processes of a region share, such as a directory or a database. Besides the data of
- * each shard, it tracks the live processes and decides by leases which process runs which shard. The public names
- * `marks`, `MarkFile` and `MarkFiles` refer to version stamps, and `claim` writes a note if it is absent.
+ * each shard, it tracks the live processes and decides by leases which process runs which shard.
+ *
+ * A "mark" in these names is a version stamp: a counter that a shard's owner changes whenever a session changes, so
+ * that other processes can tell that their cached copy is stale. A "note" is a small text that the whole region shares.
  */
 import type { Clock, Random, Storage } from './ports.js'
 
@@ -40,10 +42,7 @@ export interface MarkFile {
   close(): void
 }
 
-/**
- * One file for each process on a machine, by its id. A process changes a version stamp there when it changes a session,
- * which invalidates the copies that other processes have cached (ADR 26).
- */
+/** The files of version stamps: one for each process on the machine, named by its member id (ADR 26). */
 export interface MarkFiles {
   /** Returns undefined if the file cannot be written. */
   create(member: string, marks: Uint32Array): MarkFile | undefined
@@ -123,9 +122,7 @@ export interface SharedEngine {
   connect(location: string, options: SharedStorageOptions): Promise<SharedStorage>
   /** The name of the region in a location; undefined if there is none. Creates nothing. @throws STORE_FAILED */
   regionAt?(location: string, ports: Pick<SharedStorageOptions, 'clock' | 'random'>): Promise<string | undefined>
-  /**
-   * A further location inside this one, for the region after a split. Without it, more shards need another location.
-   */
+  /** Returns a location inside this one, for the region after a split. Without it, a split needs a new location. */
   splitLocation?(location: string, shards: number): string
   /** The IP address from which this machine reaches the storage. Undefined if it is unknown. */
   sourceAddress?(location: string, clock: Clock): Promise<string | undefined>

@@ -17,10 +17,10 @@ import type { OtherParts, SessionRecord } from './record.js'
 import { MAX_STAMP_COUNT, type Stamp } from './stamp.js'
 
 const KIND = { ended: 0, live: 1 } as const
-/** A record is a kind byte and then parts, each with a tag and a length, ordered by tag. Unknown parts are kept. */
+/** A record is a kind byte, then its parts in the order of these tags, each with its length. Unknown parts are kept. */
 const PART = { idle: 1, limit: 2, document: 3, end: 4, authentication: 5, credentials: 6, cutoff: 7 } as const
-/** The tag for the credentials beyond those that earlier versions accept. Those versions keep it in `others`. */
-const EARLIER_CREDENTIALS = 10
+/** The tag for the older credentials, if there are more than earlier versions accept. They keep this part unread. */
+const EARLIER_CREDENTIALS_TAG = 10
 
 export type RecordLimits = Pick<Limits, 'maxRecordBytes' | 'maxKeyBytes'>
 
@@ -70,7 +70,7 @@ const encodeIntoWriter = (record: SessionRecord, document: Uint8Array | undefine
     }
     if (record.identity) writeIdentity(writer, record.identity)
   }
-  writeOthers(writer, otherPartsToWrite(record))
+  writeOtherParts(writer, otherPartsToWrite(record))
   return writer
 }
 
@@ -84,10 +84,10 @@ export const sliceEncodedParts = (
   for (let at = 1; at < encoded.length && credentials === undefined; ) {
     const tag = uintAt(encoded, at)
     const lengthAt = afterUint(encoded, at)
-    const from = afterUint(encoded, lengthAt)
-    at = from + uintAt(encoded, lengthAt)
-    if (tag === PART.document) document = encoded.subarray(from, at)
-    else if (tag === PART.credentials) credentials = encoded.subarray(from, at)
+    const start = afterUint(encoded, lengthAt)
+    at = start + uintAt(encoded, lengthAt)
+    if (tag === PART.document) document = encoded.subarray(start, at)
+    else if (tag === PART.credentials) credentials = encoded.subarray(start, at)
   }
   return { document: document!, credentials }
 }
@@ -98,10 +98,10 @@ const otherPartsToWrite = (record: SessionRecord): OtherParts | undefined => {
   const credentials = record.kind === 'live' ? record.identity?.credentials : undefined
   const earlier = credentials && splitCredentials(credentials).earlier
   if (earlier === undefined) return record.others
-  return new Map([...(record.others ?? []), [EARLIER_CREDENTIALS, earlier] as const].sort(([a], [b]) => a - b))
+  return new Map([...(record.others ?? []), [EARLIER_CREDENTIALS_TAG, earlier] as const].sort(([a], [b]) => a - b))
 }
 
-const writeOthers = (out: ByteWriter, others: OtherParts | undefined): void => {
+const writeOtherParts = (out: ByteWriter, others: OtherParts | undefined): void => {
   for (const [tag, bytes] of others ?? []) out.uint(tag).bytes(bytes)
 }
 
@@ -127,27 +127,26 @@ export const decodeRecord = (
   else if (kind === KIND.live) {
     const idle = readPart(reader, PART.idle, code, readIdleDeadline)
     const limit = readPart(reader, PART.limit, code, readLimit)
-    const document = readPart(reader, PART.document, code, (from) => readDocument(from, limits))
+    const document = readPart(reader, PART.document, code, (reader) => readDocument(reader, limits))
     record = { kind: 'live', idle, limit, document, ...identityIn(readOptionalParts(reader, code, LIVE_PART_READERS)) }
   } else return reader.fail('a record has an unknown kind')
   return record
 }
 
-const readLimit = (from: ByteReader): LifetimeLimit => ({
-  createdAt: from.uint(MAX_TIME),
-  deadline: from.uint(MAX_TIME),
-  horizon: from.uint(MAX_TIME),
+const readLimit = (reader: ByteReader): LifetimeLimit => ({
+  createdAt: reader.uint(MAX_TIME),
+  deadline: reader.uint(MAX_TIME),
+  horizon: reader.uint(MAX_TIME),
 })
 
-const readPart = <T>(from: ByteReader, tag: number, code: ErrorCode, read: (from: ByteReader) => T): T => {
-  if (from.uint() !== tag) from.fail('a part is missing, or out of order')
-  const inner = new ByteReader(from.bytes(from.left), code)
-  const value = read(inner)
-  inner.end()
+const readPart = <T>(reader: ByteReader, tag: number, code: ErrorCode, read: (reader: ByteReader) => T): T => {
+  if (reader.uint() !== tag) reader.fail('a part is missing, or out of order')
+  const partReader = new ByteReader(reader.bytes(reader.left), code)
+  const value = read(partReader)
+  partReader.end()
   return value
 }
 
-/** The optional parts of a record. */
 interface OptionalParts {
   authentication?: Authentication
   credentials?: Credentials
@@ -156,33 +155,33 @@ interface OptionalParts {
   others?: OtherParts
 }
 
-type PartReaders = { readonly [tag: number]: (from: ByteReader) => OptionalParts }
+type PartReaders = { readonly [tag: number]: (reader: ByteReader) => OptionalParts }
 
-const ENDED_PART_READERS: PartReaders = { [PART.cutoff]: (from) => ({ cutoff: readCutoff(from, readStamp) }) }
+const ENDED_PART_READERS: PartReaders = { [PART.cutoff]: (reader) => ({ cutoff: readCutoff(reader, readStamp) }) }
 const LIVE_PART_READERS: PartReaders = {
-  [PART.authentication]: (from) => ({ authentication: readAuthentication(from, readStamp(from)) }),
-  [PART.credentials]: (from) => {
+  [PART.authentication]: (reader) => ({ authentication: readAuthentication(reader, readStamp(reader)) }),
+  [PART.credentials]: (reader) => {
     // Copied, so that the part does not keep the whole frame in memory.
-    const credentials = new Uint8Array(from.raw(from.left))
+    const credentials = new Uint8Array(reader.raw(reader.left))
     const fault = credentialsFault(credentials)
-    return fault ? from.fail(fault) : { credentials }
+    return fault ? reader.fail(fault) : { credentials }
   },
 }
 
-const readOptionalParts = (from: ByteReader, code: ErrorCode, readers: PartReaders): OptionalParts => {
+const readOptionalParts = (reader: ByteReader, code: ErrorCode, readers: PartReaders): OptionalParts => {
   const parts: OptionalParts = {}
   let others: Map<number, Uint8Array> | undefined
-  for (let last: number = PART.end; from.left > 0; ) {
-    const tag = from.uint(MAX_TAG)
-    if (tag <= last) from.fail('a part is out of order')
-    last = tag
-    const bytes = from.bytes(from.left)
+  for (let previousTag: number = PART.end; reader.left > 0; ) {
+    const tag = reader.uint(MAX_TAG)
+    if (tag <= previousTag) reader.fail('a part is out of order')
+    previousTag = tag
+    const bytes = reader.bytes(reader.left)
     if (tag > PART.cutoff) others = (others ?? new Map<number, Uint8Array>()).set(tag, new Uint8Array(bytes))
     else {
-      const inner = new ByteReader(bytes, code)
-      const read = readers[tag] ?? from.fail('a part belongs to another kind of record')
-      Object.assign(parts, read(inner))
-      inner.end()
+      const partReader = new ByteReader(bytes, code)
+      const read = readers[tag] ?? reader.fail('a part belongs to another kind of record')
+      Object.assign(parts, read(partReader))
+      partReader.end()
     }
   }
   if (others) parts.others = others
@@ -194,13 +193,14 @@ const identityIn = (parts: OptionalParts): Pick<OptionalParts, 'others'> & { ide
   return authentication || credentials ? { identity: { authentication, credentials }, ...rest } : rest
 }
 
+/** Moves the part with the older credentials, if there is a valid one, from the unknown parts into `credentials`. */
 const withEarlierCredentials = (parts: OptionalParts): OptionalParts => {
   const { credentials, others } = parts
-  const earlier = others?.get(EARLIER_CREDENTIALS)
+  const earlier = others?.get(EARLIER_CREDENTIALS_TAG)
   if (others === undefined || earlier === undefined || credentials === undefined) return parts
   if (credentialsFault(earlier) !== undefined) return parts
   const { others: _, ...rest } = parts
-  const remaining = new Map([...others].filter(([tag]) => tag !== EARLIER_CREDENTIALS))
+  const remaining = new Map([...others].filter(([tag]) => tag !== EARLIER_CREDENTIALS_TAG))
   return {
     ...rest,
     credentials: combineCredentials(credentials, earlier),
@@ -223,10 +223,10 @@ const MAX_TIME = 8.64e15 / 2
 
 const writeStamp = (out: ByteWriter, stamp: Stamp): ByteWriter =>
   out.uint(stamp.time).uint(stamp.count).hex(stamp.actor)
-const readStamp = (from: ByteReader): Stamp => ({
-  time: from.uint(MAX_TIME),
-  count: from.uint(MAX_STAMP_COUNT),
-  actor: internActor(from.hex(16)),
+const readStamp = (reader: ByteReader): Stamp => ({
+  time: reader.uint(MAX_TIME),
+  count: reader.uint(MAX_STAMP_COUNT),
+  actor: internActor(reader.hex(16)),
 })
 
 /** The last actor that was read. Most records have one of a few actors, so they can share the string. */
@@ -242,20 +242,20 @@ export const writeIdleDeadline = (out: ByteWriter, idle: IdleDeadline): ByteWrit
     .uint(idle.idleTimeoutMs)
     .uint(idle.deadline)
     .uint(idle.horizon - idle.deadline)
-export const readIdleDeadline = (from: ByteReader): IdleDeadline => {
-  const stamp = readStamp(from)
-  const idleTimeoutMs = from.uint(MAX_TIME)
-  const deadline = from.uint(MAX_TIME)
-  const horizon = deadline + from.uint(MAX_TIME)
+export const readIdleDeadline = (reader: ByteReader): IdleDeadline => {
+  const stamp = readStamp(reader)
+  const idleTimeoutMs = reader.uint(MAX_TIME)
+  const deadline = reader.uint(MAX_TIME)
+  const horizon = deadline + reader.uint(MAX_TIME)
   // Checked here, because a merge with a later deadline must still give a valid record.
-  if (horizon > MAX_TIME) from.fail('a lease is remembered for too long')
+  if (horizon > MAX_TIME) reader.fail('a lease is remembered for too long')
   // Created field by field, because a spread would give each object its own hidden class, which is larger than it.
   return { stamp, idleTimeoutMs, deadline, horizon }
 }
 
 export const writeEnd = (out: ByteWriter, end: End): ByteWriter =>
   writeStamp(out.u8(END_REASONS.indexOf(end.reason)), end.stamp).uint(end.horizon)
-export const readEnd = (from: ByteReader): End => {
-  const reason = END_REASONS[from.u8()] ?? from.fail('an end has an unknown reason')
-  return { reason, stamp: readStamp(from), horizon: from.uint(MAX_TIME) }
+export const readEnd = (reader: ByteReader): End => {
+  const reason = END_REASONS[reader.u8()] ?? reader.fail('an end has an unknown reason')
+  return { reason, stamp: readStamp(reader), horizon: reader.uint(MAX_TIME) }
 }

@@ -1,6 +1,6 @@
 /**
- * A compact record is a live record whose document stays encoded until it is needed. In a cache, it takes an eighth of
- * the memory of a decoded one.
+ * A compact record is a live session's record whose document (the session's data) stays encoded until it is needed. In
+ * a cache, it takes an eighth of the memory of a decoded one.
  */
 
 import { decodeDocument, decodeFrontier, forEachHeadWord } from '../document/encoded/codec.js'
@@ -54,6 +54,7 @@ export class CompactRecord implements LiveRecord {
 export const compactRecordOf = (record: SessionRecord, encoded: Uint8Array): SessionRecord => {
   if (record.kind === 'ended') return record
   const { document: bytes, credentials } = sliceEncodedParts(encoded)
+  // If the document is already decoded, keep it in the one-entry cache under its new bytes.
   if (!(record instanceof CompactRecord)) lastDecoded = { bytes, document: record.document }
   else if (lastDecoded?.bytes === record.bytes) lastDecoded = { bytes, document: lastDecoded.document }
   const { idle, limit, others } = record
@@ -78,7 +79,6 @@ export const liveRecord = (document: Fold, { idle, limit, identity, others }: Re
 export const withParts = (record: LiveRecord, parts: RecordParts): LiveRecord =>
   record instanceof CompactRecord ? new CompactRecord(record.bytes, parts) : liveRecord(record.document, parts)
 
-/** Returns the same record with a different idle deadline. */
 export const withIdleDeadline = (record: LiveRecord, idle: IdleDeadline): LiveRecord =>
   record.idle === idle
     ? record
@@ -102,7 +102,7 @@ const headWords = (record: LiveRecord): number[] => {
   return words
 }
 
-/** Returns the heads of `after` that `before` does not have, each as the first 16 hex digits of its hash. */
+/** Returns the heads (latest changes) that `after` has and `before` lacks, as the first 16 hex digits of each hash. */
 export const newHeads = (after: LiveRecord, before: LiveRecord): string[] => {
   const [words, previousWords] = [headWords(after), headWords(before)]
   const heads: string[] = []

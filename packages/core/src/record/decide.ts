@@ -1,6 +1,7 @@
 /**
- * Decides how a call, or an item from a peer, changes a session's record. The functions are pure: they take the current
- * record and the time, and return a `Decision`, which the store commits and the replica sends to its peers.
+ * Decides how a call, or a commit from a peer (an item, see item.ts), changes a session's record. The functions are
+ * pure: they take the current record and the time, and return a `Decision`, which the store commits and the replica
+ * sends to its peers. In requests, `stamps` is this region's writer id for new timestamps.
  */
 
 import type { SessionKey } from '../api/session-id.js'
@@ -42,12 +43,12 @@ export type Transition =
 export interface Decision {
   /** The new record; undefined if nothing changes. */
   readonly next: SessionRecord | undefined
-  /** The delta from the previous record; undefined to send the whole record. */
+  /** The delta to journal and replicate; undefined to send the whole record. */
   readonly item: Item | undefined
   readonly event: Transition | undefined
   /** The bytes of `next`, if they are known. */
   readonly encoded?: Uint8Array | undefined
-  /** The fields that were set, if the next view can be derived from them alone. */
+  /** The fields that were set, if they suffice to update the cached data (the view) without decoding the document. */
   readonly sets?: readonly FieldSet[] | undefined
   /** For `end`: true if the session was live. */
   readonly wasVisible?: boolean
@@ -91,7 +92,7 @@ export const createSession = (
   current: SessionRecord | undefined,
   now: number,
   request: {
-    /** See `createDocument`. */
+    /** The encoded data: see `createDocument`. */
     readonly document: Uint8Array
     readonly idleTimeoutMs: number
     readonly lifetimeMs: number
@@ -132,9 +133,9 @@ export const changeSession = (
     readonly touch: boolean
     readonly renewal: Renewal
     readonly writer: Writer
-    /** An array with a longer key in an element stays one value. */
+    /** The limit for keys. An array whose items have a longer key is not converted to a list. */
     readonly maxKeyBytes?: number
-    /** Arrays stay one value if their lists would take the record beyond half of this. */
+    /** The limit for records. Arrays are not converted to lists if the record would then exceed half of it. */
     readonly maxRecordBytes?: number
   },
 ): DecisionOrRefusal => {
@@ -142,25 +143,27 @@ export const changeSession = (
   const { key, edit, view, touch, renewal, writer, maxKeyBytes, maxRecordBytes = Number.POSITIVE_INFINITY } = request
   const data = view()
   const timeAfter = writer.format === 2 ? (latest: number) => changeTime(latest, now) : undefined
-  const edits = timeAfter ? edit(data) : edit(data).map(inFormat1)
+  const edits = timeAfter ? edit(data) : edit(data).map(toFormat1)
   const conflictSet = new ConflictSet()
   conflictSet.detectInEdits(edits, data, ROOT_SCOPE)
   let edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: conflictSet })
+  // Lists take more space than plain arrays. If the record has grown too large, write again without converting arrays.
   if (edited && exceedsHalfOfLimit(edited, maxRecordBytes))
     edited = editRecord(current, writer, edits, { timeAfter, maxKeyBytes, conflicts: conflictSet, isCrowded: true })
   const conflicts = conflictSet.list
   const idle = touch ? renewIdleDeadline(current.idle, now, writer.stamps, renewal) : current.idle
-  const renewed = idle === current.idle ? undefined : idle
+  const renewedIdle = idle === current.idle ? undefined : idle
   if (edited) {
     const { record, changes, sets } = edited
-    const item: Item = { type: 'changes', key, changes, idle: renewed }
+    const item: Item = { type: 'changes', key, changes, idle: renewedIdle }
     return { next: withIdleDeadline(record, idle), item, event: { name: 'updated' }, sets, conflicts }
   }
-  if (renewed === undefined) return conflicts ? { ...UNCHANGED, conflicts } : UNCHANGED
+  if (renewedIdle === undefined) return conflicts ? { ...UNCHANGED, conflicts } : UNCHANGED
   return { next: withIdleDeadline(current, idle), item: { type: 'lease', key, idle }, event: undefined, conflicts }
 }
 
-const inFormat1 = (edit: Edit): Edit => {
+/** Adapts an edit to document format 1, which has no lists: every array is written as one value. */
+const toFormat1 = (edit: Edit): Edit => {
   if (edit.kind === 'list') return asOneValue(edit)
   return edit.kind === 'set' && edit.joins ? { ...edit, joins: undefined } : edit
 }
@@ -185,9 +188,9 @@ const editRecord = (
   current: LiveRecord,
   { actorFor }: Writer,
   edits: readonly Edit[],
-  writing: MutateOptions,
+  options: MutateOptions,
 ): EditedRecord | undefined => {
-  const { timeAfter } = writing
+  const { timeAfter } = options
   const spliced =
     current instanceof CompactRecord &&
     ((edits.length === 1 && spliceText(current.bytes, actorFor, edits[0]!, timeAfter)) ||
@@ -197,7 +200,7 @@ const editRecord = (
     return { record: new CompactRecord(document, current), changes: [change], sets }
   }
   const { document } = current
-  const mutation = edits.length === 0 ? undefined : mutate(document, actorFor(document.seen.keys()), edits, writing)
+  const mutation = edits.length === 0 ? undefined : mutate(document, actorFor(document.seen.keys()), edits, options)
   return mutation && { record: { ...current, document: mutation.fold }, changes: mutation.changes }
 }
 
@@ -236,10 +239,7 @@ export const endSession = (
   }
 }
 
-/**
- * Applies an item from a peer or from the journal.
- * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID for an invalid item
- */
+/** Applies an item from a peer or the journal. @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID */
 export const applyItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): Decision => {
   const merge = mergeItem(current, item, context)
   if (merge.kind === 'missing') return { ...UNCHANGED, isMissing: true }
@@ -248,7 +248,7 @@ export const applyItem = (current: SessionRecord | undefined, item: Item, contex
   return decisionAfterMerge(current, merge, context.now, item)
 }
 
-/** Applies a whole record that a peer sent outside its feed, such as in a repair. @throws FRAME_INVALID */
+/** Applies a whole record that arrived outside normal replication, such as in a repair. @throws FRAME_INVALID */
 export const applyRecord = (
   current: SessionRecord | undefined,
   theirs: SessionRecord,
@@ -277,15 +277,16 @@ const decisionAfterMerge = (
   }
 }
 
+/** Infers the event from two states. A tombstone for cutoffs or a provider's `sid` is not a session, and has none. */
 const transitionBetween = (before: SessionRecord | undefined, after: SessionRecord): Transition | undefined => {
   if (after.kind === 'ended')
     return before?.kind === 'ended' || after.cutoff || providerSubjectOf(after)
       ? undefined
       : { name: 'ended', reason: after.end.reason }
   if (before?.kind !== 'live') return { name: 'created' }
-  const [oldIdentityPart, newIdentityPart] = [before.identity, after.identity]
-  if (compareAuthentications(oldIdentityPart?.authentication, newIdentityPart?.authentication) !== 0)
+  const [identityBefore, identityAfter] = [before.identity, after.identity]
+  if (compareAuthentications(identityBefore?.authentication, identityAfter?.authentication) !== 0)
     return { name: 'elevated' }
   if (!sharesDocument(before, after) && !sameHeads(frontierOf(before), frontierOf(after))) return { name: 'updated' }
-  return sameIdentity(oldIdentityPart, newIdentityPart) ? undefined : { name: 'rotated' }
+  return sameIdentity(identityBefore, identityAfter) ? undefined : { name: 'rotated' }
 }

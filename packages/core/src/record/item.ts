@@ -12,7 +12,7 @@ import { readEnd, readIdleDeadline, writeEnd, writeIdleDeadline, writeRecord } f
 import type { End, IdleDeadline } from './lifetime.js'
 import type { SessionRecord } from './record.js'
 
-/** Each change comes with its context, so that a receiver can detect that it is missing earlier changes. */
+/** Each change comes with its context, the changes that it builds on, so that a receiver can detect a gap. */
 export type Item =
   | { readonly type: 'record'; readonly key: SessionKey; readonly record: Uint8Array }
   | {
@@ -46,7 +46,6 @@ export const fitsReceiver = (item: Item, isAccepted: (change: Uint8Array) => boo
 
 const writer = new ByteWriter(1024)
 
-/** Encodes an item into a new buffer. */
 export const encodeItem = (item: Item): Uint8Array => writeItem(writer, item).finish()
 
 /** Replaces the content of a writer with an item. */
@@ -65,10 +64,7 @@ export const writeItem = (out: ByteWriter, item: Item): ByteWriter => {
   return item.idle ? writeIdleDeadline(out.u8(1), item.idle) : out.u8(0)
 }
 
-/**
- * Encodes a whole record as an item. Also returns the record's own bytes, as a view into the item.
- * @param document see `encodeRecord`
- */
+/** Encodes a whole record as an item. `encoded` is a view of the record in it. @param document see `encodeRecord` */
 export const encodeRecordItem = (
   key: SessionKey,
   record: SessionRecord,

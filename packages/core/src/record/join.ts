@@ -19,8 +19,8 @@ import {
 import { compareStamps } from './stamp.js'
 
 /**
- * Joins two records. A tombstone always wins over a live record. It takes the later horizon (the time until which a
- * record is kept), so that the tombstone outlives every live copy.
+ * Joins two records. A tombstone (an ended record) always wins over a live one. It takes the later horizon (the time
+ * until which a record is kept), so that it outlives every live copy.
  */
 export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord => {
   if (a.kind === 'ended' && b.kind === 'ended') {
@@ -32,7 +32,7 @@ export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord =
   if (b.kind === 'ended') return { ...b, end: withLaterHorizon(b.end, a) }
   const parts: RecordParts = {
     idle: joinIdleDeadlines(a.idle, b.idle),
-    limit: joinedLimit(a, b),
+    limit: joinLifetimes(a, b),
     identity: joinIdentities(a.identity, b.identity),
     others: joinOtherParts(a.others, b.others),
   }
@@ -57,12 +57,13 @@ const sameIdleDeadline = (a: IdleDeadline, b: IdleDeadline): boolean =>
   a === b || (a.horizon === b.horizon && compareStamps(a.stamp, b.stamp) === 0)
 
 /** A login starts a new lifetime, so the deadline of the later login wins. */
-const joinedLimit = (a: LiveRecord, b: LiveRecord): LifetimeLimit => {
+const joinLifetimes = (a: LiveRecord, b: LiveRecord): LifetimeLimit => {
   const limit = joinLimits(a.limit, b.limit)
   const order = compareAuthentications(a.identity?.authentication, b.identity?.authentication)
   return order === 0 ? limit : { ...limit, deadline: (order > 0 ? a : b).limit.deadline }
 }
 
+/** Joins the parts that this version does not interpret. For each tag, the larger bytes win. */
 const joinOtherParts = (a: OtherParts | undefined, b: OtherParts | undefined): OtherParts | undefined => {
   if (a === undefined || b === undefined) return a ?? b
   const joined = new Map(a)

@@ -1,7 +1,8 @@
 /**
  * The parts of a record that decide how long a session lives, and how each part merges: the idle deadline
- * (`IdleDeadline`), the absolute lifetime (`LifetimeLimit`), and the end. Each has a horizon, which is the time until
- * which the record must be kept so that a stale copy in another region cannot revive the session.
+ * (`IdleDeadline`), the absolute lifetime (`LifetimeLimit`), and the end (`End`). Each has a horizon, the time until
+ * which the record must be kept so that a stale copy in another region cannot revive the session. Points in time are
+ * milliseconds since the epoch.
  */
 import type { ActorId } from '../document/automerge/op.js'
 import type { Stamp } from './stamp.js'
@@ -22,17 +23,11 @@ export interface IdleDeadline {
   readonly horizon: number
 }
 
-/**
- * The absolute lifetime, set at creation and at each login. If two regions created the same id, the stricter values
- * win.
- */
+/** The absolute lifetime, set at creation and at each login. If two regions created the id, the stricter one wins. */
 export interface LifetimeLimit {
-  /** Milliseconds since the epoch. In a merge, the smaller value wins. */
+  /** In a merge, the smaller value wins. */
   readonly createdAt: number
-  /**
-   * The absolute deadline, which only a login extends. In a merge, that of the later login wins, otherwise the smaller
-   * one.
-   */
+  /** Only a login extends it. In a merge, the deadline of the later login wins, otherwise the smaller one. */
   readonly deadline: number
   /**
    * The time after which no region can have a live copy, including copies that an unknown login has extended. A
@@ -55,9 +50,7 @@ export interface End {
 /** The default touch granularity, as a fraction of the idle timeout. */
 export const TOUCH_GRANULARITY = 1 / 20
 
-/**
- * One day. Stamps that are further ahead of a region's clock are refused, because they would override every renewal.
- */
+/** One day. Stamps further ahead of a region's clock are refused, because they would override every renewal. */
 const MAX_STAMP_AHEAD_MS = 86_400_000
 
 /**
@@ -84,7 +77,6 @@ export const newIdleDeadline = (idleTimeoutMs: number, now: number, actor: Actor
   horizon: now + idleTimeoutMs,
 })
 
-/** The options for renewing the idle deadline. */
 export interface Renewal {
   /** A new idle timeout in milliseconds. Default: the current one. */
   readonly idleTimeoutMs?: number | undefined
@@ -93,10 +85,7 @@ export interface Renewal {
    * Default: {@link TOUCH_GRANULARITY} of the idle timeout.
    */
   readonly granularityMs?: number | undefined
-  /**
-   * True if other regions confirm the clock. An unconfirmed clock may be behind, so it must not shorten a deadline.
-   * Default true.
-   */
+  /** False until other regions confirm the clock: it may be behind, so it must not shorten a deadline. Default true. */
   readonly isClockVerified?: boolean | undefined
 }
 
@@ -108,9 +97,10 @@ export const timeOfUse = (idle: IdleDeadline, now: number, { isClockVerified = t
 const MAX_CHOICE_AGE_MS = MAX_STAMP_COUNT / 2
 
 /**
- * Returns when the idle timeout was chosen. The first stamp of a millisecond may have any count, so a renewal that
- * keeps the timeout stores the maximum count minus the age of the choice. A low count means that the timeout was chosen
- * at the stamp's time, or that an earlier version wrote the renewal.
+ * Returns when the idle timeout got its value, for {@link restoreIdleTimeout}. The record has no field for this time,
+ * so it is encoded in the stamp's `count`, which may be anything for the first stamp of a millisecond:
+ * - A high count is `MAX_STAMP_COUNT` minus the age of the choice. A renewal that keeps the timeout writes this.
+ * - A low count means that the timeout was chosen at the stamp's time, or that an earlier version wrote the renewal.
  */
 const timeoutChosenAt = ({ stamp: { time, count } }: IdleDeadline): number =>
   count < MAX_CHOICE_AGE_MS ? time + Math.min(count, 1) : time - (MAX_STAMP_COUNT - count)
@@ -159,8 +149,9 @@ export const joinIdleDeadlines = (a: IdleDeadline, b: IdleDeadline): IdleDeadlin
 }
 
 /**
- * Returns the renewal that restores a chosen idle timeout, if a merge has replaced it with the renewal of a region that
- * had not received the choice yet. This is a separate write, so that the merge stays the same in every version (ADR 5).
+ * Repairs a lost change of the idle timeout. If one region changes the timeout while another renews with the old one,
+ * the later renewal wins the merge and undoes the change. This returns a renewal that restores it, or undefined if none
+ * is needed. It is a separate write, so that the merge rule stays the same in every version (ADR 5).
  */
 export const restoreIdleTimeout = (
   before: IdleDeadline,

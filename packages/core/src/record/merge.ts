@@ -1,6 +1,6 @@
 /**
- * Validates items and records from peers or from the journal, and merges them into the local record. join.ts has the
- * merge rules; this file adds the checks for limits, wrong clocks and missing changes.
+ * Validates commits (items, see item.ts) and whole records from peers or from the journal, and merges them into the
+ * local record. join.ts has the merge rules; this file adds the checks for limits, wrong clocks and missing changes.
  */
 import { decodeChange } from '../document/automerge/change.js'
 import type { Change, ChangeLimits, Op } from '../document/automerge/op.js'
@@ -21,8 +21,8 @@ import { frontierOf, type LiveRecord, type SessionRecord, sameRecord } from './r
 import type { Stamp } from './stamp.js'
 
 /**
- * `known`: nothing changes. `merged`: there is a new record. `missing`: the item depends on changes that have not
- * arrived. `refused`: the item is invalid.
+ * The result of a merge. `known`: nothing changes. `merged`: there is a new record. `missing`: the item depends on
+ * changes that have not arrived. `refused`: the item comes from a wrong clock, or exceeds this region's limits.
  */
 export type Merge =
   | { readonly kind: 'known' }
@@ -46,17 +46,13 @@ export interface MergeContext {
 
 const KNOWN: Merge = { kind: 'known' }
 const MISSING: Merge = { kind: 'missing' }
-/** The item is from a wrong clock, or exceeds the limits of this region. */
 const REFUSED: Merge = { kind: 'refused' }
 
 /** Limits for one change. Changes that fit into a record are below them. */
 const MAX_OPS = 16_384
 const MAX_DEPS = 1_024
 
-/**
- * Merges an item into a record.
- * @throws CHANGE_INVALID, RECORD_INVALID for an invalid item; the record is unchanged then
- */
+/** Merges a commit into a record. @throws CHANGE_INVALID, RECORD_INVALID for an invalid item */
 export const mergeItem = (current: SessionRecord | undefined, item: Item, context: MergeContext): Merge => {
   if (item.type === 'record') {
     if (item.record.length > context.limits.maxRecordBytes) return REFUSED
@@ -76,15 +72,14 @@ export const mergeItem = (current: SessionRecord | undefined, item: Item, contex
   return { kind: 'merged', record: withIdleDeadline(record, idle), sets: merged.sets, conflicts: merged.conflicts }
 }
 
-/** Merges a whole record into an existing one. */
 export const mergeRecord = (
   current: SessionRecord | undefined,
   theirs: SessionRecord,
   { now }: MergeContext,
 ): Merge => {
-  if (stampsOf(theirs).some((stamped) => isFarAhead(stamped, now))) return REFUSED
-  // Expired records are accepted too. If this region acknowledged the feed without them, peers would never send them
-  // again. The reaper purges them soon.
+  if (stampedPartsOf(theirs).some((stamped) => isFarAhead(stamped, now))) return REFUSED
+  // Expired records are accepted too, and purged soon. If this region acknowledged a peer's writes without storing
+  // them, the peer would never send them again.
   if (current === undefined) return { kind: 'merged', record: theirs }
   const record = joinRecords(current, theirs)
   return sameRecord(record, current)
@@ -106,10 +101,10 @@ const conflictsOfJoin = (
 }
 
 /**
- * Returns the stamps that must not be far ahead. Such a stamp in a renewal would override all later renewals; in a
- * login, all cutoffs; and in a cutoff, all logins.
+ * Returns the parts whose stamps must not be far in the future. Such a renewal would override all later renewals, such
+ * a login would escape all cutoffs (logouts of a user everywhere), and such a cutoff would end all future logins.
  */
-const stampsOf = (record: SessionRecord): readonly { readonly stamp: Stamp }[] => {
+const stampedPartsOf = (record: SessionRecord): readonly { readonly stamp: Stamp }[] => {
   if (record.kind === 'ended') return record.cutoff?.entries ?? []
   const { authentication } = record.identity ?? {}
   return authentication ? [record.idle, authentication] : [record.idle]
@@ -128,18 +123,19 @@ const mergeChanges = (
   limits: RecordLimits,
 ): ChangedRecord | undefined => {
   const decoded = changes.map(({ bytes }) => decodeChange(bytes, changeLimits(limits)))
-  const [only] = decoded
-  if (current instanceof CompactRecord && only && decoded.length === 1 && !contentFault(only.change)) {
-    const spliced = spliceChange(current.bytes, only.change, only.hash, changes[0]!.context)
+  // Fast path: apply a single simple change to the encoded document.
+  const [first] = decoded
+  if (current instanceof CompactRecord && first && decoded.length === 1 && !contentFault(first.change)) {
+    const spliced = spliceChange(current.bytes, first.change, first.hash, changes[0]!.context)
     if (spliced) return { record: new CompactRecord(spliced.document, current), sets: spliced.sets }
   }
   const before = current.document
   let document = before
   const conflictSet = new ConflictSet()
   for (const [index, { change, hash }] of decoded.entries()) {
-    const state = readinessOf(document, change, changes[index]!.context)
-    if (state === 'missing') return undefined
-    if (state === 'known') continue
+    const readiness = readinessOf(document, change, changes[index]!.context)
+    if (readiness === 'missing') return undefined
+    if (readiness === 'known') continue
     const fault = changeFault(document, change) ?? contentFault(change)
     if (fault) throw new SojournError('CHANGE_INVALID', fault)
     const after = applyChange(document, change, hash)

@@ -14,7 +14,7 @@ import { compareStamps, stampText } from './stamp.js'
 /** Parts that a newer version wrote, ordered by tag. They are kept unread; in a merge, the larger bytes win. */
 export type OtherParts = ReadonlyMap<number, Uint8Array>
 
-/** Summarizes which changes a document includes. */
+/** The version of a document: how many changes of each writer it includes (`seen`), and the latest ones (`heads`). */
 export type Frontier = Pick<Fold, 'seen' | 'heads'>
 
 /** A session that was not ended. It may be expired. */
@@ -38,16 +38,16 @@ export interface EndedRecord {
   readonly kind: 'ended'
   readonly others?: OtherParts
   readonly end: End
-  /** Set in tombstones that hold a subject's cutoffs: see {@link Cutoff}. */
+  /** Set if this record is not a session, but stores a user's "log out everywhere": see {@link Cutoff}. */
   readonly cutoff?: Cutoff
 }
 
 export type SessionRecord = LiveRecord | EndedRecord
 
 export const sameOtherParts = (a: OtherParts | undefined, b: OtherParts | undefined): boolean =>
-  a === b || (a?.size === b?.size && [...(a ?? [])].every(([tag, bytes]) => equals(bytes, b?.get(tag))))
+  a === b || (a?.size === b?.size && [...(a ?? [])].every(([tag, bytes]) => sameBytes(bytes, b?.get(tag))))
 
-const equals = (a: Uint8Array, b: Uint8Array | undefined): boolean => b !== undefined && Buffer.compare(a, b) === 0
+const sameBytes = (a: Uint8Array, b: Uint8Array | undefined): boolean => b !== undefined && Buffer.compare(a, b) === 0
 
 /** Serializes unknown parts for the record's version hash. Empty if there are none. */
 export const otherPartsText = (others: OtherParts | undefined): string =>
@@ -75,7 +75,7 @@ export const invisibleEverywhereAt = (record: SessionRecord): number =>
 
 /**
  * Identifies the state of a record: 32 hex digits that are equal in two regions if and only if the records are. The
- * heads identify all changes, so the data is not hashed.
+ * hashes of the latest changes (the heads) cover all earlier ones, so the data itself is not hashed.
  */
 export const recordVersion = (record: SessionRecord): string => {
   const text =

@@ -8,7 +8,7 @@ export type FeedId = string
 /** For each feed, the sequence number up to which a region has all commits. A missing feed counts as 0. */
 export type Vector = ReadonlyMap<FeedId, number>
 
-/** One entry of a vector. */
+/** One entry of a vector: the region has all commits of `feed` up to and including the number `through`. */
 export interface VectorEntry {
   readonly feed: FeedId
   readonly through: number
@@ -16,10 +16,7 @@ export interface VectorEntry {
 
 export const heldThrough = (vector: Vector, feed: FeedId): number => vector.get(feed) ?? 0
 
-/**
- * Raises an entry, and returns true if it changed. It moves the entry to the end, so that the first entry is the least
- * recently raised one.
- */
+/** Raises an entry and moves it to the end, so the least recently raised is first. Returns true if it changed. */
 export const raiseEntry = (vector: Map<FeedId, number>, feed: FeedId, through: number): boolean => {
   if (through <= heldThrough(vector, feed)) return false
   vector.delete(feed)
@@ -28,9 +25,9 @@ export const raiseEntry = (vector: Map<FeedId, number>, feed: FeedId, through: n
 }
 
 /**
- * An earlier incarnation of the same store, and the last sequence that it still held when it was reopened. The next
- * incarnation continues the numbers, so a peer that holds the ancestor up to this point also holds the current feed up
- * to it.
+ * An earlier run of the same store, with the last sequence number that was still on disk when the store was reopened.
+ * The next run continues the numbers from there. So a peer that has the ancestor's commits up to some number, at most
+ * `through`, also has the current feed up to that number.
  */
 export interface Ancestor {
   readonly feed: FeedId

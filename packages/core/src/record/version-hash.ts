@@ -17,6 +17,7 @@ export const versionHash = (
   key: SessionKey,
   record: SessionRecord,
 ): { readonly high: number; readonly low: number } => {
+  // The seeds of the two hash states (see below), which `mix` updates.
   high = 0x9e3779b1
   low = 0x85ebca6b
   for (let at = 0; at < key.length; at += WORD_DIGITS) mix(wordOf(key, at))
