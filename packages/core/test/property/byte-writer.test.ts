@@ -45,7 +45,7 @@ const ENDS = {
 const end = fc.constantFrom('take', 'take', 'take', 'finish', 'borrow', 'moveTo')
 
 describe('ByteWriter', () => {
-  test('[REC-2] returns the bytes that were written, and never changes an earlier result', () => {
+  test('[REC-2] ByteWriter returns the bytes that were written, and never changes an earlier result', () => {
     const contents = fc.array(fc.tuple(fc.array(write, { maxLength: 3 }), end), { maxLength: 40, size: 'max' })
     fc.assert(
       fc.property(fc.constantFrom(1, 100, 512), contents, (initialBytes, all) => {
@@ -61,7 +61,7 @@ describe('ByteWriter', () => {
     )
   })
 
-  test('[BOUND-2] shares one memory block between small results, but not with large ones', () => {
+  test('[BOUND-2] ByteWriter shares one memory block between small results, but not with large ones', () => {
     const out = new ByteWriter(1024)
     const [a, large, b] = [10, 200, 10].map((length) => out.raw(new Uint8Array(length)).take())
     expect(a!.buffer).toBe(b!.buffer)

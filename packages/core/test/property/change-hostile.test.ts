@@ -236,8 +236,8 @@ const HOSTILE: readonly (readonly [title: string, reason: string, bytes: Uint8Ar
   ],
 ]
 
-describe('the decoder of changes', () => {
-  test('[WIRE-1] accepts the hand-made chunk if it is intact', () => {
+describe('decoding untrusted changes', () => {
+  test('[WIRE-1] decodeChange accepts the hand-built chunk that the malformed cases start from', () => {
     expect(accepts(assemble())).toBe(true)
     expect(accepts(assemble(nulls(3)))).toBe(true)
     expect(accepts(assemble(nulls(LIMITS.maxOps)))).toBe(true)
@@ -249,12 +249,12 @@ describe('the decoder of changes', () => {
   })
 
   // Checking the reason proves that the chunk is refused for the fault in its title, not for a mistake in the test.
-  test.each(HOSTILE)('[WIRE-1] refuses a malformed chunk: %s', (_, reason, bytes) => {
+  test.each(HOSTILE)('[WIRE-1] decodeChange refuses a malformed chunk: %s', (_, reason, bytes) => {
     expect(accepts(bytes)).toBe(false)
     expect(() => decodeChange(bytes, LIMITS)).toThrow(reason)
   })
 
-  test('[WIRE-1] accepts a change at each limit, and refuses one just above it', () => {
+  test('[WIRE-1] decodeChange accepts a change at each limit, and refuses one just above it', () => {
     const bytes = assemble({ startOp: bytesOf(9), columns: { 112: run(-1, 2), 113: run(2, 1), 115: run(2, 1) } })
     const exact: ChangeLimits = { maxChangeBytes: bytes.length, maxOps: 1, maxPreds: 2, maxDeps: 1, maxKeyBytes: 2 }
     expect(accepts(bytes, exact)).toBe(true)
@@ -262,14 +262,14 @@ describe('the decoder of changes', () => {
       expect(accepts(bytes, { ...exact, [limit]: exact[limit] - 1 }), limit).toBe(false)
   })
 
-  test('[WIRE-1] refuses an oversized change before it hashes it', () => {
+  test('[WIRE-1] decodeChange refuses an oversized change before it hashes it', () => {
     const huge = new Uint8Array(256 << 20)
     const before = cpuMs()
     expect(accepts(huge)).toBe(false)
     expect(cpuMs() - before).toBeLessThan(50)
   })
 
-  test('[WIRE-1] refuses a change with any bit flipped', () => {
+  test('[WIRE-1] decodeChange refuses a change with any bit flipped', () => {
     fc.assert(
       fc.property(changeOf(scalar, 4), fc.nat(), fc.nat(7), (change, at, bit) => {
         const bytes = encodeChange(change).bytes
@@ -280,7 +280,7 @@ describe('the decoder of changes', () => {
     )
   })
 
-  test('[WIRE-1] refuses a change that is truncated or has extra bytes', () => {
+  test('[WIRE-1] decodeChange refuses a change that is truncated or has extra bytes', () => {
     fc.assert(
       fc.property(changeOf(scalar, 4), fc.nat(), fc.uint8Array({ minLength: 1, maxLength: 8 }), (change, at, tail) => {
         const { bytes } = encodeChange(change)
@@ -291,7 +291,7 @@ describe('the decoder of changes', () => {
     )
   })
 
-  test('[WIRE-1] refuses random bytes, both as a chunk and as the content of a chunk', () => {
+  test('[WIRE-1] decodeChange refuses random bytes, both as a chunk and as the content of a chunk', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
         expect(accepts(bytes)).toBe(false)
@@ -303,7 +303,7 @@ describe('the decoder of changes', () => {
 
   // The forged checksum is right, so that the parser gets the damaged bytes. If it accepts them, they must be exactly
   // what the encoder writes for that change (`accepts` checks it).
-  test('[WIRE-1] accepts a modified change only if it is the canonical encoding of another change', () => {
+  test('[WIRE-1] decodeChange accepts a modified chunk only if it is the canonical encoding of another change', () => {
     const edit = fc.record({ kind: fc.constantFrom('flip', 'set', 'cut', 'add'), at: fc.nat(), byte: fc.nat(255) })
     let accepted = 0
     fc.assert(

@@ -240,7 +240,7 @@ describe('the Automerge format of changes', () => {
     expect(decodeChange(A.getLastLocalChange(doc)!, LIMITS).change).toStrictEqual(two)
   })
 
-  test('[DOC-1] the random changes cover runs of nulls, repeated values and literals in the object columns', () => {
+  test('[DOC-1] the generator of test changes covers runs of nulls, repeated values and literals in the object columns', () => {
     const seen = { nulls: 0, repetitions: 0, singles: 0, mixed: 0 }
     for (const { ops } of fc.sample(changeOf(scalar), { numRuns: 400, seed: 9 })) {
       const names = ops.map(({ obj }) => (obj ? idText(obj) : ''))

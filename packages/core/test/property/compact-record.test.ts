@@ -23,8 +23,8 @@ const KEY = '0b'.repeat(16)
 const recordOf = ({ fold }: Author): LiveRecord => newRecordOf(fold, ACTOR)
 const rested = (record: LiveRecord): CompactRecord => compactRecordOf(record, encodeRecord(record)) as CompactRecord
 
-describe('a record that is kept as bytes', () => {
-  test('[CONV-1] has the same document, version, encoding and joins as the decoded record', () => {
+describe('compact records', () => {
+  test('[CONV-1] a record whose document stays encoded behaves like the decoded record in reads, versions and merges', () => {
     fc.assert(
       fc.property(worlds(20), ({ authors }) => {
         const records = authors.map(recordOf)
@@ -45,7 +45,7 @@ describe('a record that is kept as bytes', () => {
     )
   })
 
-  test('[CONV-1] is touched without decoding its document', () => {
+  test('[CONV-1] touching a session keeps its document in encoded form', () => {
     fc.assert(
       fc.property(worlds(10), ({ authors }) => {
         const resting = rested(recordOf(authors[0]!))

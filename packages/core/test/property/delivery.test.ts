@@ -197,7 +197,7 @@ const witnessed = ({ origin, log }: ReturnType<typeof run>): SessionRecord => {
   return witness.record
 }
 
-describe('a received change', () => {
+describe('readiness of received changes', () => {
   const [a, b, c] = ['0a', '0b', '0c'].map((byte) => byte.repeat(16)) as [ActorId, ActorId, ActorId]
   const fold: Fold = {
     heads: [],
@@ -235,7 +235,7 @@ describe('a received change', () => {
     ],
     [c, 2, [], 'missing'],
   ] as const)(
-    '[CONV-2] is ready only if it is new and no predecessor is missing: actor %s, number %d, context %j is %s',
+    '[CONV-2] a received change is ready only if it is new and leaves no gap: actor %s, number %d, context %j is %s',
     (actor, seq, context, state) => {
       expect(readinessOf(fold, { actor, seq, ops: [] }, context)).toBe(state)
     },
@@ -248,7 +248,7 @@ describe('a received change', () => {
     ['a map that was not seen', { actor: a, counter: 10 }, 'missing'],
     ['a map of an unknown actor', { actor: 'ee'.repeat(16), counter: 1 }, 'missing'],
   ] as const)(
-    '[CONV-2] is ready only if the maps that it edits are known: an operation in %s is %s',
+    '[CONV-2] a received change is ready only if the maps that it edits are known: an operation in %s is %s',
     (_, obj, state) => {
       const inRoot: Op = { action: 'set', obj: undefined, key: 'k', value: 1, pred: [] }
       expect(readinessOf(fold, { actor: c, seq: 1, ops: [inRoot, { ...inRoot, obj }] }, [])).toBe(state)
@@ -258,8 +258,8 @@ describe('a received change', () => {
   )
 })
 
-describe('replicas converge', () => {
-  test('[CONV-2] when deltas are lost, repeated and reordered, and whole records then repair them', () => {
+describe('convergence', () => {
+  test('[CONV-2] replicas converge when deltas are lost, repeated or reordered, and whole records are exchanged afterwards', () => {
     fc.assert(
       fc.property(actorIds, maybeEnded, fc.shuffledSubarray([0, 1, 2], { minLength: 3 }), (actors, steps, order) => {
         const outcome = run(actors, steps)
@@ -272,7 +272,7 @@ describe('replicas converge', () => {
     )
   })
 
-  test('[CONV-2] when deltas arrive in any order and are retried until they apply', () => {
+  test('[CONV-2] replicas converge when deltas arrive in any order and are retried until they apply', () => {
     fc.assert(
       fc.property(actorIds, maybeEnded, fc.array(pick, { minLength: 1, maxLength: 30 }), (actors, steps, picks) => {
         const outcome = run(actors, steps)

@@ -40,16 +40,16 @@ const countDerived = (arbitrary: fc.Arbitrary<World>, numRuns: number): number =
   return derived
 }
 
-describe('a view that is derived from the previous one', () => {
-  test('[CONV-1] equals the view built from scratch, for any two states of a document', () => {
+describe('incremental views', () => {
+  test('[CONV-1] deriveView returns the same data as a full rebuild, for any two states of a document', () => {
     expect(countDerived(worlds(20), runs(400))).toBeGreaterThan(runs(1_000))
   })
 
-  test('[CONV-1] equals the view built from scratch when maps are edited, replaced, merged, deleted or overwritten by scalars', () => {
+  test('[CONV-1] deriveView returns the same data as a full rebuild, however nested objects were changed', () => {
     expect(countDerived(mapWorlds(5), runs(150))).toBeGreaterThan(runs(10_000))
   })
 
-  test('[CONV-1] stays correct over a long chain of derived views', () => {
+  test('[CONV-1] deriveView stays correct when each of many views is derived from the previous one', () => {
     fc.assert(
       fc.property(mapWorlds(10), ({ states }) => {
         let last: { readonly fold: Fold; readonly view: View } | undefined
@@ -63,7 +63,7 @@ describe('a view that is derived from the previous one', () => {
     )
   })
 
-  test('[CONV-1] shares unchanged objects with the previous view', () => {
+  test('[CONV-1] deriveView shares unchanged objects with the previous view', () => {
     const data = { user: { name: 'ada' }, cart: { tea: { count: 1 }, milk: { count: 2 } } }
     const before = createdFold(data, '0a'.repeat(16))
     const view = materialize(before)

@@ -87,8 +87,8 @@ const reordered = (log: ReadonlyMap<ChangeHash, ChangeDelta>, picks: readonly nu
   return order
 }
 
-describe("a document, compared with Automerge's,", () => {
-  test('[DOC-1] has the same values, conflicts and heads at every author', () => {
+describe('compatibility with Automerge', () => {
+  test("[DOC-1] each writer's document has the same values, conflicts and heads as Automerge's", () => {
     fc.assert(
       fc.property(worlds(30), ({ authors }) => {
         for (const { fold, history } of authors)
@@ -100,7 +100,7 @@ describe("a document, compared with Automerge's,", () => {
     )
   })
 
-  test('[DOC-1] is the same for every order of changes that the protocol allows', () => {
+  test('[DOC-1] a document is the same for every order of changes that the protocol allows', () => {
     fc.assert(
       fc.property(worlds(30), fc.array(fc.nat(99), { minLength: 1, maxLength: 20 }), ({ log }, picks) => {
         const order = reordered(log, picks)
@@ -118,7 +118,7 @@ describe("a document, compared with Automerge's,", () => {
     )
   })
 
-  test('[DOC-1] keeps its heads when Automerge saves and reloads it', () => {
+  test('[DOC-1] a document keeps its heads when Automerge saves and reloads it', () => {
     fc.assert(
       fc.property(worlds(30), ({ log }) => {
         withDoc(bytesOf(log), (doc) => {
@@ -134,7 +134,7 @@ describe("a document, compared with Automerge's,", () => {
 
   // Regression: Automerge accepted the second creation of a counter without dependencies, but could not load the saved
   // document ("missing ops"), and panicked when the second creation came before the first.
-  test('[DOC-1] can be reloaded after a counter is created, deleted and created again', () => {
+  test('[DOC-1] Automerge can reload a document in which a counter was created, deleted and created again', () => {
     const cycle = [
       { kind: 'increment', by: 0, path: ['n'], amount: 2 },
       { kind: 'assign', by: 0, late: false, whole: false, path: ['m'], value: 'x' },

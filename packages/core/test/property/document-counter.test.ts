@@ -43,7 +43,7 @@ describe('increments', () => {
   const field = fc.array(awkwardKey, { minLength: 1, maxLength: 3 })
   const amount = fc.integer({ min: -1_000, max: 1_000 })
 
-  test('[DOC-3] add up, even if several authors create the missing field concurrently', () => {
+  test('[DOC-3] concurrent increments add up, even if each of them creates the missing field', () => {
     const move = fc.record({ who: fc.nat(2), by: fc.option(amount, { nil: undefined }), from: fc.nat(2) })
     fc.assert(
       fc.property(
@@ -71,7 +71,7 @@ describe('increments', () => {
     )
   })
 
-  test('[DOC-3] either win or lose against a concurrent assignment, and are never added to the assigned value', () => {
+  test('[DOC-3] an increment wins or loses against a concurrent assignment, and is never added to the assigned value', () => {
     fc.assert(
       fc.property(
         field,
@@ -93,7 +93,7 @@ describe('increments', () => {
     )
   })
 
-  test('[DOC-3] near 2^53 give the same sum in every order, and survive encoding', () => {
+  test('[DOC-3] increments near 2^53 give the same sum in every order, also after encoding and decoding', () => {
     const huge = fc.oneof(fc.maxSafeInteger(), fc.constantFrom(2 ** 53 - 1, 1 - 2 ** 53, 1, -1))
     const move = fc.record({ who: fc.nat(2), by: huge, from: fc.nat(2) })
     fc.assert(
@@ -116,7 +116,7 @@ describe('increments', () => {
     )
   })
 
-  test('[COUNT-1] keep their exact sum beyond 2^53, while reads show the nearest safe integer', () => {
+  test('[COUNT-1] a counter keeps its exact sum beyond 2^53, while reads show the nearest safe integer', () => {
     const max = Number.MAX_SAFE_INTEGER
     const start = fc.oneof(fc.integer({ min: max - 50, max }), fc.integer({ min: -max, max: 50 - max }), fc.integer())
     // No actor alone can add more than 2^53.
@@ -168,7 +168,7 @@ describe('increments', () => {
     )
   })
 
-  test('[COUNT-1] toward 0 are always accepted, however many and however large', () => {
+  test('[COUNT-1] a counter that has overflowed accepts every increment toward 0', () => {
     const max = Number.MAX_SAFE_INTEGER
     const step = fc.oneof(fc.integer({ min: 1, max }), fc.constantFrom(max, max - 1, 5))
     fc.assert(
@@ -198,7 +198,7 @@ describe('increments', () => {
     )
   })
 
-  test('[COUNT-1] are replaced by an assignment when a declared counter jumps by more than a safe integer', () => {
+  test('[COUNT-1] a field in `counters` is overwritten, not incremented, if it changes by more than a safe integer', () => {
     const max = Number.MAX_SAFE_INTEGER
     const options = { ...OPTIONS, counters: new Set(['/n']) }
     // So far apart that the difference is not a safe integer, nor exactly a number.
@@ -207,7 +207,7 @@ describe('increments', () => {
     expect(dataOf(fold)).toEqual(next)
   })
 
-  test('[DOC-3] are derived from the difference when a declared counter is assigned', () => {
+  test('[DOC-3] assigning a field in `counters` writes the difference as an increment', () => {
     fc.assert(
       fc.property(field, amount, amount, fc.boolean(), actorIds, (path, one, two, absent, [creator, first, second]) => {
         const base: Data = absent ? {} : withField({}, path, 100)
@@ -226,7 +226,7 @@ describe('increments', () => {
 
   // A region stores how often a field was created as the sequence number of its counter, and a peer can claim any
   // number.
-  test('[DOC-3] stay fast when a peer reports that the counter was created 2^50 times', () => {
+  test('[DOC-3] an increment stays fast when a peer reports that the counter was created 2^50 times', () => {
     const { changes } = mutate(EMPTY_FOLD, ACTOR, incrementEdits({}, '/n', 1))!
     const counter = decodeChange(changes[0]!.bytes, CHANGE_LIMITS).change.actor
     const claimed: Fold = { ...EMPTY_FOLD, seen: new Map([[counter, { seq: 2 ** 50, maxOp: 1 }]]) }

@@ -34,8 +34,8 @@ const expectSame = (data: unknown, options: DiffOptions): void => {
 
 const tree = dataTrees(awkwardKey, 6)
 
-describe('a new document', () => {
-  test('[REC-2] has the same bytes as one built by edits, whichever objects are atomic', () => {
+describe('the fast path for new documents', () => {
+  test('[REC-2] createDocument writes the same bytes as the general write path, whichever objects are atomic', () => {
     fc.assert(
       fc.property(tree, fc.array(fc.nat(99), { maxLength: 3 }), (data, picks) => {
         const paths = pathsOf(data).map(pointerTo)
@@ -46,14 +46,14 @@ describe('a new document', () => {
     )
   })
 
-  test('[REC-2] has the same bytes with many fields, long texts and equal neighbouring values', () => {
+  test('[REC-2] createDocument writes the same bytes as the general write path for many fields, long texts and equal values', () => {
     const many = Object.fromEntries(Array.from({ length: 300 }, (_, index) => [`field ${index}`, index % 3]))
     const long = { a: 'x'.repeat(300), b: 'é'.repeat(300), c: { c: { c: 'x'.repeat(5_000) } }, d: [many] }
     for (const data of [many, long, { many, long }, {}, { a: {} }, { a: { a: {} }, b: 1 }])
       expectSame(data, { maxDepth: MAX_DEPTH })
   })
 
-  test('[DATA-1] fails with the same error as edits do, for invalid values and at each limit', () => {
+  test('[DATA-1] createDocument throws the same error as the general write path for invalid values and at each limit', () => {
     const wrong = fc.constantFrom<unknown>(
       undefined,
       Number.NaN,

@@ -39,7 +39,7 @@ const bothWays = (base: Data, nexts: readonly [Data, Data], actors: readonly str
 }
 
 describe('saving an object as a difference', () => {
-  test('[DOC-2] produces edits that turn the base into the new data', () => {
+  test('[DOC-2] diff returns edits that turn the data that was read into the new data', () => {
     fc.assert(
       fc.property(tree, tree, actorIds, (base, next, [creator, author]) => {
         const fold = createdFold(base, creator!)
@@ -51,7 +51,7 @@ describe('saving an object as a difference', () => {
     )
   })
 
-  test('[DOC-2] gives the new data even if other authors have left conflicts', () => {
+  test('[DOC-2] saving data stores exactly that data, even if the document holds conflicting values', () => {
     fc.assert(
       fc.property(
         worlds(25),
@@ -72,7 +72,7 @@ describe('saving an object as a difference', () => {
     )
   })
 
-  test('[DOC-2] keeps all concurrent edits of different fields', () => {
+  test('[DOC-2] concurrent saves that edit different fields are all kept', () => {
     const change = fc.record({ who: fc.nat(1), value: fc.option(fc.oneof(leaf, tree), { nil: undefined }) })
     fc.assert(
       fc.property(
@@ -112,7 +112,7 @@ describe('concurrent edits of objects', () => {
   const fields = fc.dictionary(awkwardKey, leaf, { maxKeys: 4, noNullPrototype: true })
   const scalar = leaf.filter((value) => !isPlainObject(value))
 
-  test('[DOC-4] drop an edit inside an object that is replaced or deleted', () => {
+  test('[DOC-4] an edit inside an object is dropped if the object is concurrently replaced or deleted', () => {
     const instead = fc.oneof(scalar, tree)
     fc.assert(
       fc.property(
@@ -142,7 +142,7 @@ describe('concurrent edits of objects', () => {
     )
   })
 
-  test('[DOC-4] keep the fields of both authors when both create the same object', () => {
+  test('[DOC-4] an object that two writers create concurrently keeps the fields of both', () => {
     fc.assert(
       fc.property(
         fields,
@@ -161,7 +161,7 @@ describe('concurrent edits of objects', () => {
     )
   })
 
-  test('[DOC-4] leave an empty object when the authors together delete all of its fields', () => {
+  test('[DOC-4] an object stays, empty, when concurrent writers together delete all of its fields', () => {
     fc.assert(
       fc.property(
         fields,
@@ -182,7 +182,7 @@ describe('concurrent edits of objects', () => {
     )
   })
 
-  test('[DOC-4] do not revive a replaced or deleted object when another author deletes a field in it', () => {
+  test('[DOC-4] deleting a field does not revive an object that another writer has replaced or deleted', () => {
     fc.assert(
       fc.property(fields, fc.option(scalar, { nil: undefined }), awkwardKey, actorIds, (inner, value, key, actors) => {
         const base: Data = { o: { ...inner, [key]: true } }

@@ -17,8 +17,8 @@ const nodesOf = (registers: Fold['registers']): MapNode[] =>
     .flat()
     .flatMap(({ value }) => (value instanceof MapNode ? [value, ...nodesOf(value.registers)] : []))
 
-describe("a fold (the compacted state of a document's history)", () => {
-  test('[CONV-2] equals the fold of its whole history after any edits, deltas and joins', () => {
+describe('documents without history (folds)', () => {
+  test('[CONV-2] after any edits and merges, a document equals the result of replaying its whole history', () => {
     fc.assert(
       fc.property(worlds(30), ({ authors }) => {
         for (const { fold, history } of authors) expect(fold).toEqual(foldByDefinition(history))
@@ -27,7 +27,7 @@ describe("a fold (the compacted state of a document's history)", () => {
     )
   })
 
-  test('[CONV-1] that joins two others equals the fold of both histories', () => {
+  test('[CONV-1] merging two documents gives the same result as replaying both histories', () => {
     fc.assert(
       fc.property(worlds(30), fc.nat(999), fc.nat(999), ({ states }, i, j) => {
         const a = states[i % states.length]!
@@ -38,7 +38,7 @@ describe("a fold (the compacted state of a document's history)", () => {
     )
   })
 
-  test('[CONV-2] is the same whether it receives another history change by change or joins its fold', () => {
+  test('[CONV-2] a document ends up the same whether it receives another one change by change or as a whole', () => {
     fc.assert(
       fc.property(worlds(30), fc.nat(999), fc.nat(999), ({ states }, i, j) => {
         const a = states[i % states.length]!
@@ -49,7 +49,7 @@ describe("a fold (the compacted state of a document's history)", () => {
     )
   })
 
-  test('[CONV-2] is the same for every causal order of its changes', () => {
+  test('[CONV-2] a document is the same for every causal order of its changes', () => {
     const ranks = fc.array(fc.nat(9_999), { minLength: 1, maxLength: 40 })
     fc.assert(
       fc.property(worlds(40), ranks, ({ log, states }, order) => {
@@ -70,7 +70,7 @@ describe("a fold (the compacted state of a document's history)", () => {
     )
   })
 
-  test('[CONV-1] has a join that is associative, commutative and idempotent, including the overwritten values of maps', () => {
+  test('[CONV-1] merging documents is associative, commutative and idempotent, also for overwritten initial values', () => {
     const three = fc.tuple(fc.nat(999), fc.nat(999), fc.nat(999))
     fc.assert(
       fc.property(worlds(40), three, ({ states }, picks) => {
@@ -86,7 +86,7 @@ describe("a fold (the compacted state of a document's history)", () => {
     )
   })
 
-  test('[CONV-1] is tested on random histories that include replaced, conflicting and overwritten maps', () => {
+  test('[CONV-1] the generator of test histories covers replaced, conflicting and overwritten maps', () => {
     const met = { replaced: 0, beside: 0, besideScalar: 0, lost: 0, lostMap: 0, twoOfOneKey: 0, deep: 0 }
     for (const { states } of fc.sample(worlds(40), { numRuns: 300, seed: 5 })) {
       const nodes = states.flatMap(({ fold }) => nodesOf(fold.registers))

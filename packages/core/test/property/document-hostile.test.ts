@@ -64,14 +64,14 @@ const deep = () => {
   return received({ k: [inner] })
 }
 
-describe('a document that a peer has crafted to be expensive', () => {
+describe('worst-case documents', () => {
   test.each([
     ['maps of one field that are all empty', empty],
     ['maps of one field that are alike', alike],
     ['maps of one field that all differ', different],
     ['a map of many fields beside many maps', broad],
     ['two maps at each of many levels', deep],
-  ])('[HOST-9] is read, edited and joined quickly with %s', (_, make) => {
+  ])('[HOST-9] reads, edits and merges stay fast for a document with %s', (_, make) => {
     const fold = make()
     const before = cpuMs()
     const view = materialize(fold)
@@ -91,7 +91,7 @@ describe('a document that a peer has crafted to be expensive', () => {
   })
 
   // Regression: one change took 17 s to find the values that it overwrites.
-  test('[HOST-9] quickly applies a change that refers to many of the 100,000 values of one field', () => {
+  test('[HOST-9] a change that refers to many of the 100,000 concurrent values of one field is applied quickly', () => {
     const fold = received({ n: upTo(100_000).map((at) => scalar(at + 1, 1)) })
     const preds = upTo(16_000).map((at) => ({ counter: 80_001 + at, actor: A }))
     const change = { actor: B, seq: 1, startOp: MANY + 1, deps: [] }

@@ -162,8 +162,8 @@ const take = (authors: readonly Author[], step: Step): void => {
   }
 }
 
-describe('authors whose options differ', () => {
-  test("[CONV-2] accept each other's writes, read their own, and converge", () => {
+describe('writers with different options', () => {
+  test("[CONV-2] writers with different options accept each other's writes and converge", () => {
     fc.assert(
       fc.property(actorIds, fc.array(step, { minLength: 1, maxLength: 30, size: 'max' }), (actors, steps) => {
         const authors = actors.map((actor) => new Author(actor))
@@ -180,7 +180,7 @@ describe('authors whose options differ', () => {
   })
 
   // Regression: each edit inside an atomic object wrote the object, and peers refuse a change that writes a key twice.
-  test('[CONV-2] write an atomic object once, however many of its fields they edit', () => {
+  test('[CONV-2] a write that edits several fields of an atomic object produces a single operation', () => {
     const [a, b] = ['0a', '0b'].map((byte) => byte.repeat(16)) as [ActorId, ActorId]
     const options = { maxDepth: MAX_DEPTH, atomic: new Set(['/user']) }
     const user = { id: 1, name: 'ada', seen: { at: 1 } }
@@ -201,7 +201,7 @@ describe('authors whose options differ', () => {
   })
 
   // Regression: each such save added a map, and the record grew until it was refused.
-  test('[CONV-2] keep at most 64 maps in a field when they save it repeatedly without reading it', () => {
+  test('[CONV-2] a field keeps at most 64 concurrent objects when writers save it repeatedly without reading it', () => {
     const [a, b] = ['0a', '0b'].map((byte) => byte.repeat(16)) as [ActorId, ActorId]
     for (const cartOf of [
       () => ({ tea: 1 }),

@@ -114,7 +114,7 @@ const texts = fc
   .map(([length, end]) => 'x'.repeat(length) + end)
 const times = fc.option(fc.constantFrom(1, 63, 64, 1_800_000_000_000), { nil: undefined })
 
-test('[REC-2] a draft equals the data that was read, and shares no object with it', () => {
+test('[REC-2] the draft of an update equals the data that was read, and shares no object with it', () => {
   const objectsIn = (value: unknown): object[] =>
     typeof value === 'object' && value !== null ? [value, ...Object.values(value).flatMap(objectsIn)] : []
   fc.assert(
@@ -131,7 +131,7 @@ test('[REC-2] a draft equals the data that was read, and shares no object with i
 })
 
 describe('the fast path for a text in a top-level field', () => {
-  test('[REC-2] produces the same change and bytes as `spliceEdits`', () => {
+  test('[REC-2] spliceText produces the same change and bytes as spliceEdits', () => {
     let count = 0
     fc.assert(
       fc.property(both(20), texts, times, fc.nat(99), ({ states }, value, now, pick) => {
@@ -149,7 +149,7 @@ describe('the fast path for a text in a top-level field', () => {
     expect(count).toBeGreaterThan(runs(40))
   })
 
-  test('[REC-2] stays correct over a long history of several actors, and leaves earlier results intact', () => {
+  test('[REC-2] spliceText stays correct over many writes by several writers, and leaves its earlier results intact', () => {
     const keys = ['value', '', 'a/~', 'k'.repeat(130)]
     const steps = fc.tuple(fc.constantFrom(...keys), texts, times, fc.constantFrom('0a', '0a', '0a', '0b', 'ff'))
     const kept: (readonly [Uint8Array, string])[] = []
@@ -164,7 +164,7 @@ describe('the fast path for a text in a top-level field', () => {
 })
 
 describe('editing an encoded document in place', () => {
-  test('[REC-2] gives the same change, bytes and view as the general path for local edits', () => {
+  test('[REC-2] a local edit in place gives the same change, bytes and data as the general write path', () => {
     let count = 0
     fc.assert(
       fc.property(both(20), changes, fc.boolean(), ({ states, authors }, draws, isOurs) => {
@@ -181,7 +181,7 @@ describe('editing an encoded document in place', () => {
     expect(count).toBeGreaterThan(runs(300))
   })
 
-  test("[REC-2] gives the same bytes and view as the general path for a peer's change", () => {
+  test("[REC-2] a peer's change that is applied in place gives the same bytes and data as the general write path", () => {
     let count = 0
     fc.assert(
       fc.property(both(20), changes, ({ states }, draws) => {
@@ -199,7 +199,7 @@ describe('editing an encoded document in place', () => {
     expect(count).toBeGreaterThan(runs(100))
   })
 
-  test('[REC-2] handles the common case: consecutive edits of single fields, top-level or nested', () => {
+  test('[REC-2] consecutive edits of single fields, top-level or nested, all take the in-place path', () => {
     const data = { views: 4, user: 'ada', cart: { tea: 1 }, roles: ['a'], big: 2 ** 40, at: new Date(5), none: null }
     let fold = rested(createdFold(data, '0b'.repeat(16)))
     let fields: Record<string, Value> = { ...data }
@@ -230,7 +230,7 @@ describe('editing an encoded document in place', () => {
     }
   })
 
-  test('[REC-2] leaves an edit of a replaced object to the general path, which drops it', () => {
+  test('[REC-2] an edit of a replaced object is left to the general write path, which drops it', () => {
     const before = rested(createdFold({ cart: { tea: 1 } }, '0b'.repeat(16)))
     const { data } = materialize(before)
     const edits = diff(data, withField(data, ['cart', 'milk'], 2), { maxDepth: MAX_DEPTH })

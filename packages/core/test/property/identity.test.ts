@@ -74,7 +74,7 @@ describe('the secrets of a session id', () => {
     return regions as [Uint8Array, Uint8Array, Uint8Array]
   })
 
-  test('[CONV-1] have a join that is associative, commutative and idempotent, even above the number that a record keeps', () => {
+  test("[CONV-1] merging a session's secrets is associative, commutative and idempotent, even after some were evicted", () => {
     let largest = 0
     fc.assert(
       fc.property(made, ([a, b, c]) => {
@@ -98,7 +98,7 @@ describe('the secrets of a session id', () => {
     expect(largest).toBeGreaterThan(32)
   })
 
-  test('[CRED-2] stay valid while another one is rotated many times, and are never revived once superseded', () => {
+  test('[CRED-2] a secret stays valid however often another one is rotated, and a merge never revives a superseded one', () => {
     const two = joinCredentials(
       supersede(newCredentials(secretOf(0), 0), secretOf(0), secretOf(1), 10, 50),
       supersede(newCredentials(secretOf(0), 0), secretOf(0), secretOf(2), 10, 50),
@@ -117,7 +117,7 @@ describe('the secrets of a session id', () => {
     }
   })
 
-  test('[CRED-2] are evicted oldest first, after a minute, if too many are valid at once', () => {
+  test('[CRED-2] if a session has too many valid secrets, a rotation evicts the oldest once they are a minute old', () => {
     let many = newCredentials(secretOf(0), 0)
     // Each tab rotates the first secret within its grace period.
     for (let n = 1; n <= 40; n++) many = supersede(many, secretOf(0), secretOf(n), n, 1_000)
@@ -128,7 +128,7 @@ describe('the secrets of a session id', () => {
     expect(open(70_000)).toEqual([...Array.from({ length: 30 }, (_, n) => n + 10), 41])
   })
 
-  test('[CRED-1] open a session until they are superseded and their grace period ends', () => {
+  test('[CRED-1] a secret opens its session until it is superseded and its grace period has ended', () => {
     const made = newCredentials(secretOf(1), 100)
     expect(matchSecret(made, secretOf(1), 1e15)).toBe('open')
     expect(matchSecret(made, secretOf(2), 100)).toBe('unknown')
@@ -145,7 +145,7 @@ describe('the secrets of a session id', () => {
     expect(matchSecret(supersede(made, secretOf(1), secretOf(2), 200, 0), secretOf(1), 200)).toBe('reused')
   })
 
-  test('[CRED-2] open a session after any rotations and joins only if they were not superseded', () => {
+  test('[CRED-2] after any rotations and merges, a secret opens its session only if it was not superseded', () => {
     const step = fc.record({ at: fc.nat(2), shown: fc.nat(99), join: fc.option(fc.nat(2), { nil: undefined }) })
     fc.assert(
       fc.property(fc.array(step, { maxLength: 25 }), (steps) => {
@@ -180,7 +180,7 @@ describe('the secrets of a session id', () => {
     )
   })
 
-  test('[CRED-3] from before a login never open the logged-in session, even if another region rotates them', () => {
+  test('[CRED-3] a secret from before a login never opens the logged-in session, even if another region rotates it', () => {
     const elevated = (record: SessionRecord, secret: number, now: number, actor: string) =>
       nextOf(
         elevateSession(record, now, {
@@ -247,8 +247,8 @@ test('[EXP-3] a login or rotation in a region whose clock is days behind does no
     expect(isVisible(next, later + day - 1)).toBe(true)
 })
 
-describe("cutoffs (records that end a subject's earlier logins)", () => {
-  test('[CONV-1] have a join that is associative, commutative and idempotent', () => {
+describe('cutoffs (logging a user out everywhere)', () => {
+  test("[CONV-1] merging a user's logout cutoffs is associative, commutative and idempotent", () => {
     fc.assert(
       fc.property(cutoffs, cutoffs, cutoffs, (a, b, c) => {
         const ab = joinCutoffs(a, b)!
@@ -261,7 +261,7 @@ describe("cutoffs (records that end a subject's earlier logins)", () => {
     )
   })
 
-  test('[WIRE-2] survive encoding in a tombstone, whose version changes whenever they differ', () => {
+  test('[WIRE-2] logout cutoffs survive encoding, and different cutoffs give their record different versions', () => {
     const tombstone = (cutoff: Cutoff): SessionRecord => ({
       kind: 'ended',
       end: { reason: 'revoked', stamp: { time: 1, count: 0, actor: ACTORS[0]! }, horizon: 9 },
@@ -294,7 +294,7 @@ describe("cutoffs (records that end a subject's earlier logins)", () => {
     .tuple(stamp, exceptions([0, 1, 2].map(keyOf), stamp))
     .map(([at, except]) => ({ stamp: at, reason: 'revoked', except, horizon: 1_000 }))
 
-  test('[CUT-1] end the sessions that logged in at or before them, except those that they exempt', () => {
+  test('[CUT-1] a logout cutoff ends the sessions that logged in at or before it, except those that it exempts', () => {
     fc.assert(
       fc.property(fc.array(entry, { minLength: 1, maxLength: 6 }), stamp, fc.nat(2), (entries, login, n) => {
         const cutoff = entries.reduce<Cutoff | undefined>((made, each) => withCutoff(made, SUBJECT, each), undefined)!
@@ -318,7 +318,7 @@ describe("cutoffs (records that end a subject's earlier logins)", () => {
     )
   })
 
-  test('[CUT-1] collapse into one entry if each exempts only the latest login', () => {
+  test('[CUT-1] logout cutoffs that each exempt only the latest login collapse into one entry', () => {
     let cutoff: Cutoff | undefined
     const at = (time: number): Stamp => ({ time, count: 0, actor: ACTORS[0]! })
     for (let n = 1; n <= 1_000; n++) {
@@ -328,7 +328,7 @@ describe("cutoffs (records that end a subject's earlier logins)", () => {
     expect(cutoff!.entries).toHaveLength(1)
   })
 
-  test('[CUT-2] produce the same tombstone, whether a region applies them before or after a rotation', () => {
+  test('[CUT-2] a logout cutoff leaves the same tombstone whether a region applies it before or after a rotation', () => {
     const loggedIn = (secret: number, at: Stamp): LiveRecord => ({
       ...base(secret),
       identity: {

@@ -113,7 +113,7 @@ const live = (list: readonly Step[]): void => {
 }
 
 describe('expiry', () => {
-  test('[EXP-1] hides a session from its idle or absolute deadline on, and not before', () => {
+  test('[EXP-1] a session is expired from its idle or absolute deadline on, and not before', () => {
     fc.assert(
       fc.property(records, fc.nat(999), fc.nat(12_000), ({ list }, pick, now) => {
         const record = list[pick % list.length]!
@@ -127,7 +127,7 @@ describe('expiry', () => {
     )
   })
 
-  test('[EXP-1] hides a merged session once the lifetime of its latest login, or every idle deadline, has passed', () => {
+  test('[EXP-1] a merged session is expired once the lifetime of its latest login, or every idle deadline, has passed', () => {
     fc.assert(
       fc.property(
         records,
@@ -152,7 +152,7 @@ describe('expiry', () => {
     )
   })
 
-  test('[EXP-2] revives no session, in any order of touches, ends and purges', () => {
+  test('[EXP-2] no order of touches, ends and purges revives a session', () => {
     fc.assert(fc.property(steps(fc.constant(undefined)), live), { numRuns: runs(3_000) })
   })
 
@@ -166,14 +166,14 @@ describe('expiry', () => {
     { kind: 'deliver', at: 0, from: 1 },
   ]
 
-  test('[EXP-2] revives no session when a touch changes the idle timeout', () => {
+  test('[EXP-2] a touch that changes the idle timeout never leads to a revived session', () => {
     fc.assert(fc.property(steps(fc.constantFrom(undefined, 5, 20, IDLE, 400)), live), {
       numRuns: runs(3_000),
       examples: [[shortened]],
     })
   })
 
-  test('[EXP-2] is undone by a concurrent renewal in another region, even after a purge', () => {
+  test('[EXP-2] a renewal from another region revives a session that has expired here, even after it was purged', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: IDLE - 1 }), fc.boolean(), (use, purged) => {
         const session = created(0)
@@ -198,7 +198,7 @@ describe('the idle deadline', () => {
     fc.record({ idle: fc.constant(idle), gaps: fc.array(gap(idle), { maxLength: 40 }) }),
   )
 
-  test('[EXP-3] never passes while a session is in regular use, although most uses are not written', () => {
+  test('[EXP-3] a session in regular use never reaches its idle deadline, although most uses are not written', () => {
     const set = fc.option(fc.oneof(fc.constant(0), fc.nat(2 * IDLE)), { nil: undefined })
     fc.assert(
       fc.property(usage, set, ({ idle, gaps }, granularityMs) => {
@@ -219,7 +219,7 @@ describe('the idle deadline', () => {
     )
   })
 
-  test('[EXP-3] never passes while a session is in regular use in several regions that exchange their renewals', () => {
+  test('[EXP-3] a session in regular use in several regions never reaches its idle deadline if they exchange renewals', () => {
     const use = fc.tuple(fc.nat(2), fc.nat(IDLE - 1))
     const rounds = fc.array(fc.array(use, { minLength: 1, maxLength: 4 }), { maxLength: 12 })
     fc.assert(
@@ -244,7 +244,7 @@ describe('the idle deadline', () => {
     )
   })
 
-  test('[EXP-3] is written only when it moves by more than the granularity', () => {
+  test('[EXP-3] a renewal is written only when it moves the idle deadline by more than the granularity', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 20, max: 10 ** 9 }),
@@ -263,7 +263,7 @@ describe('the idle deadline', () => {
     )
   })
 
-  test('[CONV-1] gets a stamp that is later than the previous one, even if the clock goes back', () => {
+  test('[CONV-1] a renewal gets a later timestamp than the previous one, even if the clock goes back', () => {
     const clock = fc.array(fc.tuple(fc.nat(2), fc.nat(50)), { minLength: 1, maxLength: 30 })
     fc.assert(
       fc.property(clock, (events) => {

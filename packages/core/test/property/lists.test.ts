@@ -68,8 +68,8 @@ const ids = (lines: readonly Line[]): string[] => lines.map(({ id }) => id)
 
 const MERGED = { merge: ['/cart'] }
 
-describe('an array that is declared in `merge`', () => {
-  test('[LIST-1] [LIST-2] [LIST-3] contains every inserted element exactly once with all its edits, unless it was removed', () =>
+describe('arrays in `merge`', () => {
+  test('[LIST-1] [LIST-2] [LIST-3] an array in `merge` keeps each inserted element once, with its edits, until it is removed', () =>
     forSeeds(100, (random) => {
       const model = new CartModel(random)
       const regions = listRegions({ cart: model.newLines(random.below(5)) })
@@ -82,7 +82,7 @@ describe('an array that is declared in `merge`', () => {
       expect(byId(regions[0].data.cart)).toEqual(model.lines)
     }))
 
-  test('[LIST-1] keeps the elements of one write together, and in the order that each writer saw', () =>
+  test('[LIST-1] an array in `merge` keeps the elements of one write together, in the order that each writer saw', () =>
     forSeeds(200, (random) => {
       const model = new CartModel(random)
       const regions = listRegions({ cart: model.newLines(random.below(4)) })
@@ -149,10 +149,10 @@ const expectOperations = (registers: Registers, backend: Backend, object: string
 }
 
 describe('random session data with arrays', () => {
-  test('[DOC-5] [LIST-4] converges in all regions, and a write on current data stores exactly that data', () =>
+  test('[DOC-5] [LIST-4] random writes to arrays converge in all regions, and a write on current data stores exactly that data', () =>
     forSeeds(75, (random) => expectAgreement(playAnything(random, { a: [[1], { id: 1, a: [2, 3] }], b: [] }))))
 
-  test('[DOC-1] produces changes from which Automerge builds, saves and loads the same operations and heads', () =>
+  test('[DOC-1] Automerge builds, saves and loads the same operations and heads from random writes to arrays', () =>
     forSeeds(20, (random) => {
       const regions = playAnything(random, {})
       meet(regions)
@@ -171,7 +171,7 @@ describe('random session data with arrays', () => {
       }
     }))
 
-  test('[LIST-4] stays in format 1 while all regions write that format', () =>
+  test('[LIST-4] a document with arrays stays in format 1 while all regions write that format', () =>
     forSeeds(25, (random) => {
       const regions = listRegions({ a: [1] })
       for (const region of regions) region.format = 1
@@ -184,7 +184,7 @@ describe('random session data with arrays', () => {
 })
 
 describe('concurrent writes to the same fields', () => {
-  test('[LATER-1] resolve to the later write in every field, however many writes the other region has made', () =>
+  test('[LATER-1] the later of two concurrent writes wins every shared field, however many writes the other region has made', () =>
     forSeeds(100, ({ below }) => {
       const regions = listRegions({ a: 0, b: { c: 0 }, list: [{ id: 1, d: 0 }] })
       for (const [at, region] of regions.entries())
@@ -206,7 +206,7 @@ describe('concurrent writes to the same fields', () => {
       expect(winners).toContainEqual(regions[0].data)
     }))
 
-  test('[LATER-1] win over the values that their region already had, even if its clock is behind', () => {
+  test('[LATER-1] a write wins over the values that its region already had, even if its clock is behind', () => {
     const [ahead, behind, third] = listRegions({ a: 0 })
     ahead.now = START + 2_000
     third.now = START + 1_000

@@ -258,7 +258,7 @@ const agreed = (writers: readonly Writer[]): { readonly fold: Fold; readonly mod
 }
 
 describe('merged objects', () => {
-  test('[DOC-5] show the same data as a model that keeps every operation', () => {
+  test('[DOC-5] merged objects show the same data as a model that keeps every operation', () => {
     let merged = 0
     fc.assert(
       fc.property(schedules, ({ count, steps }) => {
@@ -277,7 +277,7 @@ describe('merged objects', () => {
     expect(merged).toBeGreaterThan(runs(10))
   })
 
-  test('[DOC-6] never mix two assignments that disagree on a field', () => {
+  test('[DOC-6] two concurrently assigned objects that disagree on a field are never mixed', () => {
     fc.assert(
       fc.property(schedules, ({ count, steps }) => {
         const { model } = agreed(play(count, steps))
@@ -294,7 +294,7 @@ describe('merged objects', () => {
     )
   })
 
-  test('[DOC-6] show exactly one of two users that were assigned concurrently, with its later edits', () => {
+  test('[DOC-6] of two users that were assigned to a field concurrently, exactly one is visible, with its later edits', () => {
     const user = fc.record(
       { id: fc.nat(2), name: fc.constantFrom('ada', 'bob'), admin: fc.boolean() },
       { requiredKeys: ['id'] },
@@ -332,7 +332,7 @@ describe('merged objects', () => {
     )
   })
 
-  test('[DOC-7] never show a field that was written to an object which they replaced', () => {
+  test('[DOC-7] a field that was written to a replaced object never appears in the object that replaced it', () => {
     fc.assert(
       fc.property(object, object, object, fc.boolean(), (start, put, edits, isDeleted) => {
         fc.pre(!sameValue(start, put))
@@ -354,7 +354,7 @@ describe('merged objects', () => {
     )
   })
 
-  test('[DOC-8] keep all items and add up the counters of carts that were created concurrently', () => {
+  test('[DOC-8] carts that were created concurrently keep all their items, and their counters add up', () => {
     const items = fc.dictionary(fc.constantFrom('tea', 'milk', 'rice', 'salt'), fc.constant(1), {
       maxKeys: 3,
       noNullPrototype: true,

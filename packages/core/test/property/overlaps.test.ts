@@ -46,7 +46,7 @@ describe.each([
   [3, 2],
   [3, 3],
 ])('%i overlapping requests in %i regions', (requestCount, regionCount) => {
-  test('[LIST-7] [CONFLICT-1] give the same data as a serial run of a subset of them, and report each lost edit', () =>
+  test('[LIST-7] [CONFLICT-1] overlapping requests act like some of them in sequence, and each lost edit is reported', () =>
     fc.assert(
       fc.property(fc.noShrink(fc.noBias(fc.integer())), (seed) => {
         const random = seeded(seed)

@@ -88,7 +88,7 @@ const expectRefusedOrUsable = (bytes: Uint8Array, known: SessionRecord): void =>
 }
 
 describe('the encoding of records', () => {
-  test('[WIRE-2] decodes to the record that was encoded', () => {
+  test('[WIRE-2] decodeRecord returns the record that was encoded', () => {
     fc.assert(
       fc.property(record, (written) => {
         const bytes = encodeRecord(written)
@@ -104,7 +104,7 @@ describe('the encoding of records', () => {
 
   // Regression: Buffer's `slice` is a view, so a decoded value changed with its frame, and a caller that wrote into the
   // bytes of a session changed the record.
-  test('[WIRE-2] decodes to values that share no memory with the input', () => {
+  test('[WIRE-2] a decoded record shares no memory with its input', () => {
     const data = { bytes: Uint8Array.of(1, 2, 3), list: [Uint8Array.of(4)] }
     const document = createdFold(data, '0a'.repeat(16))
     const bytes = Buffer.from(encodeRecord({ kind: 'live', document, ...LIFE }))
@@ -116,7 +116,7 @@ describe('the encoding of records', () => {
     expect(dataOf(read.document)).toEqual(data)
   })
 
-  test('[WIRE-2] needs at most 48 bytes for a tombstone', () => {
+  test('[WIRE-2] an encoded tombstone takes at most 48 bytes', () => {
     fc.assert(
       fc.property(ends, fc.nat(2 ** 41), fc.nat(2 ** 42), fc.nat(2 ** 14), (end, time, horizon, count) => {
         const bytes = encodeRecord({ kind: 'ended', end: { ...end, horizon, stamp: { ...end.stamp, time, count } } })
@@ -126,7 +126,7 @@ describe('the encoding of records', () => {
     )
   })
 
-  test('[WIRE-2] refuses a record or key that exceeds the limits', () => {
+  test('[WIRE-2] decodeRecord refuses a record or key that exceeds the limits', () => {
     fc.assert(
       fc.property(record, (written) => {
         const bytes = encodeRecord(written)
@@ -146,13 +146,13 @@ describe('the encoding of records', () => {
   })
 })
 
-describe('the decoder of records', () => {
+describe('decoding damaged records', () => {
   const damage = fc.array(
     fc.record({ kind: fc.constantFrom('flip', 'set', 'cut', 'insert', 'repeat'), at: fc.nat(), byte: fc.nat(255) }),
     { minLength: 1, maxLength: 4 },
   )
 
-  test('[WIRE-2] accepts a damaged record only if it is the canonical encoding of another record', () => {
+  test('[WIRE-2] decodeRecord accepts damaged bytes only if they are the canonical encoding of another record', () => {
     fc.assert(
       fc.property(record, damage, (written, blows) => {
         const bytes = [...encodeRecord(written)]
@@ -171,7 +171,7 @@ describe('the decoder of records', () => {
     )
   })
 
-  test('[WIRE-2] refuses a record that is truncated or has extra bytes', () => {
+  test('[WIRE-2] decodeRecord refuses a record that is truncated or has extra bytes', () => {
     fc.assert(
       fc.property(record, fc.nat(), fc.uint8Array({ minLength: 1, maxLength: 9 }), (written, at, tail) => {
         const bytes = encodeRecord(written)
@@ -190,7 +190,7 @@ describe('the decoder of records', () => {
     )
   })
 
-  test('[WIRE-2] refuses random bytes unless they form a valid record', () => {
+  test('[WIRE-2] decodeRecord refuses random bytes unless they form a valid record', () => {
     const bytes = fc.tuple(fc.constantFrom(0, 1, 2), fc.uint8Array({ maxLength: 200 }))
     fc.assert(
       fc.property(bytes, record, ([kind, rest], known) => {

@@ -128,14 +128,14 @@ const BOTH: readonly (readonly [where: string, at: (key: string, register: reado
   ['in a map in a map', withInner],
 ]
 
-describe('the decoder of records', () => {
+describe('decoding forged records', () => {
   const expectRefused = (bytes: Uint8Array, reason: string): void => {
     expect(() => decode(bytes)).toThrow(expect.objectContaining({ code: 'RECORD_INVALID' }))
     // Checking the reason proves that the record is refused for the fault in its title, not for a mistake in the test.
     expect(() => decode(bytes)).toThrow(reason)
   }
 
-  test('[WIRE-2] accepts the hand-made records if they are intact', () => {
+  test('[WIRE-2] decodeRecord accepts the hand-built records that the forged cases start from', () => {
     expect(decode(encoded(sound))).toEqual({ kind: 'live', ...LIFE, document: sound })
     expect(encoded((decode(encoded(sound)) as { document: Fold }).document).equals(encoded(sound))).toBe(true)
     for (const [, at] of BOTH) decode(at('fd', [op(A, 12), op(B, 12, { value: LAST_DATE })]))
@@ -230,9 +230,9 @@ describe('the decoder of records', () => {
     ['overwritten maps nested deeper than any session', 'deeper than 256', () => deep(1, { lost: { k: lostIn(256) } })],
     ['an overwritten map in the deepest map', 'deeper than 256', () => deep(256, { lost: { k: new Map() } })],
     ['eighty thousand overwritten maps', 'deeper than 256', () => manyLost(80_000)],
-  ] as const)('[WIRE-2] refuses a forged record: %s', (_, reason, make) => expectRefused(make(), reason))
+  ] as const)('[WIRE-2] decodeRecord refuses a forged record: %s', (_, reason, make) => expectRefused(make(), reason))
 
-  test('[WIRE-2] refuses a count that exceeds the remaining bytes before it allocates anything', () => {
+  test('[WIRE-2] decodeRecord refuses a count that exceeds the remaining bytes before it allocates anything', () => {
     const huge = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f]
     const [actor, field, aMap] = [
       [1, ...Buffer.from(A, 'hex'), 1, 9],
@@ -253,7 +253,7 @@ describe('the decoder of records', () => {
       expectRefused(withDocument(Uint8Array.from([...before, ...huge])), 'an integer is above')
   })
 
-  test('[WIRE-2] accepts maps at the maximum depth', () => {
+  test('[WIRE-2] decodeRecord accepts maps at the maximum depth', () => {
     decode(deep(256, { registers: { k: [op(A, 300)] }, lost: { k: HASH } }))
     decode(deep(1, { lost: { k: lostIn(255) } }))
   })
@@ -282,19 +282,20 @@ describe('the decoder of records', () => {
       ],
       ['a float that is infinite', 'not in its own form', [op(A, 13, { value: Number.POSITIVE_INFINITY })]],
       ['a float that is not a number', 'not in its own form', [op(A, 13, { value: Number.NaN })]],
-    ] as const)('[WIRE-2] refuses a malformed field: %s', (_, reason, register) =>
+    ] as const)('[WIRE-2] decodeRecord refuses a malformed field: %s', (_, reason, register) =>
       expectRefused(at('fd', register), reason),
     )
 
-    test('[WIRE-2] refuses a reserved key', () => expectRefused(at('__proto__', [op(A, 13)]), 'is reserved'))
-    test('[WIRE-2] refuses a key longer than maxKeyBytes', () =>
+    test('[WIRE-2] decodeRecord refuses a reserved key', () =>
+      expectRefused(at('__proto__', [op(A, 13)]), 'is reserved'))
+    test('[WIRE-2] decodeRecord refuses a key longer than maxKeyBytes', () =>
       expectRefused(at('k'.repeat(1_025), [op(A, 13)]), 'above 1024'))
-    test('[WIRE-2] refuses a date out of range', () =>
+    test('[WIRE-2] decodeRecord refuses a date out of range', () =>
       expectRefused(
         swapped(at('fd', [op(A, 13, { value: LAST_DATE })]), intHex(8.64e15), intHex(8.64e15 + 1)),
         'a date is out of range',
       ))
-    test('[WIRE-2] refuses a stored array that is nested too deeply', () => {
+    test('[WIRE-2] decodeRecord refuses a stored array that is nested too deeply', () => {
       const array = Buffer.from('['.repeat(100_000) + ']'.repeat(100_000))
       expectRefused(at('fd', [op(A, 13, { value: Buffer.concat([Uint8Array.of(1), array]) })]), 'nested too deep')
     })

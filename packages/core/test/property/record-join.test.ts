@@ -12,8 +12,8 @@ const KEY = '5e'.repeat(16)
 const three = fc.tuple(fc.nat(999), fc.nat(999), fc.nat(999))
 const pick = ({ list }: Records, index: number): SessionRecord => list[index % list.length]!
 
-describe('joining records', () => {
-  test('[CONV-1] is associative, commutative and idempotent', () => {
+describe('merging records', () => {
+  test('[CONV-1] merging records is associative, commutative and idempotent', () => {
     fc.assert(
       fc.property(records, three, (all, picks) => {
         const [a, b, c] = picks.map((index) => pick(all, index)) as [SessionRecord, SessionRecord, SessionRecord]
@@ -27,7 +27,7 @@ describe('joining records', () => {
     )
   })
 
-  test('[CONV-1] gives the same record and data in any order and with any repetition', () => {
+  test('[CONV-1] merging records gives the same record and data in any order and with any repetition', () => {
     fc.assert(
       fc.property(records, fc.array(fc.nat(999), { maxLength: 20 }), (all, extra) => {
         const inOrder = all.list.reduce(joinRecords)
@@ -40,7 +40,7 @@ describe('joining records', () => {
     )
   })
 
-  test('[CONV-1] gives equal versions exactly for equal records', () => {
+  test('[CONV-1] two records have the same version if and only if they are equal', () => {
     const isEqual = (a: SessionRecord, b: SessionRecord): boolean => {
       try {
         expect(a).toEqual(b)
@@ -64,7 +64,7 @@ describe('joining records', () => {
     )
   })
 
-  test('[CONV-1] gives a different version whenever any field of a record differs', () => {
+  test('[CONV-1] changing any field of a record changes its version', () => {
     const stamp: Stamp = { time: 1, count: 1, actor: '0a'.repeat(16) }
     const idle: IdleDeadline = { stamp, idleTimeoutMs: 5, deadline: 6, horizon: 7 }
     const end: End = { reason: 'logout', stamp, horizon: 9 }
@@ -102,8 +102,8 @@ describe('joining records', () => {
   })
 })
 
-describe('an ended session', () => {
-  test('[END-1] stays ended, in whatever order it is joined with other copies', () => {
+describe('ended sessions', () => {
+  test('[END-1] an ended session stays ended, in whatever order it is merged with other copies', () => {
     fc.assert(
       fc.property(
         records,

@@ -42,7 +42,7 @@ const ended = (others?: OtherParts): SessionRecord => ({
 const record = fc.oneof(fc.option(parts, { nil: undefined }).map(live), fc.option(parts, { nil: undefined }).map(ended))
 
 describe('record parts from a newer version', () => {
-  test('[REC-1] are kept when the record is written again, used or rotated', () => {
+  test('[REC-1] unknown parts of a record are kept when the session is written, touched or rotated', () => {
     fc.assert(
       fc.property(parts, (others) => {
         for (const made of [live(others), ended(others)])
@@ -57,7 +57,7 @@ describe('record parts from a newer version', () => {
     )
   })
 
-  test('[REC-1] have a join that is associative, commutative and idempotent', () => {
+  test('[REC-1] merging the unknown parts of records is associative, commutative and idempotent', () => {
     fc.assert(
       fc.property(record, record, record, (a, b, c) => {
         expect(joinRecords(a, b)).toEqual(joinRecords(b, a))
@@ -68,7 +68,7 @@ describe('record parts from a newer version', () => {
     )
   })
 
-  test("[REC-1] count toward a record's version", () => {
+  test('[REC-1] unknown parts of a record count toward its version', () => {
     fc.assert(
       fc.property(record, record, (a, b) => {
         const isSame = Buffer.compare(encodeRecord(a), encodeRecord(b)) === 0
@@ -87,7 +87,7 @@ describe('record parts from a newer version', () => {
     ['of a kind that is known', [4, 0]],
     ['longer than the remaining bytes', [8, 2, 0]],
     ['tagged above the maximum', [0x80, 2, 0]],
-  ])('[REC-1] are refused if malformed: a part that is %s', (_, bytes) => {
+  ])('[REC-1] decodeRecord refuses a record with an extra part that is %s', (_, bytes) => {
     const bad = Buffer.concat([encodeRecord(live()), Uint8Array.from(bytes)])
     expect(() => decodeRecord(bad, RECORD_LIMITS)).toThrow(
       expect.toSatisfy((error) => isSojournError(error, 'RECORD_INVALID')),

@@ -15,7 +15,7 @@ const idle = fc
     return { stamp: { time, count, actor }, idleTimeoutMs, deadline, horizon: deadline + more }
   })
 
-it('[EXP-3] a renewal with an unverified clock never shortens a session, and wins a merge against the deadline that it replaces', () => {
+it('[EXP-3] a renewal with an unverified clock never shortens a session, and wins a merge with the old deadline', () => {
   fc.assert(
     fc.property(idle, time, fc.constantFrom(...ACTORS), fc.option(idleTimeoutMs), (idle, now, actor, granularityMs) => {
       const renewal = { granularityMs: granularityMs ?? undefined, isClockVerified: false }

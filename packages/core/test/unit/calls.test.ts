@@ -47,7 +47,7 @@ class Recorder extends SessionCalls {
 const argumentsFor = (name: CallName): unknown[] => CALLS[name].parameters.map((parameter) => ARGUMENTS[parameter])
 
 describe('the table of session calls', () => {
-  it.each(CALL_NAMES)('dispatches each call to the method that builds it: %s', (name) => {
+  it.each(CALL_NAMES)('a Call object invokes the session method of the same name with its arguments: %s', (name) => {
     const calls: unknown[] = []
     const args = [...argumentsFor(name), OPTIONS[name]]
     new Call(name, args).on(new Recorder(calls))
@@ -55,7 +55,7 @@ describe('the table of session calls', () => {
   })
 
   it.each(CALL_NAMES.filter((name) => CALLS[name].returns !== 'list'))(
-    'sends each call with all its arguments and options: %s',
+    'a call keeps all its arguments and options when it is converted to a request and back: %s',
     (name) => {
       const options = OPTIONS[name]
       const request = requestOf(CALLS[name], argumentsFor(name), options)
@@ -64,7 +64,7 @@ describe('the table of session calls', () => {
     },
   )
 
-  it('sends empty options if the caller gives none', () => {
+  it('a call without options arrives at the server with empty options', () => {
     const request = requestOf(CALLS.rotate, ['an-id'])
     expect(request).toEqual({ type: 'rotate', number: 0, id: 'an-id', choices: {} })
     expect(callFromRequest(request, undefined).args).toEqual(['an-id', {}])

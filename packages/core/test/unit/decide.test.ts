@@ -70,7 +70,7 @@ const ended = (): SessionRecord => endSession(created(), T, END).next!
 const END = { key: KEY, reason: 'logout', stamps: OURS, maxLifetimeMs: 30 * 24 * HOUR } as const
 
 describe('creating a session', () => {
-  test('[API-1] starts its idle timeout and its lifetime at the current time', () => {
+  test('[API-1] a new session starts its idle timeout and its lifetime at the current time', () => {
     const decision = decided(createSession(undefined, T, request({ n: 1 })))
     expect(decision).toMatchObject({ item: undefined, event: { name: 'created' } })
     expect(decision.next).toMatchObject({
@@ -85,14 +85,14 @@ describe('creating a session', () => {
     ['lives', created, T, 'live'],
     ['has expired and is not purged', created, T + HOUR, 'expired'],
     ['has ended', ended, T, 'ended'],
-  ])('[END-1] is refused if the id belongs to a session that %s', (_, current, now, state) => {
+  ])('[END-1] creating a session is refused if the id belongs to a session that %s', (_, current, now, state) => {
     const made = createSession(current(), now, request({}))
     expect(made).toMatchObject({ refusal: { code: 'SESSION_EXISTS', state } })
   })
 })
 
 describe('changing a session', () => {
-  test('[API-1] returns the changes and the renewed idle deadline as one delta', () => {
+  test('[API-1] an update replicates its changes and the renewed idle deadline as one delta', () => {
     const now = T + 10 * MINUTE
     const decision = decided(changed(created(), now, [set('/n', 2)]))
     expect(dataOf(decision.next)).toEqual({ n: 2 })
@@ -101,13 +101,13 @@ describe('changing a session', () => {
     expect((decision.item as Item & { type: 'changes' }).changes).toHaveLength(1)
   })
 
-  test('[EXP-3] keeps the idle deadline if `touch` is false', () => {
+  test('[EXP-3] an update keeps the idle deadline if `touch` is false', () => {
     const decision = decided(changed(created(), T + 10 * MINUTE, [set('/n', 2)], false))
     expect(decision.item).toMatchObject({ type: 'changes', idle: undefined })
     expect((decision.next as LiveRecord).idle.deadline).toBe(T + 30 * MINUTE)
   })
 
-  test('[EXP-3] without edits only renews it, and writes nothing if it was just renewed', () => {
+  test('[EXP-3] an update without edits only renews the session, and writes nothing if it was just renewed', () => {
     const record = created()
     const now = T + 10 * MINUTE
     expect(decided(changed(record, now, []))).toMatchObject({
@@ -122,7 +122,7 @@ describe('changing a session', () => {
     ['is unknown', undefined, T],
     ['expires at this millisecond', created(), T + 30 * MINUTE],
     ['has ended', ended(), T],
-  ])('[END-1] is refused, as are a touch and a rotation, if the session %s', (_, current, now) => {
+  ])('[END-1] an update, a touch and a rotation are refused if the session %s', (_, current, now) => {
     const refused = { refusal: { code: 'SESSION_NOT_FOUND' } }
     expect(changed(current, now, [set('/n', 2)])).toMatchObject(refused)
     expect(touchSession(current, now, { key: KEY, renewal: {}, stamps: OURS })).toMatchObject(refused)
@@ -131,7 +131,7 @@ describe('changing a session', () => {
     ).toMatchObject(refused)
   })
 
-  test('[API-1] succeeds one millisecond before it expires', () => {
+  test('[API-1] an update succeeds one millisecond before the session expires', () => {
     expect(dataOf(decided(changed(created(), T + 30 * MINUTE - 1, [set('/n', 2)])).next)).toEqual({ n: 2 })
   })
 })
@@ -140,7 +140,7 @@ describe('touching a session', () => {
   const touched = (now: number, renewal = {}) =>
     decided(touchSession(created(), now, { key: KEY, renewal, stamps: OURS }))
 
-  test('[EXP-3] adds a twentieth of the idle timeout, and writes again only when that margin is used up', () => {
+  test('[EXP-3] a touch extends the deadline by an extra twentieth, and is written again only when that margin is used up', () => {
     const first = touched(T + 1)
     expect(first).toMatchObject({ item: { type: 'lease', idle: { deadline: T + 1 + REACH } }, event: undefined })
     const again = (now: number, renewal = {}) =>
@@ -152,18 +152,18 @@ describe('touching a session', () => {
     expect(again(T + 2, { idleTimeoutMs: HOUR })).toMatchObject({ item: { idle: { idleTimeoutMs: HOUR } } })
   })
 
-  test('[EXP-5] sets the exact deadline if the granularity is 0', () => {
+  test('[EXP-5] a touch sets the exact deadline if the granularity is 0', () => {
     expect(touched(T + 1, { granularityMs: 0 })).toMatchObject({ item: { idle: { deadline: T + 1 + 30 * MINUTE } } })
   })
 
-  test('[EXP-2] with a shorter idle timeout keeps its purge horizon, so that a stale copy cannot revive it', () => {
+  test('[EXP-2] a touch that shortens the idle timeout keeps the purge time, so a stale copy cannot revive the session', () => {
     const { next } = touched(T + 2 * MINUTE, { idleTimeoutMs: MINUTE, granularityMs: 0 })
     expect((next as LiveRecord).idle).toMatchObject({ deadline: T + 3 * MINUTE, horizon: T + 30 * MINUTE })
   })
 })
 
 describe('ending a session', () => {
-  test('[END-1] leaves a tombstone without data that outlives every copy', () => {
+  test('[END-1] ending a session leaves a tombstone without data that outlives every copy', () => {
     const decision = endSession(created(), T + MINUTE, END)
     expect(decision).toMatchObject({ event: { name: 'ended', reason: 'logout' }, wasVisible: true })
     expect(decision.next).toEqual({
@@ -173,18 +173,18 @@ describe('ending a session', () => {
     expect(decision.item).toMatchObject({ type: 'end', key: KEY })
   })
 
-  test('[END-1] that is unknown here leaves a tombstone for copies in other regions', () => {
+  test('[END-1] ending a session that is unknown here leaves a tombstone for its copies in other regions', () => {
     const decision = endSession(undefined, T, END)
     expect(decision).toMatchObject({ wasVisible: false, next: { end: { horizon: T + 60 * 24 * HOUR } } })
   })
 
-  test('[END-1] a second time writes nothing, and ending an expired session reports that it was not live', () => {
+  test('[END-1] ending an ended session writes nothing, and ending an expired one reports that it was not live', () => {
     expect(endSession(ended(), T, END)).toMatchObject({ next: undefined, event: undefined, wasVisible: false })
     expect(endSession(created(), T + HOUR, END)).toMatchObject({ next: { kind: 'ended' }, wasVisible: false })
   })
 })
 
-test('[API-1] a rotation keeps the lifetime and the idle timeout, and stores the given data', () => {
+test('[API-1] a session that moves to a new id keeps its lifetime and idle timeout, and gets the given data', () => {
   const now = T + 10 * MINUTE
   const { next, event } = decided(
     createSuccessorSession(created(), now, {
@@ -201,7 +201,7 @@ test('[API-1] a rotation keeps the lifetime and the idle timeout, and stores the
   expect(dataOf(next)).toEqual({ role: 'admin' })
 })
 
-describe('a replication item from a peer', () => {
+describe('writes from a peer', () => {
   const record = created()
   const theirWriter = { stamps: THEIRS, actorFor: () => THEIRS }
   const theirs = (current: LiveRecord, now: number, edits: readonly Edit[]) =>
@@ -216,7 +216,7 @@ describe('a replication item from a peer', () => {
       }),
     )
 
-  test('[CONV-1] is applied once, and is forwarded unchanged', () => {
+  test("[CONV-1] a peer's write is applied once, and is forwarded unchanged", () => {
     const { item } = theirs(record, T + 10 * MINUTE, [set('/n', 2)])
     const first = applyItem(record, item!, { ...CONTEXT, now: T + 10 * MINUTE })
     expect(dataOf(first.next)).toEqual({ n: 2 })
@@ -225,20 +225,20 @@ describe('a replication item from a peer', () => {
     expect(applyItem(first.next, item!, CONTEXT)).toMatchObject({ next: undefined, event: undefined })
   })
 
-  test('[SYNC-1] requires the whole record to be fetched if an earlier change is missing', () => {
+  test("[SYNC-1] a peer's write that depends on a missing change requires the whole record to be fetched", () => {
     const first = theirs(record, T + 1, [set('/n', 2)])
     const second = theirs(first.next as LiveRecord, T + 2, [set('/n', 3)])
     expect(applyItem(record, second.item!, CONTEXT)).toMatchObject({ isMissing: true, next: undefined })
     expect(applyItem(undefined, first.item!, CONTEXT)).toMatchObject({ isMissing: true, next: undefined })
   })
 
-  test('[END-1] cannot change a session that has ended', () => {
+  test("[END-1] a peer's write cannot change a session that has ended", () => {
     const { item, next } = theirs(record, T + 1, [set('/n', 2)])
     expect(applyItem(ended(), item!, CONTEXT).next).toBeUndefined()
     expect(applyRecord(ended(), next!, CONTEXT).next).toBeUndefined()
   })
 
-  test("[END-1] that ends a session emits one event with the peer's reason", () => {
+  test("[END-1] a peer's end of a session emits one event with the peer's reason", () => {
     const { item } = endSession(record, T, { ...END, reason: 'revoked', stamps: THEIRS })
     expect(applyItem(record, item!, CONTEXT)).toMatchObject({
       next: { kind: 'ended' },
@@ -247,7 +247,7 @@ describe('a replication item from a peer', () => {
     expect(applyItem(ended(), item!, CONTEXT).event).toBeUndefined()
   })
 
-  test('[EXP-2] with a late renewal revives an expired session, which is then forwarded as a whole record', () => {
+  test("[EXP-2] a peer's late renewal revives an expired session, which is then forwarded as a whole record", () => {
     const { item, next } = theirs(record, T + 29 * MINUTE, [])
     const late = { ...CONTEXT, now: T + 40 * MINUTE }
     const revived = { isRevived: true, item: undefined, event: { name: 'updated' } }
@@ -255,14 +255,14 @@ describe('a replication item from a peer', () => {
     expect(applyRecord(record, next!, late)).toMatchObject(revived)
   })
 
-  test('[CLOCK-2] is refused if its renewal was stamped by a clock that is far ahead', () => {
+  test("[CLOCK-2] a peer's renewal is refused if its timestamp comes from a clock that is far ahead", () => {
     const { item, next } = theirs(record, T + 10 * MINUTE, [])
     const early = { ...CONTEXT, now: T - 48 * HOUR }
     expect(applyItem(record, item!, early)).toMatchObject({ isRefused: true, next: undefined })
     expect(applyRecord(record, next!, early)).toMatchObject({ isRefused: true, next: undefined })
   })
 
-  test('[CONV-1] with an unknown record is stored in the bytes in which it arrived', () => {
+  test("[CONV-1] a peer's record of an unknown session is stored in the bytes in which it arrived", () => {
     const encoded = encodeRecord(record)
     const taken = applyItem(undefined, { type: 'record', key: KEY, record: encoded }, CONTEXT)
     expect(taken).toMatchObject({ event: { name: 'created' } })

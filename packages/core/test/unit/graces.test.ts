@@ -13,8 +13,8 @@ import { matchSecret, newCredentials, supersede } from '../../src/logins/credent
 const secrets = [0, 1, 2].map(() => resolveId(newSessionId(systemRandom)).secret!)
 const [first, second, third] = secrets as [string, string, string]
 
-describe('the time until which a secret opens a session', () => {
-  it('[API-1] is undefined until the secret is superseded, and is then the end of its grace period', () => {
+describe('grace periods of secrets', () => {
+  it('[API-1] opensUntil is undefined until a secret is superseded, and is then the end of its grace period', () => {
     const made = newCredentials(first, 1_000)
     const never = () => expect.unreachable('it is not asked where none was superseded')
     expect(opensUntil(made, never)).toBeUndefined()
@@ -30,7 +30,7 @@ describe('the time until which a secret opens a session', () => {
     expect(opensUntil(twice, () => undefined)).toBeUndefined()
   })
 
-  it('[CRED-2] has passed at once without a grace period, even in a region whose clock is behind', () => {
+  it('[CRED-2] a secret that is superseded without a grace period fails at once, even in a region whose clock is behind', () => {
     const rotated = supersede(newCredentials(first, 1_000), first, second, 5_000, 0)
     expect([first, second].map((secret) => matchSecret(rotated, secret, 4_000))).toEqual(['reused', 'open'])
   })
@@ -40,7 +40,7 @@ describe('includesWrite', () => {
   const [feed, other] = ['a'.repeat(32), 'b'.repeat(32)]
   const at = (sequence: number, of = feed) => formatWritePosition({ feed: of, sequence })
 
-  it('[API-1] compares positions of the same feed by number, and is false for other feeds and malformed tokens', () => {
+  it('[API-1] includesWrite compares positions of one feed by number, and is false for other feeds and malformed tokens', () => {
     expect([includesWrite(at(36), at(35)), includesWrite(at(35), at(35)), includesWrite(at(35), at(36))]).toEqual([
       true,
       true,

@@ -10,7 +10,7 @@ import { visibleAt } from '../../src/document/visible.js'
 
 const lines = (count: number) => Array.from({ length: count }, (_, id) => ({ id, quantity: 1 }))
 
-describe('[LIST-5] the record of a ten-element array', () => {
+describe('[LIST-5] the size of edited arrays', () => {
   const { below } = seeded(1)
   let id = 10
   const line = () => ({ id: id++, quantity: 1 })
@@ -27,18 +27,21 @@ describe('[LIST-5] the record of a ten-element array', () => {
       ][below(5)]!(),
   }
 
-  test.each(Object.keys(CHANGES))('stays below 2 kB when the array is repeatedly edited %s', (name) => {
-    const [region] = listRegions({ cart: lines(10) })
-    let largest = 0
-    const many = name.startsWith('in every way') ? 100_000 : 10_000
-    for (let count = EVERYTHING ? many : 250; count > 0; count--) {
-      const meant = region.write(CHANGES[name]!, { merge: ['/cart'] })
-      if (count % 50 === 0) expect(region.data).toEqual(meant)
-      region.items.length = 0
-      largest = Math.max(largest, region.bytes.length)
-    }
-    expect(largest).toBeLessThan(2_048)
-  })
+  test.each(Object.keys(CHANGES))(
+    'the record of a ten-element array stays below 2 kB when the array is repeatedly edited %s',
+    (name) => {
+      const [region] = listRegions({ cart: lines(10) })
+      let largest = 0
+      const many = name.startsWith('in every way') ? 100_000 : 10_000
+      for (let count = EVERYTHING ? many : 250; count > 0; count--) {
+        const meant = region.write(CHANGES[name]!, { merge: ['/cart'] })
+        if (count % 50 === 0) expect(region.data).toEqual(meant)
+        region.items.length = 0
+        largest = Math.max(largest, region.bytes.length)
+      }
+      expect(largest).toBeLessThan(2_048)
+    },
+  )
 })
 
 test.each<[string, Change]>([

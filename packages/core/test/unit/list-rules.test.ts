@@ -311,13 +311,16 @@ const ROWS: Row[] = [
   ],
 ]
 
-describe('two concurrent writes to an array', () => {
-  test.each(ROWS)('give the specified data and lost edits: %s', (...[, data, first, second, after, lost, declared]) => {
-    for (const outcome of outcomes(data, first, second, declared)) expect(outcome).toEqual({ data: after, lost })
-  })
+describe('concurrent writes to an array', () => {
+  test.each(ROWS)(
+    'two concurrent writes to an array give the specified data and lost edits: %s',
+    (...[, data, first, second, after, lost, declared]) => {
+      for (const outcome of outcomes(data, first, second, declared)) expect(outcome).toEqual({ data: after, lost })
+    },
+  )
 })
 
-describe('a later edit of an array that was replaced', () => {
+describe('edits of a replaced array', () => {
   const remove: Change = ({ cart }) => cart.shift()
   const stamped = (change: Change) => both(change, set({ at: 1 }))
 
@@ -328,7 +331,7 @@ describe('a later edit of an array that was replaced', () => {
     ['finds its item by value', stamped(push(1)), remove, [POT, 1], [TEA, POT, 1]],
     ['wins whole if its item has changed', stamped(more), remove, [POT], [{ ...TEA, quantity: 2 }, POT]],
   ])(
-    '[LIST-2] [CONFLICT-1] is reported as lost across two regions, while within one region it %s',
+    '[LIST-2] [CONFLICT-1] an edit of a replaced array is reported as lost across regions, but within one region it %s',
     (_, first, second, inOne, inTwo) => {
       const [one, two] = outcomes({ cart: [TEA, POT] }, first, second)
       expect(one!.data.cart).toEqual(inOne)
@@ -337,7 +340,7 @@ describe('a later edit of an array that was replaced', () => {
   )
 })
 
-test('[CONFLICT-1] creating an object from a stale base reports a conflict for the existing object that it overwrites', () => {
+test('[CONFLICT-1] creating an object from stale data reports a conflict if it overwrites an existing object', () => {
   const [region] = listRegions({})
   const base = region.data
   for (const cart of [{ tea: 1 }, { tea: 1, jam: 1 }]) region.write(set({ cart }))
@@ -345,7 +348,7 @@ test('[CONFLICT-1] creating an object from a stale base reports a conflict for t
   expect([region.data, region.conflicts]).toEqual([{ cart: { oil: 1 } }, [{ pointer: '/cart', kind: 'overwritten' }]])
 })
 
-test('[CONFLICT-1] removing an array element is reported as a lost edit when a concurrent reorder undoes it, even if it looks older', () => {
+test('[CONFLICT-1] removing an array element is reported as a lost edit when a concurrent reorder undoes the removal', () => {
   const [eu, us] = listRegions({ cart: [1, 2] })
   eu.write(push(3))
   meet([eu, us])

@@ -3,7 +3,7 @@ import type { Level, Verdict } from '@sojourn/core/internal'
 import { quorumUnmet, regionsNeeded, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
 import { describe, expect, test } from 'vitest'
 
-describe('the number of regions that a consistency level needs', () => {
+describe('consistency levels', () => {
   test.each<[Level, number, number]>([
     ['local', 1, 1],
     ['local', 5, 1],
@@ -16,12 +16,12 @@ describe('the number of regions that a consistency level needs', () => {
     ['all', 4, 4],
     [1, 3, 1],
     [3, 3, 3],
-  ])('[QUO-1] follows from the level and the member count: %j with %d members needs %d', (level, members, need) => {
+  ])('[QUO-1] the consistency level %j in a cluster of %d regions needs %d of them', (level, members, need) => {
     expect(regionsNeeded(level, members, 'write')).toBe(need)
   })
 
   test.each([[0], [4], [-1], [1.5], [Number.NaN], ['quorum'], ['2'], [null], [undefined], [{}]])(
-    '[QUO-1] is refused with INVALID_OPTION for a level that is invalid with 3 members: %j',
+    '[QUO-1] a consistency level that is invalid for 3 regions is refused with INVALID_OPTION: %j',
     (level) => {
       expect(() => regionsNeeded(level as Level, 3, 'write')).toThrow(
         expect.objectContaining({ code: 'INVALID_OPTION', option: 'write' }),
@@ -29,13 +29,13 @@ describe('the number of regions that a consistency level needs', () => {
     },
   )
 
-  test('[QUO-1] makes any two majorities overlap', () => {
+  test('[QUO-1] any two majorities of regions overlap', () => {
     for (let members = 1; members <= 50; members++)
       expect(2 * regionsNeeded('majority', members, 'write')).toBeGreaterThan(members)
   })
 })
 
-describe('a quorum', () => {
+describe('counting answers', () => {
   /** `+b`: region b has answered. `-b`: it will not answer. */
   test.each<[need: number, members: number, events: string, after: Verdict]>([
     [1, 3, '', 'met'],
@@ -60,7 +60,7 @@ describe('a quorum', () => {
     [3, 5, '-b -c -d', 'unmet'],
     [3, 5, '-b -c +d +e', 'met'],
   ])(
-    '[QUO-1] stays open until enough regions have answered or too many have failed: %d of %d after "%s" is %s',
+    '[QUO-1] a quorum stays open until enough regions have answered or too many have failed: %d of %d after "%s" is %s',
     (need, members, events, after) => {
       let tally = startTally(need, members, 'a')
       for (const event of events.split(' ').filter(Boolean)) {
@@ -73,7 +73,7 @@ describe('a quorum', () => {
     },
   )
 
-  test('[QUO-1] does not count a region whose own copy is corrupt, until it is repaired', () => {
+  test('[QUO-1] a region whose own copy is corrupt does not count toward a quorum until the copy is repaired', () => {
     const asking = startTally(2, 3, 'a', true)
     expect(verdictOf(withAnswer(asking, 'b'))).toBe('open')
     expect(verdictOf(withFailure(asking, 'b'))).toBe('unmet')
@@ -82,7 +82,7 @@ describe('a quorum', () => {
     expect(verdictOf(startTally(1, 3, 'a', true))).toBe('open')
   })
 
-  test('[QUO-1] that is not met reports `mayHaveApplied` for a write, but not for a read', () => {
+  test('[QUO-1] QUORUM_UNMET reports `mayHaveApplied` for a write, but not for a read', () => {
     const tally = withAnswer(startTally(3, 4, 'a'), 'b')
     const details = { code: 'QUORUM_UNMET', need: 3, got: 2, regions: ['a', 'b'] }
     expect(quorumUnmet(tally, true)).toMatchObject({ ...details, mayHaveApplied: true })

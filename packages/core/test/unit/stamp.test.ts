@@ -17,15 +17,15 @@ const OTHER = '0b'.repeat(16)
 const MOST = 2 ** 31
 const LATEST = 8.64e15 / 2
 
-describe('the next hybrid clock stamp', () => {
-  it("[HOST-10] takes the clock's time if that is later, and otherwise increments the count", () => {
+describe('hybrid clock stamps', () => {
+  it("[HOST-10] nextStamp takes the clock's time if that is later than the previous stamp, and otherwise counts up", () => {
     const stamp = { time: 1_000, count: 7, actor: OTHER }
     expect(nextStamp(stamp, 1_001, ACTOR)).toEqual({ time: 1_001, count: 0, actor: ACTOR })
     for (const now of [1_000, 999, 0, -1])
       expect(nextStamp(stamp, now, ACTOR)).toEqual({ time: 1_000, count: 8, actor: ACTOR })
   })
 
-  it('[HOST-10] moves on by a millisecond when the count is exhausted', () => {
+  it('[HOST-10] nextStamp moves on by a millisecond when the count is exhausted', () => {
     expect(nextStamp({ time: 1_000, count: MOST - 1, actor: OTHER }, 0, ACTOR).count).toBe(MOST)
     const last = { time: 1_000, count: MOST, actor: OTHER }
     const next = nextStamp(last, 0, ACTOR)
@@ -42,25 +42,28 @@ const read = (change: Partial<typeof live>) =>
   )
 const refused = expect.objectContaining({ code: 'RECORD_INVALID' })
 
-describe('a session record', () => {
+describe('time limits in records', () => {
   it.each(['createdAt', 'deadline', 'horizon'] as const)(
-    '[HOST-10] is refused if the %s of its lifetime limit exceeds the latest representable time',
+    '[HOST-10] a record is refused if the %s of its lifetime exceeds the latest representable time',
     (name) => {
       expect(read({ limit: { ...live.limit, [name]: LATEST } })).toMatchObject({ limit: { [name]: LATEST } })
       expect(() => read({ limit: { ...live.limit, [name]: LATEST + 1 } })).toThrow(refused)
     },
   )
 
-  it.each(['time', 'count'] as const)('[HOST-10] is refused if the %s of a stamp exceeds its maximum', (name) => {
-    const most = name === 'time' ? LATEST : MOST
-    const at = (value: number) => ({ idle: { ...live.idle, stamp: { ...live.idle.stamp, [name]: value } } })
-    expect(read(at(most))).toMatchObject({ idle: { stamp: { [name]: most } } })
-    expect(() => read(at(most + 1))).toThrow(refused)
-  })
+  it.each(['time', 'count'] as const)(
+    '[HOST-10] a record is refused if the %s of a stamp exceeds its maximum',
+    (name) => {
+      const most = name === 'time' ? LATEST : MOST
+      const at = (value: number) => ({ idle: { ...live.idle, stamp: { ...live.idle.stamp, [name]: value } } })
+      expect(read(at(most))).toMatchObject({ idle: { stamp: { [name]: most } } })
+      expect(() => read(at(most + 1))).toThrow(refused)
+    },
+  )
 })
 
-describe('a document', () => {
-  it('[HOST-10] refuses a change and stays unchanged when its operation numbers are exhausted', () => {
+describe('operation numbers', () => {
+  it('[HOST-10] a document refuses a change and stays unchanged when its operation numbers are exhausted', () => {
     const document = createdFold({ a: 1 }, ACTOR)
     const at = (maxOp: number) => ({ ...document, seen: new Map([[ACTOR, { seq: 1, maxOp }]]) })
     const edits = diff({ a: 1 }, { a: 2 }, { maxDepth: 4 })

@@ -5,15 +5,15 @@ import { describe, expect, it } from 'vitest'
 /** A clock whose timers never fire. */
 const clock = { after: () => ({ cancel() {}, hold() {}, release() {} }) }
 
-describe('a task', () => {
-  it('ends its sleeps when it is woken or closed', async () => {
+describe('Task', () => {
+  it('a task ends its sleeps when it is woken or closed', async () => {
     const task = new Task(clock)
     const [woken] = [task.sleep(1), task.wake()]
     await expect(woken).resolves.toBeUndefined()
     await expect(Promise.all([task.sleep(1), task.close(), task.sleep(1)])).resolves.toHaveLength(3)
   })
 
-  it('aborts its signal when it is closed, even if the signal is first read afterwards', () => {
+  it('a task aborts its signal when it is closed, even if the signal is first read afterwards', () => {
     const [early, late] = [new Task(clock), new Task(clock)]
     const { signal } = early
     expect(signal.aborted).toBe(false)

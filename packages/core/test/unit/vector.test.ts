@@ -3,7 +3,7 @@ import { type Ancestor, heldThrough, raiseEntry, resumeFrom } from '@sojourn/cor
 import { describe, expect, test } from 'vitest'
 
 describe('version vectors', () => {
-  test('[SYNC-1] only raise their entries, and list the least recently raised first', () => {
+  test('[SYNC-1] a version vector only ever raises its entries, and lists the least recently raised one first', () => {
     const vector = new Map<string, number>()
     const moves: readonly (readonly [feed: string, through: number, moved: boolean, order: string])[] = [
       ['a', 0, false, ''],
@@ -45,7 +45,7 @@ describe('version vectors', () => {
     [{ x: 10, y: 25, z: 26 }, 26, 'the present feed goes on from there'],
     [{ y: 25, z: 3 }, 25, 'an ancestor can be held further than the present feed'],
   ])(
-    '[SYNC-1] resume a peer at the last position that it shares with this feed: %j resumes at %d (%s)',
+    '[SYNC-1] a peer resumes at the last position that it shares with this store: %j resumes at %d (%s)',
     (held, from) => {
       expect(resumeFrom(new Map(Object.entries(held)), 'z', lineage)).toBe(from)
     },
