@@ -1,23 +1,22 @@
 /**
- * Chooses the actor for the next change of a record. An *actor* is the author id under which a document numbers its
- * changes, and an *incarnation* is one run of a store, from open to close.
+ * Chooses the actor for the next change of a record. An *actor* is the author id under which a record's document (a
+ * CRDT) numbers its changes. An *incarnation* is one run of a store, from open to close.
  */
 import type { ActorId, SessionKey } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, KEY_BYTES } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Succession } from './peering/succession.js'
 
-/** The first hex digits of an actor identify the incarnation, and the rest is a counter. */
+/** An actor has 32 hex digits. This many of them identify the incarnation, and the rest is a counter. */
 const INCARNATION_DIGITS = 16
 
 /** The maximum number of earlier incarnations whose actors may be reused. */
-const MAX_INHERITED = 32
+const MAX_INHERITED_INCARNATIONS = 32
 
 /** The maximum number of retired actors to hand over. With more, the next incarnation starts with new actors. */
-const MAX_RETIRED = 1_024
+const MAX_RETIRED_ACTORS = 1_024
 
-/** The part of the store that actors need. */
-type Store = Pick<RecordStore, 'actor' | 'inherited' | 'progress' | 'index' | 'whenJournaled'>
+type ActorStore = Pick<RecordStore, 'actor' | 'inherited' | 'progress' | 'index' | 'whenJournaled'>
 
 /**
  * Each incarnation writes to each record under its own actor. A record that was purged, corrupt or lost here and then
@@ -28,54 +27,52 @@ type Store = Pick<RecordStore, 'actor' | 'inherited' | 'progress' | 'index' | 'w
  * incarnation once it is certain that the store was neither copied nor rolled back (ADR 4).
  */
 export class Actors {
-  readonly #store: Store
+  readonly #store: ActorStore
   readonly #succession: Pick<Succession, 'isAlone' | 'isConfirmed'>
-  /** True if the previous incarnation had peers. */
-  #hadPeers = false
+  #previousRunHadPeers = false
   /** This incarnation and the earlier ones whose actors may be reused, latest first. */
   readonly #incarnations: string[]
   #mintedCount = 0
   /** For each record that returned from a peer, our actor in it, which must not write again. */
   readonly #retired = new Map<SessionKey, ActorId>()
 
-  constructor(store: Store, succession: Pick<Succession, 'isAlone' | 'isConfirmed'>) {
+  constructor(store: ActorStore, succession: Pick<Succession, 'isAlone' | 'isConfirmed'>) {
     this.#store = store
     this.#succession = succession
     this.#incarnations = [store.actor.slice(0, INCARNATION_DIGITS)]
-    if (store.inherited) this.#inherit(new ByteReader(store.inherited, 'STORE_CORRUPT'))
+    if (store.inherited) this.#readHandover(new ByteReader(store.inherited, 'STORE_CORRUPT'))
   }
 
-  #inherit(reader: ByteReader): void {
+  #readHandover(reader: ByteReader): void {
     for (let count = reader.uint(); count > 0; count--) this.#incarnations.push(reader.hex(INCARNATION_DIGITS / 2))
     for (let count = reader.uint(); count > 0; count--)
       this.#retired.set(reader.hex(KEY_BYTES), reader.hex(INCARNATION_DIGITS))
-    this.#hadPeers = reader.left > 0
+    this.#previousRunHadPeers = reader.left > 0
   }
 
-  /** Encodes the state that the next incarnation needs to reuse our actors. Returns undefined if it is too large. */
+  /** Encodes the incarnations and retired actors, which the next incarnation needs. Undefined if there are too many. */
   encodeHandover(): Uint8Array | undefined {
-    if (this.#retired.size > MAX_RETIRED) return undefined
-    const incarnations = this.#incarnations.slice(0, this.#mayInherit ? MAX_INHERITED : 1)
-    const out = new ByteWriter().uint(incarnations.length)
-    for (const incarnation of incarnations) out.hex(incarnation)
-    out.uint(this.#retired.size)
-    for (const [key, actor] of this.#retired) out.hex(key).hex(actor)
-    // This flag is written only for a region with peers.
-    if (!this.#hasAlwaysBeenAlone) out.uint(1)
-    return out.finish()
+    if (this.#retired.size > MAX_RETIRED_ACTORS) return undefined
+    const incarnations = this.#incarnations.slice(0, this.#mayReuseActors ? MAX_INHERITED_INCARNATIONS : 1)
+    const writer = new ByteWriter().uint(incarnations.length)
+    for (const incarnation of incarnations) writer.hex(incarnation)
+    writer.uint(this.#retired.size)
+    for (const [key, actor] of this.#retired) writer.hex(key).hex(actor)
+    // A trailing byte means that the region has had peers.
+    if (!this.#hasAlwaysBeenAlone) writer.uint(1)
+    return writer.finish()
   }
 
   /** True if no other region has ever received anything from this one. */
   get #hasAlwaysBeenAlone(): boolean {
-    return this.#succession.isAlone && !this.#hadPeers && this.#store.progress.vector.length === 0
+    return this.#succession.isAlone && !this.#previousRunHadPeers && this.#store.progress.vector.length === 0
   }
 
   /** True if this store is known to have all changes that the actors of earlier incarnations made. */
-  get #mayInherit(): boolean {
+  get #mayReuseActors(): boolean {
     return this.#hasAlwaysBeenAlone || this.#succession.isConfirmed
   }
 
-  /** Creates an actor that has never written. */
   mint(): ActorId {
     return this.#incarnations[0] + (++this.#mintedCount).toString(16).padStart(32 - INCARNATION_DIGITS, '0')
   }
@@ -84,7 +81,7 @@ export class Actors {
   actorFor(key: SessionKey, actors: Iterable<ActorId>): ActorId {
     const latest = this.#latestOwnActorIn(actors)
     if (latest === undefined || latest === this.#retired.get(key)) return this.mint()
-    return latest.startsWith(this.#incarnations[0]!) || this.#mayInherit ? latest : this.mint()
+    return latest.startsWith(this.#incarnations[0]!) || this.#mayReuseActors ? latest : this.mint()
   }
 
   /** Retires our actor in a record that arrived from a peer and did not exist here. */

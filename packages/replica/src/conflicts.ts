@@ -1,6 +1,6 @@
 /**
- * Reports edits that were lost to concurrent writes: it counts them by field, emits `conflict`, and warns once about
- * each field (ADR 49).
+ * Reports edits that were lost to concurrent writes. It counts them by field (a JSON pointer), emits `conflict`, and
+ * prints one warning for each field (ADR 49).
  */
 import {
   type Clock,
@@ -25,7 +25,7 @@ const redactPointer = (pointer: string): string =>
     .map((key, depth) => (depth === 0 || FIELD_NAME.test(key) ? key : '*'))
     .join('/')
 
-const CAUSES = {
+const CAUSE_TEXTS = {
   overwritten: 'a concurrent write overwrote it',
   dropped: 'a concurrent write replaced or removed the array or object that held it',
 } as const satisfies Record<Conflict['kind'], string>
@@ -34,11 +34,11 @@ const CAUSES = {
 const warnedPointers = new Set<string>()
 const MAX_WARNINGS = 20
 
-const warn = ({ pointer, kind }: Conflict, format: number, isMerged: () => boolean): void => {
+const warnAboutField = ({ pointer, kind }: Conflict, format: number, isMerged: () => boolean): void => {
   if (warnedPointers.has(pointer) || warnedPointers.size >= MAX_WARNINGS) return
   warnedPointers.add(pointer)
-  const text = [
-    `An edit of ${pointer === '' ? 'a session' : `the session field ${pointer}`} was lost: ${CAUSES[kind]}.`,
+  const sentences = [
+    `An edit of ${pointer === '' ? 'a session' : `the session field ${pointer}`} was lost: ${CAUSE_TEXTS[kind]}.`,
     isMerged()
       ? 'It already merges, which cannot keep two values of one field. To add up changes of a number, declare it in `counters`.'
       : 'To keep both edits, declare an array in `merge`, or a number in `counters`.',
@@ -46,7 +46,7 @@ const warn = ({ pointer, kind }: Conflict, format: number, isMerged: () => boole
     format < FORMATS.newest && `No array merges while the store has format ${format}; its status says why.`,
     warnedPointers.size === MAX_WARNINGS && 'Further fields are reported only by the event `conflict` and the status.',
   ]
-  warnOnce(`SOJOURN_CONFLICT: ${pointer}`, text.filter(Boolean).join(' '), 'SojournConflictWarning')
+  warnOnce(`SOJOURN_CONFLICT: ${pointer}`, sentences.filter(Boolean).join(' '), 'SojournConflictWarning')
 }
 
 export interface ConflictsOptions {
@@ -99,6 +99,7 @@ export class Conflicts {
     else this.#options.clock.soon(report)
   }
 
+  /** Returns true if the app has already declared this field, or a parent of it, in `merge`. */
   #isMerged(pointer: string): boolean {
     const merged = pointerSet([...this.#options.merge, ...this.#lastCallMerge])
     return merged !== undefined && isAtOrBelow(merged, pointer)
@@ -110,10 +111,10 @@ export class Conflicts {
     const counts = this.#counts
     const count = counts.get(conflict.pointer) ?? 0
     if (count === 0 && counts.size >= maxPointers)
-      counts.delete([...counts].reduce((rarest, each) => (each[1] < rarest[1] ? each : rarest))[0])
+      counts.delete([...counts].reduce((rarest, candidate) => (candidate[1] < rarest[1] ? candidate : rarest))[0])
     counts.set(conflict.pointer, count + 1)
     this.#total++
-    warn(conflict, store.format.current, () => this.#isMerged(pointer))
+    warnAboutField(conflict, store.format.current, () => this.#isMerged(pointer))
     events.emit('conflict', { key, origin, ...conflict })
   }
 }

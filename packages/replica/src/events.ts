@@ -59,12 +59,13 @@ export interface ReplicaEvents {
    * Close the replica, and call the new owner instead.
    */
   fenced: [Fault]
+  /** A link to a peer has changed its state. */
   link: [LinkChange]
   fault: [Fault]
 }
 
 /** A mapped type, so that the compiler reports a missing name. */
-const NAMES: { readonly [name in keyof ReplicaEvents]: true } = {
+const EVENT_NAME_SET: { readonly [name in keyof ReplicaEvents]: true } = {
   created: true,
   elevated: true,
   rotated: true,
@@ -79,7 +80,7 @@ const NAMES: { readonly [name in keyof ReplicaEvents]: true } = {
   link: true,
   fault: true,
 }
-export const EVENT_NAMES: readonly string[] = Object.keys(NAMES)
+export const EVENT_NAMES: readonly string[] = Object.keys(EVENT_NAME_SET)
 const NAME_RULE = choiceRule(EVENT_NAMES)
 
 /** @throws INVALID_OPTION for an unknown event, or a listener that is not a function */
@@ -111,9 +112,9 @@ export class Events {
     return this.#emitter.listenerCount(name) > 0
   }
 
-  emit<K extends keyof ReplicaEvents>(name: K, body: ReplicaEvents[K][0]): void {
+  emit<K extends keyof ReplicaEvents>(name: K, payload: ReplicaEvents[K][0]): void {
     try {
-      ;(this.#emitter as EventEmitter).emit(name, body)
+      ;(this.#emitter as EventEmitter).emit(name, payload)
     } catch (error) {
       this.#clock.soon(() => {
         throw error

@@ -32,6 +32,7 @@ export const inspectSession = async (
   pointers: readonly string[],
 ): Promise<Inspection> => {
   const reading = await store.readCommitted(key, 'scan')
+  // `held` means that the store has a readable record.
   if (reading.state !== 'held') return { state: reading.state === 'corrupt' ? 'corrupt' : 'unknown' }
   const { record } = reading
   if (record.kind === 'ended') return describeEnd(record.end)

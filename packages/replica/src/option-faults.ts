@@ -1,7 +1,4 @@
-/**
- * Validates the options of a replica against each other. Servers use the same checks, and add where each value came
- * from.
- */
+/** Checks that a replica's options are consistent with each other. Servers reuse these checks for their settings. */
 import { type Limits, limitsFault, type OptionFault } from '@sojourn/core/internal'
 
 interface Timeouts {
@@ -9,7 +6,7 @@ interface Timeouts {
   readonly maxLifetime: number
 }
 
-interface Settings {
+interface CheckedSettings {
   readonly region: string
   readonly peers: { readonly [region: string]: unknown }
   readonly session: Timeouts
@@ -18,11 +15,8 @@ interface Settings {
   readonly limits: Limits
 }
 
-/**
- * Returns the inconsistencies between options.
- * @param optionNeedingSecret the option that needs links, if no secret is set
- */
-export const optionFaults = (settings: Settings, optionNeedingSecret: string | undefined): OptionFault[] => {
+/** Returns the inconsistencies. `optionNeedingSecret` names an option that needs links while no secret is set. */
+export const optionFaults = (settings: CheckedSettings, optionNeedingSecret: string | undefined): OptionFault[] => {
   const { region, peers, session, consistency, links, limits } = settings
   const { idleTimeout, maxLifetime } = session
   const faults: OptionFault[] = []

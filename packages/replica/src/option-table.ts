@@ -40,7 +40,6 @@ export { optionFaults, withinLifetime } from './option-faults.js'
 export { ARCHIVE_TABLE, EVENT_OPTIONS } from './outbox/option-table.js'
 export { FILE_RULE, LINK_TLS_OPTIONS, linkTlsFaults, TLS_OPTIONS, tlsFaults } from './tls-options.js'
 
-/** The minimum length of the secret that all regions share. */
 export const MIN_SECRET_CHARS = 16
 const MAX_SHOWN_NAME_CHARS = 64
 
@@ -52,20 +51,20 @@ export interface Addresses {
 const SECRET_RULE = secretOption(
   textRule(`at least ${MIN_SECRET_CHARS} characters`, (text) => text.length >= MIN_SECRET_CHARS),
 )
-const REGION = textRule(REGION_NAMES, isRegionName)
+const REGION_NAME_RULE = textRule(REGION_NAMES, isRegionName)
 
-/** Creates the rule for a map from region names to addresses. `null` is valid if `address` accepts it. */
+/** Creates the rule for a map from region names to addresses. `addressRule` decides if `null` is a valid address. */
 export const addressesRule = <A extends Addresses>(
-  address: OptionRule,
-  words: Pick<OptionRule, 'allowed' | 'allowedText' | 'type'>,
+  addressRule: OptionRule,
+  description: Pick<OptionRule, 'allowed' | 'allowedText' | 'type'>,
 ): OptionRule<A, A> => ({
-  ...words,
+  ...description,
   kind: 'map',
   takes: (value, option, owner) => {
     if (typeof value !== 'object' || value === null || Array.isArray(value)) return false
     for (const [name, url] of Object.entries(value)) {
-      checkOption(name, `${option}.${name.slice(0, MAX_SHOWN_NAME_CHARS)}`, REGION, owner)
-      checkOption(url, `${option}.${name}`, address, owner)
+      checkOption(name, `${option}.${name.slice(0, MAX_SHOWN_NAME_CHARS)}`, REGION_NAME_RULE, owner)
+      checkOption(url, `${option}.${name}`, addressRule, owner)
     }
     return true
   },
@@ -173,7 +172,7 @@ export const PORTS = {
 }
 
 export const REPLICA_OPTIONS = {
-  region: required(REGION, 'The name of this region'),
+  region: required(REGION_NAME_RULE, 'The name of this region'),
   location: required(
     textRule("the path of a directory, or ':memory:'"),
     "The data directory, used by this replica alone and created if missing. `':memory:'` keeps nothing",

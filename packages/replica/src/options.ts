@@ -33,12 +33,12 @@ import type { FormatHost } from './peering/format-gate.js'
 import { hashSharedOptions } from './peering/shared-options.js'
 import { type WebSocketOptions, webSocketTransport } from './peering/websocket.js'
 import type { ShardHost } from './shard-host.js'
-import { engineOf } from './storage-check.js'
+import { resolveEngine } from './storage-check.js'
 import { linkTlsFaults } from './tls-options.js'
 
 export type { EventOptions, Ports, ReplicaOptions } from './options.generated.js'
 
-type Given = GivenOf<typeof REPLICA_OPTIONS>
+type OptionsInput = GivenOf<typeof REPLICA_OPTIONS>
 
 /** The validated options with all defaults, and with durations in milliseconds. */
 export type ReplicaSettings = Readonly<ReturnType<typeof resolveOptions>>
@@ -92,7 +92,7 @@ export const checkRekey = (isEncrypted: boolean, encryption: unknown): void => {
  * Returns the lifetime that a call requests, in milliseconds.
  * @throws INVALID_OPTION if it exceeds the store's maximum
  */
-export const lifetimeOf = (
+export const lifetimeMsOf = (
   { maxLifetimeMs }: Pick<ReplicaSettings, 'maxLifetimeMs'>,
   requested: Duration | undefined,
 ): number => {
@@ -108,19 +108,19 @@ export const lifetimeOf = (
  * Returns how long a call waits for other regions, in milliseconds.
  * @throws INVALID_OPTION if it exceeds `limits.maxTimeoutMs`
  */
-export const callTimeout = (
+export const callTimeoutMs = (
   { timeoutMs, limits }: Pick<ReplicaSettings, 'timeoutMs' | 'limits'>,
   requested: Duration | undefined,
 ): number => {
   if (requested === undefined) return timeoutMs
-  const ms = parseDuration(requested, 'timeout')
+  const requestedMs = parseDuration(requested, 'timeout')
   const { maxTimeoutMs } = limits
-  return ms <= maxTimeoutMs
-    ? ms
-    : refuseOption('timeout', `is ${ms} ms; give at most limits.maxTimeoutMs, ${maxTimeoutMs} ms`)
+  return requestedMs <= maxTimeoutMs
+    ? requestedMs
+    : refuseOption('timeout', `is ${requestedMs} ms; give at most limits.maxTimeoutMs, ${maxTimeoutMs} ms`)
 }
 
-type Tls = NonNullable<ReturnType<typeof readSettings>['tls']>
+type TlsSettings = NonNullable<ReturnType<typeof readSettings>['tls']>
 
 /** The TLS certificates of links, and how often their files are checked for changes. */
 export interface Certificates {
@@ -134,7 +134,7 @@ export interface Certificates {
  * @example webSocketTransport(clock, certificatesOf(tls, 'eu', ['us']).transport)
  * @throws INVALID_OPTION for invalid options or files
  */
-export const certificatesOf = (tls: Tls, region: string, peers: Iterable<string>): Certificates => {
+export const certificatesOf = (tls: TlsSettings, region: string, peers: Iterable<string>): Certificates => {
   const { bindRegion, reloadInterval } = tls
   throwFirstFault(linkTlsFaults(tls, 'tls', [region, ...peers]))
   const hostOf = bindRegion === undefined ? undefined : (peer: string) => hostOfRegion(bindRegion, peer)
@@ -176,19 +176,19 @@ export interface ShardRole extends LinkShard {
 const WHOLE_REGION: ShardRole = { ...ONLY_SHARD, newId: newSessionId, isOwner: () => true }
 
 /**
- * Each move adds this offset to the entry numbers in event positions. No journal gets this long, so positions from
- * before a move can be recognized. With at most `MAX_OFFSETS` offsets, a number has 15 digits.
+ * The journal of a moved region numbers its entries anew. Event positions therefore add this offset for each move, so
+ * that a position from before the move is recognizably lower. With `MAX_OFFSETS`, the sum stays within 15 digits.
  */
 const ENTRIES_PER_MOVE = 1e12
 const MAX_OFFSETS = 1_000
 
 /** Validates the options, and fills in the defaults. @throws INVALID_OPTION, which names the option */
-export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
+export const resolveOptions = (options: OptionsInput, role = WHOLE_REGION) => {
   const { shard, shards, newId, isOwner, isCutOff, copiesEnded, formatHost, host, move } = role
-  const settings = readSettings(given)
-  const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...others } = settings
-  printShortWarning(shortTimeoutWarning(given.session ?? {}) ?? shortPeriodWarning(given))
-  const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
+  const settings = readSettings(options)
+  const { region, secret, listen, consistency, links, limits, ports, tls, maxClockSkew, ...rest } = settings
+  printShortWarning(shortTimeoutWarning(options.session ?? {}) ?? shortPeriodWarning(options))
+  const session = withinLifetime(settings.session, options.session?.idleTimeout !== undefined)
   const peers = new Map(Object.entries(settings.peers))
   throwFirstFault(
     optionFaults({ ...settings, session }, secret === undefined ? optionRequiringLinks(listen, peers) : undefined),
@@ -197,14 +197,14 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
   if (tls && ports.transport) refuseOption('tls', 'the transport in ports.transport does not use it. Give one of them')
   const { clock = systemClock, random = systemRandom, storage } = ports
   const peerQueries = { isPeer: (name: string) => peers.has(name), peerCount: () => peers.size }
-  const encryptionOptions = { encryption: others.encryption, random, keepsKey: !!host?.visit }
+  const encryptionOptions = { encryption: rest.encryption, random, keepsKey: !!host?.visit }
   const certificates = tls && certificatesOf(tls, region, peers.keys())
   return {
     region,
     shard,
     events: eventSettings(settings, role.archive, shards),
     entryOffset: ((move?.moves ?? 0) % MAX_OFFSETS) * ENTRIES_PER_MOVE,
-    location: others.location,
+    location: rest.location,
     listen,
     /** A mutable map, because regions can be added and removed at run time. */
     peers,
@@ -213,7 +213,7 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
       return peers.size + 1
     },
     secret: secret ?? '',
-    acceptedSecret: others.acceptedSecret,
+    acceptedSecret: rest.acceptedSecret,
     sharedOptions: hashSharedOptions(REPLICA_OPTIONS, settings),
     certificates,
     idleTimeoutMs: session.idleTimeout,
@@ -227,23 +227,23 @@ export const resolveOptions = (given: Given, role = WHOLE_REGION) => {
     maxPerSubject: session.maxPerSubject,
     atLimit: session.atLimit,
     /** Undefined if this replica cannot handle subjects. */
-    subjectKey: host?.visit?.knowsSubjects === false ? undefined : (others.subjectKey ?? secret),
-    reuse: others.reuse,
+    subjectKey: host?.visit?.knowsSubjects === false ? undefined : (rest.subjectKey ?? secret),
+    reuse: rest.reuse,
     read: consistency.read,
     write: consistency.write,
     timeoutMs: consistency.timeout,
-    fsync: others.fsync,
-    erasureIntervalMs: others.erasureInterval,
+    fsync: rest.fsync,
+    erasureIntervalMs: rest.erasureInterval,
     maxClockSkewMs: maxClockSkew,
-    purgeGraceMs: others.purgeGrace,
+    purgeGraceMs: rest.purgeGrace,
     ...linkSettings(links),
-    maxFormat: others.maxFormat,
+    maxFormat: rest.maxFormat,
     ...{ isOwner, isCutOff, copiesEnded, formatHost, host, move },
     limits,
     ports: {
       clock: new TrustedClock({ clock, maxSkewMs: maxClockSkew, ...peerQueries }),
       random,
-      storage: new EncryptedEngine(engineOf(storage), encryptionOptions),
+      storage: new EncryptedEngine(resolveEngine(storage), encryptionOptions),
       transport: ports.transport ?? webSocketTransport(clock, certificates?.transport),
     },
   }

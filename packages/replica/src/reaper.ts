@@ -1,6 +1,7 @@
 /**
- * The reaper runs in the background. It reports sessions whose deadline has passed as expired, and purges their records
- * after `purgeGrace`. The index lists the records in the order in which they become due.
+ * The reaper is the background task that expires sessions. It emits `expired` when a deadline passes, and purges the
+ * record from the disk `purgeGrace` later. The store's index orders the records by the time of their next check, and
+ * the reaper sleeps until the first one is due.
  */
 import type { LiveRecord, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import { expiresAt, invisibleEverywhereAt, Task, yieldToLoop } from '@sojourn/core/internal'
@@ -20,7 +21,6 @@ const RETRY_MS = 1_000
 /** How long a purge is postponed while a CLI command runs the shard, which leaves purges to the app. */
 const DEFERRED_PURGE_MS = 60_000
 
-/** How many records are handled before yielding to the event loop. */
 const RECORDS_PER_TICK = 128
 
 export interface ReaperOptions {
@@ -34,16 +34,15 @@ export interface ReaperOptions {
   readonly onError: (error: unknown) => void
 }
 
-/** Handles due records in the order of time. */
 export class Reaper {
   readonly #options: ReaperOptions
   readonly #task: Task
   #wakesAt = Number.POSITIVE_INFINITY
   /** The pending journal writes that record expiries. They may still fail. */
-  readonly #recordings = new Set<Promise<void>>()
+  readonly #expiryWrites = new Set<Promise<void>>()
   /** Sessions that expired while a CLI command ran the shard. The app must report them later. */
-  readonly #unreported: SessionKey[] = []
-  #expiredYoung = 0
+  readonly #unreportedExpiries: SessionKey[] = []
+  #expiredYoungCount = 0
 
   constructor(options: ReaperOptions) {
     this.#options = options
@@ -52,11 +51,11 @@ export class Reaper {
 
   /** The number of sessions that expired at an age of less than twice their idle timeout. */
   get expiredYoung(): number {
-    return this.#expiredYoung
+    return this.#expiredYoungCount
   }
 
   start(): void {
-    this.#run()
+    this.#runAndSleep()
   }
 
   /** Wakes up earlier if a record is due sooner than planned. */
@@ -70,15 +69,15 @@ export class Reaper {
     if (!this.#task.isBusy) this.#sleepUntil(0)
   }
 
-  #sleepUntil(until: number): void {
+  #sleepUntil(wakeAt: number): void {
     const { clock } = this.#options
     const now = clock.now()
-    const delayMs = Math.min(Math.max(1, until - now), MAX_SLEEP_MS)
+    const delayMs = Math.min(Math.max(1, wakeAt - now), MAX_SLEEP_MS)
     this.#wakesAt = now + delayMs
-    this.#task.after(delayMs, () => this.#run())
+    this.#task.after(delayMs, () => this.#runAndSleep())
   }
 
-  #run(): void {
+  #runAndSleep(): void {
     const { store, clock, onError } = this.#options
     this.#wakesAt = Number.POSITIVE_INFINITY
     this.#task.enter()
@@ -90,41 +89,44 @@ export class Reaper {
           return clock.now() + RETRY_MS
         },
       )
-      .then((next) => {
+      .then((wakeAt) => {
         this.#task.leave()
-        this.#sleepUntil(next)
+        this.#sleepUntil(wakeAt)
       })
   }
 
   async #processDueRecords(): Promise<void> {
     const { store, clock } = this.#options
     let now = clock.now()
+    // Expire nothing until the peers have had a chance to contradict a wrong clock.
     if (!clock.isInitialCheckDone) return
     for (let count = 1; !this.#task.isClosed; count++) {
       const key = store.index.firstDue(now)
       if (key === undefined) break
       const reading = store.read(key, 'scan')
-      this.#process(key, reading instanceof Promise ? await reading : reading, now)
+      this.#processRecord(key, reading instanceof Promise ? await reading : reading, now)
       if (count % RECORDS_PER_TICK > 0) continue
       await yieldToLoop(clock)
-      if (this.#recordings.size > 0) await this.#awaitRecordings()
+      if (this.#expiryWrites.size > 0) await this.#awaitExpiryWrites()
       now = clock.now()
     }
-    if (this.#recordings.size > 0) await this.#awaitRecordings()
+    if (this.#expiryWrites.size > 0) await this.#awaitExpiryWrites()
     // Record the progress only if nothing is due any more. A close or a concurrent commit may have left a due record.
     if (store.index.nextDue > now && !this.#options.cliCommand) store.setExpiredThrough(now)
   }
 
-  #process(key: SessionKey, reading: Reading, now: number): void {
+  #processRecord(key: SessionKey, reading: Reading, now: number): void {
     const { store, clock, purgeGraceMs, outbox } = this.#options
     if (reading.state === 'absent') store.postponeCheck(key, now + RETRY_MS)
     else if (reading.state === 'corrupt') this.#purge(key, now)
     else {
       const { record } = reading
+      // Another region may show the session for longer than this one, so the grace period starts after that time.
       const purgeAt = invisibleEverywhereAt(record) + purgeGraceMs
       const isNewlyExpired = store.updateExpiryState(key, record, now, nextCheckAt(record, purgeAt, now))
       if (isNewlyExpired && record.kind === 'live') this.#reportExpiry(key, reading, record)
       if (purgeAt > now) return
+      // With an archive, the purge waits until the archive has the session.
       const delayedUntil = clock.mayPurge ? outbox.purgeGate?.delayedUntil(reading, purgeAt, now) : undefined
       if (delayedUntil === undefined) this.#purge(key, now)
       else store.postponeCheck(key, delayedUntil)
@@ -133,23 +135,23 @@ export class Reaper {
 
   #reportExpiry(key: SessionKey, entry: Entry, record: LiveRecord): void {
     const { store, outbox, events, cliCommand } = this.#options
-    if (cliCommand) return void this.#unreported.push(key)
-    const recording = outbox.recordExpiry(key, entry)
-    if (recording) this.#recordings.add(recording)
+    if (cliCommand) return void this.#unreportedExpiries.push(key)
+    const expiryWrite = outbox.recordExpiry(key, entry)
+    if (expiryWrite) this.#expiryWrites.add(expiryWrite)
     // If the journal refuses the event, mark the expiry as unreported again.
-    recording?.catch(() => store.index.has(key) && store.updateExpiryState(key, record, 0, 0))
-    if (expiresAt(record) - record.limit.createdAt < 2 * record.idle.idleTimeoutMs) this.#expiredYoung++
+    expiryWrite?.catch(() => store.index.has(key) && store.updateExpiryState(key, record, 0, 0))
+    if (expiresAt(record) - record.limit.createdAt < 2 * record.idle.idleTimeoutMs) this.#expiredYoungCount++
     events.emit('expired', { key, origin: 'local', cause: causeOfExpiry(record) })
   }
 
   /** Resolves when the journal has all expiries reported so far. @throws STORE_FAILED, STORE_FENCED */
-  async #awaitRecordings(): Promise<void> {
-    const recordings = [...this.#recordings]
-    this.#recordings.clear()
-    await Promise.all(recordings)
+  async #awaitExpiryWrites(): Promise<void> {
+    const expiryWrites = [...this.#expiryWrites]
+    this.#expiryWrites.clear()
+    await Promise.all(expiryWrites)
   }
 
-  /** Purges a record. It is postponed first, so that it comes up again if the disk refuses the removal. */
+  /** Purges a record. Its next check is scheduled first, so that the purge is retried if the disk refuses it. */
   #purge(key: SessionKey, now: number): void {
     const { store, clock, cliCommand, onError } = this.#options
     store.postponeCheck(key, now + (cliCommand ? DEFERRED_PURGE_MS : RETRY_MS))
@@ -160,11 +162,11 @@ export class Reaper {
     await this.#task.close()
     // The next process takes over the index, and must find these expiries unreported.
     const { store } = this.#options
-    for (const key of this.#unreported) if (store.index.has(key)) store.updateExpiryState(key, undefined, 0, 0)
+    for (const key of this.#unreportedExpiries) if (store.index.has(key)) store.updateExpiryState(key, undefined, 0, 0)
   }
 }
 
-/** Returns when the reaper must next look at a record: at its expiry, or at its purge. */
+/** Returns the time of a record's next check: its expiry here, then its expiry in all regions, then its purge. */
 const nextCheckAt = (record: SessionRecord, purgeAt: number, now: number): number => {
   if (record.kind === 'live' && expiresAt(record) > now) return expiresAt(record)
   return invisibleEverywhereAt(record) > now ? invisibleEverywhereAt(record) : Math.max(purgeAt, now + 1)

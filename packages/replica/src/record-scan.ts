@@ -6,7 +6,6 @@ import type { ReplicaSettings } from './options.js'
 import type { Logins } from './subjects/logins.js'
 import type { Subjects } from './subjects/subjects.js'
 
-/** How many records are read before yielding to the event loop. */
 const RECORDS_PER_TICK = 64
 
 export interface ScanContext {
@@ -17,8 +16,7 @@ export interface ScanContext {
 }
 
 /**
- * Yields the records that exist when the scan starts, ordered by key.
- * @param slice restricts the scan to keys with this first byte
+ * Yields the records that exist when the scan starts, ordered by key. A `slice` limits it to keys with that first byte.
  */
 export const scanRecords = async function* (
   { store, clock, isOver = () => false }: ScanContext,
@@ -26,11 +24,11 @@ export const scanRecords = async function* (
 ): AsyncGenerator<readonly [SessionKey, Reading]> {
   let count = 0
   for (const keys of store.index.keys(slice))
-    for (const [at, key] of keys.entries()) {
+    for (const [index, key] of keys.entries()) {
       // Yield before the first record too, because most slices are shorter than one batch.
       if (count++ % RECORDS_PER_TICK === 0) await yieldToLoop(clock)
       if (isOver()) return
-      store.readAhead(keys, at)
+      store.readAhead(keys, index)
       yield [key, await store.readCommitted(key, 'scan')]
     }
 }
@@ -51,7 +49,7 @@ export const listSessions = async function* ({ store, settings, subjects }: List
   }
 }
 
-/** Lists the keys of the live sessions in a slice. */
+/** Lists the keys of the live sessions whose first byte is `slice`. */
 export const liveKeysIn = async ({ store, settings, subjects }: ListContext, slice: number): Promise<SessionKey[]> => {
   const { clock } = settings.ports
   const liveKeys: SessionKey[] = []
@@ -62,7 +60,7 @@ export const liveKeysIn = async ({ store, settings, subjects }: ListContext, sli
 
 /** How many of the latest commits are searched for recent logins, and how old such a login may be. */
 const RECENT_COMMITS = 4_096
-const RECENT_MS = 10 * 60_000
+const RECENT_LOGIN_MS = 10 * 60_000
 
 /** Returns the subjects of recent logins, whose session limit the previous owner of a shard may not have enforced. */
 const recentSubjects = async (
@@ -76,13 +74,13 @@ const recentSubjects = async (
   for (let next = store.index.nextInFeed(cursor); next; next = store.index.nextInFeed(cursor)) keys.push(next.key)
   store.index.closeFeed(cursor)
   const subjects = new Set<string>()
-  for (const [at, key] of keys.entries()) {
-    if (at % RECORDS_PER_TICK === 0) await yieldToLoop(clock)
+  for (const [index, key] of keys.entries()) {
+    if (index % RECORDS_PER_TICK === 0) await yieldToLoop(clock)
     if (isOver()) break
-    store.readAhead(keys, at)
+    store.readAhead(keys, index)
     const reading = await store.readCommitted(key, 'scan')
     const login = reading.state === 'held' && reading.record.kind === 'live' && reading.record.identity?.authentication
-    const subject = login && login.stamp.time > clock.now() - RECENT_MS && logins.decodeLogin(login).subject
+    const subject = login && login.stamp.time > clock.now() - RECENT_LOGIN_MS && logins.decodeLogin(login).subject
     if (subject) subjects.add(subject)
   }
   return subjects

@@ -60,7 +60,7 @@ import { inspectSession } from './inspection.js'
 import { checkPeer, checkRekey, checkRemoval } from './options.js'
 import { listSessions, liveKeysIn, recentActivity } from './record-scan.js'
 import type { Runtime } from './runtime.js'
-import { statusOf } from './status.js'
+import { buildStatus } from './status.js'
 import { LoginCalls } from './subjects/login-calls.js'
 import { SubjectCalls } from './subjects/subject-calls.js'
 
@@ -71,9 +71,9 @@ import { SubjectCalls } from './subjects/subject-calls.js'
  * replica.on('ended', ({ key, reason }) => console.log(key, reason))
  */
 export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, AsyncDisposable {
-  /** @internal */
+  /** @internal The session locks, which the client protocol calls turns. */
   readonly turns: SessionLocks
-  /** @internal */
+  /** @internal The committed states of sessions, for copies that other processes cache. */
   readonly states: HeldStates
   readonly #runtime: Runtime
   readonly #commits: Commits
@@ -127,9 +127,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
     return this.#runtime.settings.limits
   }
 
-  /**
-   * The longest that a call waits for other regions: to repair a corrupt record, then for a quorum. Disk time is extra.
-   */
+  /** The longest that a call waits for other regions, to repair a corrupt record and then for a quorum. */
   get answersWithinMs(): number {
     return 2 * this.#runtime.settings.timeoutMs + this.#commits.catchUp.maxDelayMs
   }
@@ -151,7 +149,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
     return this.getNow<T>(id, options)
   }
 
-  /** @internal Like `get`; see {@link AtOnce}. */
+  /** @internal Like `get`, but synchronous if it need not wait; see {@link AtOnce}. */
   getNow<T extends object = AnyData>(id: string, options?: ReadOptions): MaybePromise<Session<T> | undefined> {
     this.#checkedRuntime('get', options)
     return this.#reads.get<T>(id, options)
@@ -168,7 +166,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
     return callAsPromise(() => this.replaceNow<T>(id, next, options))
   }
 
-  /** @internal Like `replace`; see {@link AtOnce}. */
+  /** @internal Like `replace`, but synchronous if it need not wait; see {@link AtOnce}. */
   replaceNow<T extends object = AnyData>(
     id: string,
     next: T,
@@ -193,7 +191,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
     return callAsPromise(() => this.touchNow<T>(id, options))
   }
 
-  /** @internal Like `touch`; see {@link AtOnce}. */
+  /** @internal Like `touch`, but synchronous if it need not wait; see {@link AtOnce}. */
   touchNow<T extends object = AnyData>(id: string, options: TouchOptions = {}): MaybePromise<Session<T> | undefined> {
     this.#checkedRuntime('touch', options)
     return this.#changes.touch<T>(id, options)
@@ -223,7 +221,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
     return this.isLiveNow(handle)
   }
 
-  /** @internal Like `isLive`; see {@link AtOnce}. */
+  /** @internal Like `isLive`, but synchronous if it need not wait; see {@link AtOnce}. */
   isLiveNow(handle: SessionKey): MaybePromise<boolean> {
     this.#checkedRuntime()
     return isHandle(handle) && this.#reads.isLive(handle)
@@ -254,18 +252,18 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
 
   async endAll(options: EndOptions = {}): Promise<number> {
     this.#checkedRuntime('endAll', options)
-    // If the replica closes meanwhile, the next slice fails the call.
+    // The keys are listed in 256 slices. If the replica closes meanwhile, listing the next slice fails the call.
     const keysIn = async (slice: number) => liveKeysIn(await this.#caughtUpRuntime(), slice)
     return this.#ends.endAll(options.reason ?? DEFAULT_END_REASON, options, keysIn, this.answersWithinMs)
   }
 
-  /** @internal See `TurnCalls`. */
+  /** @internal Takes, renews or releases the lock of a session; see `TurnCalls`. */
   async turn(handle: SessionKey, options: TurnOptions): Promise<number> {
     this.#checkedRuntime('turn', options)
     return this.turns.ask(checkHandle(handle), options)
   }
 
-  /** @internal See `RecentEndsCall`. */
+  /** @internal Lists the sessions that recently ended or expired; see `RecentEndsCall`. */
   async recentEnds(options?: RecentEndsOptions): Promise<RecentEnds> {
     const runtime = this.#checkedRuntime('recentEnds', options)
     this.#endLog ??= new EndLog(runtime)
@@ -274,7 +272,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
 
   /** Returns the replica's state, counters and links. After `close`, it returns the last state. */
   status(): ReplicaStatus {
-    return { ...statusOf(this.#runtime), turns: this.turns.status, isCaughtUp: this.#commits.catchUp.isComplete }
+    return { ...buildStatus(this.#runtime), turns: this.turns.status, isCaughtUp: this.#commits.catchUp.isComplete }
   }
 
   /** For health checks: false after opening, until the replica has the sessions of every peer that it can reach. */
@@ -398,10 +396,7 @@ export class Replica extends DeprecatedMembers implements SessionApi, AtOnce, As
     return andThen(this.#closing ? undefined : this.#commits.catchUp.whenCaughtUp(), () => this.#checkedRuntime())
   }
 
-  /**
-   * Returns the runtime, or throws if the replica is closed or fenced.
-   * @param call if given, its options are validated first
-   */
+  /** Validates the options of `call`, if given, and returns the runtime. Throws if the replica is closed or fenced. */
   #checkedRuntime(call?: CallName, options?: object): Runtime {
     if (call) checkCall(call, options)
     if (this.#closing) throw new SojournError('REPLICA_CLOSED', `the replica of ${quoted(this.region)} was closed`)

@@ -12,7 +12,7 @@ import { QuorumReads } from './agreement/quorum-reads.js'
 import { RecordRepair } from './agreement/record-repair.js'
 import { WriteQuorum } from './agreement/write-quorum.js'
 import { Conflicts } from './conflicts.js'
-import { drain } from './drain.js'
+import { flushToPeers } from './drain.js'
 import { Events } from './events.js'
 import type { ReplicaSettings } from './options.js'
 import { Outbox } from './outbox/outbox.js'
@@ -36,21 +36,25 @@ export class Runtime {
   readonly #succession: Succession
   readonly events: Events
   readonly conflicts: Conflicts
+  /** How far each region has replicated the writes of each other region. */
   readonly progress: ReplicationProgress
   readonly writes: WriteQuorum
+  /** Merges the writes of peers into the store. */
   readonly intake: Intake
   readonly repair: RecordRepair
   readonly reads: QuorumReads
   readonly links: Links
   readonly outbox: Outbox
   readonly reaper: Reaper
+  /** Anti-entropy: finds the records that differ between regions. */
   readonly digests: Digests
+  /** Replaces corrupt records with copies from peers. */
   readonly healing: Healing
   /** Ends sessions on the replica's own initiative: after a reused secret, or above a subject's limit. */
   readonly automaticEnds: AutomaticEnds
   readonly subjects: Subjects
   readonly logins: Logins
-  readonly #certificates: CertificateWatch
+  readonly #certificateWatch: CertificateWatch
   /** Undefined without encryption. */
   readonly rekey: Rekey | undefined
   readonly totals = newTotals()
@@ -58,7 +62,7 @@ export class Runtime {
   losses: readonly string[] = []
   /** The peers whose link was refused because of clock skew. */
   readonly #skewedPeers = new Set<string>()
-  #closing = false
+  #isClosing = false
   /** Set when another process has taken over the store. This replica must then answer neither calls nor peers. */
   fenced: SojournError | undefined
 
@@ -105,15 +109,15 @@ export class Runtime {
       onError,
     })
     this.outbox = new Outbox(this)
-    const shared = { store, events: this.events, outbox: this.outbox, onError }
+    const commonOptions = { store, events: this.events, outbox: this.outbox, onError }
     this.reaper = new Reaper({
-      ...shared,
+      ...commonOptions,
       clock,
       purgeGraceMs: settings.purgeGraceMs,
       cliCommand: settings.host?.visit,
     })
     this.healing = this.#createHealing()
-    this.automaticEnds = new AutomaticEnds({ ...shared, settings })
+    this.automaticEnds = new AutomaticEnds({ ...commonOptions, settings })
     this.subjects = new Subjects({
       ...settings,
       store,
@@ -123,7 +127,7 @@ export class Runtime {
     })
     this.logins = new Logins(settings, store.actor, this.subjects)
     this.links = this.#createLinks()
-    this.#certificates = new CertificateWatch({ certificates: settings.certificates, clock, onError })
+    this.#certificateWatch = new CertificateWatch({ certificates: settings.certificates, clock, onError })
     clock.watch(() => this.#onClockChange())
   }
 
@@ -172,9 +176,9 @@ export class Runtime {
       peers,
       maxPending: limits.maxPendingQuorums,
       linkedPeerOf: (name) => this.links.get(name)?.peer,
-      sendQuestion: (peer, ask) => {
+      sendQuestion: (peer, request) => {
         const link = this.links.get(peer.region)
-        if (link?.peer === peer) link.send(ask)
+        if (link?.peer === peer) link.send(request)
       },
       repair,
       unverified: this.store.unverified,
@@ -233,8 +237,8 @@ export class Runtime {
         outbox: this.outbox,
         onError: (error) => this.reportFault(error),
       },
-      onReplaced: (old, link) => {
-        reads.onLinkReplaced(old.peer, link.peer)
+      onReplaced: (oldLink, link) => {
+        reads.onLinkReplaced(oldLink.peer, link.peer)
         this.healing.requestMissing(link)
       },
       onChange: (change) => this.#onLinkChange(change),
@@ -282,7 +286,7 @@ export class Runtime {
     runtime.healing.confirmLater()
     runtime.reaper.start()
     runtime.digests.start()
-    runtime.#certificates.start()
+    runtime.#certificateWatch.start()
     runtime.links.dialAll()
     return runtime
   }
@@ -327,7 +331,7 @@ export class Runtime {
     this.events.emit('fenced', { code: error.code, message: error.message })
   }
 
-  /** Like {@link fence}, but nothing is reported. */
+  /** Stops answering without reporting a fault, for a shard that has moved. Later calls fail with `error`. */
   retire(error: SojournError): void {
     this.fenced = error
     this.links.isolate()
@@ -338,14 +342,14 @@ export class Runtime {
 
   reportFault(error: unknown): void {
     // Errors of operations that a close or a fence has interrupted are expected.
-    if (this.fenced || (this.#closing && isSojournError(error, 'REPLICA_CLOSED'))) return
+    if (this.fenced || (this.#isClosing && isSojournError(error, 'REPLICA_CLOSED'))) return
     const code = isSojournError(error) ? error.code : 'STORE_FAILED'
     this.events.emit('fault', { code, message: error instanceof Error ? error.message : String(error) })
   }
 
   #onClockChange(): void {
     const { clock } = this.settings.ports
-    if (this.#closing) return
+    if (this.#isClosing) return
     this.reaper.wake()
     if (clock.isTrusted) return
     const problem = `the wall clock is off by ${(clock.offByMs / 1_000).toFixed(1)} s: it jumped, or most regions disagree with it`
@@ -366,9 +370,7 @@ export class Runtime {
       if (link.isLive && link.hasCapacity && link.can('digest')) link.send(this.digests.topLevelDigest(true))
   }
 
-  /**
-   * Reports recovery losses on a later tick, when listeners can exist. Corrupt records are requested once peers link.
-   */
+  /** Reports what recovery found lost or corrupt. It waits for a later tick, so that the app can add listeners. */
   #reportRecovery(): void {
     const isAlone = this.settings.peers.size === 0
     const losses = describeLosses(this.store, isAlone)
@@ -391,18 +393,18 @@ export class Runtime {
     if (link) this.healing.requestMissing(link)
     if (change.state === 'down') this.reads.onLinkLost(change.region)
     // Emit nothing during `close`, whose caller expects the links to go down.
-    if (!this.#closing) this.events.emit('link', change)
+    if (!this.#isClosing) this.events.emit('link', change)
   }
 
   async close(): Promise<void> {
-    this.#closing = true
+    this.#isClosing = true
     this.healing.close()
     this.digests.close()
     await this.subjects.close()
-    this.#certificates.close()
+    this.#certificateWatch.close()
     await this.reaper.close()
     this.reads.close()
-    await drain(this.store, this.links, this.settings.ports.clock)
+    await flushToPeers(this.store, this.links, this.settings.ports.clock)
     await this.outbox.close()
     await this.links.close()
     this.writes.close()

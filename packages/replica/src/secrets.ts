@@ -14,7 +14,7 @@ const STRONG_SECRET_CHARS = 32
 export const cookieKeysOf = ({ secret, acceptedSecret }: LinkOptions): Uint8Array[] | undefined => {
   if (secret === undefined) return undefined
   const secrets = acceptedSecret === undefined ? [secret] : [secret, acceptedSecret]
-  return secrets.map((each) => new Uint8Array(hkdfSync('sha256', each, 'sojourn cookies', 'sign', 32)))
+  return secrets.map((keyMaterial) => new Uint8Array(hkdfSync('sha256', keyMaterial, 'sojourn cookies', 'sign', 32)))
 }
 
 /**
@@ -28,8 +28,8 @@ export const reportUnsafeLinks = ({ secret, listen, peers = {}, tls, ports }: Li
     )
   // Another transport may encrypt by itself.
   if (ports?.transport) return
-  const listensPlainly = !tls && listen?.host !== undefined && !isThisMachine(listen.host)
-  if (listensPlainly || Object.values(peers).some((url) => url && isUnencryptedRemote(url)))
+  const listensUnencrypted = !tls && listen?.host !== undefined && !isThisMachine(listen.host)
+  if (listensUnencrypted || Object.values(peers).some((url) => url && isUnencryptedRemote(url)))
     reportUnsafe(
       'Links to other machines are not encrypted, so the network can read all sessions. Set tls, and give peers wss:// addresses',
     )

@@ -11,10 +11,7 @@ export interface Visit {
 
 export interface ShardHost {
   readonly visit?: Visit | undefined
-  /**
-   * Called when the store has opened.
-   * @param isNew true if it was never opened before
-   */
+  /** Called when the store has opened. `isNew` is true if it was never opened before. */
   opened(isNew: boolean): void
   /** Called when a read finds no record at all, not even of an ended or expired session. */
   missed(id: string): void

@@ -14,7 +14,7 @@ const DOWN_LINK = {
   capabilities: [],
 } as const
 
-export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCaughtUp'> => {
+export const buildStatus = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCaughtUp'> => {
   const { settings, store, progress, links, writes, reads, subjects, totals } = runtime
   const linkStatus = (region: string): LinkStatus => {
     const link = links.get(region)
@@ -62,10 +62,10 @@ export const statusOf = (runtime: Runtime): Omit<ReplicaStatus, 'turns' | 'isCau
 
 /** Returns how many commits a region has not acknowledged, and the age of the oldest known one in milliseconds. */
 const unackedBy = ({ store, writes, settings }: Runtime, region: string) => {
-  const acked = writes.ackedBy(region)
-  const since = store.tail.firstCommitTimeAfter(acked)
+  const ackedThrough = writes.ackedBy(region)
+  const oldestCommitAt = store.tail.firstCommitTimeAfter(ackedThrough)
   return {
-    unacked: store.committed - Math.min(store.committed, acked),
-    lag: since === undefined ? 0 : settings.ports.clock.monotonic() - since,
+    unacked: store.committed - Math.min(store.committed, ackedThrough),
+    lag: oldestCommitAt === undefined ? 0 : settings.ports.clock.monotonic() - oldestCommitAt,
   }
 }

@@ -9,8 +9,8 @@ const missingMethods = (part: unknown, names: readonly string[]): readonly strin
   names.filter((name) => typeof (part as Record<string, unknown> | null | undefined)?.[name] !== 'function')
 
 /** Returns the default engine, or wraps a custom one so that opening it checks for the required functions. */
-export const engineOf = (given: StorageEngine | undefined): StorageEngine =>
-  given === undefined ? levelEngine : withMethodCheck(given)
+export const resolveEngine = (customEngine: StorageEngine | undefined): StorageEngine =>
+  customEngine === undefined ? levelEngine : withMethodCheck(customEngine)
 
 const withMethodCheck = (engine: StorageEngine): StorageEngine => ({
   async open(location, region) {

@@ -29,13 +29,13 @@ export const LINK_TLS_OPTIONS = {
   ),
 }
 
-type Files = GivenOf<typeof TLS_OPTIONS>
+type TlsInput = GivenOf<typeof TLS_OPTIONS>
 
 /**
  * Returns the inconsistencies between TLS options.
  * @param path the name of the option group, such as `links.tls`
  */
-export const tlsFaults = (tls: Files, path: string): OptionFault[] => {
+export const tlsFaults = (tls: TlsInput, path: string): OptionFault[] => {
   const faults: OptionFault[] = []
   if ((tls.certFile === undefined) !== (tls.keyFile === undefined))
     faults.push({

@@ -16,7 +16,6 @@ export interface ClockView {
   readonly wasVerified: boolean
   /** The offsets of the peers that reported their clocks recently. */
   readonly peerOffsets: readonly number[]
-  /** The tolerated difference between clocks. */
   readonly maxSkewMs: number
 }
 
@@ -41,14 +40,14 @@ export const plausibleRangeOf = ({
   peerOffsets,
   maxSkewMs,
 }: ClockView): OffsetRange | undefined => {
-  const isNear = (other: number, to = offset) => Math.abs(other - to) <= maxSkewMs
+  const isNear = (otherOffset: number, reference = offset) => Math.abs(otherOffset - reference) <= maxSkewMs
   const rangeAround = (center: number): OffsetRange => ({ min: center - maxSkewMs, max: center + maxSkewMs })
   const hasJumped = !isNear(trustedOffset)
   const [firstPeer, secondPeer] = peerOffsets
   if (firstPeer === undefined) return hasJumped ? rangeAround(trustedOffset) : undefined
   if (secondPeer !== undefined) {
-    const differing = peerOffsets.filter((peer) => !isNear(peer)).length
-    return differing * 2 > peerOffsets.length ? rangeAround(median(peerOffsets)) : undefined
+    const disagreeingCount = peerOffsets.filter((peer) => !isNear(peer)).length
+    return disagreeingCount * 2 > peerOffsets.length ? rangeAround(median(peerOffsets)) : undefined
   }
   if (isNear(firstPeer)) return undefined
   if (hasJumped) return rangeAround(isNear(firstPeer, trustedOffset) ? firstPeer : trustedOffset)

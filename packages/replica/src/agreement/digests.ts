@@ -1,9 +1,12 @@
 /**
- * Anti-entropy: finds and repairs records that differ between two regions, whatever the cause (ADR 14).
+ * Anti-entropy: finds and repairs records that differ between two regions, whatever the cause (ADR 14). It works like a
+ * Merkle tree whose nodes are *ranges*: all keys that share their first `bits` bits.
+ * 1. Every heartbeat carries the sum of the version hashes of all records.
+ * 2. If the sums differ, the regions take turns to send a *digest*, the sums of the subranges of each differing range.
+ * 3. For a small range, one region lists the version of each record instead.
+ * 4. The other waits briefly, and then exchanges the records that still differ.
  *
- * Every heartbeat carries a sum over the versions of all records. If the sums differ, the regions exchange sums over
- * ranges of keys, descend into the ranges that differ, list the versions in the smallest ones, and exchange the records
- * that still differ after a short delay. A background scrub also reads all records to find corrupt ones.
+ * A background *scrub* also reads all records, to find corrupt ones before they are needed.
  */
 import { createHash } from 'node:crypto'
 import type { Clock, SessionKey, Timer } from '@sojourn/core/internal'
@@ -18,26 +21,19 @@ const STEP_BITS = 3
 /** The length of the key prefix of the smallest ranges, in bits. */
 const MAX_BITS = RANGE_BITS + 3 * STEP_BITS
 /** A range with at most this many records is listed instead of split further. */
-const FEW_RECORDS = 8
-/**
- * The maximum number of ranges or records in a message. The next comparison finds any differences that were left out.
- */
-const MAX_PARTS = 2_048
+const MAX_LISTED_RECORDS = 8
+/** The maximum number of ranges or records in a message. The next comparison finds the remaining differences. */
+const MAX_ENTRIES_PER_MESSAGE = 2_048
 /** The approximate size of a range with its sums. A key with its version is smaller. */
-const PART_BYTES = 40
-/**
- * The scrub reads one slice of the records (the keys with one first byte) per this many intervals, to find corruption
- * before a record is needed.
- */
+const ENTRY_BYTES = 40
+/** The scrub reads one *slice* (the keys with the same first byte) every this many intervals. */
 const INTERVALS_PER_SLICE = 5
 /** Differing records are checked again after this delay, because most are merely in flight. */
 const RECHECK_MS = 500
 /** A record that is due for its purge within this time may already be due at the peer. */
 const DUE_SOON_MS = 5_000
-/** The longest pause between repairs of one record. */
-const MAX_PAUSE_MS = 60_000
-/** The maximum number of repairs that are remembered for each peer. */
-const MAX_REPAIRS = 4_096
+const MAX_REPAIR_BACKOFF_MS = 60_000
+const MAX_REMEMBERED_REPAIRS = 4_096
 
 export interface DigestsOptions {
   readonly store: RecordStore
@@ -57,39 +53,30 @@ type KeyVersion = { readonly key: SessionKey; readonly version: string }
 
 /** The state of the comparison with one peer. */
 interface Comparison {
-  /**
-   * The ranges that differed in the previous comparison. Some commits are always in flight, so a range is examined only
-   * if it differs twice.
-   */
+  /** The ranges that differed last time. Commits are always in flight, so a range is examined if it differs twice. */
   suspects: ReadonlySet<number>
   /** The time on the monotonic clock when sums were last sent. */
   sentAt: number
-  /**
-   * Recent repairs. A key may keep differing, for example if one side refuses its record, so the pause between its
-   * repairs doubles each time.
-   */
+  /** Recent repairs. A key keeps differing if one side refuses its record, so the pause between repairs doubles. */
   readonly repairs: Map<SessionKey, { readonly at: number; readonly pauseMs: number }>
 }
 
-/** Runs the comparisons with all peers, and the background scrub. */
 export class Digests {
   readonly #options: DigestsOptions
   readonly #comparisons = new WeakMap<Peer, Comparison>()
   #nextSlice = 0
-  /**
-   * Counts truncated messages. Each starts at a different offset, so that unrepairable records cannot starve others.
-   */
-  #truncations = 0
-  #timer: Timer | undefined
-  #closed = false
+  /** Each truncated message starts at another offset, so that unrepairable records cannot starve the others. */
+  #truncationCount = 0
+  #scrubTimer: Timer | undefined
+  #isClosed = false
 
   constructor(options: DigestsOptions) {
     this.#options = options
   }
 
   start(): void {
-    if (this.#closed) return
-    this.#timer = this.#options.clock.after(INTERVALS_PER_SLICE * this.#options.intervalMs, () => {
+    if (this.#isClosed) return
+    this.#scrubTimer = this.#options.clock.after(INTERVALS_PER_SLICE * this.#options.intervalMs, () => {
       const slice = this.#nextSlice
       this.#nextSlice = (slice + 1) % DIGEST_SLICES
       this.#scrub(slice)
@@ -100,7 +87,7 @@ export class Digests {
 
   /** Reads a slice of the records, which makes the store report any corrupt ones. */
   async #scrub(slice: number): Promise<void> {
-    for await (const _ of scanRecords({ ...this.#options, isOver: () => this.#closed }, slice)) {
+    for await (const _ of scanRecords({ ...this.#options, isOver: () => this.#isClosed }, slice)) {
       // Reading a record verifies its checksum.
     }
   }
@@ -135,21 +122,19 @@ export class Digests {
   }
 
   async scrubAll(): Promise<void> {
-    for (let slice = 0; slice < DIGEST_SLICES && !this.#closed; slice++) await this.#scrub(slice)
+    for (let slice = 0; slice < DIGEST_SLICES && !this.#isClosed; slice++) await this.#scrub(slice)
   }
 
-  /**
-   * Returns the sums of all top-level ranges.
-   * @param isSure makes the peer examine differences at once, without waiting to see them twice
-   */
+  /** Returns the sums of all top-level ranges. With `isSure`, the peer does not wait to see a difference twice. */
   topLevelDigest(isSure: boolean): Digest {
     const sums = encodeSums(this.#options.store.index.rangeSums)
     return { type: 'digest', bits: RANGE_BITS, above: 0, ranges: [], sums, isSure }
   }
 
   /**
-   * Compares a peer's sums with ours, and descends into ranges that differ. In the message, `bits` is the prefix length
-   * of the summed ranges, and `above` that of their parents (0 at the top level). @throws FRAME_INVALID
+   * Compares a peer's sums with ours, and returns the next message for the ranges that differ. In the digest, `bits` is
+   * the prefix length of the summed ranges, and `above` that of their parents in `ranges` (0 at the top level).
+   * @throws FRAME_INVALID
    */
   compareDigest(peer: Peer, digest: Digest): Digest | Versions | undefined {
     const { store } = this.#options
@@ -157,42 +142,46 @@ export class Digests {
     checkDigest(digest)
     const ours = above === 0 ? store.index.rangeSums : store.index.sumsBelow(ranges, above, bits)
     const theirs = decodeSums(digest.sums)
-    const children = 2 ** (bits - above)
+    const childCount = 2 ** (bits - above)
     const differing: number[] = []
-    for (let at = 0; at < ours.length; at++)
-      if (ours[at] !== theirs[at])
-        differing.push(above === 0 ? at : ranges[Math.floor(at / children)]! * children + (at % children))
+    // The sums are those of each parent's children in order. A child's number is its parent's with more bits appended.
+    for (let index = 0; index < ours.length; index++)
+      if (ours[index] !== theirs[index])
+        differing.push(
+          above === 0 ? index : ranges[Math.floor(index / childCount)]! * childCount + (index % childCount),
+        )
     const isTopLevel = above === 0 && !digest.isSure
-    return this.#descend(isTopLevel ? this.#differingTwice(peer, differing) : differing, bits)
+    return this.#descend(isTopLevel ? this.#keepIfDifferingTwice(peer, differing) : differing, bits)
   }
 
-  #differingTwice(peer: Peer, differing: readonly number[]): number[] {
+  #keepIfDifferingTwice(peer: Peer, differing: readonly number[]): number[] {
     const comparison = this.#comparisonWith(peer)
     const confirmed = differing.filter((range) => comparison.suspects.has(range))
     comparison.suspects = new Set(differing)
     return confirmed
   }
 
+  /** Returns the sums of the subranges, or the versions of the records if the ranges are small. */
   #descend(ranges: readonly number[], bits: number): Digest | Versions | undefined {
     const { store } = this.#options
     if (ranges.length === 0) return undefined
     const examinedRanges = this.#truncate(ranges)
-    if (bits >= MAX_BITS || store.index.size / 2 ** bits <= FEW_RECORDS) return this.#listVersions(examinedRanges, bits)
+    if (bits >= MAX_BITS || store.index.size / 2 ** bits <= MAX_LISTED_RECORDS)
+      return this.#listVersions(examinedRanges, bits)
     const childBits = bits + STEP_BITS
     const sums = encodeSums(store.index.sumsBelow(examinedRanges, bits, childBits))
     return { type: 'digest', bits: childBits, above: bits, ranges: examinedRanges, sums, isSure: true }
   }
 
-  /** The maximum number of ranges or records in a message. */
-  get #maxParts(): number {
-    return Math.max(1, Math.min(MAX_PARTS, Math.floor(this.#options.targetFrameBytes / PART_BYTES)))
+  get #maxEntries(): number {
+    return Math.max(1, Math.min(MAX_ENTRIES_PER_MESSAGE, Math.floor(this.#options.targetFrameBytes / ENTRY_BYTES)))
   }
 
   #truncate(ranges: readonly number[]): readonly number[] {
-    const maxParts = this.#maxParts
-    if (ranges.length <= maxParts) return ranges
-    const start = (this.#truncations++ * maxParts) % ranges.length
-    return [...ranges.slice(start), ...ranges.slice(0, start)].slice(0, maxParts)
+    const maxEntries = this.#maxEntries
+    if (ranges.length <= maxEntries) return ranges
+    const start = (this.#truncationCount++ * maxEntries) % ranges.length
+    return [...ranges.slice(start), ...ranges.slice(0, start)].slice(0, maxEntries)
   }
 
   /** Lists the versions of our records for as many whole ranges as fit into a message. */
@@ -200,10 +189,10 @@ export class Digests {
     const byRange = new Map<number, KeyVersion[]>(ranges.map((range) => [range, []]))
     for (const { key, high, low } of this.#options.store.index.versionsIn(new Set(ranges), bits))
       byRange.get(rangeOf(key, bits))!.push({ key, version: hexOf(high, low) })
-    const maxParts = this.#maxParts
+    const maxEntries = this.#maxEntries
     const listed: { ranges: number[]; versions: KeyVersion[] } = { ranges: [], versions: [] }
     for (const [range, versions] of byRange) {
-      if (listed.versions.length >= maxParts) break
+      if (listed.versions.length >= maxEntries) break
       listed.ranges.push(range)
       listed.versions.push(...versions)
     }
@@ -230,7 +219,7 @@ export class Digests {
     const ackedBefore = ackedBy(peer) ?? 0
     await sleep(clock, RECHECK_MS)
     const ackedAfter = ackedBy(peer)
-    if (this.#closed || ackedAfter === undefined) return undefined
+    if (this.#isClosed || ackedAfter === undefined) return undefined
     const oursAfterDelay = this.#versionsOf(ranges, bits)
     const keysToRepair: SessionKey[] = []
     for (const key of differing) {
@@ -255,17 +244,18 @@ export class Digests {
     return wasInFlight || invisibleEverywhereAt(reading.record) <= clock.now() + DUE_SOON_MS
   }
 
+  /** Applies the backoff between repairs of one key. If it returns true, it has recorded the repair. */
   #mayRepair(peer: Peer, key: SessionKey): boolean {
     const { repairs } = this.#comparisonWith(peer)
     const now = this.#options.clock.monotonic()
     const last = repairs.get(key)
     if (last && now < last.at + last.pauseMs) return false
-    const pauseMs = Math.min(2 * (last?.pauseMs ?? this.#options.intervalMs), MAX_PAUSE_MS)
+    const pauseMs = Math.min(2 * (last?.pauseMs ?? this.#options.intervalMs), MAX_REPAIR_BACKOFF_MS)
     // Reinsert the key, so that the map stays ordered from oldest to newest repair.
     repairs.delete(key)
     repairs.set(key, { at: now, pauseMs })
     for (const oldest of repairs.keys()) {
-      if (repairs.size <= MAX_REPAIRS) break
+      if (repairs.size <= MAX_REMEMBERED_REPAIRS) break
       repairs.delete(oldest)
     }
     return true
@@ -276,11 +266,11 @@ export class Digests {
    * @param asOf excludes records that are due by this time, because one side may have purged them already
    */
   async versions(slice: number, asOf: number): Promise<KeyVersion[]> {
-    const out: KeyVersion[] = []
+    const versions: KeyVersion[] = []
     for await (const [key, reading] of scanRecords(this.#options, slice & 0xff))
       if (reading.state === 'held' && invisibleEverywhereAt(reading.record) > asOf)
-        out.push({ key, version: recordVersion(reading.record) })
-    return out
+        versions.push({ key, version: recordVersion(reading.record) })
+    return versions
   }
 
   async digestOf(slice: number, asOf: number): Promise<{ readonly records: number; readonly digest: string }> {
@@ -291,25 +281,26 @@ export class Digests {
   }
 
   close(): void {
-    this.#closed = true
-    this.#timer?.cancel()
+    this.#isClosed = true
+    this.#scrubTimer?.cancel()
   }
 }
 
 const hexOf = (high: number, low: number): string =>
   high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0')
 
+/** Returns the number of a key's range: its first `bits` bits. */
 const rangeOf = (key: SessionKey, bits: number): number => Number.parseInt(key.slice(0, 8), 16) >>> (32 - bits)
 
 const encodeSums = (sums: Uint32Array): Uint8Array => {
-  const out = Buffer.allocUnsafe(4 * sums.length)
-  for (const [at, sum] of sums.entries()) out.writeUInt32LE(sum, 4 * at)
-  return out
+  const bytes = Buffer.allocUnsafe(4 * sums.length)
+  for (const [index, sum] of sums.entries()) bytes.writeUInt32LE(sum, 4 * index)
+  return bytes
 }
 
 const decodeSums = (bytes: Uint8Array): Uint32Array => {
-  const from = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  return Uint32Array.from({ length: bytes.length / 4 }, (_, at) => from.readUInt32LE(4 * at))
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  return Uint32Array.from({ length: bytes.length / 4 }, (_, index) => buffer.readUInt32LE(4 * index))
 }
 
 const invalidDigest = (reason: string): SojournError =>

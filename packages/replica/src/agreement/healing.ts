@@ -1,6 +1,8 @@
 /**
- * Recovers corrupt records from peers (ADR 45). A corrupt record is requested until any peer supplies a copy. That copy
- * may be stale, so the record stays *unverified*, and counts for no quorum, until all peers have been asked for it.
+ * Replaces corrupt records with copies from peers (ADR 45), in two steps:
+ * 1. The record is requested from all peers, and the first copy makes it readable again.
+ * 2. That copy may be stale. So the record stays *unverified*, and counts for no quorum, until all peers have answered
+ *    a read of it, which *confirms* it.
  */
 import { type Clock, type SessionKey, Task } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
@@ -9,11 +11,9 @@ import type { Want } from '@sojourn/wire'
 /** The maximum number of keys in one request. Digest comparisons repair any further corrupt records. */
 const MAX_KEYS_PER_REQUEST = 1_024
 
-/** The number of unverified records that are confirmed concurrently, and the pause between rounds. */
 const MAX_CONCURRENT_CONFIRMS = 64
-const CONFIRM_MS = 1_000
+const CONFIRM_INTERVAL_MS = 1_000
 
-/** The part of a link that is needed here. */
 interface HealingLink {
   readonly hasCapacity: boolean
   send(message: Want): void
@@ -30,11 +30,10 @@ export interface HealingOptions {
   readonly confirm: (key: SessionKey) => Promise<unknown>
 }
 
-/** Requests corrupt records from the peers, and verifies the copies that they supply. */
 export class Healing {
   readonly #options: HealingOptions
   /** Corrupt keys that no peer has supplied yet. Each is requested once per link, not at every read. */
-  readonly #corrupt = new Set<SessionKey>()
+  readonly #corruptKeys = new Set<SessionKey>()
   /** The keys found in this tick, which are requested together. */
   #keysToRequest: SessionKey[] = []
   readonly #confirmTask: Task
@@ -47,10 +46,11 @@ export class Healing {
   /** Reports a corrupt record once, and requests it from every peer. */
   reportCorrupt(key: SessionKey): void {
     this.confirmLater()
-    if (this.#corrupt.has(key) || this.#confirmTask.isClosed) return
+    if (this.#corruptKeys.has(key) || this.#confirmTask.isClosed) return
     const { clock, links, onCorruptRecord } = this.#options
-    this.#corrupt.add(key)
+    this.#corruptKeys.add(key)
     onCorruptRecord(key)
+    // Only the first key of a tick schedules the request.
     if (this.#keysToRequest.push(key) > 1) return
     clock.soon(() => {
       requestRecords(links(), this.#keysToRequest)
@@ -62,10 +62,10 @@ export class Healing {
   confirmLater(): void {
     const task = this.#confirmTask
     if (task.timer || task.isBusy || this.#options.unverified.size === 0) return
-    task.after(CONFIRM_MS, () => task.track(this.#confirm()).then(() => this.confirmLater()))
+    task.after(CONFIRM_INTERVAL_MS, () => task.track(this.#confirmAll()).then(() => this.confirmLater()))
   }
 
-  async #confirm(): Promise<void> {
+  async #confirmAll(): Promise<void> {
     const { unverified, peers, links, confirm } = this.#options
     if (peers.size === 0) for (const key of unverified.keys()) unverified.remove(key)
     const isFullyLinked = () => [...links()].length >= peers.size
@@ -77,13 +77,13 @@ export class Healing {
 
   /** Requests all missing records over a new link. */
   requestMissing(link: HealingLink): void {
-    requestRecords([link], this.#corrupt)
+    requestRecords([link], this.#corruptKeys)
   }
 
   /** Called after a commit or removal of a record. Returns true if it had been corrupt. */
   clearCorrupt(key: SessionKey, isRemoved: boolean): boolean {
     if (isRemoved) this.#options.unverified.remove(key)
-    return this.#corrupt.delete(key)
+    return this.#corruptKeys.delete(key)
   }
 
   close(): void {
@@ -96,13 +96,10 @@ const requestRecords = (links: Iterable<HealingLink>, keys: Iterable<SessionKey>
   if (requested.length > 0) for (const link of links) if (link.hasCapacity) link.send({ type: 'want', keys: requested })
 }
 
-/**
- * Returns a message for each part of the store that recovery found lost, with the remedy.
- * @param isAlone true if the region has no peers
- */
+/** Returns a message, with the remedy, for each part of the store that recovery found lost. */
 export const describeLosses = (
   { recovered, counts }: Pick<RecordStore, 'recovered' | 'counts'>,
-  isAlone: boolean,
+  hasNoPeers: boolean,
 ): string[] => {
   const { corrupt, lostEntries, isStateLost } = recovered
   const losses = [
@@ -114,8 +111,8 @@ export const describeLosses = (
       `${lostEntries} entries of the journal are lost or corrupt`,
       'The peers send their records again',
     ],
-    isAlone && corrupt.length > 0 && [`${corrupt.length} records cannot be read`],
+    hasNoPeers && corrupt.length > 0 && [`${corrupt.length} records cannot be read`],
   ].flatMap((loss) => (loss ? [loss] : []))
   const advice = `Sessions may be lost with it, and no other region has them. This one holds ${counts.sessions}. If there were more, stop it and restore a backup (sojourn restore)`
-  return losses.map(([loss, remedy]) => `${loss}. ${isAlone ? advice : remedy}`)
+  return losses.map(([loss, remedy]) => `${loss}. ${hasNoPeers ? advice : remedy}`)
 }

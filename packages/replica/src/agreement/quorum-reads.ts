@@ -1,6 +1,10 @@
 /**
- * Asks other regions for their copy of one record, merges the responses, and counts them toward a quorum. Quorum reads,
- * healing, and the logout of a session that is unknown here all use it.
+ * Asks other regions for their copy of one record, merges their copies into the store, and counts the responses in a
+ * *tally* until a quorum is reached. Quorum reads, the healing of corrupt records, and the logout of a session that is
+ * unknown here all use it.
+ *
+ * A record is *unverified* if it was corrupt and has been replaced by a copy that may be stale. Its region counts
+ * toward the quorum only after all regions have responded, because only then can none have a newer copy.
  */
 import type { Clock, SessionKey, Tally, Timer } from '@sojourn/core/internal'
 import { SojournError, startTally, verdictOf, withAnswer, withFailure } from '@sojourn/core/internal'
@@ -9,7 +13,7 @@ import type { Ask, Records, Tell } from '@sojourn/wire'
 import type { Peer } from '../peering/handshake.js'
 import { type RecordRepair, versionOf } from './record-repair.js'
 
-/** How a response changes the tally, by the state of the peer's record. An unverified record is counted later. */
+/** How a response changes the tally, by the state of the peer's record. An `unsure` (unverified) one counts later. */
 const TALLY_UPDATES = { sure: withAnswer, unsure: (tally: Tally) => tally, unreadable: withFailure }
 
 /** One request for a record, sent to several peers. On the wire, it is an `ask`, and each response is a `tell`. */
@@ -22,13 +26,13 @@ interface Question {
   tally: Tally
   /** The peers whose response was applied, with the state of their record. */
   readonly responses: Map<string, keyof typeof TALLY_UPDATES>
-  /** Peers that have not answered. */
   readonly unanswered: Set<Peer>
   /** The number of responses whose records are not in the journal yet. */
   mergesInFlight: number
   readonly timer: Timer
   /** The caller for whom the question is asked, if known. */
   readonly caller: object | undefined
+  /** Resolves the caller's promise. The question stays open for late responses. */
   readonly settle: (tally: Tally) => void
 }
 
@@ -37,7 +41,6 @@ export interface QuorumReadsOptions {
   readonly region: string
   readonly peers: ReadonlyMap<string, string | null>
   readonly maxPending: number
-  /** Returns the linked peer of a region, if any. */
   readonly linkedPeerOf: (region: string) => Peer | undefined
   readonly sendQuestion: (peer: Peer, ask: Ask) => void
   /** Applies answers; resolves when their records are in the journal. */
@@ -60,8 +63,7 @@ export class QuorumReads {
 
   /**
    * Asks the linked regions for a record. Resolves with the tally when enough regions, including this one, have
-   * responded and their records are stored here, when the quorum has become impossible, or after `timeoutMs`. An
-   * unverified record counts only once all regions have responded, because only then can none have a newer copy.
+   * responded and their records are stored here, when the quorum has become impossible, or after `timeoutMs`.
    * @param level the number of regions; `linked` for all that can be asked; or the only peer to ask
    * @throws OVERLOADED
    */
@@ -95,16 +97,17 @@ export class QuorumReads {
       })
     const unanswered = new Set<Peer>()
     const unlinked: string[] = []
-    for (const peer of peers.keys()) {
-      const linked = linkedPeerOf(peer)
-      if (linked && (typeof level !== 'object' || level.region === peer)) unanswered.add(linked)
-      else unlinked.push(peer)
+    for (const peerRegion of peers.keys()) {
+      const linkedPeer = linkedPeerOf(peerRegion)
+      if (linkedPeer && (typeof level !== 'object' || level.region === peerRegion)) unanswered.add(linkedPeer)
+      else unlinked.push(peerRegion)
     }
     const isCorrupt = localRecord.state === 'corrupt'
     const need = typeof level === 'number' ? level : unanswered.size + (isCorrupt ? 0 : 1)
     const corruptionId = unverified.findingOf(key)
     const localTally = startTally(need, peers.size + 1, region, isCorrupt)
     const isUnverified = corruptionId !== undefined && typeof level === 'number'
+    // Regions that cannot be asked have failed. If there is one, an unverified local record can never count.
     const tally = unlinked.reduce(
       withFailure,
       isUnverified ? { ...localTally, answered: [], failed: unlinked.length > 0 ? [region] : [] } : localTally,
@@ -126,7 +129,7 @@ export class QuorumReads {
         ...{ responses: new Map(), timer, caller, settle },
       }
       this.#questions.set(request, question)
-      for (const asked of unanswered) this.#sendQuestion(asked, request, question)
+      for (const peer of unanswered) this.#sendQuestion(peer, request, question)
     })
   }
 
@@ -135,9 +138,9 @@ export class QuorumReads {
   }
 
   /** Resends the unanswered questions when a peer's connection is replaced. */
-  onLinkReplaced(old: Peer, peer: Peer): void {
+  onLinkReplaced(oldPeer: Peer, peer: Peer): void {
     for (const [request, question] of this.#questions)
-      if (question.unanswered.delete(old)) {
+      if (question.unanswered.delete(oldPeer)) {
         question.unanswered.add(peer)
         this.#sendQuestion(peer, request, question)
       }
@@ -158,6 +161,7 @@ export class QuorumReads {
     let updateTally = withFailure
     question.mergesInFlight++
     try {
+      // A peer that answers `corrupt` and still sends a record has an unverified copy.
       const state = reply.what !== 'corrupt' ? 'sure' : reply.record ? 'unsure' : 'unreadable'
       const recordsForPeer =
         state === 'unreadable' ? undefined : await this.#options.repair.mergeAnswer(region, question.key, reply)
@@ -166,17 +170,21 @@ export class QuorumReads {
       return recordsForPeer
     } finally {
       question.mergesInFlight--
-      this.#updateTally(reply.request, question, this.#countUnverified(question, updateTally(question.tally, region)))
+      this.#updateTally(
+        reply.request,
+        question,
+        this.#withUnverifiedRegions(question, updateTally(question.tally, region)),
+      )
     }
   }
 
   /** Once every peer has responded, verifies the local record and adds the unverified regions to the tally. */
-  #countUnverified({ key, corruptionId, responses }: Question, tally: Tally): Tally {
+  #withUnverifiedRegions({ key, corruptionId, responses }: Question, tally: Tally): Tally {
     const { region, peers, unverified } = this.#options
     if (![...peers.keys()].every((peer) => responses.has(peer))) return tally
     if (corruptionId !== undefined) unverified.remove(key, corruptionId)
-    const unsure = [...responses].flatMap(([peer, state]) => (state === 'unsure' ? peer : []))
-    return [...(corruptionId === undefined ? [] : [region]), ...unsure].reduce(withAnswer, tally)
+    const unsureRegions = [...responses].flatMap(([peer, state]) => (state === 'unsure' ? peer : []))
+    return [...(corruptionId === undefined ? [] : [region]), ...unsureRegions].reduce(withAnswer, tally)
   }
 
   /** Stops waiting for a region whose link is down. */

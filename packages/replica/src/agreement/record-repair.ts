@@ -1,7 +1,7 @@
 /**
- * Repairs single records between regions. It answers a peer's questions about a record, merges the peer's answers, and
- * sends our copy to a peer that lacks it. On the wire, a question is an `ask`, its answer a `tell`, and a request for
- * several records a `want`.
+ * Repairs single records between regions, for quorum reads and anti-entropy. A peer sends `ask` with the version of its
+ * record, and gets a `tell` with our record if that differs. It merges ours, and sends the result back if we lack part
+ * of it. A `want` requests several records at once.
  */
 import type { Limits, MaybePromise, SessionKey } from '@sojourn/core/internal'
 import { decodeRecord, recordVersion } from '@sojourn/core/internal'
@@ -20,7 +20,7 @@ export interface RecordRepairOptions {
 export type RepairCause = 'read' | 'digest' | 'corrupt'
 
 /** The approximate size of a key in a request for records. */
-const WANTED_KEY_BYTES = 20
+const REQUESTED_KEY_BYTES = 20
 
 /** The version of a record; undefined if there is none or it cannot be read. */
 export const versionOf = (stored: Journaled): string | undefined =>
@@ -38,7 +38,6 @@ export class RecordRepair {
     return this.#options.store.journaled(key)
   }
 
-  /** True if the answer's record exceeds the size limit. */
   isTooLarge({ record }: Tell): boolean {
     return record !== undefined && record.length > this.#options.limits.maxRecordBytes
   }
@@ -54,7 +53,7 @@ export class RecordRepair {
     return versionOf(stored) === version ? reply('same') : reply('record', stored.encoded)
   }
 
-  /** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer needs it. */
+  /** Merges a peer's answer, and waits for the journal. Returns the merged record if the peer's copy lacks anything. */
   async mergeAnswer(region: string, key: SessionKey, reply: Tell): Promise<Records | undefined> {
     const { limits, intake, onRepaired } = this.#options
     if (reply.what === 'same') return undefined
@@ -77,8 +76,8 @@ export class RecordRepair {
     let records: { key: SessionKey; record: Uint8Array }[] = []
     let absent: SessionKey[] = []
     let bytes = 0
-    for (const [at, key] of keys.entries()) {
-      store.readAhead(keys, at)
+    for (const [index, key] of keys.entries()) {
+      store.readAhead(keys, index)
       const stored = await this.readJournaled(key)
       if (stored.state === 'held') {
         records.push({ key, record: stored.encoded })
@@ -96,7 +95,7 @@ export class RecordRepair {
   /** Exchanges the records of keys that differ from those of a peer. */
   async *exchangeRecords(keys: readonly SessionKey[]): AsyncIterable<Want | Records> {
     this.#options.onRepaired('digest', keys.length)
-    const keysPerFrame = Math.max(1, Math.floor(this.#options.limits.targetFrameBytes / WANTED_KEY_BYTES))
+    const keysPerFrame = Math.max(1, Math.floor(this.#options.limits.targetFrameBytes / REQUESTED_KEY_BYTES))
     for (let start = 0; start < keys.length; start += keysPerFrame)
       yield { type: 'want', keys: keys.slice(start, start + keysPerFrame) }
     // The peer did not ask, so missing records are not reported.

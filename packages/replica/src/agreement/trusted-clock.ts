@@ -1,21 +1,20 @@
 /**
- * The clock that a replica uses for deadlines. It is the wall clock, unless that has jumped or disagrees with the
- * peers; then the time is clamped to a plausible range (see `clock-trust.ts`). A wrong clock must not expire or purge
- * live sessions.
+ * The clock that a replica uses for deadlines, so that a wrong system clock does not expire or purge live sessions.
+ *
+ * It watches the *offset* of the wall clock from the monotonic one, which stays constant unless the wall clock jumps.
+ * After a jump, or if the peers disagree, it clamps the offset to a plausible range (see `clock-trust.ts`).
  */
 import type { Clock, Timer } from '@sojourn/core/internal'
 import { type OffsetRange, plausibleRangeOf } from './clock-trust.js'
 
 /** The smallest skew that counts. The clocks are read one after the other, and the thread may pause in between. */
 const MIN_SKEW_MS = 1_000
-/** The time for which a peer's clock is remembered. */
-const PEER_MEMORY_MS = 60_000
+const PEER_REPORT_TTL_MS = 60_000
 /** After this time without peers, a jump back is accepted. After any jump, nothing is purged for the same time. */
 const JUMP_GRACE_MS = 600_000
 /** A replica with peers waits this long for their clocks before it emits expiries or purges records. */
-const FIRST_REPORT_MS = 60_000
+const FIRST_REPORT_WAIT_MS = 60_000
 
-/** The clock as reported to other regions. */
 export interface ClockReport {
   /** The wall clock, milliseconds since the epoch. */
   readonly clock: number
@@ -38,13 +37,11 @@ export interface TrustedClockOptions {
 
 export class TrustedClock implements Clock {
   readonly #options: TrustedClockOptions
-  readonly #peers = new Map<string, PeerClock>()
+  readonly #peerClocks = new Map<string, PeerClock>()
   readonly #openedAt: number
   /** The wall clock's offset from the monotonic clock when it was last trusted. It follows small changes (drift). */
   #trustedOffset: number
-  /**
-   * The machine's boot time by the wall clock, as of the last evaluation. Suspending the machine does not change it.
-   */
+  /** The machine's boot time by the wall clock, when that was last trusted. System sleep does not change it. */
   #bootTime: number | undefined
   /** True if peers confirmed the trusted offset. */
   #wasVerified = false
@@ -78,7 +75,7 @@ export class TrustedClock implements Clock {
       this.#trustedOffset = offset
       return wall
     }
-    const clampRange = this.#evaluate(offset, monotonic)
+    const clampRange = this.#updateTrust(offset, monotonic)
     return clampRange ? Math.round(monotonic + Math.min(Math.max(offset, clampRange.min), clampRange.max)) : wall
   }
 
@@ -87,7 +84,6 @@ export class TrustedClock implements Clock {
     return { clock: this.wall(), isClockSure: this.isTrusted }
   }
 
-  /** Returns the uncorrected wall-clock time. */
   wall(): number {
     return this.#options.clock.now()
   }
@@ -108,11 +104,7 @@ export class TrustedClock implements Clock {
     this.#options.clock.endOfTurn(callback)
   }
 
-  /**
-   * Records the clock reading that a peer reported.
-   * @param ageMs the maximum age of the reading. One that is too old, for example after a pause of this process, is
-   * ignored
-   */
+  /** Records a peer's clock reading, which is at most `ageMs` old. An old one, as after a long pause, is ignored. */
   recordPeerClock(
     region: string,
     { clock: theirWall, isClockSure: isTrustedByPeer }: ClockReport,
@@ -122,12 +114,12 @@ export class TrustedClock implements Clock {
     if (ageMs > maxSkewMs) return
     const monotonic = clock.monotonic()
     const ownOffset = clock.now() - monotonic
-    const earliest = theirWall - monotonic
+    const minOffset = theirWall - monotonic
     // The age is only an upper bound, so choose the possible offset that is nearest to ours.
-    const offset = Math.min(Math.max(ownOffset, earliest), earliest + ageMs)
-    this.#peers.set(region, { offset, isTrustedByPeer, receivedAt: monotonic })
-    this.#evaluate(ownOffset, monotonic)
-    if (!this.#hasPeerReport) this.#notify()
+    const offset = Math.min(Math.max(ownOffset, minOffset), minOffset + ageMs)
+    this.#peerClocks.set(region, { offset, isTrustedByPeer, receivedAt: monotonic })
+    this.#updateTrust(ownOffset, monotonic)
+    if (!this.#hasPeerReport) this.#notifyLater()
     this.#hasPeerReport = true
   }
 
@@ -144,15 +136,13 @@ export class TrustedClock implements Clock {
   /** True once a peer has reported its clock, if there are no peers, or if none has reported within a minute. */
   get isInitialCheckDone(): boolean {
     const { clock, peerCount } = this.#options
-    return this.#hasPeerReport || peerCount() === 0 || clock.monotonic() - this.#openedAt >= FIRST_REPORT_MS
+    return this.#hasPeerReport || peerCount() === 0 || clock.monotonic() - this.#openedAt >= FIRST_REPORT_WAIT_MS
   }
 
-  /**
-   * True if peers have confirmed the time. Otherwise it may be days behind, as on a machine without a clock battery.
-   */
+  /** True if peers have confirmed the time. Without a clock battery, a machine may start days behind. */
   get isVerified(): boolean {
     this.now()
-    return this.#wasVerified || this.#peers.size > 0
+    return this.#wasVerified || this.#peerClocks.size > 0
   }
 
   /** True if records that are due by this clock may be purged. */
@@ -160,19 +150,20 @@ export class TrustedClock implements Clock {
     return this.isTrusted && this.isInitialCheckDone && this.#options.clock.monotonic() >= this.#noPurgeBefore
   }
 
-  #evaluate(offset: number, monotonic: number): OffsetRange | undefined {
+  /** Decides again whether the wall clock is trusted. If it is not, returns the range to clamp its offset to. */
+  #updateTrust(offset: number, monotonic: number): OffsetRange | undefined {
     const { maxSkewMs, isPeer } = this.#options
     if (this.#wasSuspended(offset)) {
       this.#trustedOffset = offset
       // The peers' reports are from before the suspension.
-      this.#peers.clear()
+      this.#peerClocks.clear()
     }
-    for (const [region, { receivedAt }] of this.#peers)
-      if (!isPeer(region) || monotonic - receivedAt > PEER_MEMORY_MS) this.#peers.delete(region)
+    for (const [region, { receivedAt }] of this.#peerClocks)
+      if (!isPeer(region) || monotonic - receivedAt > PEER_REPORT_TTL_MS) this.#peerClocks.delete(region)
     // A peer that distrusts its own clock can confirm ours, but not contradict it.
     const isCounted = ({ offset: theirs, isTrustedByPeer }: PeerClock) =>
       isTrustedByPeer || Math.abs(theirs - offset) <= maxSkewMs
-    const peerOffsets = [...this.#peers.values()].filter(isCounted).map((peer) => peer.offset)
+    const peerOffsets = [...this.#peerClocks.values()].filter(isCounted).map((peer) => peer.offset)
     const view = { offset, trustedOffset: this.#trustedOffset, wasVerified: this.#wasVerified, peerOffsets, maxSkewMs }
     const range = plausibleRangeOf(view)
     const isJumpAccepted = range !== undefined && this.#mayAcceptJump(offset, peerOffsets.length, monotonic)
@@ -187,12 +178,12 @@ export class TrustedClock implements Clock {
       this.#wasVerified = peerOffsets.length > 0 || (this.#wasVerified && !isJumpAccepted)
     } else if (wasTrusted) this.#untrustedSince = monotonic
     this.#plausibleRange = clampRange
-    if (wasTrusted !== (clampRange === undefined)) this.#notify()
+    if (wasTrusted !== (clampRange === undefined)) this.#notifyLater()
     return clampRange
   }
 
   /** Notifies the listener on a later tick, because the caller of `now` may be in the middle of an operation. */
-  #notify(): void {
+  #notifyLater(): void {
     this.#options.clock.soon(() => this.#onChange())
   }
 
@@ -206,8 +197,8 @@ export class TrustedClock implements Clock {
   #wasSuspended(offset: number): boolean {
     const { maxSkewMs } = this.#options
     if (this.#bootTime === undefined || offset - this.#trustedOffset <= maxSkewMs) return false
-    const start = this.#readBootTime()
-    return start !== undefined && Math.abs(start - this.#bootTime) <= maxSkewMs
+    const bootTime = this.#readBootTime()
+    return bootTime !== undefined && Math.abs(bootTime - this.#bootTime) <= maxSkewMs
   }
 
   /**
@@ -215,8 +206,8 @@ export class TrustedClock implements Clock {
    * machine, so they are accepted unless a peer has contradicted them. A region without peers accepts every jump,
    * because it cannot harm another region.
    */
-  #mayAcceptJump(offset: number, peerReports: number, monotonic: number): boolean {
-    if (peerReports > 0) return false
+  #mayAcceptJump(offset: number, peerReportCount: number, monotonic: number): boolean {
+    if (peerReportCount > 0) return false
     if (this.#options.peerCount() === 0) return true
     return this.#plausibleRange === undefined
       ? offset > this.#trustedOffset

@@ -1,6 +1,6 @@
 /**
- * Makes a write above the level `local` wait until enough regions have acknowledged it. Peers acknowledge a position in
- * this replica's feed, so one acknowledgement can complete many writes.
+ * Makes a write above the level `local` wait until enough regions have acknowledged it. Each commit has a sequence
+ * number in this replica's *feed*. Acknowledgements are cumulative, so one can complete many writes.
  */
 import type { Clock, Tally, Timer } from '@sojourn/core/internal'
 import { withAnswer as addAnswer, quorumUnmet, SojournError, startTally, verdictOf } from '@sojourn/core/internal'
@@ -8,6 +8,7 @@ import type { Committed } from '@sojourn/store'
 
 interface PendingWrite {
   readonly sequence: number
+  /** The regions that have the write so far, and how many are needed. */
   tally: Tally
   readonly timer: Timer
   /** The result of the write, which a QUORUM_UNMET error carries. */
@@ -28,12 +29,11 @@ export class WriteQuorum {
   /** For each region, the sequence through which it has acknowledged this replica's feed. */
   readonly #ackedThrough = new Map<string, number>()
   /** The waiting writes. They are not ordered by sequence, because a no-op write waits for an earlier commit. */
-  readonly #waiting = new Set<PendingWrite>()
+  readonly #waitingWrites = new Set<PendingWrite>()
   #pendingCount = 0
   /** Encoded size of the results, which are kept for QUORUM_UNMET errors. */
   #pendingBytes = 0
-  /** Callers that have disconnected, whose writes need not wait. */
-  readonly #abandoned = new WeakSet<object>()
+  readonly #disconnectedCallers = new WeakSet<object>()
 
   /** @param options.onWaitStarted called when a write starts to wait for acks */
   constructor(options: {
@@ -82,42 +82,49 @@ export class WriteQuorum {
         `${this.#maxPendingBytes} bytes of sessions wait for other regions (limits.maxPendingQuorumBytes)`,
         { limit: this.#maxPendingBytes },
       )
-    // From now on, links request prompt acks.
+    // While this is above 0, links send without batching, and ask their peers to acknowledge at once.
     this.#pendingCount++
-    let heldBytes = 0
+    let resultBytes = 0
     try {
       // Avoid an await if possible, so that the next write in this tick already sees these bytes counted.
       const committing = commit()
       const committed = committing instanceof Promise ? await committing : committing
-      heldBytes = committed.bytes
-      this.#pendingBytes += heldBytes
+      resultBytes = committed.bytes
+      this.#pendingBytes += resultBytes
       const value = toResult(committed)
       await committed.done
-      await this.#wait(committed.sequence, need, timeoutMs, value, caller)
+      await this.#waitForAcks(committed.sequence, need, timeoutMs, value, caller)
       return value
     } finally {
       this.#pendingCount--
-      this.#pendingBytes -= heldBytes
+      this.#pendingBytes -= resultBytes
     }
   }
 
-  #wait(sequence: number, need: number, timeoutMs: number, result: unknown, caller: object | undefined): Promise<void> {
+  #waitForAcks(
+    sequence: number,
+    need: number,
+    timeoutMs: number,
+    result: unknown,
+    caller: object | undefined,
+  ): Promise<void> {
     let tally = startTally(need, this.#memberCount(), this.#region)
     for (const [region, through] of this.#ackedThrough) if (through >= sequence) tally = addAnswer(tally, region)
     if (verdictOf(tally) === 'met') return Promise.resolve()
-    if (caller !== undefined && this.#abandoned.has(caller)) return Promise.reject(quorumUnmet(tally, true, result))
+    if (caller !== undefined && this.#disconnectedCallers.has(caller))
+      return Promise.reject(quorumUnmet(tally, true, result))
     return new Promise((resolve, reject) => {
-      const timer = this.#clock.after(timeoutMs, () => this.#settle(waiting, quorumUnmet(waiting.tally, true, result)))
+      const timer = this.#clock.after(timeoutMs, () => this.#settle(write, quorumUnmet(write.tally, true, result)))
       timer.hold()
-      const waiting: PendingWrite = { sequence, tally, timer, result, caller, resolve, reject }
-      this.#waiting.add(waiting)
+      const write: PendingWrite = { sequence, tally, timer, result, caller, resolve, reject }
+      this.#waitingWrites.add(write)
       this.#onWaitStarted()
     })
   }
 
   /** True if a write waits for a commit after `after` and up to `through`. */
   isAwaitingRange(after: number, through: number): boolean {
-    for (const { sequence } of this.#waiting) if (sequence > after && sequence <= through) return true
+    for (const { sequence } of this.#waitingWrites) if (sequence > after && sequence <= through) return true
     return false
   }
 
@@ -131,33 +138,32 @@ export class WriteQuorum {
     this.#ackedThrough.delete(region)
   }
 
-  /** Handles the acknowledgement of a region. */
   recordAck(region: string, through: number): void {
     if (through <= (this.#ackedThrough.get(region) ?? 0)) return
     this.#ackedThrough.set(region, through)
-    for (const waiting of this.#waiting) {
-      if (waiting.sequence > through) continue
-      waiting.tally = addAnswer(waiting.tally, region)
-      if (verdictOf(waiting.tally) === 'met') this.#settle(waiting)
+    for (const write of this.#waitingWrites) {
+      if (write.sequence > through) continue
+      write.tally = addAnswer(write.tally, region)
+      if (verdictOf(write.tally) === 'met') this.#settle(write)
     }
   }
 
-  #settle(waiting: PendingWrite, error?: SojournError): void {
-    this.#waiting.delete(waiting)
-    waiting.timer.cancel()
-    if (error) waiting.reject(error)
-    else waiting.resolve()
+  #settle(write: PendingWrite, error?: SojournError): void {
+    this.#waitingWrites.delete(write)
+    write.timer.cancel()
+    if (error) write.reject(error)
+    else write.resolve()
   }
 
   /** Fails the waiting writes of a disconnected caller, as if they had timed out. */
   abandon(caller: object): void {
-    this.#abandoned.add(caller)
-    for (const waiting of [...this.#waiting])
-      if (waiting.caller === caller) this.#settle(waiting, quorumUnmet(waiting.tally, true, waiting.result))
+    this.#disconnectedCallers.add(caller)
+    for (const write of [...this.#waitingWrites])
+      if (write.caller === caller) this.#settle(write, quorumUnmet(write.tally, true, write.result))
   }
 
   /** Fails all waiting writes, because no more acknowledgements will arrive. */
   close(): void {
-    for (const waiting of [...this.#waiting]) this.#settle(waiting, quorumUnmet(waiting.tally, true, waiting.result))
+    for (const write of [...this.#waitingWrites]) this.#settle(write, quorumUnmet(write.tally, true, write.result))
   }
 }

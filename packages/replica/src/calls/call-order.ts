@@ -1,6 +1,6 @@
 /**
- * Applies the calls on each session in the order in which they were made, even if some of them are asynchronous and the
- * app does not await them.
+ * Applies the calls on each session in the order in which they were made, even if the app does not await them. For
+ * example, `end(id)` must first read the record, but a `get(id)` right after it must not find the session.
  */
 
 import type { MaybePromise, SessionKey, SubjectHash } from '@sojourn/core/internal'
@@ -24,10 +24,7 @@ const ignoreRejection = async (promise: Promise<unknown> | undefined): Promise<v
   }
 }
 
-/**
- * Reads a record synchronously, to decide which later calls must wait. Returns undefined if the engine is asynchronous
- * or fails.
- */
+/** Reads a record to decide which later calls must wait. Returns undefined if the read is asynchronous or fails. */
 export const readIfSync = (store: Pick<RecordStore, 'read'>, key: SessionKey): Reading | undefined => {
   try {
     const reading = store.read(key)
@@ -50,16 +47,14 @@ export interface PendingEndAll {
 
 interface PendingLogin {
   readonly key: SessionKey
-  /**
-   * The hashes by which a logout can address this login: its subject, then its session at an identity provider, if any.
-   */
+  /** The hashes by which a logout can name this login: its subject, then its session at an identity provider. */
   readonly cutoffScopes: readonly SubjectHash[]
 }
 
 /**
  * A call's *effect* is a promise that resolves once later calls would see its change. Most calls take effect
  * immediately. Logouts and logins first read records or ask other regions, so later calls on their sessions wait until
- * they have committed. Each entry belongs to a pending call, which bounds their number.
+ * they have committed. Effects are kept by session key or subject hash, and only while their call is pending.
  */
 export class CallOrder {
   /** For each session, resolves when all earlier calls have taken effect. */
@@ -83,22 +78,22 @@ export class CallOrder {
 
   /**
    * Runs a call that takes effect some time after it starts. Its options get a hook that reports the commit.
-   * @param blocked the sessions whose later calls wait for this one
-   * @param after the sessions whose earlier calls come first. Default: the same
+   * @param blockedKeys the keys whose later calls wait for this one
+   * @param awaitedKeys the keys whose earlier calls come first
    */
   async runUntilCommitted<O extends object, T>(
-    blocked: readonly string[],
+    blockedKeys: readonly string[],
     options: O,
     call: (options: O) => Promise<T>,
-    after = blocked,
+    awaitedKeys = blockedKeys,
   ): Promise<T> {
-    const earlier = new Set(after.map((key) => this.#earlierEffect(key)))
-    earlier.delete(undefined)
+    const earlierEffects = new Set(awaitedKeys.map((key) => this.#earlierEffect(key)))
+    earlierEffects.delete(undefined)
     const { promise: effect, resolve: release } = deferred()
-    this.#appendEffect(blocked, effect)
+    this.#appendEffect(blockedKeys, effect)
     const hook: CommitHook = ({ done }) => void ignoreRejection(done).then(() => release())
     try {
-      if (earlier.size > 0) await Promise.all(earlier)
+      if (earlierEffects.size > 0) await Promise.all(earlierEffects)
       return await call({ ...options, [COMMIT_HOOK]: hook })
     } finally {
       release()
@@ -137,9 +132,9 @@ export class CallOrder {
     })
   }
 
-  /** Makes later calls on `key` wait for the pending calls on `other`. */
-  orderAfter(key: string, other: string): void {
-    const effect = this.#effects.get(other)
+  /** Makes later calls on `key` wait for the pending calls on `otherKey`. */
+  orderAfter(key: string, otherKey: string): void {
+    const effect = this.#effects.get(otherKey)
     if (effect) this.blockUntil(key, effect)
   }
 
@@ -160,6 +155,7 @@ export class CallOrder {
     }
   }
 
+  /** Returns the effect that a new call on `key` must wait for. A pending `endAll` first ends that session. */
   #earlierEffect(key: string): Promise<void> | undefined {
     if (this.#pendingEndAlls.size === 0 && this.#effects.size === 0) return undefined
     // `endEarly` reenters this method. Concurrent `endAll` calls handle the session in their call order.

@@ -1,40 +1,36 @@
 /**
- * Keeps a replica from serving stale sessions just after it opens. Until it has caught up with its peers, each call
- * first fetches its session from them (ADR 9).
+ * Keeps a replica from serving stale sessions just after it opens, when it still lacks the writes that it missed while
+ * it was down. Until it has caught up, each call first does a *lookup*: it fetches its session from the peers (ADR 9).
  */
 import type { Duration, FeedId, Pause, SessionKey } from '@sojourn/core/internal'
 import { pause, SojournError, sleep, WorkCounter, yieldToLoop } from '@sojourn/core/internal'
-import { callTimeout } from '../options.js'
+import { callTimeoutMs } from '../options.js'
 import type { Link } from '../peering/link.js'
 import type { Runtime } from '../runtime.js'
 import { fetchWithCutoffs } from './cutoff-records.js'
 
 /** How long after opening calls wait for a link, and also the longest wait for a peer's response. */
-const WAIT_MS = 2_000
-/** A lookup asks each peer for a session, and for up to two cutoffs. */
+const MAX_WAIT_MS = 2_000
+/** A lookup asks each peer for a session and up to two *cutoffs*, the records that log out all sessions of a user. */
 const RECORDS_PER_LOOKUP = 3
 /** How often a call on many sessions checks whether the replica has caught up. */
 const POLL_MS = 20
 
 /**
- * A replica is behind until it has received each peer's feed up to where it ended when the link opened. A peer that has
- * no link after `links.timeout` counts as down. Once the replica has caught up, it never falls behind again.
+ * A replica has caught up once it has each peer's *feed* (its numbered writes) up to where that ended when the link
+ * opened. A peer that has no link after `links.timeout` counts as down. The catch-up happens once per start.
  */
 export class CatchUp {
   readonly #runtime: Runtime
   readonly #clock: Runtime['settings']['ports']['clock']
   readonly #openedAt: number
-  /**
-   * The feeds (streams of writes) that the store knew at its last close. A peer with a different feed has also
-   * restarted, and may itself be behind.
-   */
+  /** The feeds that the store knew at its last close. A peer with a new feed has restarted too, and may be behind. */
   readonly #knownFeeds: ReadonlySet<FeedId>
   /** The latest link of each peer. A link that has caught up stays here even after it closes. */
-  readonly #links = new Map<string, Link>()
+  readonly #latestLinks = new Map<string, Link>()
   /** When a link failed to respond (monotonic). It is not asked again until it answers a heartbeat. */
   readonly #unresponsiveSince = new WeakMap<Link, number>()
   readonly #lookups = new WorkCounter()
-  /** The number of lookups in progress or queued. */
   #lookupCount = 0
   readonly #queuedLookups: (() => void)[] = []
   /** A pause that ends at the next change of any link. */
@@ -57,26 +53,27 @@ export class CatchUp {
   get isComplete(): boolean {
     if (this.#isComplete) return true
     const { links, settings } = this.#runtime
-    const pendingRegions = [...settings.peers.keys()].filter((region) => !this.#links.get(region)?.hasCaughtUp)
-    for (const link of links) if (pendingRegions.includes(link.peer.region)) this.#links.set(link.peer.region, link)
+    const pendingRegions = [...settings.peers.keys()].filter((region) => !this.#latestLinks.get(region)?.hasCaughtUp)
+    for (const link of links)
+      if (pendingRegions.includes(link.peer.region)) this.#latestLinks.set(link.peer.region, link)
     const isPastLinkTimeout = this.#ageMs >= settings.linkTimeoutMs
     this.#isComplete = pendingRegions.every((region) => links.get(region)?.hasCaughtUp ?? isPastLinkTimeout)
-    if (this.#isComplete) this.#links.clear()
+    if (this.#isComplete) this.#latestLinks.clear()
     return this.#isComplete
   }
 
   /** True if the replica has no link, and has stopped waiting for one. */
   get isCutOff(): boolean {
-    return this.#ageMs >= WAIT_MS && [...this.#runtime.links].length === 0
+    return this.#ageMs >= MAX_WAIT_MS && [...this.#runtime.links].length === 0
   }
 
   /** The longest that a call can be delayed: it waits for a link, then the session, then its cutoffs. */
   get maxDelayMs(): number {
-    return this.isComplete ? 0 : WAIT_MS + 2 * this.#askTimeoutMs
+    return this.isComplete ? 0 : MAX_WAIT_MS + 2 * this.#askTimeoutMs
   }
 
   get #askTimeoutMs(): number {
-    return Math.min(WAIT_MS, this.#runtime.settings.timeoutMs)
+    return Math.min(MAX_WAIT_MS, this.#runtime.settings.timeoutMs)
   }
 
   get #ageMs(): number {
@@ -91,10 +88,10 @@ export class CatchUp {
   }
 
   /** True if calls should wait for a link, because no peer that is likely to be up to date has connected yet. */
-  get #awaitsLink(): boolean {
+  get #isAwaitingLink(): boolean {
     const { links, settings } = this.#runtime
-    if (this.isComplete || this.#ageMs >= WAIT_MS || links.isIsolated || settings.isCutOff) return false
-    const linked = [...this.#links.values()].filter((link) => link.hasCaughtUp || !link.isClosed)
+    if (this.isComplete || this.#ageMs >= MAX_WAIT_MS || links.isIsolated || settings.isCutOff) return false
+    const linked = [...this.#latestLinks.values()].filter((link) => link.hasCaughtUp || !link.isClosed)
     return (
       linked.length < settings.peers.size &&
       !linked.some(({ peer }) => this.#knownFeeds.size === 0 || this.#knownFeeds.has(peer.feed))
@@ -102,13 +99,12 @@ export class CatchUp {
   }
 
   get #hasNobodyToAsk(): boolean {
-    return this.isComplete || (!this.#awaitsLink && this.#linksToAsk.length === 0)
+    return this.isComplete || (!this.#isAwaitingLink && this.#linksToAsk.length === 0)
   }
 
   /**
-   * Fetches a session and its cutoffs (logouts of all sessions of its user) from the peers. Returns undefined if there
-   * is no peer to ask or wait for.
-   * @param timeout the timeout of the call, if it has one
+   * Fetches a session and its cutoffs from the peers. Returns undefined if there is no peer to ask or wait for.
+   * @param timeout the timeout of the call, after which it goes on with the local state
    * @throws OVERLOADED
    */
   lookUp(key: SessionKey, timeout: Duration | undefined): Promise<unknown> | undefined {
@@ -123,9 +119,9 @@ export class CatchUp {
           limit,
         },
       )
-    const deadline = timeout === undefined ? undefined : pause(this.#clock, callTimeout(settings, timeout))
-    const fetchAll = () => fetchWithCutoffs(store, key, (each) => this.#fetch(each))
-    // The questions to the peers count toward the same limit, so queue the lookups that would exceed it.
+    const callDeadline = timeout === undefined ? undefined : pause(this.#clock, callTimeoutMs(settings, timeout))
+    const fetchAll = () => fetchWithCutoffs(store, key, (recordKey) => this.#fetch(recordKey))
+    // Each lookup sends several requests, which count toward the same limit. Queue the lookups that would exceed it.
     const mustWait = ++this.#lookupCount > Math.max(1, limit / (RECORDS_PER_LOOKUP * settings.peers.size))
     const fetching = mustWait
       ? new Promise<void>((resolve) => this.#queuedLookups.push(resolve)).then(fetchAll)
@@ -133,26 +129,26 @@ export class CatchUp {
     const lookup = this.#lookups.track(fetching).finally(() => {
       this.#lookupCount--
       this.#queuedLookups.shift()?.()
-      deadline?.end()
+      callDeadline?.end()
     })
-    return deadline ? Promise.race([lookup, deadline.over]) : lookup
+    return callDeadline ? Promise.race([lookup, callDeadline.over]) : lookup
   }
 
   async #fetch(key: SessionKey): Promise<void> {
     const asked = new Set<Link>()
     // Loop, because a first link may be replaced at once when both sides dial.
     do {
-      while (this.#awaitsLink) await this.#waitForLinkChange()
+      while (this.#isAwaitingLink) await this.#waitForLinkChange()
       const links = this.#linksToAsk.filter((link) => !asked.has(link))
       if (links.length === 0) return
       for (const link of links) asked.add(link)
       await Promise.all(links.map((link) => this.#ask(link, key)))
-    } while (this.#ageMs < WAIT_MS)
+    } while (this.#ageMs < MAX_WAIT_MS)
   }
 
   #waitForLinkChange(): Promise<void> {
     if (this.#untilLinkChange === undefined) {
-      this.#untilLinkChange = pause(this.#clock, WAIT_MS - this.#ageMs)
+      this.#untilLinkChange = pause(this.#clock, MAX_WAIT_MS - this.#ageMs)
       this.#untilLinkChange.timer.hold()
       void this.#untilLinkChange.over.then(() => {
         this.#untilLinkChange = undefined
@@ -165,17 +161,14 @@ export class CatchUp {
     const askedAt = this.#clock.monotonic()
     const { answered } = await this.#runtime.reads.askRegions(key, link.peer, this.#askTimeoutMs)
     const now = this.#clock.monotonic()
-    // Timers may fire a little early.
+    // The request has probably timed out. Compare with half the timeout, because timers may fire a little early.
     if (!answered.includes(link.peer.region) && now - askedAt > this.#askTimeoutMs / 2)
       this.#unresponsiveSince.set(link, now)
   }
 
-  /**
-   * Waits for the catch-up, for calls on many sessions, which cannot fetch them one by one. It waits only during the
-   * first seconds, and returns undefined if there is no need to.
-   */
+  /** For calls on many sessions, which cannot look up each one: waits for the catch-up in the first seconds only. */
   whenCaughtUp(): Promise<void> | undefined {
-    if (this.#hasNobodyToAsk || this.#ageMs >= 2 * WAIT_MS) return undefined
+    if (this.#hasNobodyToAsk || this.#ageMs >= 2 * MAX_WAIT_MS) return undefined
     return sleep(this.#clock, POLL_MS, true).then(() => this.whenCaughtUp())
   }
 

@@ -46,8 +46,8 @@ import type { Commits } from './commits.js'
 /** Computes the edits to a session's data. */
 export type Edits = (data: Data) => readonly Edit[]
 
-const combinePointers = (ofStore: readonly string[], ofCall: readonly string[] | undefined) =>
-  pointerSet(ofCall?.length ? [...ofStore, ...ofCall] : ofStore)
+const combinePointers = (storePointers: readonly string[], callPointers: readonly string[] | undefined) =>
+  pointerSet(callPointers?.length ? [...storePointers, ...callPointers] : storePointers)
 
 export class Changes {
   readonly #runtime: Runtime
@@ -78,10 +78,7 @@ export class Changes {
     }
   }
 
-  /**
-   * Describes how a use extends the idle deadline.
-   * @param granularityMs defaults to `session.touchGranularity`
-   */
+  /** Describes how a use extends the idle deadline. An extension by less than `granularityMs` is not written. */
   renewal(idleTimeoutMs: number | undefined, granularityMs = this.#runtime.settings.touchGranularityMs): Renewal {
     return { idleTimeoutMs, granularityMs, isClockVerified: this.#runtime.settings.ports.clock.isVerified }
   }
@@ -150,10 +147,7 @@ export class Changes {
     return this.change<T>(id, options, (data) => incrementEdits(data, path, by, this.dataOptions({})))
   }
 
-  /**
-   * Refuses an update that was computed from an outdated state, whose `written` token is `readAt`. The error carries
-   * the current session.
-   */
+  /** Refuses a client's update if the session has changed since the client read it at the position `readAt`. */
   #refuseIfChanged(readAt: string, id: string, key: SessionKey, entry: Entry): Refusal | undefined {
     const session = this.#commits.toSession(id, key, entry)
     if (session.written === readAt || entry.record.kind !== 'live') return undefined
@@ -184,23 +178,21 @@ export class Changes {
   }
 }
 
-/**
- * Deeper than any valid session. Deeper or cyclic values are not merged, and are rejected when the result is written.
- */
-const MAX_DEPTH = 256
+/** Deeper than any valid session. Deeper or cyclic values are not merged, and are rejected when they are written. */
+const MAX_PATCH_DEPTH = 256
 
 /** Applies a JSON merge patch (RFC 7396). */
 const mergePatch = (target: unknown, patch: unknown, depth = 0): unknown => {
-  if (!isPlainObject(patch) || depth > MAX_DEPTH) return patch
-  const out: Record<string, unknown> = isPlainObject(target) ? { ...target } : {}
+  if (!isPlainObject(patch) || depth > MAX_PATCH_DEPTH) return patch
+  const result: Record<string, unknown> = isPlainObject(target) ? { ...target } : {}
   for (const [key, value] of Object.entries(patch)) {
     if (value === null) {
-      delete out[key]
+      delete result[key]
       continue
     }
-    const merged = mergePatch(out[key], value, depth + 1)
+    const merged = mergePatch(result[key], value, depth + 1)
     // Defined as an own property, so that a reserved key is refused later, when the result is written.
-    Object.defineProperty(out, key, { value: merged, enumerable: true, configurable: true, writable: true })
+    Object.defineProperty(result, key, { value: merged, enumerable: true, configurable: true, writable: true })
   }
-  return out
+  return result
 }

@@ -1,6 +1,10 @@
 /**
- * The common path of all session calls: it checks that an id *opens* its session (its secret is valid), commits the
- * call's decision to the store, and waits for as many regions as the consistency level requires.
+ * The common path of all session calls. A write takes four steps:
+ * 1. Read the record. The reading is `held` (it exists), `absent` or `corrupt`; a corrupt one is fetched from peers.
+ * 2. Check that the id *opens* the session: its secret is valid, and no *cutoff* (a logout of all sessions of its user)
+ *    applies.
+ * 3. Let the call *decide*: a pure function returns the next record, or a refusal.
+ * 4. Commit the decision, and wait for as many regions as the consistency level requires.
  */
 import type {
   Clock,
@@ -36,7 +40,7 @@ import {
   writeIdOf,
 } from '@sojourn/core/internal'
 import type { Committed, Entry, Reading, RecordStore, TransactOptions } from '@sojourn/store'
-import { callTimeout } from '../options.js'
+import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Logins } from '../subjects/logins.js'
 import { CallOrder, commitHookOf } from './call-order.js'
@@ -66,13 +70,10 @@ export class Commits {
     this.#checkSize = (bytes, next, before, view) => checkSize(limits, bytes, next, before, view)
   }
 
-  /**
-   * While the replica is catching up, makes the next calls on a session wait until it has been fetched from the peers.
-   * @throws OVERLOADED
-   */
+  /** During the catch-up, makes the next calls on a session wait until peers have supplied it. @throws OVERLOADED */
   fetchIfCatchingUp(key: SessionKey, options?: Pick<WriteOptions, 'timeout'>): void {
-    const access = this.catchUp.lookUp(key, options?.timeout)
-    if (access) this.order.blockUntil(key, access)
+    const lookup = this.catchUp.lookUp(key, options?.timeout)
+    if (lookup) this.order.blockUntil(key, lookup)
   }
 
   /**
@@ -97,6 +98,7 @@ export class Commits {
           if (reading.state === 'corrupt') return UNREADABLE
           const entry = reading.state === 'held' ? reading : undefined
           const now = clock.now()
+          // A client that lost its connection retries under the same write id, and must not apply the write twice.
           if (writeId && store.writeIds.has(writeId)) return this.decideRetry(id, writeId, reading)
           if (onDenied && entry && !this.idOpensSession(id, entry, now)) return onDenied()
           return decide(entry?.record, now, entry)
@@ -141,11 +143,14 @@ export class Commits {
   #afterJournal<T>(key: SessionKey, toResult: (reading: Reading) => T, onRefused: () => MaybePromise<T>): Promise<T> {
     const { store } = this.#runtime
     const journalWrite = store.whenJournaled(key)!
-    const answer = toResult(store.read(key, 'call') as Reading)
-    return journalWrite.then(() => answer, onRefused)
+    const result = toResult(store.read(key, 'call') as Reading)
+    return journalWrite.then(() => result, onRefused)
   }
 
-  /** Returns true if the id opens the session and no cutoff has ended it. Reports any use of a superseded secret. */
+  /**
+   * Returns true if the id opens the session. It reports a rotated secret that is used after its grace period. For an
+   * ended session it also returns true, since a tombstone has no secret to compare.
+   */
   idOpensSession(id: ResolvedId, entry: Entry, now: number): boolean {
     const { key, secret } = id
     const { record } = entry
@@ -153,18 +158,14 @@ export class Commits {
     if (this.#runtime.subjects.cutoffFor(key, record)) return false
     if (entry.verifiedId === id) return true
     const credentials = record.identity?.credentials
-    const access = matchSecret(credentials, secret, now)
+    const secretMatch = matchSecret(credentials, secret, now)
     // Cache the result: a secret that has not been superseded does not expire.
-    if (access === 'open' && opensUntil(credentials, () => secret) === undefined) entry.verifiedId = id
-    if (access === 'reused' && isVisible(record, now)) this.#runtime.automaticEnds.reportReuse(key)
-    return access === 'open'
+    if (secretMatch === 'open' && opensUntil(credentials, () => secret) === undefined) entry.verifiedId = id
+    if (secretMatch === 'reused' && isVisible(record, now)) this.#runtime.automaticEnds.reportReuse(key)
+    return secretMatch === 'open'
   }
 
-  /**
-   * Commits, and waits for the write quorum.
-   * @param commit performs the commit, and is called once
-   * @throws the errors of `make`
-   */
+  /** Calls `commit` once, and returns its result when the journal and the write quorum have it. */
   commitAndWait<T>(
     options: WriteOptions,
     commit: () => Committed | Promise<Committed>,
@@ -172,14 +173,14 @@ export class Commits {
   ): MaybePromise<T> {
     const { settings, writes } = this.#runtime
     const hook = commitHookOf(options)
-    const answer = hook ? withHook(hook, toResult) : toResult
+    const hookedToResult = hook ? withHook(hook, toResult) : toResult
     const need = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
-    const timeoutMs = callTimeout(settings, options.timeout)
-    if (need > 1) return writes.run(commit, answer, need, timeoutMs, callerOf(options))
+    const timeoutMs = callTimeoutMs(settings, options.timeout)
+    if (need > 1) return writes.run(commit, hookedToResult, need, timeoutMs, callerOf(options))
     const committing = commit()
     return committing instanceof Promise
-      ? committing.then((committed) => resultOnceJournaled(committed, answer))
-      : resultOnceJournaled(committing, answer)
+      ? committing.then((committed) => resultOnceJournaled(committed, hookedToResult))
+      : resultOnceJournaled(committing, hookedToResult)
   }
 
   /** Runs a commit. If the record is corrupt, requests it from the peers and retries once. */
@@ -252,7 +253,6 @@ export class Commits {
       : undefined
   }
 
-  /** Decides how a record changes when its session is ended. */
   decideEnd(key: SessionKey, record: SessionRecord | undefined, now: number, reason: EndReason) {
     const { settings, store } = this.#runtime
     return endSession(record, now, { key, reason, stamps: store.actor, maxLifetimeMs: settings.maxLifetimeMs })
@@ -264,7 +264,7 @@ export class Commits {
   }
 }
 
-// Kept outside `run`, so that the common write without a hook or a wait allocates no closure.
+// These two are kept outside `commitAndWait`, so that the common write without a hook or a wait allocates no closure.
 
 const withHook =
   <T>(hook: (committed: Committed) => void, toResult: (committed: Committed) => T) =>
@@ -273,18 +273,18 @@ const withHook =
     return toResult(committed)
   }
 
-const resultOnceJournaled = <T>(committed: Committed, answer: (committed: Committed) => T): MaybePromise<T> => {
-  const value = answer(committed)
+const resultOnceJournaled = <T>(committed: Committed, toResult: (committed: Committed) => T): MaybePromise<T> => {
+  const value = toResult(committed)
   return committed.done ? committed.done.then(() => value) : value
 }
 
-/** The part of the runtime that a session needs. */
 interface SessionContext {
   readonly store: RecordStore
   readonly logins: Logins
   readonly settings: { readonly ports: { readonly clock: Pick<Clock, 'now'> } }
 }
 
+/** Supplies the fields of a `LazySession` from a cache entry, each only when the caller reads it. */
 class StoredSession implements SessionSource {
   readonly id: string
   readonly handle: SessionKey

@@ -12,7 +12,7 @@ const cutoffKeysOf = async (store: RecordStore, key: SessionKey): Promise<readon
   if (reading.state !== 'held' || reading.record.kind !== 'live') return []
   const { record } = reading
   const scopes = [record.identity?.authentication?.subject, providerSessionOf(record)]
-  return scopes.filter((name) => name !== undefined).map(cutoffKey)
+  return scopes.filter((scope) => scope !== undefined).map(cutoffKey)
 }
 
 /**

@@ -18,10 +18,7 @@ const MAX_IN_FLIGHT = 512
 
 export interface EndAllOptions {
   readonly clock: Clock
-  /**
-   * Functions that each list one slice (a part) of the keys to end. Each slice is read completely before its first
-   * session is ended.
-   */
+  /** Functions that each list a part of the keys. A part is listed completely before its first session is ended. */
   readonly slices: Iterable<() => Promise<readonly SessionKey[]>>
   /** Ends a session, and resolves with true if it was live. */
   readonly end: (key: SessionKey) => Promise<boolean>
@@ -39,7 +36,7 @@ export const endAll = async ({ clock, slices, end, stallMs }: EndAllOptions): Pr
   const failure = deferred<never>()
   let endedCount = 0
   let inFlight = 0
-  /** Set while the loop waits for running ends. */
+  /** Set while the loop waits for ends in flight to complete. */
   let slotFreed: Deferred | undefined
 
   const recordProgress = () => {
@@ -79,6 +76,7 @@ export const endAll = async ({ clock, slices, end, stallMs }: EndAllOptions): Pr
     await Promise.race([run(), failure.promise])
     return endedCount
   } catch (error) {
+    // A single end in flight is the one that failed. Otherwise, some sessions may have ended despite the error.
     const isPartial = endedCount > 0 || inFlight > 1
     throw isPartial && isSojournError(error) && error.code !== 'INVALID_OPTION' ? asUncertain(error) : error
   } finally {

@@ -8,7 +8,7 @@ import type { Runtime } from '../runtime.js'
 const PREFIX_BYTES = 8
 
 export class EndLog {
-  /** A random prefix of each position, so that a position from another process or region is not mistaken for ours. */
+  /** A position is this random prefix and the count of ends, so that one from another process is not taken for ours. */
   readonly #prefix: string
   /** A ring buffer. */
   readonly #handles: SessionKey[] = []
@@ -23,9 +23,7 @@ export class EndLog {
     events.on('expired', add)
   }
 
-  /**
-   * Returns the current position, and the ends after `position`. Without `handles`, the caller may have missed some.
-   */
+  /** Returns the current position, and the ends after `position`. It omits `handles` if some may have been missed. */
   since(position = ''): RecentEnds {
     const positions = [this.#prefix + this.#totalEnds]
     const startIndex = position.startsWith(this.#prefix) ? Number(position.slice(this.#prefix.length)) : Number.NaN

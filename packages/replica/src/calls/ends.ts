@@ -9,9 +9,9 @@ import type { Commits } from './commits.js'
 import { endAll } from './end-all.js'
 
 /** Additional time that `endAll` allows between two ends, for a busy disk. */
-const STALL_MS = 10_000
+const STALL_MARGIN_MS = 10_000
 
-/** The result for a session that was already counted, or that must survive. */
+/** The result for a session that was already counted, or that was created after the `endAll`. */
 const NOT_COUNTED = Promise.resolve(false)
 
 export class Ends {
@@ -34,10 +34,7 @@ export class Ends {
     })
   }
 
-  /**
-   * Ends a session by its key, and returns true if it was live.
-   * @param onCommit called with the commit, before waiting for other regions
-   */
+  /** Ends a session, and returns true if it was live. `onCommit` is called before the wait for other regions. */
   async endByKey(
     key: SessionKey,
     reason: EndReason,
@@ -56,6 +53,7 @@ export class Ends {
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
       const ending = this.#commits.decideEnd(key, record, settings.ports.clock.now(), reason)
+      // If a logout of all sessions of its user (a cutoff) had already ended the session, it does not count as live.
       const isCutOff = record?.kind === 'live' && subjects.cutoffFor(key, record) !== undefined
       return isCutOff && !('refusal' in ending) ? { ...ending, wasVisible: false } : ending
     }
@@ -70,22 +68,20 @@ export class Ends {
   }
 
   /**
-   * Ends all sessions of this replica, and returns how many were live.
-   * @param keysIn lists the live sessions of a slice
+   * Ends all sessions of this replica, and returns how many were live. It scans the keys in 256 *slices*. If a later
+   * call uses a session before the scan reaches it, that session is ended early, so that the call sees it ended.
    * @param answersWithinMs the time limit of a single call
    */
   endAll(
     reason: EndReason,
     options: WriteOptions,
-    keysIn: (slice: number) => Promise<readonly SessionKey[]>,
+    liveKeysIn: (slice: number) => Promise<readonly SessionKey[]>,
     answersWithinMs: number,
   ): Promise<number> {
     const { store, settings, subjects } = this.#runtime
     const { clock } = settings.ports
     const { order } = this.#commits
-    /** Sessions that were ended ahead of the scan, because a later call was about to use them. */
     const endedEarly = new Map<SessionKey, Promise<boolean>>()
-    /** Sessions that were created after the call. */
     const spared = new Set<SessionKey>()
     const mustEnd = (key: SessionKey, reading: Reading) =>
       reading.state === 'held' && !spared.has(key) && subjects.isLive(key, reading.record, clock.now())
@@ -93,6 +89,7 @@ export class Ends {
       if (endedEarly.has(key)) return
       const reading = order.isPending(key) ? undefined : readIfSync(store, key)
       if (reading && !mustEnd(key, reading)) return
+      // Set a placeholder first, because ordering the end may call `endEarly` for this key again.
       endedEarly.set(key, NOT_COUNTED)
       const ended = order.runUntilCommitted([key], options, async (orderedOptions) =>
         mustEnd(key, await store.read(key)) ? this.endByKey(key, reason, orderedOptions) : false,
@@ -101,7 +98,7 @@ export class Ends {
       ended.catch(() => {})
       endedEarly.set(key, ended)
     }
-    const slices = Array.from({ length: DIGEST_SLICES }, (_, slice) => () => keysIn(slice))
+    const slices = Array.from({ length: DIGEST_SLICES }, (_, slice) => () => liveKeysIn(slice))
     const end = (key: SessionKey) => {
       if (spared.has(key)) return NOT_COUNTED
       const earlyEnd = endedEarly.get(key)
@@ -113,7 +110,7 @@ export class Ends {
         clock,
         slices: [...slices, async () => [...endedEarly.keys()]],
         end,
-        stallMs: STALL_MS + answersWithinMs,
+        stallMs: STALL_MARGIN_MS + answersWithinMs,
       }),
     )
   }

@@ -1,6 +1,6 @@
 /**
- * Gives read access to the committed states of sessions, for the code that lets clients and other processes cache
- * copies of them. These reads do not extend a session's idle deadline.
+ * Gives read access to the committed states of sessions, so that clients and other processes can cache copies of them.
+ * These reads do not extend a session's idle deadline.
  */
 import type { Data, LiveRecord, SessionKey } from '@sojourn/core/internal'
 import { expiresAt, formatWritePosition, sameIdentity } from '@sojourn/core/internal'
@@ -10,9 +10,7 @@ import type { CatchUp } from './catch-up.js'
 
 export class HeldStates {
   readonly #runtime: Runtime
-  /**
-   * No copies are given out during the catch-up, because they would hide changes that a call would fetch from peers.
-   */
+  /** No copies are given out during the catch-up, because they would hide changes that a call would fetch. */
   readonly catchUp: Pick<CatchUp, 'isComplete' | 'isCutOff'>
 
   constructor(runtime: Runtime, catchUp: CatchUp) {

@@ -2,12 +2,12 @@
 import { type ResolvedId, resolveId } from '@sojourn/core/internal'
 import type { RecordBookmark } from '@sojourn/store'
 
-/** The default size of the session cache. */
+/** The upper limit, which equals the default size of the session cache. */
 const MAX_CACHED_IDS = 50_000
 /** Longer ids are not cached. Our own ids have 45 characters, and the Redis keys of Spring and Laravel up to 90. */
 const MAX_CACHED_ID_CHARS = 96
 
-/** The hashes of an id, with a bookmark for its session in the cache of one store. */
+/** The hashes of an id, and a bookmark that speeds up finding its record in the store's cache. */
 export type HashedId = ResolvedId & RecordBookmark
 
 /** Hashes an id. @throws INVALID_OPTION if it is not a string */
@@ -21,14 +21,14 @@ export const hashId = (id: string): HashedId => {
  * call still checks them against the record. Ids are secrets, so the maps are never exposed.
  */
 export class IdCache {
-  readonly #maxYoung: number
+  readonly #maxGenerationSize: number
   /** When the young generation is full, it replaces the old one. */
   #young = new Map<string, HashedId>()
   #old = new Map<string, HashedId>()
 
   /** @param maxCached the size of the session cache. Caching more ids than sessions would gain little */
   constructor(maxCached: number) {
-    this.#maxYoung = Math.ceil(Math.min(maxCached, MAX_CACHED_IDS) / 2)
+    this.#maxGenerationSize = Math.ceil(Math.min(maxCached, MAX_CACHED_IDS) / 2)
   }
 
   /** Returns undefined if the id has not opened a session recently. */
@@ -48,7 +48,7 @@ export class IdCache {
   /** Caches an id. Call it only after the id has opened its session. */
   add(id: string, resolved: HashedId): void {
     if (id.length > MAX_CACHED_ID_CHARS) return
-    if (this.#young.size >= this.#maxYoung) {
+    if (this.#young.size >= this.#maxGenerationSize) {
       this.#old = this.#young
       this.#young = new Map()
     }

@@ -4,7 +4,7 @@
  */
 import type { MaybePromise, ReadOptions, Session, SessionKey } from '@sojourn/core/internal'
 import { callerOf, parseWritePosition, quorumUnmet, regionsNeeded, verdictOf } from '@sojourn/core/internal'
-import { callTimeout } from '../options.js'
+import { callTimeoutMs } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import type { Commits } from './commits.js'
 import { fetchWithCutoffs } from './cutoff-records.js'
@@ -51,7 +51,8 @@ export class Reads {
 
   /** Waits until this region has the data of `need` regions, and the write that `after` names. */
   async #fetchFromRegions(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
-    if (need > 1) await fetchWithCutoffs(this.#runtime.store, key, (each) => this.#readQuorum(each, need, options))
+    if (need > 1)
+      await fetchWithCutoffs(this.#runtime.store, key, (recordKey) => this.#readQuorum(recordKey, need, options))
     if (options?.after !== undefined) await this.#awaitWrite(key, options.after, options)
   }
 
@@ -59,7 +60,7 @@ export class Reads {
   async #readQuorum(key: SessionKey, need: number, options: ReadOptions | undefined): Promise<void> {
     const { settings, reads, links } = this.#runtime
     const { clock } = settings.ports
-    const deadline = clock.monotonic() + callTimeout(settings, options?.timeout)
+    const deadline = clock.monotonic() + callTimeoutMs(settings, options?.timeout)
     for (;;) {
       if (links.firstLinks.expectsMoreLinks(need - 1)) await links.firstLinks.waitForLinks(need - 1, deadline)
       const timeoutMs = Math.max(0, deadline - clock.monotonic())
@@ -79,12 +80,13 @@ export class Reads {
   async #awaitWrite(key: SessionKey, after: string, options: ReadOptions): Promise<void> {
     const { settings, reads, progress, store, links } = this.#runtime
     const { feed, sequence } = parseWritePosition(after)
-    const inheritedThrough = store.lineage.find((each) => each.feed === feed)?.through ?? 0
+    // The write may come from this run of the store, from an earlier run (`lineage`), or from a peer.
+    const inheritedThrough = store.lineage.find((ancestor) => ancestor.feed === feed)?.through ?? 0
     const hasWrite = () =>
       (feed === store.actor ? store.head : Math.max(inheritedThrough, progress.through(feed))) >= sequence
     if (hasWrite()) return
     const { clock } = settings.ports
-    const deadline = clock.monotonic() + callTimeout(settings, options.timeout)
+    const deadline = clock.monotonic() + callTimeoutMs(settings, options.timeout)
     await links.firstLinks.waitForLinks(settings.members - 1, deadline)
     if (hasWrite()) return
     const timeoutMs = Math.max(0, deadline - clock.monotonic())

@@ -1,8 +1,10 @@
 /**
- * Per-session locks, kept in memory by the owner of the shard (ADR 50). Each request for a lock is a *ticket*.
+ * Per-session locks, kept in memory by the process that owns the shard (ADR 50). Each request for a lock is a *ticket*,
+ * with which the caller takes three steps: `take` until it has the lock, `keep` while it works, and then `leave`.
  *
- * Callers poll, and each poll renews their ticket, so the ticket of a dead caller simply expires. Callers also remember
- * their position in the queue, so the next owner of the shard can rebuild each queue in the same order.
+ * Each step renews the ticket, and a dead caller's ticket expires. When the shard gets a new owner, the callers rebuild
+ * its queues: waiters send the position that they were given, and holders claim their lock with `keep` during a grace
+ * period in which no other lock is granted.
  */
 import {
   type Clock,
@@ -21,7 +23,7 @@ import {
 import type { Runtime } from '../runtime.js'
 
 /** The result of `keep` for a ticket that does not hold the lock. */
-const LOST = 1
+const LOCK_LOST = 1
 /** Positions are microseconds since the epoch, so that those assigned by the next owner sort later. */
 const POSITIONS_PER_MS = 1_000
 
@@ -83,36 +85,38 @@ export class SessionLocks {
   }
 
   /**
-   * Handles one step of the lock protocol: waiting for the lock, keeping it, or releasing it. The client protocol calls
-   * a lock a *turn*, and a queue position a `place`; see `TurnCalls`.
+   * Handles one step. The client protocol calls a lock a *turn*, and a queue position a `place`. Returns `GRANTED`,
+   * another status of `keep`, or the position of a ticket that is still waiting.
    */
   async ask(key: SessionKey, { step, ticket: name, place: position, pollMs }: TurnOptions): Promise<number> {
     const { clock } = this.#options
     const queue: Queue = this.#queues.get(key) ?? { holder: undefined, waiting: [] }
-    const ownTicket = queue.holder?.name === name ? queue.holder : queue.waiting.find((each) => each.name === name)
+    const ownTicket = queue.holder?.name === name ? queue.holder : queue.waiting.find((other) => other.name === name)
     const now = clock.monotonic()
     if (ownTicket) ownTicket.renewedAt = now
     this.#sweep()
     if (step === 'leave') {
       if (position === DESTROYED) queue.destroyedAt = now
-      this.#removeTickets(queue, (each) => each === ownTicket)
+      this.#removeTickets(queue, (other) => other === ownTicket)
       this.#advance(key, queue)
       return GRANTED
     }
     if (step === 'keep') {
+      // After a change of owner, accept the first caller that claims to hold the lock.
       if (!queue.holder && !ownTicket && now < this.#graceUntil)
         queue.holder = this.#createTicket(key, queue, name, position)
-      if (queue.holder?.name !== name) return LOST
+      if (queue.holder?.name !== name) return LOCK_LOST
       if (queue.destroyedAt !== undefined && position === REASSERTED) return DESTROYED
       return queue.holder.position === REASSERTED ? REASSERTED : GRANTED
     }
+    // `take`: join the queue, and wait for up to `pollMs`.
     const ticket = ownTicket ?? this.#enqueue(queue, this.#createTicket(key, queue, name, position))
     this.#advance(key, queue)
     if (queue.holder !== ticket && pollMs) {
-      const { over, end, timer } = pause(clock, Math.min(pollMs, this.#nextHandoverAt(queue) - now))
+      const { over: pollEnded, end: endPoll, timer } = pause(clock, Math.min(pollMs, this.#nextHandoverAt(queue) - now))
       timer.hold()
-      ticket.wake = end
-      await over
+      ticket.wake = endPoll
+      await pollEnded
       if (this.#queues.get(key) === queue) this.#advance(key, queue)
     }
     return queue.holder === ticket ? GRANTED : ticket.position
@@ -128,7 +132,6 @@ export class SessionLocks {
     return holder ? holder.renewedAt + LOCK_TICKET_TTL_MS : this.#graceUntil
   }
 
-  /** Creates a ticket. @throws OVERLOADED */
   #createTicket(key: SessionKey, queue: Queue, name: string, position: number | undefined): Ticket {
     const { clock, limits } = this.#options
     if (this.#ticketCount >= limits.maxTurns) this.#throwOverloaded('maxTurns', 'requests hold or await a lock')
@@ -151,10 +154,9 @@ export class SessionLocks {
     return ticket
   }
 
-  /** Removes the matching tickets, and returns their number. */
   #removeTickets(queue: Queue, shouldRemove: (ticket: Ticket) => boolean): number {
     const removed = queue.waiting.filter(shouldRemove)
-    if (removed.length > 0) queue.waiting = queue.waiting.filter((each) => !shouldRemove(each))
+    if (removed.length > 0) queue.waiting = queue.waiting.filter((other) => !shouldRemove(other))
     if (queue.holder && shouldRemove(queue.holder)) {
       removed.push(queue.holder)
       queue.holder = undefined
@@ -168,11 +170,11 @@ export class SessionLocks {
   #advance(key: SessionKey, queue: Queue): void {
     const { clock, limits } = this.#options
     const now = clock.monotonic()
-    const isStale = ({ renewedAt }: Ticket, ms = LOCK_TICKET_TTL_MS) => now >= renewedAt + ms
+    const isStale = ({ renewedAt }: Ticket, ttlMs = LOCK_TICKET_TTL_MS) => now >= renewedAt + ttlMs
     // A stalled holder keeps its lock for longer, unless others are waiting or tickets are running short.
-    const isContended = queue.waiting.some((each) => !isStale(each)) || this.#ticketCount > limits.maxTurns / 2
-    this.#expiredCount += this.#removeTickets(queue, (each) =>
-      isStale(each, each === queue.holder && !isContended ? LOCK_MAX_MS : LOCK_TICKET_TTL_MS),
+    const isContended = queue.waiting.some((other) => !isStale(other)) || this.#ticketCount > limits.maxTurns / 2
+    this.#expiredCount += this.#removeTickets(queue, (other) =>
+      isStale(other, other === queue.holder && !isContended ? LOCK_MAX_MS : LOCK_TICKET_TTL_MS),
     )
     if (queue.holder === undefined && now >= this.#graceUntil) {
       queue.holder = queue.waiting.shift()

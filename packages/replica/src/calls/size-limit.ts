@@ -18,14 +18,13 @@ import type { Reading } from '@sojourn/store'
 /** The assumed size of a value that is neither text nor bytes, and the overhead of each field. */
 const SCALAR_BYTES = 8
 
-/** The number of fields that an error names. */
-const NAMED_FIELDS = 3
+const MAX_FIELDS_IN_ERROR = 3
 
 /**
- * Rejects a write that grows a session beyond the limit. Writes that do not grow the data are allowed, because an
- * oversized session could otherwise not even be logged out.
+ * Rejects a write that grows a session beyond the limit. Merges can make a session too large, so writes that do not
+ * grow its data are allowed; otherwise it could not even be renewed or logged out.
  * @param bytes the encoded size of the next record
- * @param view the view of the next record, if it is known
+ * @param view the data of the next record, if it is already decoded
  * @throws SESSION_TOO_LARGE
  */
 export const checkSize = (
@@ -39,15 +38,15 @@ export const checkSize = (
   const liveRecord = before.state === 'held' && before.record.kind === 'live' ? before.record : undefined
   if (liveRecord && sharesDocument(liveRecord, next)) return
   const nextView = view ?? materialize(next.document)
-  const plainSize = plainBytes(next, nextView)
-  // The metadata of edited arrays is tolerated, as long as merges have headroom below the peers' record limit.
-  if (plainSize <= maxSessionBytes && bytes <= maxRecordBytes / 2 && hasEditedArray(nextView.data)) return
+  const sizeWithoutArrayIds = bytesWithoutArrayIds(next, nextView)
+  // An edited array stores an id for each element. Tolerate these ids while merges still fit the peers' record limit.
+  if (sizeWithoutArrayIds <= maxSessionBytes && bytes <= maxRecordBytes / 2 && hasEditedArray(nextView.data)) return
   // Peers refuse records above `maxRecordBytes`, so a record that merges pushed beyond it may only shrink.
   const isWithinRecordLimit = before.state === 'held' && bytes <= Math.max(maxRecordBytes, before.size)
   if (
     liveRecord &&
     isWithinRecordLimit &&
-    (plainSize <= plainBytes(liveRecord, before.view) || dataBytes(next) <= dataBytes(liveRecord))
+    (sizeWithoutArrayIds <= bytesWithoutArrayIds(liveRecord, before.view) || dataBytes(next) <= dataBytes(liveRecord))
   )
     return
   throw tooLargeError(next, bytes, maxSessionBytes)
@@ -60,7 +59,7 @@ const hasEditedArray = (value: unknown): boolean =>
     : isPlainObject(value) && Object.values(value).some(hasEditedArray)
 
 /** Returns the size of a document with each array as one value, so that editing an array does not count against it. */
-const plainBytes = (liveRecord: LiveRecord, view = materialize(liveRecord.document)): number =>
+const bytesWithoutArrayIds = (liveRecord: LiveRecord, view = materialize(liveRecord.document)): number =>
   createDocument(withBlankArrays(view.data), liveRecord.idle.stamp.actor, { maxDepth: MAX_MAP_DEPTH }).length
 
 /** The encoded sizes of arrays, without their tag. Views share an array until it changes, so it is measured once. */
@@ -69,7 +68,7 @@ const arrayBytes = new WeakMap<object, number>()
 /** Replaces each array with bytes of the same encoded size. */
 const withBlankArrays = (value: unknown): unknown => {
   if (isPlainObject(value))
-    return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, withBlankArrays(inner)]))
+    return Object.fromEntries(Object.entries(value).map(([key, field]) => [key, withBlankArrays(field)]))
   if (!Array.isArray(value)) return value
   if (!arrayBytes.has(value)) arrayBytes.set(value, (asScalar(value) as Uint8Array).length - 1)
   return new Uint8Array(arrayBytes.get(value)!)
@@ -82,8 +81,8 @@ const registerBytes = (registers: Registers): number => {
   let bytes = 0
   for (const [key, register] of registers) {
     bytes += Buffer.byteLength(key) + SCALAR_BYTES
-    for (const live of register)
-      bytes += isMap(live) ? registerBytes(live.value.registers) : scalarBytes(live.value as Scalar)
+    for (const candidate of register)
+      bytes += isMap(candidate) ? registerBytes(candidate.value.registers) : scalarBytes(candidate.value as Scalar)
   }
   return bytes
 }
@@ -94,7 +93,7 @@ const scalarBytes = (value: Scalar): number => {
 }
 
 const tooLargeError = (liveRecord: LiveRecord, bytes: number, limit: number): SojournError => {
-  const fields = largestFields(materialize(liveRecord.document).data, NAMED_FIELDS)
+  const fields = largestFields(materialize(liveRecord.document).data, MAX_FIELDS_IN_ERROR)
   const fieldList = fields.map((field) => `${formatValue(field.path)} (${field.bytes} bytes)`).join(', ')
   return new SojournError(
     'SESSION_TOO_LARGE',

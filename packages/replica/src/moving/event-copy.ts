@@ -1,7 +1,10 @@
 /**
- * Copies the retained events (stored as *facts* in the notes of journal entries) of a shard to the journals of its
- * *successors*, the shards that replace it after a move or split. Entries are renumbered on the way, so the positions
- * of the sinks are translated too (ADR 53).
+ * Copies a shard's retained events to its *successors*, the shards that replace it after a move or split (ADR 53).
+ * Events are stored as *facts* in the *notes* of journal entries, and an entry without notes is a *gap*: events are
+ * missing there.
+ *
+ * Many source entries become one entry of a successor, so the positions of the readers (sinks and the replay history)
+ * are translated. If a successor's entries 2 and 3 cover the source through 40 and 90, position 55 becomes 2.
  */
 import { ByteWriter, type SessionKey } from '@sojourn/core/internal'
 import type { NotedEntry, ReaderPositions, RecordStore, Successor } from '@sojourn/store'
@@ -12,11 +15,10 @@ import { renumberEntries } from '../outbox/journal-position.js'
 const BATCH_MS = 1_000
 const BATCH_BYTES = 256 * 1024
 const BATCHES_PER_STEP = 16
-/** The share of their oldest entries that journals drop when they exceed the size limit. */
-const DROPPED_SHARE = 1 / 16
+/** The share of its entries that each journal drops, oldest first, when together they exceed the size limit. */
+const DROP_SHARE = 1 / 16
 
-/** The journal of a successor. */
-interface Target {
+interface SuccessorJournal {
   readonly successor: Successor
   /** The number of the successor's entry that precedes the first one in {@link sourceEntries}. */
   base: number
@@ -36,24 +38,23 @@ export interface EventCopyOptions {
   readonly maxBytes: number
 }
 
-const countThrough = (ends: readonly number[], entry: number): number => ends.findLastIndex((end) => end <= entry) + 1
+/** Counts the successor's entries that cover nothing after the source's `entry`. */
+const countThrough = (sourceEntries: readonly number[], entry: number): number =>
+  sourceEntries.findLastIndex((last) => last <= entry) + 1
 
 export class EventCopy {
   readonly #options: EventCopyOptions
-  readonly #targets: ReadonlyMap<Successor, Target>
-  /**
-   * The last source entry that was read. Undefined until a step finds a reader (a sink, or the replay history) that
-   * needs events.
-   */
+  readonly #targets: ReadonlyMap<Successor, SuccessorJournal>
+  /** The last source entry that was read. Undefined until a step finds a reader that needs events. */
   #readThrough: number | undefined
-  /** The entries that were read since the last append. */
+  /** The entries that were read since the last append. `since` is the time of the first one. */
   #batch: { readonly since: number; time: number; sequence: number; bytes: number } | undefined
   /** True while every journal ends with a gap entry, which then also covers further gaps. */
   #isInGap = false
 
   constructor(options: EventCopyOptions) {
     this.#options = options
-    const targetOf = (successor: Successor): Target => ({
+    const targetOf = (successor: Successor): SuccessorJournal => ({
       successor,
       base: 0,
       sourceEntries: [],
@@ -63,9 +64,7 @@ export class EventCopy {
     this.#targets = new Map(options.successors.map((successor) => [successor, targetOf(successor)]))
   }
 
-  /**
-   * Copies the next entries. Returns true if it has reached the end of the journal. @throws STORE_FAILED, STORE_FENCED
-   */
+  /** Copies the next entries. Returns true at the end of the journal. @throws STORE_FAILED, STORE_FENCED */
   async step(): Promise<boolean> {
     const { notes, parts } = this.#options.store
     const { positions } = parts.readers
@@ -146,21 +145,21 @@ export class EventCopy {
     const isTooLarge = successors.reduce((sum, { journal }) => sum + journal.bytes, 0) > maxBytes
     await this.#forEachTarget(async (target) => {
       const { successor, sourceEntries } = target
-      const count =
+      const consumedCount =
         (sourceEntries[0] ?? Number.POSITIVE_INFINITY) <= slowestPosition
           ? countThrough(sourceEntries, slowestPosition)
           : 0
-      target.base += sourceEntries.splice(0, count).length
-      const excessCount = isTooLarge ? Math.ceil(sourceEntries.length * DROPPED_SHARE) : 0
+      target.base += sourceEntries.splice(0, consumedCount).length
+      const excessCount = isTooLarge ? Math.ceil(sourceEntries.length * DROP_SHARE) : 0
       const through = Math.min(successor.journal.head, Math.max(target.droppedThrough, target.base) + excessCount)
-      if (count + excessCount === 0) return
+      if (consumedCount + excessCount === 0) return
       target.droppedThrough = through
       await successor.journal.drop(through)
     })
   }
 
-  async #forEachTarget(use: (target: Target) => Promise<void>): Promise<void> {
-    await Promise.all([...this.#targets.values()].map(use))
+  async #forEachTarget(action: (target: SuccessorJournal) => Promise<void>): Promise<void> {
+    await Promise.all([...this.#targets.values()].map(action))
   }
 
   /** Translates the readers' positions for a successor. A position inside a combined entry moves to its start. */

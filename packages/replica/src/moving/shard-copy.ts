@@ -1,10 +1,12 @@
 /**
- * Copies a running shard to its *successors*, the shards that replace it after a move or split. Once they have caught
- * up, it freezes the shard while the region decides whether to switch (ADR 52).
+ * Copies a running shard to its *successors*, the shards that replace it after a move or split (ADR 52). The region:
+ * 1. calls `step` until the successors have caught up, while the shard keeps serving;
+ * 2. calls `freeze`, which blocks writes, copies the rest, and marks the old store as possibly moved;
+ * 3. calls `retire` if it has switched to the successors, and otherwise `unfreeze`.
  */
 import { type SessionKey, SojournError, type Storage } from '@sojourn/core/internal'
 import { type Encryption, StoreCopy, Successor } from '@sojourn/store'
-import { drain } from '../drain.js'
+import { flushToPeers } from '../drain.js'
 import type { Runtime } from '../runtime.js'
 import { EventCopy } from './event-copy.js'
 
@@ -18,7 +20,6 @@ export interface ShardCopyOptions {
   readonly check: () => void
 }
 
-/** One attempt to freeze the shard. */
 interface FreezeAttempt {
   /** True if this attempt closed the links, and so must reopen them if it is cancelled. */
   hasIsolated: boolean
@@ -27,14 +28,14 @@ interface FreezeAttempt {
 }
 
 /**
- * The copy of one shard's records and events.
+ * The copy of one shard.
  * @example const copy = await ShardCopy.begin(replica.runtime, options); while (!(await copy.step()));
  */
 export class ShardCopy {
   readonly successors: readonly Successor[]
   readonly #runtime: Runtime
-  readonly #records: StoreCopy
-  readonly #events: EventCopy
+  readonly #recordCopy: StoreCopy
+  readonly #eventCopy: EventCopy
   /** When the successors were last compacted to erase replaced data (monotonic). */
   #erasedAt: number
   #freezing: FreezeAttempt | undefined
@@ -46,11 +47,11 @@ export class ShardCopy {
   ) {
     const { store, settings } = runtime
     const { clock } = settings.ports
-    const shared = { store, successors, successorOf: (key: SessionKey) => successors[successorIndexOf(key)]! }
+    const copyOptions = { store, successors, successorOf: (key: SessionKey) => successors[successorIndexOf(key)]! }
     this.successors = successors
     this.#runtime = runtime
-    this.#records = new StoreCopy({ ...shared, clock })
-    this.#events = new EventCopy({ ...shared, maxBytes: settings.events.retainBytes })
+    this.#recordCopy = new StoreCopy({ ...copyOptions, clock })
+    this.#eventCopy = new EventCopy({ ...copyOptions, maxBytes: settings.events.retainBytes })
     this.#erasedAt = clock.monotonic()
   }
 
@@ -67,7 +68,7 @@ export class ShardCopy {
   }
 
   get progress(): StoreCopy['progress'] {
-    return this.#records.progress
+    return this.#recordCopy.progress
   }
 
   get hasPeers(): boolean {
@@ -82,8 +83,8 @@ export class ShardCopy {
       this.#erasedAt = ports.clock.monotonic()
       for (const successor of this.successors) await successor.compact()
     }
-    const areRecordsCopied = await this.#records.step()
-    return (await this.#events.step()) && areRecordsCopied
+    const areRecordsCopied = await this.#recordCopy.step()
+    return (await this.#eventCopy.step()) && areRecordsCopied
   }
 
   /** Completes the calls that are waiting for other regions, as if they had timed out. */
@@ -95,7 +96,7 @@ export class ShardCopy {
   /** Gives linked regions and working sinks a moment to receive the last commits. */
   async drain(): Promise<void> {
     const { store, links, outbox, settings } = this.#runtime
-    await Promise.all([drain(store, links, settings.ports.clock), outbox.flush()])
+    await Promise.all([flushToPeers(store, links, settings.ports.clock), outbox.flush()])
   }
 
   /**
@@ -110,12 +111,12 @@ export class ShardCopy {
     }
     this.#freezing = freezing
     links.isolate('the region moves')
-    await this.#records.blockWrites()
+    await this.#recordCopy.blockWrites()
     do throwIfCancelled()
-    while (!(await this.#events.step()))
-    await this.#records.finish(attempt, (successor) => this.#events.positionsIn(successor))
+    while (!(await this.#eventCopy.step()))
+    await this.#recordCopy.finish(attempt, (successor) => this.#eventCopy.positionsIn(successor))
     throwIfCancelled()
-    freezing.markerWrite = this.#records.writeMoveMarker(attempt)
+    freezing.markerWrite = this.#recordCopy.writeMoveMarker(attempt)
     await freezing.markerWrite
   }
 
@@ -130,23 +131,23 @@ export class ShardCopy {
     if (freezing === undefined) return
     this.#freezing = undefined
     await freezing.markerWrite?.catch(() => {})
-    await this.#records.unblockWrites(freezing.markerWrite !== undefined)
+    await this.#recordCopy.unblockWrites(freezing.markerWrite !== undefined)
     if (freezing.hasIsolated && !this.#runtime.fenced) this.#runtime.links.rejoin()
   }
 
   /** Call it when the region has moved, or may have. Afterwards the replica can only be closed. */
   retire(): void {
-    this.#runtime.retire(this.#records.retire())
+    this.#runtime.retire(this.#recordCopy.retire())
   }
 
   close(): void {
-    this.#records.close()
+    this.#recordCopy.close()
   }
 }
 
 /**
  * Checks that this process still owns the shard, by appending an empty entry, which the storage refuses to a previous
- * owner. Any later owner will therefore take over all leases that this process took before the call.
+ * owner. It proves that any later owner starts after this call, and so takes over the leases taken before it.
  * @example await proveOwnership(replica.runtime)
  * @throws STORE_FENCED, STORE_FAILED
  */

@@ -13,7 +13,7 @@ export interface MoveHost extends StoreMove {
   readonly moves: number
   /** Returns true while other regions may briefly have a different number of shards. */
   readonly isSplitting: () => boolean
-  /** Called when a peer has reported its state. */
+  /** Called when a peer has announced its readiness. */
   readonly heard: () => void
 }
 
@@ -33,13 +33,12 @@ export interface SplitGateOptions {
   readonly move: MoveHost | undefined
 }
 
-/** Exchanges the readiness for a split with the peers of one shard. */
 export class SplitGate {
   readonly #options: SplitGateOptions
   readonly #gracePeriod: GracePeriod
   readonly #peerStates = new WeakMap<Link, SplitMessage>()
-  /** The regions whose refusal was not reported, because a split in progress explained it. */
-  readonly #suppressed = new Set<string>()
+  /** The regions that refused a link during a split. A refusal is reported only if it outlasts the split. */
+  readonly #unreportedRefusals = new Set<string>()
   #ownState: SplitMessage | undefined
 
   constructor(options: SplitGateOptions) {
@@ -47,10 +46,7 @@ export class SplitGate {
     this.#gracePeriod = new GracePeriod(options)
   }
 
-  /**
-   * Announces this region's readiness to all peers.
-   * @param shards the number of shards that this region wants
-   */
+  /** Tells all peers how many shards this region wants, and whether it is ready to switch. */
   announce(shards: number, isReady: boolean): void {
     if (this.#ownState?.shards === shards && this.#ownState.isReady === isReady) return
     this.#ownState = { type: 'split', shards, isReady }
@@ -83,8 +79,8 @@ export class SplitGate {
 
   /** Returns true if a link that was refused for a different number of shards should be reported. */
   shouldReportRefusal(region: string, isRepeated: boolean): boolean {
-    if (!this.#options.move?.isSplitting()) return this.#suppressed.delete(region) || !isRepeated
-    if (this.#options.peers.has(region)) this.#suppressed.add(region)
+    if (!this.#options.move?.isSplitting()) return this.#unreportedRefusals.delete(region) || !isRepeated
+    if (this.#options.peers.has(region)) this.#unreportedRefusals.add(region)
     return false
   }
 }

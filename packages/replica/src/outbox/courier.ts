@@ -1,6 +1,6 @@
 /**
- * Sends one shard's batches of events to a sink. It retries each batch until the sink accepts it, forwards rejected
- * events to the dead-letter sink, and keeps the counters for the status.
+ * A *courier* sends one shard's events to one sink (a destination such as Kafka), in batches. It retries each batch
+ * until the sink accepts it, forwards rejected events to the dead-letter sink, and keeps the counters for the status.
  */
 import type { CloudEvent, EventSink, RejectedEvent } from '@sojourn/core/internal'
 import { quoted, SojournError } from '@sojourn/core/internal'
@@ -13,21 +13,20 @@ export interface CourierOptions extends SinkConnectionOptions {
   readonly onError: (error: unknown) => void
 }
 
-const errorTextOf = (error: unknown): string =>
+const errorMessageOf = (error: unknown): string =>
   String(error instanceof Error ? error.message : error)
     .replace(/^SINK_FAILED: /, '')
     .slice(0, MAX_ERROR_CHARS)
 
-/** The sender for one shard and one sink. */
 export class Courier {
   readonly sink: EventSink
   readonly maxBatchEvents: number
   readonly totals = { delivered: 0, failures: 0, deadLetters: 0, gaps: 0, takenOver: 0 }
   readonly #options: CourierOptions
   readonly #connection: SinkConnection
-  readonly #deadLetters: Courier | undefined
+  readonly #deadLetterCourier: Courier | undefined
   #lastError: string | undefined
-  #closed = false
+  #isClosed = false
 
   /** @param deadLetters the sink for rejected events */
   constructor(sink: EventSink, options: CourierOptions, deadLetters?: EventSink) {
@@ -35,17 +34,17 @@ export class Courier {
     this.maxBatchEvents = Math.min(options.maxBatchEvents, sink.maxBatchEvents ?? options.maxBatchEvents)
     this.#options = options
     this.#connection = SinkConnection.acquire(sink, options)
-    this.#deadLetters = deadLetters && new Courier(deadLetters, options)
+    this.#deadLetterCourier = deadLetters && new Courier(deadLetters, options)
   }
 
   /** The error of the last attempt, or undefined if it succeeded. */
   get lastError(): string | undefined {
-    return this.#lastError ?? this.#deadLetters?.lastError
+    return this.#lastError ?? this.#deadLetterCourier?.lastError
   }
 
   /** @throws REPLICA_CLOSED after {@link close} */
   readonly throwIfClosed = (): void => {
-    if (this.#closed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
+    if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
   }
 
   /**
@@ -57,18 +56,18 @@ export class Courier {
   }
 
   /**
-   * Resolves when every event has been delivered or sent to the dead letters.
+   * Resolves when every event was delivered, or sent to the dead-letter sink.
    * @throws REPLICA_CLOSED; SINK_FAILED after the last attempt
    */
-  async deliver(events: readonly CloudEvent[], attempts = Number.POSITIVE_INFINITY): Promise<void> {
+  async deliver(events: readonly CloudEvent[], maxAttempts = Number.POSITIVE_INFINITY): Promise<void> {
     for (let start = 0; start < events.length; start += this.maxBatchEvents) {
       const batch = events.slice(start, start + this.maxBatchEvents)
-      const deadLetters = this.#deadLettersOf(batch, await this.#send(batch, attempts))
+      const deadLetters = this.#deadLettersOf(batch, await this.#send(batch, maxAttempts))
       this.totals.delivered += batch.length - deadLetters.length
       if (deadLetters.length === 0) continue
       this.totals.deadLetters += deadLetters.length
       this.warn(`rejected ${deadLetters.length} events: ${deadLetters[0]!.data.rejected!.reason}`)
-      await this.#deadLetters?.deliver(deadLetters, attempts)
+      await this.#deadLetterCourier?.deliver(deadLetters, maxAttempts)
     }
     this.throwIfClosed()
   }
@@ -76,13 +75,13 @@ export class Courier {
   #deadLettersOf(batch: readonly CloudEvent[], rejected: readonly RejectedEvent[]): CloudEvent[] {
     if (rejected.length === 0) return []
     const { name: sink } = this.sink
-    const reasons = new Map(rejected.map((each) => [each?.id, errorTextOf(each?.reason)]))
+    const reasons = new Map(rejected.map((rejection) => [rejection?.id, errorMessageOf(rejection?.reason)]))
     return batch
       .filter(({ id }) => reasons.has(id))
       .map((event) => ({ ...event, data: { ...event.data, rejected: { sink, reason: reasons.get(event.id)! } } }))
   }
 
-  async #send(batch: readonly CloudEvent[], attempts: number): Promise<readonly RejectedEvent[]> {
+  async #send(batch: readonly CloudEvent[], maxAttempts: number): Promise<readonly RejectedEvent[]> {
     for (let attempt = 1; ; attempt++) {
       this.throwIfClosed()
       try {
@@ -92,8 +91,8 @@ export class Courier {
       } catch (error) {
         this.throwIfClosed()
         this.totals.failures++
-        const text = errorTextOf(error)
-        if (attempt >= attempts) throw this.#sinkError(`failed: ${text}`)
+        const text = errorMessageOf(error)
+        if (attempt >= maxAttempts) throw this.#sinkError(`failed: ${text}`)
         if (text !== this.#lastError) this.warn(`failed, and its events wait in the journal: ${text}`)
         this.#lastError = text
       }
@@ -104,14 +103,13 @@ export class Courier {
     return new SojournError('SINK_FAILED', `the sink ${quoted(this.sink.name)} ${problem}`)
   }
 
-  /** Reports a fault of the sink. */
   warn(problem: string): void {
     this.#options.onError(this.#sinkError(problem))
   }
 
   async close(): Promise<void> {
-    if (this.#closed) return
-    this.#closed = true
-    await Promise.all([this.#connection.release(), this.#deadLetters?.close()])
+    if (this.#isClosed) return
+    this.#isClosed = true
+    await Promise.all([this.#connection.release(), this.#deadLetterCourier?.close()])
   }
 }

@@ -1,13 +1,16 @@
-/** The base class of the background loops that feed one sink from one store. Calls never wait for these loops. */
+/**
+ * The base class of the background loops that feed one sink from one store. A subclass decides which events to send,
+ * and a `Courier` sends and retries them. Calls never wait for these loops.
+ */
 import type { Clock, CloudEvent, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, yieldToLoop } from '@sojourn/core/internal'
 import type { Entry, JournalReader, RecordStore } from '@sojourn/store'
 import type { SinkStatus } from '@sojourn/wire'
 import type { Courier } from './courier.js'
-import type { Envelopes } from './envelopes.js'
+import type { EnvelopeBuilder } from './envelopes.js'
 import { stateOf } from './facts.js'
 import type { PeerReports } from './peer-reports.js'
-import { dataOf } from './recorder.js'
+import { selectedDataJson } from './recorder.js'
 import { type Selection, selectionOf } from './selection.js'
 
 /** A batch is sent once its events reach this encoded size, however few they are. */
@@ -22,13 +25,15 @@ export interface DeliveryOptions {
   readonly clock: Clock
   readonly reader: JournalReader
   readonly courier: Courier
-  readonly envelopes: Envelopes
+  readonly envelopes: EnvelopeBuilder
+  /** How far the other regions have delivered their own events. */
   readonly reports: PeerReports
   readonly onError: (error: unknown) => void
 }
 
 export abstract class Delivery {
   protected readonly options: DeliveryOptions
+  /** The session data that the sink may see; undefined for none. */
   protected readonly selection: Selection | undefined
   #running: Promise<void> | undefined
   #hasWork = false
@@ -95,7 +100,7 @@ export abstract class Delivery {
     const { store, clock, envelopes } = this.options
     const now = clock.now()
     const fact = stateOf(key, entry.record, now)
-    fact.data = dataOf(store, entry, this.selection)
+    fact.data = selectedDataJson(store, entry, this.selection)
     return envelopes.toEvent(fact, this.selection, now)
   }
 

@@ -13,7 +13,7 @@ const MAX_TIME = Date.UTC(9999, 11, 31)
 
 const formatTime = (time: number): string => new Date(Math.min(time, MAX_TIME)).toISOString()
 
-export interface EnvelopesOptions {
+export interface EnvelopeBuilderOptions {
   readonly region: string
   readonly shard: number
   readonly decryptSubject: (encrypted: Uint8Array) => string | undefined
@@ -22,23 +22,21 @@ export interface EnvelopesOptions {
 }
 
 /** Builds the CloudEvents envelope of each fact, and decrypts its subject (the user). */
-export class Envelopes {
-  readonly #options: EnvelopesOptions
+export class EnvelopeBuilder {
+  readonly #options: EnvelopeBuilderOptions
   /** Caches decrypted subjects, because decrypting one takes half as long as an update. */
   readonly #subjects = new Map<SubjectHash, string>()
   #lastFormattedTime = { time: Number.NaN, text: '' }
 
-  constructor(options: EnvelopesOptions) {
+  constructor(options: EnvelopeBuilderOptions) {
     this.#options = options
   }
 
-  /**
-   * Converts a fact to an event.
-   * @param recordedAt the time to use if the fact has none
-   */
+  /** Converts a fact to an event. `recordedAt` is its time if the fact has none. */
   toEvent(fact: Fact, selection: Selection | undefined, recordedAt: number, position?: string): CloudEvent {
     const { kind, key: subject, time = recordedAt } = fact
-    // An end without details gets a different id, so that deduplicating consumers do not drop the complete event.
+    // A region that ends a session without having it knows no details. Its event gets a different id, so that consumers
+    // that deduplicate do not drop the complete event of another region.
     const id = kind === 'ended' && fact.lifetime === undefined ? fact.id + PARTIAL_SUFFIX : fact.id
     if (time !== this.#lastFormattedTime.time) this.#lastFormattedTime = { time, text: formatTime(time) }
     const { region } = this.#options
@@ -58,18 +56,19 @@ export class Envelopes {
   }
 
   #eventData({ kind, subject, login, lifetime, reason, data }: Fact, selection: Selection | undefined): EventData {
-    const out: { -readonly [field in keyof EventData]: EventData[field] } = {}
-    const name = subject && this.#decryptedSubject(subject)
-    if (name !== undefined) out.subject = name
-    if (login) Object.assign(out, loginOf(login))
+    const eventData: { -readonly [field in keyof EventData]: EventData[field] } = {}
+    const subjectName = subject && this.#decryptedSubject(subject)
+    if (subjectName !== undefined) eventData.subject = subjectName
+    if (login) Object.assign(eventData, loginOf(login))
     if (lifetime) {
-      out.createdAt = formatTime(lifetime.createdAt)
-      out.expiresAt = formatTime(lifetime.expiresAt)
+      eventData.createdAt = formatTime(lifetime.createdAt)
+      eventData.expiresAt = formatTime(lifetime.expiresAt)
     }
-    if (reason) out.reason = reason
-    if (kind === 'state') out.state = reason === undefined ? 'live' : lifetime ? 'expired' : 'ended'
-    if (data && selection) out.session = select(dataFromJson(JSON.parse(data)), selection)
-    return out
+    if (reason) eventData.reason = reason
+    // A fact of a live session has no reason, and that of a tombstone has no lifetime.
+    if (kind === 'state') eventData.state = reason === undefined ? 'live' : lifetime ? 'expired' : 'ended'
+    if (data && selection) eventData.session = select(dataFromJson(JSON.parse(data)), selection)
+    return eventData
   }
 
   #decryptedSubject({ hash, encrypted }: NonNullable<Fact['subject']>): string | undefined {

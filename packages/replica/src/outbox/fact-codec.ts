@@ -1,25 +1,25 @@
 /**
- * Encodes and decodes *facts* (stored events), which travel in the notes of journal entries. SPEC.md has the format.
+ * Encodes and decodes *facts*, the stored form of events. A journal entry has them in its `notes`, next to its commits.
+ * A fact is its kind, key and id, then a tag and a value for each field that is set, and then 0 (see SPEC.md).
  */
 import { ByteReader, type ByteWriter, END_REASONS, EVENT_KINDS, KEY_BYTES } from '@sojourn/core/internal'
 import { type Fact, ID_BYTES, newFact } from './facts.js'
 
 const FEED_BYTES = 16
 const REASONS = ['idle', 'absolute', ...END_REASONS] as const
-/** The tags of optional fields. 0 ends a fact. */
 const TAG = { time: 1, reason: 2, lifetime: 3, subject: 4, login: 5, data: 6, sender: 7 } as const
 
-export const writeFact = (out: ByteWriter, fact: Fact): void => {
+export const writeFact = (writer: ByteWriter, fact: Fact): void => {
   const { kind, key, id, time, reason, lifetime, subject, login, data, sender } = fact
-  out.u8(EVENT_KINDS.indexOf(kind)).hex(key).hex(id)
-  if (time !== undefined) out.u8(TAG.time).f64(time)
-  if (reason) out.u8(TAG.reason).u8(REASONS.indexOf(reason))
-  if (lifetime) out.u8(TAG.lifetime).f64(lifetime.createdAt).f64(lifetime.expiresAt)
-  if (subject) out.u8(TAG.subject).hex(subject.hash).bytes(subject.encrypted)
-  if (login) out.u8(TAG.login).bytes(login)
-  if (data) out.u8(TAG.data).text(data)
-  if (sender) out.u8(TAG.sender).hex(sender.feed).f64(sender.at)
-  out.u8(0)
+  writer.u8(EVENT_KINDS.indexOf(kind)).hex(key).hex(id)
+  if (time !== undefined) writer.u8(TAG.time).f64(time)
+  if (reason) writer.u8(TAG.reason).u8(REASONS.indexOf(reason))
+  if (lifetime) writer.u8(TAG.lifetime).f64(lifetime.createdAt).f64(lifetime.expiresAt)
+  if (subject) writer.u8(TAG.subject).hex(subject.hash).bytes(subject.encrypted)
+  if (login) writer.u8(TAG.login).bytes(login)
+  if (data) writer.u8(TAG.data).text(data)
+  if (sender) writer.u8(TAG.sender).hex(sender.feed).f64(sender.at)
+  writer.u8(0)
 }
 
 /** Decodes the facts in the notes of an entry. Their byte strings share memory with `notes`. @throws STORE_CORRUPT */

@@ -25,10 +25,7 @@ import {
 
 export const ID_BYTES = 16
 
-/**
- * Identifies the region that is responsible for delivering a fact, by one of its feeds (the numbered writes of one run
- * of its store).
- */
+/** The region that must deliver a fact, identified by its feed (the numbered writes of one run of its store). */
 export interface Sender {
   readonly feed: FeedId
   /** The fact's sequence in that feed. An expiry is in no feed, so its time is used. */
@@ -66,6 +63,7 @@ export const newFact = (kind: Fact['kind'], key: SessionKey, id: string): Fact =
   sender: undefined,
 })
 
+/** Derives an event's id. `cause` distinguishes the event from others of the same kind and session. */
 export const eventId = (kind: EventKind, key: string, cause: string | number): string =>
   sha256Of(`${kind} ${key} ${cause}`).slice(0, 2 * ID_BYTES)
 
@@ -76,10 +74,7 @@ const subjectOf = ({ identity }: LiveRecord): Fact['subject'] => {
     : { hash: login.subject, encrypted: encryptedSubjectIn(login.details) }
 }
 
-/**
- * Creates a fact with the details of a record.
- * @param cause distinguishes the fact from others of the same kind and session
- */
+/** Creates a fact with the lifetime, subject and login of a record, if that is live. */
 export const factOf = (
   kind: Fact['kind'],
   key: SessionKey,
@@ -101,10 +96,10 @@ export const factOf = (
 export const causeOfExpiry = (record: LiveRecord): 'idle' | 'absolute' =>
   expiresAt(record) === record.limit.deadline ? 'absolute' : 'idle'
 
-export const expiryOf = (key: SessionKey, record: LiveRecord): Fact =>
+export const expiryFact = (key: SessionKey, record: LiveRecord): Fact =>
   factOf('expired', key, expiresAt(record), record, expiresAt(record), causeOfExpiry(record))
 
-/** Returns false for the internal records that store cutoffs and the sessions of identity providers. */
+/** Returns false for internal records: cutoffs (logouts of a whole subject), and sessions of identity providers. */
 export const isSession = (record: SessionRecord): boolean =>
   record.kind === 'live' || (record.cutoff === undefined && providerSubjectOf(record) === undefined)
 
@@ -120,31 +115,31 @@ export const stateOf = (key: SessionKey, record: SessionRecord, now: number): Fa
 }
 
 /** Creates the fact of an update. Its id reuses the change's hash, because hashing again would cost 5% of an update. */
-const updateOf = (key: SessionKey, record: LiveRecord, head: string): Fact => {
+const updateFact = (key: SessionKey, record: LiveRecord, head: string): Fact => {
   const fact = newFact('updated', key, key.slice(0, 2 * ID_BYTES - head.length) + head)
   fact.subject = subjectOf(record)
   return fact
 }
 
-/** Returns the transitions between two states of a record. A merge can yield several, and skips overwritten ones. */
-export const transitions = (key: SessionKey, before: SessionRecord | undefined, after: SessionRecord): Fact[] => {
+/** Returns the facts that lead from one state of a record to the next. A merge of several writes can yield several. */
+export const transitionFacts = (key: SessionKey, before: SessionRecord | undefined, after: SessionRecord): Fact[] => {
   if (before?.kind === 'ended' || !isSession(after)) return []
   if (after.kind === 'ended') {
     const { reason, stamp } = after.end
-    // Every region displaces the same session under its own stamp, so the stamp must not be part of the id.
+    // A session above the subject's limit is ended by each region under its own stamp, so the id omits the stamp.
     return [factOf('ended', key, reason === 'displaced' ? reason : stampText(stamp), before, stamp.time, reason)]
   }
   if (before === undefined) return [factOf('created', key, after.limit.createdAt, after)]
-  const facts = identityChanges(key, before, after)
-  for (const head of newHeads(after, before)) facts.push(updateOf(key, after, head))
+  const facts = identityFacts(key, before, after)
+  for (const head of newHeads(after, before)) facts.push(updateFact(key, after, head))
   return facts
 }
 
-const identityChanges = (key: SessionKey, { identity: previous }: LiveRecord, after: LiveRecord): Fact[] => {
+const identityFacts = (key: SessionKey, { identity: previousIdentity }: LiveRecord, after: LiveRecord): Fact[] => {
   const login = after.identity?.authentication
-  if (login && compareAuthentications(previous?.authentication, login) !== 0)
+  if (login && compareAuthentications(previousIdentity?.authentication, login) !== 0)
     return [factOf('elevated', key, stampText(login.stamp), after, login.stamp.time)]
-  return newSecrets(after.identity?.credentials, previous?.credentials).map((secret) =>
+  return newSecrets(after.identity?.credentials, previousIdentity?.credentials).map((secret) =>
     factOf('rotated', key, secret, after),
   )
 }

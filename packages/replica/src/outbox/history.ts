@@ -6,7 +6,7 @@ import { type Clock, type CloudEvent, type FeedId, yieldToLoop } from '@sojourn/
 import type { NotedEntry, RecordStore } from '@sojourn/store'
 import { type EventOffset, positionPrefix } from '@sojourn/wire'
 import { BATCH_BYTES } from './delivery.js'
-import type { Envelopes } from './envelopes.js'
+import type { EnvelopeBuilder } from './envelopes.js'
 import { decodeFacts } from './fact-codec.js'
 import { acceptsKind, type Filter, selectionOf } from './selection.js'
 
@@ -31,7 +31,7 @@ export interface EventPage {
     readonly origin?: string | undefined
   }[]
   readonly next: EventOffset
-  /** The last entry of the journal. */
+  /** The number of the journal's last entry. */
   readonly head: number
 }
 
@@ -42,7 +42,7 @@ export interface EventReaderOptions {
   readonly entryOffset: number
   readonly store: RecordStore
   readonly clock: Clock
-  readonly envelopes: Envelopes
+  readonly envelopes: EnvelopeBuilder
   readonly regionOf: (feed: FeedId) => string | undefined
 }
 
@@ -56,13 +56,13 @@ export class EventReader {
   /** Reads one page of events. @throws STORE_FAILED */
   async readPage({ position, time }: EventStart, filter: Filter): Promise<EventPage> {
     const { entryOffset } = this.#options
-    const shifted = ({ entry, index }: EventOffset, by: number) => ({ entry: entry + by, index })
+    const shift = ({ entry, index }: EventOffset, offset: number) => ({ entry: entry + offset, index })
     // A lower position is from before the region moved, so fall back to the time.
-    const localPosition = position && position.entry > entryOffset ? shifted(position, -entryOffset) : undefined
+    const localPosition = position && position.entry > entryOffset ? shift(position, -entryOffset) : undefined
     const page = await this.#readLocalPage({ position: localPosition, time }, filter)
     if (entryOffset === 0) return page
-    const events = page.events.map((each) => ({ ...each, next: shifted(each.next, entryOffset) }))
-    return { events, next: shifted(page.next, entryOffset), head: page.head + entryOffset }
+    const events = page.events.map((item) => ({ ...item, next: shift(item.next, entryOffset) }))
+    return { events, next: shift(page.next, entryOffset), head: page.head + entryOffset }
   }
 
   async #readLocalPage({ position, time }: EventStart, filter: Filter): Promise<EventPage> {
@@ -77,10 +77,11 @@ export class EventReader {
     let isBeforeOldest = time === 0 && position === undefined
     for await (const entries of store.notes.read(start.entry - 1, head))
       for (const entry of entries) {
-        const skipped = next.index
+        const firstIndex = next.index
         next = { entry: entry.number + 1, index: 0 }
-        if (entry.notes) for (const each of this.#eventsOf(entry, skipped, filter)) events.push(each)
-        // Report a gap, except for entry 1, which has no events and which a database drops at the first checkpoint.
+        if (entry.notes) for (const item of this.#eventsOf(entry, firstIndex, filter)) events.push(item)
+        // An entry without notes means that events are missing. Report consecutive ones as one gap, and ignore entry 1,
+        // which has no events and which a database drops at the first checkpoint.
         else if (!isBeforeOldest && entry.number > 1 && events.at(-1)?.event.data.since === undefined) {
           const since = events.at(-1)?.time ?? time ?? 0
           events.push({ event: envelopes.gapEvent(entry.number, since, clock.now()), next, time: since })
@@ -93,14 +94,14 @@ export class EventReader {
     return { events, next, head }
   }
 
-  #eventsOf({ number: entry, notes }: NotedEntry, skipped: number, filter: Filter): EventPage['events'] {
+  #eventsOf({ number: entry, notes }: NotedEntry, firstIndex: number, filter: Filter): EventPage['events'] {
     const { region, shard, entryOffset, envelopes, regionOf } = this.#options
     const { time, bytes } = notes!
     if (bytes.length === 0) return []
     const selection = selectionOf(filter)
     const position = positionPrefix(region, time, shard, entryOffset + entry)
     return decodeFacts(bytes).flatMap((fact, index) => {
-      if (index < skipped || !acceptsKind(filter, fact.kind)) return []
+      if (index < firstIndex || !acceptsKind(filter, fact.kind)) return []
       const event = envelopes.toEvent(fact, selection, time, position + index)
       const origin = fact.sender ? regionOf(fact.sender.feed) : region
       return { event, next: { entry, index: index + 1 }, time, origin }
@@ -122,6 +123,7 @@ export class EventReader {
     let low = 0
     for (let high = time > 0 ? this.#options.store.notes.head : 0; low < high; ) {
       const middle = Math.floor((low + high) / 2)
+      // Not every entry has a time, so probe with the next chunk of entries that do.
       const timedEntries = await this.#timedEntriesAfter(middle, high)
       const firstLater = timedEntries.findIndex(({ notes }) => notes!.time >= time)
       if (firstLater > 0) return timedEntries[firstLater - 1]!.number

@@ -1,12 +1,12 @@
 /**
- * A position in the journal, expressed in every measure that the outbox needs: readers count entries, peers count
- * commits, and the reaper counts time.
+ * A position in the journal, in every unit that the outbox needs: journal readers count entries, peers count commits,
+ * and expiries are counted by time.
  */
 import type { Clock } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 
 /**
- * The entries through `entry` contain the facts of all commits through `sequence`, and of all expiries through
+ * The entries through `entry` have the events of all commits through `sequence`, and all expiries through
  * `expiredThrough`.
  */
 export interface JournalPosition {
@@ -31,8 +31,8 @@ export const bookmarkOf = (...positions: readonly JournalPosition[]): number[] =
   positions.flatMap(({ entry, sequence, expiredThrough, time }) => [entry, sequence, expiredThrough, time])
 
 /** Translates a bookmark for a journal whose entries are numbered differently. */
-export const renumberEntries = (bookmark: readonly number[], entryOf: (entry: number) => number): number[] =>
-  bookmark.map((number, at) => (at % NUMBERS_PER_POSITION === 0 ? entryOf(number) : number))
+export const renumberEntries = (bookmark: readonly number[], translate: (entry: number) => number): number[] =>
+  bookmark.map((number, index) => (index % NUMBERS_PER_POSITION === 0 ? translate(number) : number))
 
 /**
  * Reads one position from a stored bookmark. If the journal has lost its tail, the position is moved back, because the

@@ -25,11 +25,11 @@ const SINK_METHODS_RULE = portRule('open', 'send', 'close')
 const SINK_RULE = secretOption(
   typedOption<EventSink>('EventSink', {
     allowed: 'a sink, such as kafkaSink({ url }) or sinkFromUrl(url), or an object with name, open, send and close',
-    takes: (value, at, owner) => {
-      if (!SINK_METHODS_RULE.takes(value, at, owner)) return false
+    takes: (value, path, owner) => {
+      if (!SINK_METHODS_RULE.takes(value, path, owner)) return false
       for (const [name, rule] of Object.entries({ ...SINK_OPTIONS, maxBatchEvents: wholeNumberRule(1) })) {
         const field = (value as EventSink)[name as keyof EventSink]
-        if (field !== undefined || name === 'name') checkOption(field, `${at}.${name}`, rule, owner)
+        if (field !== undefined || name === 'name') checkOption(field, `${path}.${name}`, rule, owner)
       }
       return true
     },
@@ -63,9 +63,9 @@ const EVENTS_GROUP = optionalGroup(
   'none are recorded',
 )
 
-type Given = readonly EventSink[] | GivenOf<typeof EVENTS_TABLE>
+type EventsInput = readonly EventSink[] | GivenOf<typeof EVENTS_TABLE>
 
-export const EVENTS_OPTION: Option<Given, SettingsOf<typeof EVENTS_TABLE> | undefined, false> = {
+export const EVENTS_OPTION: Option<EventsInput, SettingsOf<typeof EVENTS_TABLE> | undefined, false> = {
   ...EVENTS_GROUP,
   isSecret: true,
   allowed: `${SINKS_RULE.allowed}, or ${EVENTS_GROUP.allowed}`,

@@ -12,7 +12,7 @@ import {
 
 const PACKAGE = '@sojourn/events'
 
-export const optionalArchive = ({ to, keep, data }: SettingsOf<typeof ARCHIVE_OPTIONS>): EventSink => {
+export const lazyArchiveSink = ({ to, keep, data }: SettingsOf<typeof ARCHIVE_OPTIONS>): EventSink => {
   let loading: Promise<EventSink> | undefined
   const load = async (): Promise<EventSink> => {
     const { archiveSink } = await import(/* webpackIgnore: true */ /* @vite-ignore */ PACKAGE).catch(() =>

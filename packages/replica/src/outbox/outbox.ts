@@ -1,9 +1,9 @@
 /**
  * The outbox delivers a replica's durable events to its sinks, at least once (ADR 30).
- *
- * The recorder writes each event as a *fact* into the journal entry of the commit that caused it. For each sink, a
- * delivery loop reads the journal and sends the facts on. Every region records all events, but delivers only its own;
- * it reports its progress to its peers, which take over if it goes silent.
+ * 1. The `Recorder` writes each event, in a compact form called a *fact*, into the journal entry of its commit.
+ * 2. For each sink, a `Delivery` loop reads the journal, and its `Courier` sends the events and retries them.
+ * 3. Every region records all events, but delivers only its own. It sends its peers a *report* of its progress, and
+ *    they take over its events if it goes silent.
  */
 import type { EventKind, EventSink, SessionKey, Timer } from '@sojourn/core/internal'
 import { quoted, quotedList, refuseOption } from '@sojourn/core/internal'
@@ -12,7 +12,7 @@ import type { Delivered, EventsStatus } from '@sojourn/wire'
 import type { ReplicaSettings } from '../options.js'
 import { Courier } from './courier.js'
 import type { Delivery } from './delivery.js'
-import { Envelopes } from './envelopes.js'
+import { EnvelopeBuilder } from './envelopes.js'
 import { type EventPage, EventReader, type EventStart } from './history.js'
 import type { JournalPosition } from './journal-position.js'
 import { PeerReports } from './peer-reports.js'
@@ -28,16 +28,15 @@ const LINGER_MS = 50
 /** How often delivery positions are stored and reported. A crash redelivers the events of up to one such interval. */
 const TICK_MS = 1_000
 /** How long `close` waits for healthy sinks. */
-const FLUSH_MS = 1_000
+const FLUSH_TIMEOUT_MS = 1_000
 /** Without the `events` option, facts are recorded only for this long after somebody last read them. */
-const WATCH_MS = 60_000
+const RECORD_AFTER_READ_MS = 60_000
 /** How many times per `retainFor` old entries are dropped from the journal. */
 const TRIMS_PER_RETENTION = 16
 const REPLAY_ATTEMPTS = 3
 /** The name of the journal reader that retains entries for replays. No sink can have this name. */
 const HISTORY_READER = '(history)'
 
-/** The part of a link that carries reports. */
 export interface ReportLink {
   readonly peer: { readonly region: string; readonly feed: string }
   readonly hasCapacity: boolean
@@ -62,17 +61,18 @@ const progressOf = ({ sequence, expiredThrough }: JournalPosition) => ({
 export class Outbox {
   readonly #host: OutboxHost
   readonly #recorder: Recorder
-  readonly #envelopes: Envelopes
+  readonly #envelopes: EnvelopeBuilder
   readonly #history: EventReader
   readonly #reports: PeerReports
   readonly #deliveries: Delivery[] = []
+  /** `linger` batches commits, `tick` saves positions, `cut` trims the journal, `watch` stops on-demand recording. */
   readonly #timers: { [name in 'linger' | 'tick' | 'cut' | 'watch']?: Timer | undefined } = {}
   /** Undefined without an archive. */
   purgeGate: PurgeGate | undefined
   /** The number of events that had been sent when the positions were last stored. */
   #sentAtLastSave = 0
   #saving: Promise<void> | undefined
-  #closed = false
+  #isClosed = false
 
   constructor(host: OutboxHost) {
     const { settings, store } = host
@@ -82,7 +82,7 @@ export class Outbox {
     const filters = [events, ...events.sinks.filter(({ records }) => !records)]
     this.#recorder = new Recorder({ store, clock, purgeGraceMs, filters })
     const decryptSubject = (encrypted: Uint8Array) => host.logins.decryptSubject(encrypted)
-    this.#envelopes = new Envelopes({ region, shard, decryptSubject, maxSubjects: limits.maxCacheEntries })
+    this.#envelopes = new EnvelopeBuilder({ region, shard, decryptSubject, maxSubjects: limits.maxCacheEntries })
     const regionOf = (feed: string) => host.progress.regionOf(feed)
     this.#history = new EventReader({
       region,
@@ -102,8 +102,8 @@ export class Outbox {
     const { region, shard, events, ports } = settings
     store.notes.annotator = this.#recorder.recordCommit
     store.readers.forgetAbsent([HISTORY_READER, ...events.sinks.map(readerName)])
-    const history = await store.readers.follow(HISTORY_READER)
-    const shared = {
+    const historyReader = await store.readers.follow(HISTORY_READER)
+    const commonOptions = {
       ...events,
       ...ports,
       region,
@@ -114,8 +114,8 @@ export class Outbox {
     }
     for (const sink of events.sinks) {
       const reader = await store.readers.follow(readerName(sink))
-      const courier = new Courier(sink, shared, sink.deadLetters)
-      const options = { ...shared, reader, courier, envelopes: this.#envelopes, reports: this.#reports }
+      const courier = new Courier(sink, commonOptions, sink.deadLetters)
+      const options = { ...commonOptions, reader, courier, envelopes: this.#envelopes, reports: this.#reports }
       const delivery = sink.records ? new RecordDelivery(options) : new TransitionDelivery(options)
       this.#deliveries.push(delivery)
       if (sink === events.archive?.sink && delivery instanceof TransitionDelivery)
@@ -125,17 +125,17 @@ export class Outbox {
     this.wake()
     this.#repeat('tick', Math.min(TICK_MS, events.takeoverAfterMs / 4), async () => this.#tick())
     this.#repeat('cut', Math.max(TICK_MS, events.retainForMs / TRIMS_PER_RETENTION), async () => {
-      history.done(await this.#history.lastEntryBefore(ports.clock.now() - events.retainForMs))
-      await store.readers.release(history.through)
+      historyReader.done(await this.#history.lastEntryBefore(ports.clock.now() - events.retainForMs))
+      await store.readers.release(historyReader.through)
     })
   }
 
   readonly #onError = (error: unknown): void => {
-    if (!this.#closed) this.#host.reportFault(error)
+    if (!this.#isClosed) this.#host.reportFault(error)
   }
 
   #repeat(name: 'tick' | 'cut', pauseMs: number, work: () => Promise<void>): void {
-    if (this.#closed) return
+    if (this.#isClosed) return
     this.#timers[name] = this.#host.settings.ports.clock.after(pauseMs, () => {
       work()
         .catch(this.#onError)
@@ -147,12 +147,12 @@ export class Outbox {
     this.#reports.tick()
     this.wake()
     this.#reportToAll()
-    const sent = this.#deliveries.reduce(
+    const sentCount = this.#deliveries.reduce(
       (sum, { courier: { totals } }) => sum + totals.delivered + totals.deadLetters,
       0,
     )
-    if (sent === this.#sentAtLastSave || this.#saving) return
-    this.#sentAtLastSave = sent
+    if (sentCount === this.#sentAtLastSave || this.#saving) return
+    this.#sentAtLastSave = sentCount
     this.#saving = this.#host.store.readers
       .save(false)
       .catch(this.#onError)
@@ -163,7 +163,7 @@ export class Outbox {
 
   /** Schedules the deliveries after the journal has grown. */
   wake(): void {
-    if (this.#deliveries.length === 0 || this.#closed) return
+    if (this.#deliveries.length === 0 || this.#isClosed) return
     this.#timers.linger ??= this.#host.settings.ports.clock.after(LINGER_MS, () => {
       this.#timers.linger = undefined
       for (const delivery of this.#deliveries) void delivery.wake()
@@ -184,20 +184,19 @@ export class Outbox {
     if (store.notes.annotator === undefined) return
     await store.load(
       [key],
-      ([reading]) => !this.#closed && this.#recorder.recordReuse(key, reading!) && store.notes.write(),
+      ([reading]) => !this.#isClosed && this.#recorder.recordReuse(key, reading!) && store.notes.write(),
     )
   }
 
   /** Sends our report on a new link. Call it before any commit is sent, so that the peer knows who delivers what. */
   greet(link: ReportLink): void {
     const { region, feed } = link.peer
+    // A peer of an earlier version never reports, so treat it as one without sinks, whose events we must deliver.
     if (!link.can('events')) this.#reports.received(region, { type: 'delivered', feed, lineage: [], sinks: [] })
     else if (this.#deliveries.length > 0) link.send(this.#currentReport)
   }
 
-  /**
-   * Handles a peer's report. A region without sinks reports only in response, so that the peer does not wait for it.
-   */
+  /** Handles a peer's report. A region without sinks answers it, so that the peer does not wait for its deliveries. */
   received(link: ReportLink, report: Delivered): void {
     if (this.#deliveries.length > 0) this.#reports.received(link.peer.region, report)
     else if (report.sinks.length > 0 && link.hasCapacity) link.send(this.#currentReport)
@@ -232,7 +231,7 @@ export class Outbox {
     if (!settings.events.isOn) {
       store.notes.annotator = this.#recorder.recordCommit
       this.#timers.watch?.cancel()
-      this.#timers.watch = settings.ports.clock.after(WATCH_MS, () => {
+      this.#timers.watch = settings.ports.clock.after(RECORD_AFTER_READ_MS, () => {
         store.notes.annotator = undefined
       })
     }
@@ -260,11 +259,13 @@ export class Outbox {
 
   /** Gives healthy sinks a moment to receive the last events, and reports the result to the peers. */
   async flush(): Promise<void> {
-    if (this.#deliveries.length === 0 || this.#closed) return
+    if (this.#deliveries.length === 0 || this.#isClosed) return
     // Skip sinks that are failing or lagging, because calls are blocked while a shard moves.
-    const healthy = this.#deliveries.filter(({ status }) => !status.lastError && status.lagMs < TICK_MS + FLUSH_MS)
+    const healthy = this.#deliveries.filter(
+      ({ status }) => !status.lastError && status.lagMs < TICK_MS + FLUSH_TIMEOUT_MS,
+    )
     const flushed = Promise.all(healthy.map((delivery) => delivery.wake()))
-    await withTimeout(this.#host.settings.ports.clock, FLUSH_MS, flushed, true).catch(() => {})
+    await withTimeout(this.#host.settings.ports.clock, FLUSH_TIMEOUT_MS, flushed, true).catch(() => {})
     this.#reportToAll()
   }
 
@@ -276,7 +277,7 @@ export class Outbox {
 
   /** Stops at once. The store's last checkpoint saves the positions. */
   async stop(): Promise<void> {
-    this.#closed = true
+    this.#isClosed = true
     for (const timer of Object.values(this.#timers)) timer?.cancel()
     await Promise.all([this.#saving, ...this.#deliveries.map(({ courier }) => courier.close())])
   }

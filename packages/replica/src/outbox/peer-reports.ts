@@ -1,6 +1,6 @@
 /**
  * Tracks how far the other regions have delivered their events, so that this region can decide when to take over the
- * delivery (ADR 30).
+ * delivery (ADR 30). A *fact* is a stored event, and a *feed* the numbered writes of one run of a region's store.
  */
 import type { Clock, FeedId } from '@sojourn/core/internal'
 import type { Delivered } from '@sojourn/wire'
@@ -12,8 +12,8 @@ import type { Delivered } from '@sojourn/wire'
 export type DeliveryState = 'delivered' | 'awaited' | 'orphaned'
 
 /**
- * The facts that one region must deliver to a sink: the commits of its feed, or the expiries of the sessions that it
- * renewed last.
+ * The facts that one region must deliver to a sink: either those of its commits, or the expiries of the sessions that
+ * it renewed last.
  */
 export interface DeliveryDuty {
   readonly sink: string
@@ -24,7 +24,6 @@ export interface DeliveryDuty {
 
 export interface PeerReportsOptions {
   readonly clock: Clock
-  /** The current members. */
   readonly peers: ReadonlyMap<string, unknown>
   readonly takeoverAfterMs: number
 }
@@ -54,10 +53,7 @@ export class PeerReports {
     for (const [region, at] of this.#reportedAt) if (now - at >= takeoverAfterMs) this.#silentRegions.add(region)
   }
 
-  /**
-   * Returns the delivery state of a fact.
-   * @param at the position of the fact, in the duty's measure
-   */
+  /** Returns the delivery state of a fact. `at` is its sequence or its time, depending on `duty.measure`. */
   deliveryStateOf(duty: DeliveryDuty, at: number): DeliveryState {
     const { peers } = this.#options
     for (const [region, report] of this.#reports) {
@@ -78,9 +74,10 @@ const deliveryStateIn = (
   { sink, feed, measure }: DeliveryDuty,
   at: number,
 ): DeliveryState | undefined => {
-  const ancestor = report.feed === feed ? undefined : report.lineage.find((each) => each.feed === feed)
+  const ancestor = report.feed === feed ? undefined : report.lineage.find((earlier) => earlier.feed === feed)
   if (report.feed !== feed && ancestor === undefined) return undefined
   const progress = report.sinks.find(({ name }) => name === sink)
+  // The region has no sink of this name.
   if (progress === undefined) return 'orphaned'
   // The region lost the tail of that feed in a power failure.
   if (ancestor && measure === 'sequence' && at > ancestor.through) return 'orphaned'

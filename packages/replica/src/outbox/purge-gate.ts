@@ -5,8 +5,8 @@ import type { EventsStatus } from '@sojourn/wire'
 import type { TransitionDelivery } from './transition-delivery.js'
 
 /** A delayed record is rechecked after as long as it has already waited, within these limits. */
-const MIN_PAUSE_MS = 1_000
-const MAX_PAUSE_MS = 60_000
+const MIN_RECHECK_MS = 1_000
+const MAX_RECHECK_MS = 60_000
 
 export class PurgeGate {
   readonly #archive: TransitionDelivery
@@ -47,17 +47,14 @@ export class PurgeGate {
     )
   }
 
-  /**
-   * Returns when to check a record again, or undefined if it may be purged now.
-   * @param dueAt when its purge was due
-   */
+  /** Returns when to check a record again, or undefined if it may be purged now. `dueAt` is when its purge was due. */
   delayedUntil(entry: Entry, dueAt: number, now: number): number | undefined {
     if (this.#isArchived(entry)) return undefined
     const since = Math.max(dueAt, this.#openedAt)
     if (since < (this.#waitingSince ?? Number.POSITIVE_INFINITY)) this.#longestWaiting = { entry, since }
     const latestPurgeAt = since + this.#maxDelayMs
     if (now < latestPurgeAt)
-      return Math.min(latestPurgeAt, now + Math.min(Math.max(MIN_PAUSE_MS, now - since), MAX_PAUSE_MS))
+      return Math.min(latestPurgeAt, now + Math.min(Math.max(MIN_RECHECK_MS, now - since), MAX_RECHECK_MS))
     this.#purgedUnarchived++
     return undefined
   }

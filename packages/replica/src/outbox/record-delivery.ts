@@ -10,11 +10,12 @@ import { bookmarkOf, endOfJournal, type JournalPosition, journalPositionIn } fro
 export class RecordDelivery extends Delivery {
   delivered = this.#savePosition(journalPositionIn(this.options.reader.bookmark, 0, this.options.store))
 
+  /** Saves the position as the reader's bookmark. No journal entries are needed, so all are marked as read. */
   #savePosition(position: JournalPosition): JournalPosition {
     const { reader, store, clock } = this.options
-    const timed = { ...position, time: position.time || clock.now() }
-    reader.done(store.notes.head, bookmarkOf(timed))
-    return timed
+    const withTime = { ...position, time: position.time || clock.now() }
+    reader.done(store.notes.head, bookmarkOf(withTime))
+    return withTime
   }
 
   protected async catchUp(): Promise<void> {
@@ -36,13 +37,13 @@ export class RecordDelivery extends Delivery {
   }
 
   /** Returns the next batch of records, and the sequence through which it covers the feed. */
-  async #nextBatch(cursor: FeedCursor, end: number): Promise<{ events: CloudEvent[]; sequence: number }> {
+  async #nextBatch(cursor: FeedCursor, endSequence: number): Promise<{ events: CloudEvent[]; sequence: number }> {
     const { store, courier } = this.options
     const events: CloudEvent[] = []
     for (let bytes = 0; ; ) {
       store.readAhead(cursor, events.length)
       const next = store.index.nextInFeed(cursor)
-      if (next === undefined) return { events, sequence: end }
+      if (next === undefined) return { events, sequence: endSequence }
       const entry = await this.committedEntry(next.key)
       if (entry) events.push(this.#recordEvent(next.key, entry))
       bytes += entry?.size ?? 0

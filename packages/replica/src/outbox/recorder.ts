@@ -1,16 +1,17 @@
 /**
  * Records events. It writes the *facts* (stored events) of each commit into the same journal entry as the commit, so
- * that neither can exist without the other. The *reaper* is the background task that reports expiries.
+ * that neither can exist without the other. Every region records all facts. One that another region must deliver names
+ * that region as its `sender`.
  */
 import type { Clock, EventKind, FeedId, LiveRecord, SessionKey } from '@sojourn/core/internal'
 import { dataToJson, EVENT_KINDS, expiresAt, isVisible } from '@sojourn/core/internal'
 import type { Commit, Entry, Reading, RecordStore, TransactOptions } from '@sojourn/store'
 import { writeFact } from './fact-codec.js'
-import { expiryOf, type Fact, factOf, type Sender, stateOf, transitions } from './facts.js'
+import { expiryFact, type Fact, factOf, type Sender, stateOf, transitionFacts } from './facts.js'
 import { acceptsKind, type Filter, type Selection, select, selectionOf } from './selection.js'
 
 /** The reuse of an old secret is recorded once per session in this period, so that a thief cannot fill the journal. */
-const REUSE_MS = 1_000
+const REUSE_PERIOD_MS = 1_000
 
 export interface RecorderOptions {
   readonly store: RecordStore
@@ -26,7 +27,7 @@ export class Recorder {
   readonly #ownFeeds: ReadonlySet<FeedId>
   /** The store had no sessions before this time. 0 if it is unknown. */
   readonly #storeCreatedAt: number
-  #reuses = { period: 0, keys: new Set<SessionKey>() }
+  #recentReuses = { period: 0, keys: new Set<SessionKey>() }
 
   constructor(options: RecorderOptions) {
     const { store, clock, filters } = options
@@ -42,20 +43,23 @@ export class Recorder {
   readonly recordCommit = ({ key, entry, event }: Commit, reading: Reading, options: TransactOptions): void => {
     const isLocal = options.source === undefined
     // Fast path: most commits are renewals, which cause no event.
-    if (entry === undefined || (isLocal && event === undefined && !this.#isPastReaper(reading))) return
+    if (entry === undefined || (isLocal && event === undefined && !this.#isExpiryProcessed(reading))) return
     const before = reading.state === 'held' ? reading : undefined
     const { origin } = options
-    const sender = origin && !hasMoreDetails(before, entry) ? { feed: origin.feed, at: origin.sequence } : undefined
-    if (before && (!isLocal || this.#isPastReaper(before))) this.#recordRevival(key, before, entry)
-    for (const fact of transitions(key, before?.record, entry.record))
-      this.#write(fact, fact.kind === 'ended' ? before : entry, sender)
+    // The peer from which a commit came delivers its events, unless ours have details that the peer lacked.
+    const sender =
+      origin && !knowsMoreThanSender(before, entry) ? { feed: origin.feed, at: origin.sequence } : undefined
+    if (before && (!isLocal || this.#isExpiryProcessed(before))) this.#recordRevival(key, before, entry)
+    for (const fact of transitionFacts(key, before?.record, entry.record))
+      this.#writeFact(fact, fact.kind === 'ended' ? before : entry, sender)
     if (!before && !isLocal) this.#recordArrival(key, entry, options.isCatchUp ? sender : undefined)
-    // The reaper has already passed this deadline, so after a crash it would assume that the expiry was recorded.
-    if (this.#isPastReaper(entry)) this.recordExpiry(key, entry)
+    // The reaper (the task that reports expiries) has already passed this deadline. After a crash, it would assume that
+    // the expiry was recorded.
+    if (this.#isExpiryProcessed(entry)) this.recordExpiry(key, entry)
   }
 
-  /** Returns true if the reaper has already passed the deadline of this state. */
-  #isPastReaper(reading: Reading): boolean {
+  /** Returns true if the reaper has already processed all expiries up to this session's deadline. */
+  #isExpiryProcessed(reading: Reading): boolean {
     if (reading.state !== 'held' || reading.record.kind !== 'live') return false
     return expiresAt(reading.record) <= this.#options.store.expiredThrough
   }
@@ -68,13 +72,13 @@ export class Recorder {
     if (before.record.kind !== 'live') return
     const now = this.#options.clock.now()
     const deadline = expiresAt(before.record)
-    if ((deadline <= now || this.#isPastReaper(before)) && isVisible(after.record, Math.max(deadline, now)))
-      this.#write(factOf('revived', key, deadline, after.record), after, undefined)
+    if ((deadline <= now || this.#isExpiryProcessed(before)) && isVisible(after.record, Math.max(deadline, now)))
+      this.#writeFact(factOf('revived', key, deadline, after.record), after, undefined)
   }
 
   /**
-   * Records the state of a session that is new here, if `created` alone may mislead: a catch-up skips transitions, and
-   * an old session may have been reported as expired and purged here while another region renewed it.
+   * Records the state of a session that is new here, in two cases where `created` alone may mislead. A catch-up skips
+   * the session's transitions. An old session may have expired and been purged here while a peer renewed it.
    * @param catchUpSender the sender, if the session came in a catch-up
    */
   #recordArrival(key: SessionKey, entry: Entry, catchUpSender: Sender | undefined): void {
@@ -84,7 +88,7 @@ export class Recorder {
     if (!isVisible(record, now)) return
     const mayBeRevived = Math.max(record.limit.createdAt, this.#storeCreatedAt) + purgeGraceMs <= now
     if (mayBeRevived || catchUpSender)
-      this.#write(stateOf(key, record, now), entry, mayBeRevived ? undefined : catchUpSender)
+      this.#writeFact(stateOf(key, record, now), entry, mayBeRevived ? undefined : catchUpSender)
   }
 
   /** Records an expiry. Every region does so, but only the region of the last renewal delivers it. */
@@ -92,33 +96,37 @@ export class Recorder {
     const record = entry.record as LiveRecord
     const { actor: feed } = record.idle.stamp
     const at = expiresAt(record)
-    this.#write(expiryOf(key, record), entry, this.#ownFeeds.has(feed) ? undefined : { feed, at })
+    this.#writeFact(expiryFact(key, record), entry, this.#ownFeeds.has(feed) ? undefined : { feed, at })
   }
 
   /** Records the use of a superseded secret. Returns false if nothing was recorded. */
   recordReuse(key: SessionKey, reading: Reading): boolean {
-    const period = Math.floor(this.#options.clock.now() / REUSE_MS)
-    if (period !== this.#reuses.period) this.#reuses = { period, keys: new Set() }
-    if (this.#reuses.keys.has(key) || reading.state !== 'held' || reading.record.kind !== 'live') return false
-    this.#reuses.keys.add(key)
-    this.#write(factOf('reused', key, period, reading.record), reading, undefined)
+    const period = Math.floor(this.#options.clock.now() / REUSE_PERIOD_MS)
+    if (period !== this.#recentReuses.period) this.#recentReuses = { period, keys: new Set() }
+    if (this.#recentReuses.keys.has(key) || reading.state !== 'held' || reading.record.kind !== 'live') return false
+    this.#recentReuses.keys.add(key)
+    this.#writeFact(factOf('reused', key, period, reading.record), reading, undefined)
     return true
   }
 
-  #write(fact: Fact, entry: Entry | undefined, sender: Sender | undefined): void {
+  #writeFact(fact: Fact, entry: Entry | undefined, sender: Sender | undefined): void {
     const { store } = this.#options
     fact.sender = sender
-    fact.data = entry && dataOf(store, entry, this.#selections.get(fact.kind))
+    fact.data = entry && selectedDataJson(store, entry, this.#selections.get(fact.kind))
     writeFact(store.notes.out, fact)
   }
 }
 
 /** Returns the selected data of a live record as JSON, for {@link Fact.data}. */
-export const dataOf = (store: RecordStore, entry: Entry, selection: Selection | undefined): string | undefined => {
+export const selectedDataJson = (
+  store: RecordStore,
+  entry: Entry,
+  selection: Selection | undefined,
+): string | undefined => {
   const view = selection && store.viewOf(entry)
   return view && JSON.stringify(dataToJson(select(view.data, selection!)))
 }
 
-/** Returns true if a peer ended the session without having it, so that its event lacks the subject and data. */
-const hasMoreDetails = (before: Entry | undefined, { record }: Entry): boolean =>
+/** Returns true if a peer ended a session that it did not have, which shows in a later horizon than the session's. */
+const knowsMoreThanSender = (before: Entry | undefined, { record }: Entry): boolean =>
   record.kind === 'ended' && before?.record.kind === 'live' && record.end.horizon > before.record.limit.horizon

@@ -3,7 +3,7 @@ import { type Data, type EventKind, type EventSink, isPlainObject, keysOf, type 
 
 export type Filter = Pick<EventSink, 'types' | 'data'>
 
-/** `true` selects a whole value. A list selects the paths of its JSON pointers, where `*` matches any key. */
+/** `true` selects all data. Otherwise, it lists JSON pointers, each split into its keys, where `*` matches any key. */
 export type Selection = true | readonly (readonly string[])[]
 
 export const acceptsKind = ({ types }: Filter, kind: EventKind): boolean => types === undefined || types.includes(kind)
@@ -20,18 +20,18 @@ export const selectionOf = (...filters: readonly Filter[]): Selection | undefine
  * fields. Otherwise items are selected like fields, so `/roles/0` gives `{ roles: { 0: … } }`.
  */
 export const select = (data: Data, selection: Selection): Data =>
-  selection === true ? data : (partOf(data, selection) as Data)
+  selection === true ? data : (selectPart(data, selection) as Data)
 
-const partOf = (value: Value, paths: Exclude<Selection, true>): Value | undefined => {
+const selectPart = (value: Value, paths: Exclude<Selection, true>): Value | undefined => {
   if (paths.some(({ length }) => length === 0)) return value
   if (!isPlainObject(value) && !Array.isArray(value)) return undefined
   const partAt = (key: string) => {
-    const inner = paths.flatMap(([first, ...rest]) => (first === key || first === '*' ? [rest] : []))
-    return Object.hasOwn(value, key) ? partOf((value as Data)[key]!, inner) : undefined
+    const subpaths = paths.flatMap(([first, ...rest]) => (first === key || first === '*' ? [rest] : []))
+    return Object.hasOwn(value, key) ? selectPart((value as Data)[key]!, subpaths) : undefined
   }
   const keys = paths.map(([first]) => first!)
   const hasWildcard = keys.includes('*')
-  if (hasWildcard && Array.isArray(value)) return value.map((_, at) => partAt(String(at)) ?? null)
+  if (hasWildcard && Array.isArray(value)) return value.map((_, index) => partAt(String(index)) ?? null)
   const fields = (hasWildcard ? Object.keys(value) : [...new Set(keys)]).map((key) => [key, partAt(key)] as const)
   return Object.fromEntries(fields.filter(([, part]) => part !== undefined)) as Data
 }

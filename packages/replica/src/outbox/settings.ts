@@ -3,9 +3,9 @@ import { defaultsOf, type EventSink, quoted, refuseOption, type SettingsOf } fro
 import { IN_MEMORY } from '@sojourn/store'
 import type { REPLICA_OPTIONS } from '../option-table.js'
 import { EVENTS_TABLE } from './option-table.js'
-import { optionalArchive } from './optional-archive.js'
+import { lazyArchiveSink } from './optional-archive.js'
 
-const MB = 1024 * 1024
+const MIB = 1024 * 1024
 /** The journal allows 16 named readers, and one of them retains it for replays. */
 const MAX_SINKS = 15
 
@@ -21,20 +21,20 @@ type ParsedOptions = Pick<SettingsOf<typeof REPLICA_OPTIONS>, 'events' | 'archiv
  */
 export const eventSettings = (options: ParsedOptions, archiveSink: EventSink | undefined, shards: number) => {
   const { events = defaultsOf(EVENTS_TABLE), erasureInterval, location } = options
-  const { retainFor = erasureInterval, retainBytes = (location === IN_MEMORY ? 32 : 1024) * MB } = events
+  const { retainFor = erasureInterval, retainBytes = (location === IN_MEMORY ? 32 : 1024) * MIB } = events
   if (retainFor > erasureInterval)
     refuseOption(
       'events.retainFor',
       `is ${retainFor} ms, but the journal contains deleted data and is erased after erasureInterval, ${erasureInterval} ms. Raise that option, too`,
     )
   const archive = options.archive && {
-    sink: archiveSink ?? optionalArchive(options.archive),
+    sink: archiveSink ?? lazyArchiveSink(options.archive),
     maxPurgeDelayMs: options.archive.maxPurgeDelay,
   }
   const sinks = archive ? [...events.sinks, archive.sink] : events.sinks
   if (sinks.length > MAX_SINKS)
     refuseOption('events', `has ${sinks.length} sinks. Give at most ${MAX_SINKS}, including the archive`)
-  const duplicate = sinks.find(({ name }, at) => sinks.findIndex((other) => other.name === name) < at)
+  const duplicate = sinks.find(({ name }, index) => sinks.findIndex((other) => other.name === name) < index)
   if (duplicate) refuseOption('events', `two sinks are named ${quoted(duplicate.name)}. Give each its own \`name\``)
   return {
     /** True if events are always recorded and kept. */

@@ -1,14 +1,13 @@
 /**
- * A process's single connection to a sink, which all its shards share. It makes one call at a time, applies the
- * timeout, and reconnects with backoff after a failure.
+ * A process's single connection to a sink (a destination of events), which all its shards share by reference counting.
+ * It makes one call at a time, applies the timeout, and reconnects with backoff after a failure.
  */
 import type { Clock, CloudEvent, EventSink, Random, RejectedEvent } from '@sojourn/core/internal'
 import { SojournError, sleep } from '@sojourn/core/internal'
 import { Backoff } from '@sojourn/net'
 
 const MIN_RETRY_MS = 100
-/** How long a sink may take to close. */
-const CLOSE_MS = 1_000
+const CLOSE_TIMEOUT_MS = 1_000
 
 export interface SinkConnectionOptions {
   readonly region: string
@@ -18,10 +17,7 @@ export interface SinkConnectionOptions {
   readonly maxRetryDelayMs: number
 }
 
-/**
- * Settles like `work`, or rejects after `ms`.
- * @param keepsAlive keeps the process alive meanwhile
- */
+/** Settles like `work`, or rejects after `ms`. With `keepsAlive`, the timer keeps the process running. */
 export const withTimeout = <T>(clock: Clock, ms: number, work: Promise<T>, keepsAlive = false): Promise<T> =>
   new Promise((resolve, reject) => {
     const timeOut = () => reject(new SojournError('SINK_FAILED', `no answer within ${ms} ms (events.timeout)`))
@@ -66,8 +62,9 @@ export class SinkConnection {
    */
   send(events: readonly CloudEvent[], throwIfCancelled: () => void): Promise<readonly RejectedEvent[]> {
     const { clock, region, timeoutMs } = this.#options
+    // Distinguishes a failure of the sink, which needs a reconnect, from a cancelled batch.
     let isSinkAtFault = false
-    const call = async <T>(method: () => Promise<T>): Promise<T> => {
+    const callSink = async <T>(method: () => Promise<T>): Promise<T> => {
       throwIfCancelled()
       isSinkAtFault = true
       const result = await withTimeout(clock, timeoutMs, method())
@@ -75,21 +72,21 @@ export class SinkConnection {
       return result
     }
     const attempt = this.#queue.then(async () => {
-      if (!this.#isOpen) await call(() => this.#sink.open({ region, clock }))
+      if (!this.#isOpen) await callSink(() => this.#sink.open({ region, clock }))
       this.#isOpen = true
       if (events.length === 0) return []
-      const rejected = await call(() => this.#sink.send(events))
+      const rejected = await callSink(() => this.#sink.send(events))
       this.#backoff.reset()
       return Array.isArray(rejected) ? rejected : []
     })
     this.#queue = attempt.then(
       () => {},
-      () => (isSinkAtFault ? this.#recover() : undefined),
+      () => (isSinkAtFault ? this.#closeAndBackOff() : undefined),
     )
     return attempt
   }
 
-  async #recover(): Promise<void> {
+  async #closeAndBackOff(): Promise<void> {
     // Without users, a newer connection may have opened the sink by now, so do not close it.
     if (this.#userCount === 0) return
     await this.#close()
@@ -99,7 +96,7 @@ export class SinkConnection {
   async #close(): Promise<void> {
     this.#isOpen = false
     try {
-      await withTimeout(this.#options.clock, CLOSE_MS, this.#sink.close(), true)
+      await withTimeout(this.#options.clock, CLOSE_TIMEOUT_MS, this.#sink.close(), true)
     } catch {
       // No event is lost, because they stay in the journal. The next `open` reports a lasting fault.
     }

@@ -1,6 +1,7 @@
 /**
- * Remembers where the journal has facts that other regions have yet to deliver to one sink. If such a region fails,
- * this one rereads the journal from there and delivers them itself.
+ * Keeps this region ready to deliver the events of another one to a sink. It remembers where the journal has *facts*
+ * (stored events) that their region has not confirmed yet. If that region fails, the facts are *orphaned*, and this one
+ * rereads the journal from there. To save memory, it tracks *spans* of facts instead of single ones.
  */
 import type { FeedId } from '@sojourn/core/internal'
 import type { Fact } from './facts.js'
@@ -12,7 +13,7 @@ const SPAN_MS = 1_000
 /** The maximum number of spans per duty (the commits or the expiries of one peer). Beyond it, the last span grows. */
 const MAX_SPANS = 256
 
-/** A run of awaited facts after a journal position, with their lowest and highest position in their duty's measure. */
+/** Unconfirmed facts after a journal position, with their lowest and highest sequence (for expiries: time). */
 interface Span {
   readonly after: JournalPosition
   lowest: number
@@ -29,10 +30,7 @@ export class Standby {
     this.#reports = reports
   }
 
-  /**
-   * Returns the delivery state of a peer's fact, and remembers the fact if it is still awaited.
-   * @param after the journal position before the fact's entry
-   */
+  /** Returns the state of a peer's fact, whose entry follows `after`. It remembers the fact if it is still awaited. */
   trackFact({ kind, sender }: Fact, after: JournalPosition): DeliveryState {
     const { feed, at } = sender!
     const measure = kind === 'expired' ? 'expiredThrough' : 'sequence'

@@ -1,7 +1,9 @@
 /**
- * Feeds a sink with the transitions of sessions (created, ended and so on) from the journal. It sends this region's
- * facts, and takes over those that another region has *orphaned* by failing to deliver them. If the journal has dropped
- * entries that the sink needed, it sends a `gap` event and then the current state of the affected sessions.
+ * Feeds a sink with the transitions of sessions (created, ended and so on), which the journal stores as *facts*.
+ * - It sends this region's facts, and skips those of other regions, which `Standby` keeps track of.
+ * - If a region fails to deliver its facts, they are *orphaned*. The loop then rereads the journal and sends them.
+ * - If the journal has dropped entries that the sink needed, it sends a `gap` event, and then the current state of each
+ *   session that has changed since.
  */
 import { type CloudEvent, expiresAt, type SessionKey } from '@sojourn/core/internal'
 import type { NotedEntry } from '@sojourn/store'
@@ -15,9 +17,8 @@ import { Standby } from './standby.js'
 
 /** If a takeover affects this many sessions, all later facts are resent, instead of only those of these sessions. */
 const MAX_RESENT_SESSIONS = 100_000
-/** The position advances by whole entries, so the last batch of a step is partial. Larger steps waste less. */
+/** A step collects up to this many batches. It ends with a whole entry, so its last batch is only partly full. */
 const BATCHES_PER_STEP = 4
-/** How many records are read before yielding to the event loop. */
 const RECORDS_PER_TICK = 128
 
 export class TransitionDelivery extends Delivery {
@@ -38,6 +39,7 @@ export class TransitionDelivery extends Delivery {
   constructor(options: DeliveryOptions) {
     super(options)
     const { reader, store, clock, courier, reports } = options
+    // A sink that was just added starts at the end of the journal. If the saved positions were lost, `through` is 0.
     const isNew = reader.bookmark.length === 0 && reader.through > 0
     const storedPosition = (index: number) =>
       isNew ? endOfJournal(store, clock) : journalPositionIn(reader.bookmark, index, store)
@@ -102,6 +104,7 @@ export class TransitionDelivery extends Delivery {
     return { entry: number, sequence, expiredThrough: before.expiredThrough, time: notes.time || before.time }
   }
 
+  /** Decides whether to send a fact. On a reread after a takeover, our own facts have already been sent. */
   #shouldSend(fact: Fact, before: JournalPosition): boolean {
     const isReread = before.entry < this.delivered.entry
     if (isReread && (this.#sessionsToResend.has(fact.key) || this.#sessionsToResend.size >= MAX_RESENT_SESSIONS))
@@ -120,7 +123,7 @@ export class TransitionDelivery extends Delivery {
     if (reached.entry < this.delivered.entry) return
     this.#sessionsToResend.clear()
     this.delivered = reached
-    // Do not settle past an unfilled gap, so that it is found again after a crash.
+    // Keep the restart position before an unfilled gap, so that the gap is found again after a crash.
     if (this.#gap === undefined) this.deliveredByAll = this.#standby.firstAwaitedPosition ?? reached
     this.#savePosition()
   }
@@ -156,8 +159,8 @@ export class TransitionDelivery extends Delivery {
 
   async #sendStates(keys: readonly SessionKey[], since: JournalPosition): Promise<void> {
     const states = { live: [] as CloudEvent[], ended: [] as CloudEvent[] }
-    for (const [at, key] of keys.entries()) {
-      this.options.store.readAhead(keys, at)
+    for (const [index, key] of keys.entries()) {
+      this.options.store.readAhead(keys, index)
       const entry = await this.committedEntry(key)
       if (entry === undefined || !isSession(entry.record)) continue
       const { record, sequence } = entry
@@ -165,7 +168,7 @@ export class TransitionDelivery extends Delivery {
         states[record.kind].push(this.stateEvent(key, entry))
     }
     // A session's end must arrive last. The journal may have the end of a session that was read as live, and earlier
-    // facts of an ended one, so send it between the two groups.
+    // facts of an ended one. So send the live states, then the rest of the journal, and then the ended states.
     await this.courier.deliver(states.live)
     await this.#readJournal()
     await this.courier.deliver(states.ended)

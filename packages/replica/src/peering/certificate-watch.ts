@@ -10,11 +10,11 @@ export interface CertificateWatchOptions {
   readonly onError: (error: unknown) => void
 }
 
-const MAX_REASONS = 16
+const MAX_REPORTED_REASONS = 16
 
 /**
  * Checks the files periodically. A server does this itself, together with the files of its other listeners.
- * @example new CertificateWatch({ certificates: certificatesOf(tls, 'eu', ['us']), clock, failed }).start()
+ * @example new CertificateWatch({ certificates: certificatesOf(tls, 'eu', ['us']), clock, onError }).start()
  */
 export class CertificateWatch {
   readonly #options: CertificateWatchOptions
@@ -30,14 +30,14 @@ export class CertificateWatch {
   start(): void {
     const { certificates, clock, onError } = this.#options
     if (certificates === undefined) return
-    certificates.files.onHandshakeFailed((why) => {
-      if (this.#reportedReasons.has(why) || this.#reportedReasons.size >= MAX_REASONS) return
-      this.#reportedReasons.add(why)
-      onError(new SojournError('LINK_TLS', `a TLS handshake with a peer failed: ${why}`))
+    certificates.files.onHandshakeFailed((reason) => {
+      if (this.#reportedReasons.has(reason) || this.#reportedReasons.size >= MAX_REPORTED_REASONS) return
+      this.#reportedReasons.add(reason)
+      onError(new SojournError('LINK_TLS', `a TLS handshake with a peer failed: ${reason}`))
     })
     this.#timer = clock.after(certificates.reloadIntervalMs, () => {
       this.#reportedReasons.clear()
-      // Report the warning here instead of at the start, because the app has registered its listeners by now.
+      // Report a warning about the certificate here, not in `start`, so that the app has had time to add listeners.
       const { warning } = certificates.files
       if (warning !== undefined && !this.#hasWarned) onError(new SojournError('INVALID_OPTION', warning))
       this.#hasWarned = true

@@ -20,9 +20,7 @@ export interface DialersOptions {
   readonly random: Random
   readonly transport: Transport
   readonly transportOptions: TransportOptions
-  /** The longest delay, milliseconds. */
   readonly maxReconnectDelayMs: number
-  /** Returns true if the region should be dialed now. */
   readonly shouldDial: (region: string) => boolean
   /**
    * Returns false while the shard lease has lapsed. Peers would keep a link from this former owner, and refuse the
@@ -119,13 +117,14 @@ export class Dialers {
       return
     }
     let connection: Connection | undefined
+    // The handler must exist before the transport dials, so it gets a proxy for the connection that is created below.
     const handler = handleConnection(
       {
         send: (frame) => connection?.send(frame),
         get bufferedBytes() {
           return connection?.bufferedBytes ?? 0
         },
-        close: (why) => connection?.close(why),
+        close: (reason) => connection?.close(reason),
         authenticated: () => connection?.authenticated?.(),
         refusalOf: (region) => connection?.refusalOf?.(region),
       },
@@ -135,9 +134,9 @@ export class Dialers {
       opened: () => handler.opened(),
       received: (frame) => handler.received(frame),
       drained: () => handler.drained(),
-      closed: (...why) => {
+      closed: (...closeDetails) => {
         dialer.connection = undefined
-        handler.closed(...why)
+        handler.closed(...closeDetails)
         this.#redial(dialer)
       },
     }

@@ -1,6 +1,6 @@
 /**
  * Detects two processes that run under the same region name, and keeps the link of the one that came first. Each run of
- * a store has its own *feed* (its stream of writes), whose id tells the two apart.
+ * a store has its own *feed* (its stream of writes), so the feed id tells the two processes apart.
  */
 import type { Clock, FeedId } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
@@ -9,35 +9,34 @@ import type { Link } from './link.js'
 /** The maximum number of feeds that are remembered per region. Each restart of its store creates one. */
 const MAX_FEEDS_PER_REGION = 32
 
-/** How long to wait for a sign of life beyond the heartbeat interval. The response comes with the next heartbeat. */
-const ANSWER_MS = 1_000
+/** How long a probed process may take to answer, in addition to the heartbeat interval: it answers by heartbeat. */
+const PROBE_MARGIN_MS = 1_000
 
 type ExistingLink = Pick<Link, 'peer' | 'isClosed' | 'sendHeartbeat'> & {
   readonly heartbeat: Pick<Link['heartbeat'], 'answeredSince'>
 }
 
-export interface DuplicateRegionsOptions {
+export interface DuplicateRegionDetectorOptions {
   readonly clock: Clock
   readonly heartbeatMs: number
 }
 
 /**
- * A restarted process has a new feed, and its old feed never returns. So if a feed returns after another one, or still
- * responds when another one connects, there are two processes. The feed that connected first wins, because the other
- * regions already know it. Once it is gone, the other one is accepted.
+ * A restarted process has a new feed, and its old feed never returns. So there are two processes if an earlier feed
+ * returns, or if the linked feed still responds when a new one connects. The feed that connected first wins, because
+ * the other regions already know it. Once its process is gone, the second one is accepted.
  */
-export class DuplicateRegions {
-  readonly #options: DuplicateRegionsOptions
+export class DuplicateRegionDetector {
+  readonly #options: DuplicateRegionDetectorOptions
   /** The feeds of each region in the order of their first connection. */
   readonly #feeds = new Map<string, FeedId[]>()
   /** The links whose process was asked for a sign of life, and when (monotonic). */
   readonly #probedAt = new WeakMap<ExistingLink, number>()
 
-  constructor(options: DuplicateRegionsOptions) {
+  constructor(options: DuplicateRegionDetectorOptions) {
     this.#options = options
   }
 
-  /** Records the feed of a link that was accepted. */
   recordFeed(region: string, feed: FeedId): void {
     const feeds = this.#feeds.get(region) ?? []
     if (feeds.includes(feed)) return
@@ -47,38 +46,36 @@ export class DuplicateRegions {
   }
 
   /**
-   * Decides between an existing link and a new connection from the same region with a different feed. Call it before
-   * creating the new link, which retires earlier feeds. Returns an error if the existing link belongs to the second
-   * process and must be closed.
-   * @throws LINK_REGION_TAKEN if this is the second process; LINK_DUPLICATE if it is not known yet whether the first
-   * one is alive
+   * Decides between an existing link and a new connection from the same region. Call it before creating the new link,
+   * which retires earlier feeds. Returns an error with which to close the existing link, if that is the second process.
+   * @throws LINK_REGION_TAKEN if the new connection is the second process; LINK_DUPLICATE until the probe has a result
    */
-  resolveDuplicate(current: ExistingLink, feed: FeedId): SojournError | undefined {
-    const { region } = current.peer
-    if (current.isClosed || current.peer.feed === feed) return undefined
+  resolveDuplicate(existing: ExistingLink, feed: FeedId): SojournError | undefined {
+    const { region } = existing.peer
+    if (existing.isClosed || existing.peer.feed === feed) return undefined
     const isKnown = this.#feeds.get(region)?.includes(feed) ?? false
-    if (!isKnown && !this.#isAlive(current)) return undefined
+    if (!isKnown && !this.#isAlive(existing)) return undefined
     this.recordFeed(region, feed)
     const feeds = this.#feeds.get(region)!
     const error = new SojournError(
       'LINK_REGION_TAKEN',
       `another process runs as region ${JSON.stringify(region)} and was linked first. Stop one of them, or rename it`,
     )
-    if (feeds.indexOf(feed) > feeds.indexOf(current.peer.feed)) throw error
+    if (feeds.indexOf(feed) > feeds.indexOf(existing.peer.feed)) throw error
     return error
   }
 
   /**
-   * Returns true if the process behind the existing link is alive. Usually it is not: the region has restarted, and the
+   * Probes the process behind the existing link with a heartbeat. Usually it is dead: the region has restarted, and the
    * old link has not timed out yet.
-   * @throws LINK_DUPLICATE while waiting for the answer; the caller will retry
+   * @throws LINK_DUPLICATE while the answer is pending, which makes the new process dial again
    */
   #isAlive(link: ExistingLink): boolean {
     const { clock, heartbeatMs } = this.#options
-    const askedAt = this.#probedAt.get(link)
-    if (askedAt !== undefined && link.heartbeat.answeredSince(askedAt)) return true
-    if (askedAt !== undefined && clock.monotonic() - askedAt > heartbeatMs + ANSWER_MS) return false
-    if (askedAt === undefined) {
+    const probedAt = this.#probedAt.get(link)
+    if (probedAt !== undefined && link.heartbeat.answeredSince(probedAt)) return true
+    if (probedAt !== undefined && clock.monotonic() - probedAt > heartbeatMs + PROBE_MARGIN_MS) return false
+    if (probedAt === undefined) {
       this.#probedAt.set(link, clock.monotonic())
       link.sendHeartbeat()
     }

@@ -4,12 +4,11 @@
  */
 import { type Clock, SojournError } from '@sojourn/core/internal'
 
-/** How long after its first link a replica expects further links, and replacements where both sides dialed. */
+/** How long after its first link a replica expects more links, or the replacement of one that both sides dialed. */
 const SETTLING_MS = 2_000
 
 export interface FirstLinksOptions {
   readonly clock: Pick<Clock, 'monotonic' | 'after'>
-  /** The number of linked regions. */
   readonly linkCount: () => number
   readonly maxWaiting: number
   /** How long after its opening a replica expects its first link. */
@@ -20,7 +19,7 @@ export class FirstLinks {
   readonly #options: FirstLinksOptions
   /** The monotonic time after which no more links are expected. */
   #expectedUntil: number
-  #waiting: (() => void)[] = []
+  #waitingReads: (() => void)[] = []
 
   constructor(options: FirstLinksOptions) {
     this.#options = options
@@ -35,7 +34,7 @@ export class FirstLinks {
   /** Wakes the waiting reads after a region was linked. */
   onLinked(): void {
     this.#expectedUntil = Math.min(this.#expectedUntil, this.#options.clock.monotonic() + SETTLING_MS)
-    for (const resolve of this.#waiting.splice(0)) resolve()
+    for (const resolve of this.#waitingReads.splice(0)) resolve()
   }
 
   /**
@@ -46,14 +45,14 @@ export class FirstLinks {
   async waitForLinks(neededLinks: number, deadline: number): Promise<void> {
     const { clock, maxWaiting } = this.#options
     while (this.expectsMoreLinks(neededLinks) && clock.monotonic() < deadline) {
-      if (this.#waiting.length >= maxWaiting)
+      if (this.#waitingReads.length >= maxWaiting)
         throw new SojournError('OVERLOADED', `${maxWaiting} reads wait for links (limits.maxPendingQuorums)`, {
           limit: maxWaiting,
         })
       await new Promise<void>((resolve) => {
         const timer = clock.after(Math.min(deadline, this.#expectedUntil) - clock.monotonic(), resolve)
         timer.hold()
-        this.#waiting.push(() => {
+        this.#waitingReads.push(() => {
           timer.cancel()
           resolve()
         })

@@ -45,8 +45,8 @@ export interface FormatGateOptions {
 }
 
 /** The first version of the link protocol whose builds read the newest format. */
-const LINK_VERSION = LINK_DIALECT.capabilities.format
-const CHECK_MS = 1_000
+const MIN_LINK_VERSION = LINK_DIALECT.capabilities.format
+const CHECK_INTERVAL_MS = 1_000
 
 export class FormatGate {
   readonly #options: FormatGateOptions
@@ -72,7 +72,9 @@ export class FormatGate {
 
   /** The protocol versions to offer on a new link. With the newest format, earlier versions are refused. */
   get protocolOffer(): ProtocolOffer {
-    return this.#hasNewestFormat ? { ...protocolOfferOf(LINK_DIALECT), min: LINK_VERSION } : this.#options.protocolOffer
+    return this.#hasNewestFormat
+      ? { ...protocolOfferOf(LINK_DIALECT), min: MIN_LINK_VERSION }
+      : this.#options.protocolOffer
   }
 
   get status(): NonNullable<ReplicaStatus['format']> {
@@ -84,7 +86,7 @@ export class FormatGate {
   get #blockingOption(): string | undefined {
     const { maxFormat, protocolOffer } = this.#options
     if (maxFormat < FORMATS.newest) return `maxFormat is ${maxFormat}`
-    return protocolOffer.max < LINK_VERSION ? `links.maxVersion is ${protocolOffer.max}` : undefined
+    return protocolOffer.max < MIN_LINK_VERSION ? `links.maxVersion is ${protocolOffer.max}` : undefined
   }
 
   get #ownObstacle(): string | undefined {
@@ -99,6 +101,7 @@ export class FormatGate {
     return isBehind ? `${name} has a lower maxFormat, or a process of an earlier version` : undefined
   }
 
+  /** The reasons why the store cannot switch yet: one in this region, or otherwise one for each peer that blocks it. */
   get #obstacles(): string[] {
     const { peers, links } = this.#options
     const { reasonToWait } = this.#gracePeriod
@@ -114,13 +117,13 @@ export class FormatGate {
   /** Starts checking. If the store can switch without any peer, resolves when that switch is stored. */
   async start(): Promise<void> {
     const { formatHost, region } = this.#options
-    const blocker = this.#blockingOption
+    const blockingOption = this.#blockingOption
     if (this.#hasNewestFormat) {
       formatHost?.reached()
-      const text = `${blocker}, but ${quoted(region)} has format ${FORMATS.newest} already, and keeps it. Only a backup from before leads back`
-      if (blocker) warnOnce('SOJOURN_FORMAT', text)
-    } else if (blocker === undefined) {
-      this.#task.every(CHECK_MS, () => (this.#isSwitchUnsaved ? this.#saveSwitch() : this.#switchIfAllowed()))
+      const text = `${blockingOption}, but ${quoted(region)} has format ${FORMATS.newest} already, and keeps it. Only a backup from before leads back`
+      if (blockingOption) warnOnce('SOJOURN_FORMAT', text)
+    } else if (blockingOption === undefined) {
+      this.#task.every(CHECK_INTERVAL_MS, () => (this.#isSwitchUnsaved ? this.#saveSwitch() : this.#switchIfAllowed()))
       this.#switchIfAllowed()
       await this.#saving
     }
@@ -147,13 +150,14 @@ export class FormatGate {
     else this.#switchIfAllowed()
   }
 
-  #followPeer(current: number): void {
+  /** Adopts the later format of a peer. @throws LINK_VERSION if this region or another linked peer cannot read it */
+  #followPeer(peerFormat: number): void {
     const { links, region } = this.#options
     const obstacle =
-      current > FORMATS.newest
+      peerFormat > FORMATS.newest
         ? 'it needs an upgrade'
-        : (this.#ownObstacle ?? [...links.values()].map((each) => this.#obstacleAt(each)).find(Boolean))
-    if (obstacle) throw new SojournError('LINK_VERSION', `${quoted(region)} takes no format ${current}: ${obstacle}`)
+        : (this.#ownObstacle ?? [...links.values()].map((link) => this.#obstacleAt(link)).find(Boolean))
+    if (obstacle) throw new SojournError('LINK_VERSION', `${quoted(region)} takes no format ${peerFormat}: ${obstacle}`)
     this.#switch()
   }
 
@@ -173,10 +177,7 @@ export class FormatGate {
     formatHost?.reached()
   }
 
-  /**
-   * Stores the switch by appending an entry, since every entry names the format. After a failure, the next check
-   * retries.
-   */
+  /** Appends a journal entry, since every entry names the format. If that fails, the next check tries again. */
   #saveSwitch(): void {
     const onSaved = () => {
       this.#isSwitchUnsaved = false

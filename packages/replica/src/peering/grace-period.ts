@@ -1,6 +1,6 @@
 /**
- * Keeps a region that has had peers from changing its format or splitting on its own right after it starts. The app may
- * be about to add those peers with `addPeer`.
+ * Keeps a region that has had peers from deciding alone, right after a start, to change its storage format or its
+ * number of shards. The app may be about to add those peers with `addPeer`, and they must agree.
  */
 import type { Clock } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'

@@ -32,7 +32,6 @@ export interface HandshakeOptions {
   readonly random: Random
   /** The region that this side dialed, or undefined for an incoming connection. */
   readonly dialedRegion: string | undefined
-  /** The protocol versions of this side. */
   readonly protocolOffer: ProtocolOffer
   readonly isMember: (region: string) => boolean
   /** Creates our hello after authentication. */
@@ -43,7 +42,6 @@ export interface HandshakeOptions {
   readonly onReady: (peer: AuthenticatedPeer) => void
 }
 
-/** The result of a successful handshake. */
 export interface AuthenticatedPeer {
   readonly region: string
   readonly hello: Hello
@@ -55,13 +53,13 @@ export interface AuthenticatedPeer {
 /** The other side of an established link. Each link has its own object, so it also identifies the link. */
 export interface Peer {
   readonly region: string
-  /** The id of the feed (the stream of writes) of its current run. */
+  /** The id of the peer's current feed: the numbered writes of this run of its store. */
   readonly feed: FeedId
-  /** Its own feed, and the feeds that it receives directly. We need not relay their entries to it. */
+  /** The feeds that the peer gets without us: its own, and those of its other links. We do not relay their entries. */
   directFeeds: ReadonlySet<FeedId>
 }
 
-type Step = 'greet' | 'prove' | 'accept' | 'hello' | 'done'
+type HandshakeStep = 'greet' | 'prove' | 'accept' | 'hello' | 'done'
 
 /**
  * Both sides prove that they know the secret, by an HMAC challenge and response in each direction. Then they exchange
@@ -76,8 +74,9 @@ type Step = 'greet' | 'prove' | 'accept' | 'hello' | 'done'
 export class Handshake {
   readonly #options: HandshakeOptions
   readonly #nonce: string
-  #expectedStep: Step
+  #expectedStep: HandshakeStep
   #peerRegion = ''
+  /** The fields of `greet` and `prove`. The proofs cover them, so nobody can change them in transit. */
   #transcript: Transcript | undefined
 
   constructor(options: HandshakeOptions) {
@@ -167,7 +166,7 @@ export class Handshake {
 
   #verifyProof(proof: string, role: keyof Transcript): void {
     const { secret, acceptedSecret = secret } = this.#options
-    if (![secret, acceptedSecret].some((each) => sameProof(proof, computeProof(each, role, this.#transcript!))))
+    if (![secret, acceptedSecret].some((key) => sameProof(proof, computeProof(key, role, this.#transcript!))))
       throw new SojournError('LINK_SECRET', `the region ${quoted(this.#peerRegion)} does not know the secret`)
     this.#options.onAuthenticated()
   }

@@ -1,6 +1,7 @@
 /**
  * The timing side of a link's heartbeats: it detects a silent peer, and measures the round-trip time and the skew
- * between the two clocks. Each heartbeat echoes the send time of the last one received.
+ * between the two clocks. As in NTP, each heartbeat carries its send time (`sentAt`), echoes that of the last one
+ * received (`echo`), and says how long ago that arrived (`echoAge`). All three are monotonic microseconds.
  */
 import { SojournError } from '@sojourn/core/internal'
 import type { Heartbeat } from '@sojourn/wire'
@@ -20,7 +21,7 @@ export class LinkHeartbeat {
   readonly #options: LinkHeartbeatOptions
   readonly #openedAt: number
   readonly #helloSentAt: number
-  #receivedAt: number
+  #lastFrameAt: number
   #lastCheckAt: number
   /** The peer's last heartbeat, which our next one echoes. */
   #lastPeerHeartbeat: { readonly sentAt: number; readonly at: number } | undefined
@@ -31,7 +32,7 @@ export class LinkHeartbeat {
 
   constructor(options: LinkHeartbeatOptions) {
     this.#options = options
-    this.#openedAt = this.#receivedAt = this.#lastCheckAt = options.clock.monotonic()
+    this.#openedAt = this.#lastFrameAt = this.#lastCheckAt = options.clock.monotonic()
     this.#helloSentAt = this.#openedAt - options.helloAgeMs
   }
 
@@ -45,14 +46,12 @@ export class LinkHeartbeat {
     return this.#skewMs
   }
 
-  /** The age of the link. */
   get ageMs(): number {
     return this.#options.clock.monotonic() - this.#openedAt
   }
 
-  /** Records that a frame was received. */
   frameReceived(): void {
-    this.#receivedAt = this.#options.clock.monotonic()
+    this.#lastFrameAt = this.#options.clock.monotonic()
   }
 
   /** Returns true if the peer has been silent for too long. Call it once per heartbeat interval. */
@@ -62,7 +61,7 @@ export class LinkHeartbeat {
     // If this timer fired late, the process was paused or busy, and the peer's frames may still be unread.
     const wasLate = now - this.#lastCheckAt > heartbeatMs + linkTimeoutMs / 2
     this.#lastCheckAt = now
-    return now - this.#receivedAt > linkTimeoutMs && !wasLate
+    return now - this.#lastFrameAt > linkTimeoutMs && !wasLate
   }
 
   /** Returns the timing fields for our next heartbeat. */
@@ -95,15 +94,13 @@ export class LinkHeartbeat {
   }
 
   /**
-   * Passes the peer's clock reading to the trusted clock, and checks the skew.
-   * @param theirs the peer's wall clock
-   * @param ageMs the maximum age of that reading
-   * @throws LINK_SKEW if the difference certainly exceeds the limit
+   * Passes the peer's clock reading, which is at most `ageMs` old, to the trusted clock, and checks the skew.
+   * @throws LINK_SKEW if the skew exceeds the limit whatever the true age of the reading
    */
-  checkSkew(theirs: ClockReport, ageMs: number): void {
+  checkSkew(peerReport: ClockReport, ageMs: number): void {
     const { region, clock, maxClockSkewMs } = this.#options
-    clock.recordPeerClock(region, theirs, ageMs)
-    const aheadMs = theirs.clock - clock.wall()
+    clock.recordPeerClock(region, peerReport, ageMs)
+    const aheadMs = peerReport.clock - clock.wall()
     this.#skewMs = aheadMs + ageMs / 2
     if (aheadMs > maxClockSkewMs || aheadMs + ageMs < -maxClockSkewMs)
       throw new SojournError(

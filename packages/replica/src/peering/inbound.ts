@@ -1,10 +1,12 @@
 /**
  * The receiving side of a link. A peer sends its *feed* (its writes, numbered by sequence) in *segments*.
  *
- * Quorums rely on acknowledgements, so a sequence is acknowledged only when everything up to it is on disk here. That
- * takes more than storing the segment: the sender leaves out entries that we get from another region (`needs`), and a
- * delta may lack its base record, which we then request. Each segment therefore queues pending acknowledgements, which
- * complete in order.
+ * Quorums rely on acknowledgements (acks), so a sequence is acknowledged only when everything up to it is on disk here.
+ * Each segment queues a pending ack, which completes after the earlier ones and when three conditions hold:
+ * 1. The segment's items are in the journal.
+ * 2. Its `needs` are met. For example, `us` leaves out a write from `ap` because we are linked with `ap` ourselves, and
+ *    says instead that we need the feed of `ap` through sequence 17.
+ * 3. For each delta of a record that we lacked, the peer has supplied the whole record.
  */
 import type { FeedId, MaybePromise, SessionKey, VectorEntry } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
@@ -24,14 +26,13 @@ interface PendingAck {
   readonly missingRecords: Set<SessionKey>
   /** The sequences of other feeds that we also have once this is acknowledged. */
   readonly holds: Map<FeedId, number>
-  /** True if the sender waits for the ack. */
+  /** True if the sender waits for the ack, which must then not be delayed for batching. */
   isUrgent: boolean
-  /** True if we then have the whole feed through `through`. False if only an unfinished scan has reached it. */
+  /** False during a catch-up scan. Records may move to a later sequence meanwhile, so only its end is acked. */
   coversWholeFeed: boolean
 }
 
-/** The maximum number of requested records per pending frame. */
-const MAX_REQUESTS_PER_FRAME = 16
+const MAX_MISSING_RECORDS_PER_FRAME = 16
 
 export interface InboundOptions {
   readonly peer: Peer
@@ -39,7 +40,7 @@ export interface InboundOptions {
   /** The sequence through which we already have the peer's feed. */
   readonly from: number
   readonly maxPending: number
-  /** The maximum size of the segments that are queued while records are being read. */
+  /** The size limit of the segments that wait while the records of an earlier one are loaded. */
   readonly maxPendingBytes: number
   /** Commits the items of a segment, all or none. */
   readonly apply: (items: ReceivedItems) => MaybePromise<AppliedItems>
@@ -48,10 +49,10 @@ export interface InboundOptions {
   readonly requestResend: (from: number, epoch: number) => void
   /** Called when a segment is on disk but cannot be acknowledged yet, so that the peer can keep sending. */
   readonly sendReceipt: (through: number, epoch: number) => void
-  /** Called when acknowledgements may have become possible on any link. See {@link settleAcknowledgements}. */
+  /** Called when acks may have become possible on any link. See {@link settleAcknowledgements}. */
   readonly settleAcks: () => void
   /** Called after an acknowledgement. `coversWholeFeed` is false if it only records the progress of a scan. */
-  readonly onAcknowledged: (prompt: boolean, whole: boolean) => void
+  readonly onAcknowledged: (isUrgent: boolean, coversWholeFeed: boolean) => void
   /** Called when a commit has failed. Later segments can then never be acknowledged. */
   readonly onError: (error: unknown) => void
 }
@@ -59,28 +60,25 @@ export interface InboundOptions {
 /** Commits the segments of one peer's feed, and acknowledges them when they are complete and on disk. */
 export class Inbound {
   readonly #options: InboundOptions
-  /** The end of the last consecutive segment. */
+  /** The end of the last segment that was received without a gap before it. */
   #receivedThrough: number
   #pendingAcks: PendingAck[] = []
   /** Incremented with each request to resend. Segments from an earlier epoch are not acknowledged. */
   #epoch = 0
-  /** Segments that arrived while the records of an earlier one were being read. */
+  /** Segments that arrived while the records of an earlier one were being loaded from the disk. */
   #queuedSegments: Segment[] = []
   #queuedBytes = 0
-  #isReading = false
+  #isLoadingRecords = false
 
   constructor(options: InboundOptions) {
     this.#options = options
     this.#receivedThrough = Math.max(options.from, options.progress.scannedThrough(options.peer.feed))
   }
 
-  /**
-   * Handles a segment.
-   * @throws FRAME_INVALID and other codes for malformed items; the link must then be closed
-   */
+  /** Handles a segment. @throws FRAME_INVALID and other codes for malformed items; the link must then be closed */
   received(segment: Segment): void {
     if (segment.through < segment.from) throw new SojournError('FRAME_INVALID', 'a segment ends before it begins')
-    if (this.#isReading) this.#queueSegment(segment)
+    if (this.#isLoadingRecords) this.#queueSegment(segment)
     else this.#apply(segment)
   }
 
@@ -107,12 +105,12 @@ export class Inbound {
       this.#afterApply(segment, applied)
       return
     }
-    this.#isReading = true
+    this.#isLoadingRecords = true
     applied
       .then((result) => {
-        this.#isReading = false
+        this.#isLoadingRecords = false
         this.#afterApply(segment, result)
-        while (this.#queuedSegments.length > 0 && !this.#isReading) this.#applyNext()
+        while (this.#queuedSegments.length > 0 && !this.#isLoadingRecords) this.#applyNext()
       })
       .catch(onError)
   }
@@ -127,6 +125,7 @@ export class Inbound {
     const { onError, settleAcks } = this.#options
     if (missingRecords.length > 0) this.#options.requestRecords(missingRecords)
     if (segment.epoch !== this.#epoch) return
+    // A gap means that a segment was lost.
     if (segment.from > this.#receivedThrough) {
       this.restart()
       return
@@ -136,6 +135,7 @@ export class Inbound {
     const onWritten = () => {
       for (const ack of acks) ack.unwrittenSegments--
       settleAcks()
+      // If no ack goes out for this segment yet, send a receipt, so that the peer's send window opens again.
       if (this.#pendingAcks.includes(acks.at(-1)!) || segment.mode === 'catchup')
         this.#options.sendReceipt(segment.through, segment.epoch)
     }
@@ -148,51 +148,49 @@ export class Inbound {
     this.#queuedSegments = []
   }
 
-  /**
-   * Queues the acknowledgements of a segment: one for its end and, for a live segment, one before each entry that has
-   * further needs.
-   */
-  #queueAcks(segment: Segment, wants: readonly SessionKey[]): PendingAck[] {
+  /** Queues an ack for the end of a segment. For a live segment, it also queues one before each left-out entry. */
+  #queueAcks(segment: Segment, missingKeys: readonly SessionKey[]): PendingAck[] {
     const { maxPending } = this.#options
     const isLive = segment.mode === 'live' || segment.mode === 'prompt'
     const segmentAck = pendingAckOf(segment.through, segment, {
-      needs: raiseAll(new Map(), segment.needs),
-      holds: raiseAll(new Map(), segment.holds),
-      missingRecords: new Set(wants),
+      needs: raiseVector(new Map(), segment.needs),
+      holds: raiseVector(new Map(), segment.holds),
+      missingRecords: new Set(missingKeys),
       coversWholeFeed: segment.mode !== 'catchup',
     })
     const lastAck = this.#pendingAcks.at(-1)
-    const half = maxPending / 2
-    // Long scans and delayed needs could overflow the queue, so merge into the last entry once it is half full.
-    if (this.#pendingAcks.length > half && lastAck && (segmentAck.coversWholeFeed || !lastAck.coversWholeFeed)) {
+    const halfOfLimit = maxPending / 2
+    // Long scans and unmet needs could overflow the queue, so merge into the last ack once the queue is half full.
+    if (this.#pendingAcks.length > halfOfLimit && lastAck && (segmentAck.coversWholeFeed || !lastAck.coversWholeFeed)) {
       mergeAcks(lastAck, segmentAck)
       this.#checkMissingRecords(lastAck)
       return [lastAck]
     }
-    const isSplit = isLive && wants.length === 0 && this.#pendingAcks.length + segment.needs.length <= half
-    const acks = isSplit ? splitAtNeeds(segment, segmentAck) : [segmentAck]
+    const shouldSplit =
+      isLive && missingKeys.length === 0 && this.#pendingAcks.length + segment.needs.length <= halfOfLimit
+    const acks = shouldSplit ? splitAtNeeds(segment, segmentAck) : [segmentAck]
     this.#pendingAcks.push(...acks)
     this.#checkMissingRecords(segmentAck)
     return acks
   }
 
-  /** Bounds the requested records. A correct peer supplies them promptly. */
+  /** Limits the records that were requested and are still missing. A correct peer supplies them promptly. */
   #checkMissingRecords({ missingRecords }: PendingAck): void {
-    const limit = this.#options.maxPending * MAX_REQUESTS_PER_FRAME
+    const limit = this.#options.maxPending * MAX_MISSING_RECORDS_PER_FRAME
     if (missingRecords.size > limit)
       throw new SojournError('LINK_OVERLOADED', `${limit} requested records have not arrived`, { limit })
   }
 
-  /** The leading acknowledgements that wait for nothing except, possibly, other feeds. */
+  /** The acks at the front of the queue whose own data is on disk. They may still wait for other feeds. */
   get writtenAcks(): readonly PendingAck[] {
-    const blocked = this.#pendingAcks.findIndex((ack) => !isWritten(ack))
-    return blocked < 0 ? this.#pendingAcks : this.#pendingAcks.slice(0, blocked)
+    const firstUnwritten = this.#pendingAcks.findIndex((ack) => !isWritten(ack))
+    return firstUnwritten < 0 ? this.#pendingAcks : this.#pendingAcks.slice(0, firstUnwritten)
   }
 
   /** The feed that the next acknowledgement waits for, if it waits for nothing else. */
   get awaitedFeed(): FeedId | undefined {
     const { nextAck } = this
-    return nextAck && isWritten(nextAck) ? unmetNeed(nextAck, this.progress) : undefined
+    return nextAck && isWritten(nextAck) ? findUnmetNeed(nextAck, this.progress) : undefined
   }
 
   /** The next pending acknowledgement. It stays the same object until it completes. */
@@ -207,7 +205,7 @@ export class Inbound {
 
   /** True if received commits are not on the disk yet. */
   get isWriting(): boolean {
-    return this.#isReading || this.#pendingAcks.some(({ unwrittenSegments }) => unwrittenSegments > 0)
+    return this.#isLoadingRecords || this.#pendingAcks.some(({ unwrittenSegments }) => unwrittenSegments > 0)
   }
 
   get feed(): FeedId {
@@ -221,15 +219,15 @@ export class Inbound {
   /** Completes the first `count` pending acknowledgements. */
   acknowledge(count: number): void {
     const { progress, onAcknowledged } = this.#options
-    const done = this.#pendingAcks.splice(0, count)
-    for (const { through, coversWholeFeed } of done) {
+    const completedAcks = this.#pendingAcks.splice(0, count)
+    for (const { through, coversWholeFeed } of completedAcks) {
       if (coversWholeFeed) progress.advance(this.feed, through)
       else progress.recordScan(this.feed, through)
     }
-    for (const { holds } of done) for (const [feed, through] of holds) progress.advance(feed, through)
+    for (const { holds } of completedAcks) for (const [feed, through] of holds) progress.advance(feed, through)
     onAcknowledged(
-      done.some(({ isUrgent }) => isUrgent),
-      done.at(-1)?.coversWholeFeed === true,
+      completedAcks.some(({ isUrgent }) => isUrgent),
+      completedAcks.at(-1)?.coversWholeFeed === true,
     )
   }
 
@@ -239,10 +237,7 @@ export class Inbound {
     this.#options.settleAcks()
   }
 
-  /**
-   * Handles the head and vector in a peer's heartbeat. If we have its feed up to that head, we also have everything
-   * that its vector covers.
-   */
+  /** Handles a heartbeat. If we have the peer's feed up to its `head`, we also have all that its `vector` covers. */
   receivedHead(head: number, vector: readonly VectorEntry[]): void {
     const { progress } = this.#options
     if (this.#pendingAcks.length === 0 && this.#receivedThrough >= head) {
@@ -264,7 +259,7 @@ export class Inbound {
 
 const bytesOf = ({ items }: Segment): number => items.reduce((sum, { length }) => sum + length, 0)
 
-const pendingAckOf = (through: number, { mode }: Segment, more: Partial<PendingAck> = {}): PendingAck => ({
+const pendingAckOf = (through: number, { mode }: Segment, overrides: Partial<PendingAck> = {}): PendingAck => ({
   through,
   unwrittenSegments: 1,
   needs: new Map(),
@@ -273,10 +268,10 @@ const pendingAckOf = (through: number, { mode }: Segment, more: Partial<PendingA
   // Catch-ups wait for acks too, because the amount of unacknowledged data is limited.
   isUrgent: mode !== 'live',
   coversWholeFeed: true,
-  ...more,
+  ...overrides,
 })
 
-/** Splits an acknowledgement before each entry with needs, so that the earlier entries need not wait for them. */
+/** Splits an ack before each left-out entry, so that the earlier entries need not wait for that entry's feed. */
 const splitAtNeeds = (segment: Segment, segmentAck: PendingAck): PendingAck[] => {
   const acks: PendingAck[] = []
   let needs = new Map<FeedId, number>()
@@ -287,22 +282,21 @@ const splitAtNeeds = (segment: Segment, segmentAck: PendingAck): PendingAck[] =>
   return [...acks, { ...segmentAck, needs }]
 }
 
-/** Merges `next` into `last`. */
-const mergeAcks = (lastAck: PendingAck, next: PendingAck): void => {
-  lastAck.through = Math.max(lastAck.through, next.through)
-  lastAck.unwrittenSegments += next.unwrittenSegments
-  lastAck.coversWholeFeed = next.coversWholeFeed
-  lastAck.isUrgent ||= next.isUrgent
-  raiseAll(lastAck.needs, entriesOf(next.needs))
-  raiseAll(lastAck.holds, entriesOf(next.holds))
-  for (const key of next.missingRecords) lastAck.missingRecords.add(key)
+const mergeAcks = (lastAck: PendingAck, nextAck: PendingAck): void => {
+  lastAck.through = Math.max(lastAck.through, nextAck.through)
+  lastAck.unwrittenSegments += nextAck.unwrittenSegments
+  lastAck.coversWholeFeed = nextAck.coversWholeFeed
+  lastAck.isUrgent ||= nextAck.isUrgent
+  raiseVector(lastAck.needs, entriesOf(nextAck.needs))
+  raiseVector(lastAck.holds, entriesOf(nextAck.holds))
+  for (const key of nextAck.missingRecords) lastAck.missingRecords.add(key)
 }
 
 const entriesOf = (vector: ReadonlyMap<FeedId, number>): VectorEntry[] =>
   [...vector].map(([feed, through]) => ({ feed, through }))
 
-const raiseAll = (vector: Map<FeedId, number>, more: readonly VectorEntry[]): Map<FeedId, number> => {
-  for (const { feed, through } of more) vector.set(feed, Math.max(vector.get(feed) ?? 0, through))
+const raiseVector = (vector: Map<FeedId, number>, entries: readonly VectorEntry[]): Map<FeedId, number> => {
+  for (const { feed, through } of entries) vector.set(feed, Math.max(vector.get(feed) ?? 0, through))
   return vector
 }
 
@@ -310,7 +304,8 @@ const raiseAll = (vector: Map<FeedId, number>, more: readonly VectorEntry[]): Ma
 const isWritten = ({ unwrittenSegments, missingRecords }: PendingAck): boolean =>
   unwrittenSegments === 0 && missingRecords.size === 0
 
-const unmetNeed = (
+/** Returns a feed of which the ack needs more than we have. `assumed` counts as if we had it. */
+const findUnmetNeed = (
   { needs }: PendingAck,
   progress: ReplicationProgress,
   assumed: ReadonlyMap<FeedId, number> = new Map(),
@@ -321,13 +316,13 @@ const unmetNeed = (
 }
 
 /**
- * Completes all possible acknowledgements on all links together: the largest set whose needs are either met already or
- * met by the set itself.
+ * Completes all possible acks on all links together.
  *
- * Links cannot be settled one by one. Two peers may each leave out entries that we get from the other, so each feed can
- * need a part of the other. Together they are complete, because an entry is left out only if it came from the named
- * feed and was there earlier, and this chain ends at a peer that sent it. Only entries sent over a link count: `holds`
- * is derived from the segment, so it cannot satisfy the segment's own needs.
+ * Links cannot be settled one by one: `us` may leave out a write from `ap` while `ap` leaves out one from `us`, so each
+ * ack needs the other. Together they are complete, because every left-out entry was in the named feed earlier, and that
+ * chain ends at a peer that did send it. So the loop assumes that all written acks complete, drops those whose needs
+ * are unmet even then, and repeats until nothing changes. It does not assume an ack's `holds`, which derive from the
+ * same segment and so cannot meet its needs.
  */
 export const settleAcknowledgements = (inbounds: readonly Inbound[]): void => {
   const links = inbounds.map((inbound) => ({ inbound, ready: inbound.writtenAcks, count: 0 }))
@@ -341,9 +336,11 @@ export const settleAcknowledgements = (inbounds: readonly Inbound[]): void => {
         if (coversWholeFeed) assume(inbound.feed, through)
     for (const link of links) {
       const { progress } = link.inbound
-      const unmet = link.ready.slice(0, link.count).findIndex((ack) => unmetNeed(ack, progress, assumed) !== undefined)
-      if (unmet < 0) continue
-      link.count = unmet
+      const firstUnmet = link.ready
+        .slice(0, link.count)
+        .findIndex((ack) => findUnmetNeed(ack, progress, assumed) !== undefined)
+      if (firstUnmet < 0) continue
+      link.count = firstUnmet
       isStable = false
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Merges the data that peers send into the store: the items of their feeds (deltas, renewals and whole records), and
- * the records that they supply for repairs.
+ * Merges the data that peers send into the store: the *items* of their streams of writes (each a delta, a renewal or a
+ * whole record), and the records that they supply for repairs. `Inbound` and `RecordRepair` call it.
  */
 import type {
   Decision,
@@ -66,7 +66,7 @@ export const recordOf = (reading: Reading): SessionRecord | undefined =>
 
 export class Intake {
   readonly #options: IntakeOptions
-  /** Idle deadlines whose chosen timeout was replaced by the merges in progress. */
+  /** The previous idle deadlines of the sessions whose app-chosen timeout the current merges have overwritten. */
   readonly #overwrittenDeadlines = new Map<SessionKey, IdleDeadline>()
 
   constructor(options: IntakeOptions) {
@@ -80,8 +80,8 @@ export class Intake {
 
   /**
    * Commits the items of a segment. All are validated before the first is committed, so a malformed one changes
-   * nothing. Refused items are skipped but count as received; digests later find the difference and fetch the record
-   * once it is acceptable.
+   * nothing. An item that is too large or too far in the future is skipped, but counts as received: anti-entropy
+   * (`Digests`) fetches the record later.
    * @throws FRAME_INVALID, CHANGE_INVALID, RECORD_INVALID, STORE_FAILED
    */
   applyItems(received: ReceivedItems): MaybePromise<AppliedItems> {
@@ -98,27 +98,27 @@ export class Intake {
   ) {
     const { store } = this.#options
     const context = this.#context
-    /** The records that earlier items have changed. */
     const changedRecords = new Map<SessionKey, SessionRecord>()
     const missingRecords = new Set<SessionKey>()
     const writes = new Set<Promise<void>>()
     const accepted: DecidedItem[] = []
     let refusedCount = 0
-    for (let at = 0; at < items.length; at++) {
-      const item = items[at]!
+    // First decide on all items, which throws for a malformed one. An item sees the results of the earlier ones.
+    for (let index = 0; index < items.length; index++) {
+      const item = items[index]!
       const { key } = item
-      const reading = changedRecords.has(key) ? undefined : readings[at]!
+      const reading = changedRecords.has(key) ? undefined : readings[index]!
       const before = reading ? recordOf(reading) : changedRecords.get(key)
       const decision = applyItem(before, item, context)
       if (decision.isMissing) missingRecords.add(key)
       if (decision.isRefused) refusedCount++
-      if (decision.next) accepted.push({ key, decision, reading, bytes: encoded[at]! })
+      if (decision.next) accepted.push({ key, decision, reading, bytes: encoded[index]! })
       // A duplicate item may have just arrived over another link, so wait until that copy is in the journal.
       const written = decision.next === undefined && store.whenJournaled(key)
       if (written) writes.add(written)
       if (decision.next) changedRecords.set(key, decision.next)
     }
-    if (refusedCount > 0) this.#reportRefused(region, refusedCount)
+    if (refusedCount > 0) this.#reportRefusedItems(region, refusedCount)
     for (const { key, decision, reading, bytes } of accepted) {
       // An earlier item changed this record. That commit is still pending, so the read is synchronous.
       const current = reading ?? (store.read(key) as Reading)
@@ -132,8 +132,7 @@ export class Intake {
     return { writes: [...writes], missingRecords: [...missingRecords] }
   }
 
-  /** Reports that invalid items of a peer were ignored. */
-  #reportRefused(region: string, count: number): void {
+  #reportRefusedItems(region: string, count: number): void {
     this.#options.totals.refusedItems += count
     const text = `${region} sent ${count} sessions that were stamped more than a day ahead of the local clock, or are larger than limits.maxRecordBytes. The replica ignored them`
     this.#options.onError(new SojournError('ITEM_REFUSED', text))
@@ -147,6 +146,7 @@ export class Intake {
   ): Promise<void> | undefined {
     const { store, actors, conflicts } = this.#options
     const { next } = decision
+    // A record that was missing here may return without some of our changes, so our actor in it must not write again.
     if (reading.state !== 'held' && next?.kind === 'live') actors.retireActorIn(key, frontierOf(next).seen.keys())
     const before = recordOf(reading)
     if (before?.kind === 'live' && next?.kind === 'live' && restoreIdleTimeout(before.idle, next.idle, store.actor))
@@ -156,19 +156,17 @@ export class Intake {
     return committed.done
   }
 
-  /**
-   * Restores the idle timeouts that an app chose here, and that a peer's concurrent renewals overwrote.
-   * Returns the pending writes.
-   */
+  /** Restores the app-chosen idle timeouts that a peer's concurrent renewals overwrote. Returns the pending writes. */
   #restoreChosenTimeouts(): Promise<void>[] {
     const { store } = this.#options
-    const replaced = [...this.#overwrittenDeadlines]
+    const overwritten = [...this.#overwrittenDeadlines]
     this.#overwrittenDeadlines.clear()
-    return replaced.flatMap(([key, before]) => {
+    return overwritten.flatMap(([key, before]) => {
       const reading = store.read(key) as Reading
       const record = recordOf(reading)
       const deadline = record?.kind === 'live' && restoreIdleTimeout(before, record.idle, store.actor)
       if (!deadline) return []
+      // `lease` is the item type of a renewal.
       const decision = applyItem(record, { type: 'lease', key, idle: deadline }, this.#context)
       return store.commitDecision(key, reading, decision, { isAdmitted: true }).done ?? []
     })
@@ -187,8 +185,8 @@ export class Intake {
     await store.load(keys, (readings) => {
       const context = this.#context
       const mergedKeys = new Set<SessionKey>()
-      for (const [at, { key, theirs }] of decoded.entries()) {
-        const reading = mergedKeys.has(key) ? (store.read(key) as Reading) : readings[at]!
+      for (const [index, { key, theirs }] of decoded.entries()) {
+        const reading = mergedKeys.has(key) ? (store.read(key) as Reading) : readings[index]!
         const decision = applyRecord(recordOf(reading), theirs, context)
         if (decision.isRefused) refusedCount++
         if (decision.next === undefined) continue
@@ -197,7 +195,7 @@ export class Intake {
       }
       this.#restoreChosenTimeouts()
     })
-    if (refusedCount > 0) this.#reportRefused(region, refusedCount)
+    if (refusedCount > 0) this.#reportRefusedItems(region, refusedCount)
     await Promise.all(keys.map((key) => store.whenJournaled(key)))
     await store.whenWritable()
   }

@@ -1,4 +1,7 @@
-/** The interface through which a link uses the rest of its replica, and the other links. */
+/**
+ * The interface through which a link uses the rest of its replica, and the other links. A *feed* is the numbered writes
+ * of one run of a store.
+ */
 import type { FeedId, Limits } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Digests } from '../agreement/digests.js'
@@ -23,7 +26,7 @@ export interface LinkHost<Link> {
   readonly heartbeatMs: number
   readonly linkTimeoutMs: number
   readonly maxClockSkewMs: number
-  /** Returns the feeds that we receive directly, except those of stalled peers. */
+  /** Returns the feeds that we receive over our own links, except those of stalled peers. */
   directFeeds(): readonly FeedId[]
   /** Returns false if another process may have taken over this shard. */
   isOwner(): boolean
@@ -31,7 +34,7 @@ export interface LinkHost<Link> {
   hasWaitingWrites(): boolean
   /** Returns true if a write waits for the acknowledgement of a commit in this range. */
   isAwaitingRange(after: number, through: number): boolean
-  /** Called when a link has received news about the progress of other regions. */
+  /** Called when a link has learned that a region has replicated more, which the other links may have to relay. */
   onPeerProgress(from: Link): void
   /** Completes all possible acknowledgements on all links. */
   settleAcks(): void

@@ -1,7 +1,7 @@
 /**
- * An established link to one peer. Each side sends its *feed* (its writes in order) through `Outbound`, and receives
- * the other's through `Inbound`. This file connects the two, sends heartbeats, and dispatches all other messages:
- * acknowledgements, quorum reads, repairs and digests.
+ * An established link to one peer. Each side sends its *feed* (its writes, numbered by sequence) through `Outbound`,
+ * and receives the peer's through `Inbound`. This file connects the two, sends heartbeats, and dispatches all other
+ * messages. The *head* of a feed is its last sequence, and a *vector* says how far a region has each feed.
  */
 import type { Connection, FeedId, Timer } from '@sojourn/core/internal'
 import { andThen, isSojournError, resumeFrom, SojournError } from '@sojourn/core/internal'
@@ -22,26 +22,24 @@ import { Inbound } from './inbound.js'
 import type { AppliedItems } from './intake.js'
 import type { LinkHost } from './link-host.js'
 import { Outbound } from './outbound.js'
-import { Acknowledgements } from './replication-progress.js'
+import { AckReporter } from './replication-progress.js'
 import { SocketCapacity } from './socket-capacity.js'
 
 /** The reason for closing the links of a replica that may have lost its shard. */
 export const LEASE_LAPSED = 'the process cannot renew its lease in the database'
 
-/** An authenticated connection to a peer. */
 export class Link {
   readonly peer: Peer
   /** True if this side opened the connection. */
   readonly dialed: boolean
-  /** The agreed protocol version and capabilities. */
   readonly #agreement: Agreement
   readonly #host: LinkHost<Link>
   readonly #connection: Connection
   readonly #outbound: Outbound
   readonly inbound: Inbound
   /** The sequence through which the peer had our feed, according to its hello. */
-  readonly #peerResumesFrom: number
-  readonly #acks: Acknowledgements
+  readonly #peerResumeSequence: number
+  readonly #acks: AckReporter
   readonly #capacity: SocketCapacity
   #heartbeatTimer: Timer | undefined
   readonly heartbeat: LinkHeartbeat
@@ -49,7 +47,7 @@ export class Link {
   #peerHead: number | undefined
   /** The head in the peer's first heartbeat. The latest head would never be reached while the peer keeps writing. */
   #catchUpTarget = Number.POSITIVE_INFINITY
-  #closed = false
+  #isClosed = false
   #closeError: SojournError | undefined
 
   /** @param helloAgeMs the maximum age of the peer's hello */
@@ -64,10 +62,11 @@ export class Link {
     this.heartbeat.checkSkew(hello, helloAgeMs)
     const { store, progress, limits, clock } = host
     progress.recordHello(peer.region, hello.feed, hello.vector)
+    // If the peer has restarted, its new feed continues its earlier ones (`lineage`), so our progress carries over.
     const from = resumeFrom(progress.vector, hello.feed, hello.lineage)
     progress.advance(hello.feed, from)
     progress.retireFeeds(peer.region, hello.feed, hello.lineage)
-    this.#acks = new Acknowledgements({
+    this.#acks = new AckReporter({
       peer: this.peer,
       progress,
       directFeeds: () => host.directFeeds(),
@@ -100,8 +99,8 @@ export class Link {
       },
       onError: (error) => this.#fail(error),
     })
-    const theirVector = new Map(hello.vector.map(({ feed, through }) => [feed, through]))
-    this.#peerResumesFrom = resumeFrom(theirVector, store.actor, store.lineage)
+    const peerVector = new Map(hello.vector.map(({ feed, through }) => [feed, through]))
+    this.#peerResumeSequence = resumeFrom(peerVector, store.actor, store.lineage)
     this.#outbound = new Outbound({
       frameCache: host.frameCache,
       connection,
@@ -110,7 +109,7 @@ export class Link {
       progress,
       limits,
       clock,
-      from: this.#peerResumesFrom,
+      from: this.#peerResumeSequence,
       scannedThrough: Math.min(hello.scanned.find(({ feed }) => feed === store.actor)?.through ?? 0, store.committed),
       hasWaitingWrites: () => host.hasWaitingWrites(),
       isAwaitingRange: (after, through) => host.isAwaitingRange(after, through),
@@ -122,12 +121,12 @@ export class Link {
   get status() {
     const { store, progress, clock } = this.#host
     const unacked = this.#outbound.unacked
-    const since =
+    const oldestUnackedAt =
       unacked > 0 ? store.tail.firstCommitTimeAfter(progress.ackedBy(this.peer.feed, store.actor)) : undefined
     return {
       state: this.#outbound.state,
       unacked,
-      lagMs: since === undefined ? 0 : Math.max(0, clock.monotonic() - since),
+      lagMs: oldestUnackedAt === undefined ? 0 : Math.max(0, clock.monotonic() - oldestUnackedAt),
       rttMs: this.heartbeat.rttMs,
       skewMs: this.heartbeat.skewMs,
       bufferedBytes: this.#connection.bufferedBytes,
@@ -145,7 +144,7 @@ export class Link {
   }
 
   get isClosed(): boolean {
-    return this.#closed
+    return this.#isClosed
   }
 
   get isLive(): boolean {
@@ -157,7 +156,7 @@ export class Link {
     return this.#host.progress.through(this.peer.feed) >= this.#catchUpTarget
   }
 
-  /** Everything up to this sequence was sent. */
+  /** Our feed was sent, or left out, up to this sequence. */
   get position(): number {
     return this.#outbound.position
   }
@@ -171,7 +170,7 @@ export class Link {
       region: this.peer.region,
       holder: this.peer.feed,
       feed: store.actor,
-      through: this.#peerResumesFrom,
+      through: this.#peerResumeSequence,
     })
     // Pass on the peer's progress on other feeds, which the constructor recorded.
     this.#host.onPeerProgress(this)
@@ -189,7 +188,7 @@ export class Link {
 
   /** Sends a response or notification. A peer that requests more than it reads is disconnected. */
   send(message: Message): void {
-    if (this.#closed) return
+    if (this.#isClosed) return
     const { maxBufferedBytes, maxFrameBytes } = this.#host.limits
     const limit = maxBufferedBytes + maxFrameBytes
     if (this.#connection.bufferedBytes > limit)
@@ -197,7 +196,6 @@ export class Link {
     else this.#connection.send(encodeMessage(message))
   }
 
-  /** True if the socket's send buffer is below its limit. */
   get hasCapacity(): boolean {
     return this.#capacity.hasCapacity
   }
@@ -231,7 +229,8 @@ export class Link {
         this.#outbound.resume(Math.min(message.from, host.store.committed), message.epoch)
         break
       case 'ask':
-        // Do not respond if we may have lost the shard. The peer asks again when the next owner has linked.
+        // `ask` requests our copy of a record, and `tell` is the response. If we may have lost the shard, we stay
+        // silent, and the peer asks again when the next owner has linked.
         this.#sendWhenReady(host.repair.answer(message).then((reply) => (host.isOwner() ? reply : undefined)))
         break
       case 'tell':
@@ -271,7 +270,7 @@ export class Link {
 
   #handleAcks(holdings: Acks['holdings']): void {
     const { progress } = this.#host
-    const advanced = holdings.filter((holding) => progress.recordProgress(holding))
+    const advanced = holdings.filter((report) => progress.recordProgress(report))
     if (advanced.length > 0) this.#host.onPeerProgress(this)
     this.#outbound.handleAck(progress.ackedBy(this.peer.feed, this.#host.store.actor))
   }
@@ -284,9 +283,7 @@ export class Link {
     )
   }
 
-  /**
-   * Delays the acknowledgement until no process of this region caches an older copy, because a write may be a logout.
-   */
+  /** Delays the ack until no process of this region caches an older copy, because the write may be a logout. */
   #afterCacheInvalidation(applied: AppliedItems): AppliedItems {
     const { copiesEnded } = this.#host
     if (copiesEnded === undefined) return applied
@@ -309,7 +306,7 @@ export class Link {
     for await (const message of messages) {
       this.send(message)
       await this.#capacity.wait()
-      if (this.#closed) return
+      if (this.#isClosed) return
     }
   }
 
@@ -332,23 +329,23 @@ export class Link {
   }
 
   /**
-   * Called when the set of linked feeds has changed.
-   * @param mayHaveLostEntries true if entries that this peer left out may now never arrive
+   * Called when another link has opened, closed or stalled, which changes the feeds that we receive directly.
+   * @param mayHaveLostEntries true if this peer left out entries that were due over a link that is gone or stalled
    */
   linksChanged(mayHaveLostEntries: boolean): void {
-    // Acknowledgements that can no longer be sent directly must be relayed by this peer.
+    // This peer must relay our acks to the regions that we cannot reach directly.
     this.#acks.scheduleReport(false)
     if (mayHaveLostEntries) this.inbound.restart()
     else this.sendHeartbeat()
   }
 
-  #setDirectFeeds(linked: readonly FeedId[]): void {
-    this.peer.directFeeds = new Set([this.peer.feed, ...linked])
+  #setDirectFeeds(linkedFeeds: readonly FeedId[]): void {
+    this.peer.directFeeds = new Set([this.peer.feed, ...linkedFeeds])
   }
 
   #heartbeatTick(): void {
     const { clock, heartbeatMs, linkTimeoutMs } = this.#host
-    if (this.#closed) return
+    if (this.#isClosed) return
     if (this.heartbeat.isSilent())
       this.close(new SojournError('LINK_TIMEOUT', `the peer was silent for ${linkTimeoutMs} ms`))
     else if (!this.#host.isOwner()) this.close(new SojournError('LINK_CLOSED', LEASE_LAPSED))
@@ -401,7 +398,7 @@ export class Link {
   }
 
   close(error: SojournError): void {
-    if (this.#closed) return
+    if (this.#isClosed) return
     this.#closeError = error
     this.stop()
     this.#connection.close(error.message)
@@ -414,7 +411,7 @@ export class Link {
 
   /** Called when the connection is closed or about to be. */
   stop(): void {
-    this.#closed = true
+    this.#isClosed = true
     this.#outbound.close()
     this.inbound.close()
     this.#acks.close()

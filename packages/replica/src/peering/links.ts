@@ -1,13 +1,13 @@
 /**
- * Manages a replica's links to the other regions: it listens, dials, authenticates, and keeps at most one link for each
- * region, whichever side dialed.
+ * Manages a replica's links to the other regions. It listens and dials, wraps each connection in a `PendingLink` for
+ * the handshake, and then registers the resulting `Link`. It keeps at most one link per region, whichever side dialed.
  */
 import type { Connection, ConnectionHandler, FeedId, Listener, Random, Transport } from '@sojourn/core/internal'
 import { messageOf, parseError, quoted, SojournError } from '@sojourn/core/internal'
 import type { Hello, LinkFailure, ProtocolOffer } from '@sojourn/wire'
 import { SplitGate, type SplitGateOptions } from '../moving/split-gate.js'
 import { Dialers } from './dialers.js'
-import { DuplicateRegions } from './duplicate-regions.js'
+import { DuplicateRegionDetector } from './duplicate-regions.js'
 import { FirstLinks } from './first-links.js'
 import { FormatGate, type FormatGateOptions } from './format-gate.js'
 import { type AuthenticatedPeer, Handshake } from './handshake.js'
@@ -17,7 +17,7 @@ import { type LinkChange, type LinkFailures, LinkHistory, type Traffic } from '.
 import type { LinkHost } from './link-host.js'
 import { type ConnectionEnd, PendingLink } from './pending-link.js'
 import { type OptionHashes, SharedOptions } from './shared-options.js'
-import { Stalls } from './stalls.js'
+import { StallDetector } from './stalls.js'
 import type { Succession } from './succession.js'
 
 export interface LinksOptions
@@ -28,7 +28,6 @@ export interface LinksOptions
   readonly peers: ReadonlyMap<string, string | null>
   readonly secret: string
   readonly acceptedSecret: string | undefined
-  /** The protocol versions of this side. */
   readonly protocolOffer: ProtocolOffer
   readonly sharedOptions: OptionHashes
   readonly random: Random
@@ -54,20 +53,19 @@ export interface LinksOptions
   readonly onChange: (change: LinkChange) => void
 }
 
-/** Strips the error code from a close reason. */
-const withoutCode = (why: string): string => {
+const withoutErrorCode = (why: string): string => {
   const error = parseError(why)
   return error ? messageOf(error) : why
 }
 
 /** A link that has lasted this long counts as steady, and is redialed without backoff. */
-const STEADY_MS = 100
+const STEADY_LINK_MS = 100
 
 /**
  * A link that has lasted this long shows that the peer accepts us. A peer that is linked with another process of our
  * region may accept us briefly, until that process reconnects.
  */
-const ACCEPTED_MS = 2_000
+const ACCEPTED_LINK_MS = 2_000
 
 export class Links {
   readonly #options: LinksOptions
@@ -75,16 +73,16 @@ export class Links {
   readonly #links = new Map<string, Link>()
   readonly #dialers: Dialers
   readonly #history = new LinkHistory()
-  readonly #duplicates: DuplicateRegions
-  readonly #stalls: Stalls
+  readonly #duplicates: DuplicateRegionDetector
+  readonly #stalls: StallDetector
   readonly firstLinks: FirstLinks
   readonly format: FormatGate
   readonly split: SplitGate
   /** Unauthenticated connections, oldest first. */
-  readonly #pending = new Set<PendingLink>()
+  readonly #pendingLinks = new Set<PendingLink>()
   #listener: Listener | undefined
-  #isolated = false
-  #closed = false
+  #isIsolated = false
+  #isClosed = false
 
   constructor(options: LinksOptions) {
     this.#options = options
@@ -102,8 +100,8 @@ export class Links {
         this.#stalls.watchBlockedAcks()
       },
       onFullyReceived: (link) => this.#stalls.onFullyReceived(link),
-      onPeerProgress: (from) => {
-        for (const link of this.#links.values()) if (link !== from) link.relayProgress()
+      onPeerProgress: (source) => {
+        for (const link of this.#links.values()) if (link !== source) link.relayProgress()
       },
       onStateChange: (link, state) => {
         if (this.#links.get(link.peer.region) === link) {
@@ -112,7 +110,7 @@ export class Links {
         }
       },
     }
-    this.#stalls = new Stalls({
+    this.#stalls = new StallDetector({
       clock: options.host.clock,
       minStallMs: options.host.linkTimeoutMs,
       links: () => this.#links.values(),
@@ -120,7 +118,7 @@ export class Links {
     const { clock, heartbeatMs, linkTimeoutMs, limits } = options.host
     const linkCount = () => this.#links.size
     this.firstLinks = new FirstLinks({ clock, linkCount, linkTimeoutMs, maxWaiting: limits.maxPendingQuorums })
-    this.#duplicates = new DuplicateRegions({ clock, heartbeatMs })
+    this.#duplicates = new DuplicateRegionDetector({ clock, heartbeatMs })
     const { random, transport, maxReconnectDelayMs } = options
     this.#dialers = new Dialers({
       clock,
@@ -128,7 +126,7 @@ export class Links {
       transport,
       transportOptions: this.#transportOptions,
       maxReconnectDelayMs,
-      shouldDial: (region) => !this.#closed && !this.#isolated && !this.#links.has(region),
+      shouldDial: (region) => !this.#isClosed && !this.#isIsolated && !this.#links.has(region),
       isOwner: () => options.host.isOwner(),
       handleConnection: (connection, region) => this.#handleConnection(connection, region),
     })
@@ -142,7 +140,6 @@ export class Links {
     this.#dialers.dial(region)
   }
 
-  /** Removes a region. */
   remove(region: string): void {
     this.#dropDialer(region)
     this.#history.forget(region)
@@ -156,7 +153,7 @@ export class Links {
     if (connection && !this.#links.has(region)) connection.close('LINK_REGION: the address changed')
   }
 
-  /** The feeds that are received directly, so that others need not relay them. */
+  /** The feeds (streams of writes) that arrive over our own links, so that other peers need not relay them. */
   get directFeeds(): FeedId[] {
     return [...this.#links.values()].filter((link) => !this.#stalls.isStalled(link)).map((link) => link.peer.feed)
   }
@@ -171,7 +168,7 @@ export class Links {
 
   /** The incoming connections that have not authenticated yet. */
   get #unauthenticatedIncoming(): PendingLink[] {
-    return [...this.#pending].filter(({ isIncoming }) => isIncoming)
+    return [...this.#pendingLinks].filter(({ isIncoming }) => isIncoming)
   }
 
   get address(): Listener['address'] | undefined {
@@ -188,13 +185,13 @@ export class Links {
   }
 
   get isIsolated(): boolean {
-    return this.#isolated
+    return this.#isIsolated
   }
 
   /** Starts accepting links. @throws INVALID_OPTION if it cannot listen on the address */
-  async listen(at: { host: string; port: number }): Promise<void> {
+  async listen(address: { host: string; port: number }): Promise<void> {
     this.#listener = await this.#options.transport.listen(
-      at,
+      address,
       (connection) => this.#accept(connection),
       this.#transportOptions,
     )
@@ -215,7 +212,7 @@ export class Links {
   /** The peers that refuse us because they are linked with another process of this region. */
   get peersRefusingOurName(): string[] {
     return this.#history.peersRefusingOurName(
-      (region) => (this.#links.get(region)?.heartbeat.ageMs ?? 0) >= ACCEPTED_MS,
+      (region) => (this.#links.get(region)?.heartbeat.ageMs ?? 0) >= ACCEPTED_LINK_MS,
     )
   }
 
@@ -225,23 +222,23 @@ export class Links {
 
   /** Closes all links and refuses new ones until {@link rejoin}. */
   isolate(why = 'the region isolates itself'): void {
-    this.#isolated = true
+    this.#isIsolated = true
     this.#closeAll(new SojournError('LINK_CLOSED', why))
   }
 
   rejoin(): void {
-    this.#isolated = false
+    this.#isIsolated = false
     this.dialAll()
   }
 
-  #closeAll(why: SojournError): void {
+  #closeAll(error: SojournError): void {
     this.#dialers.reset()
-    for (const { connection } of this.#pending) connection.close(why.message)
-    for (const link of [...this.#links.values()]) link.close(why)
+    for (const { connection } of this.#pendingLinks) connection.close(error.message)
+    for (const link of [...this.#links.values()]) link.close(error)
   }
 
   async close(): Promise<void> {
-    this.#closed = true
+    this.#isClosed = true
     this.#stalls.close()
     this.format.close()
     this.#closeAll(new SojournError('LINK_CLOSED', 'the replica closes'))
@@ -252,7 +249,6 @@ export class Links {
     return this.#handleConnection(connection, undefined)
   }
 
-  /** Handles a connection from its first frame to its end. */
   #handleConnection(connection: Connection, dialedRegion: string | undefined): ConnectionHandler {
     const { clock, limits, linkTimeoutMs, onError } = this.#host
     const { succession } = this.#options
@@ -261,35 +257,35 @@ export class Links {
       dialedRegion,
       clock,
       timeoutMs: linkTimeoutMs,
-      createHandshake: (onReady) => this.#handshake(connection, dialedRegion, onReady),
+      createHandshake: (onReady) => this.#createHandshake(connection, dialedRegion, onReady),
       createLink: (peer, helloAgeMs) => {
         this.format.checkAgreement(peer.agreement)
         this.#resolveDuplicate(peer.region, peer.hello.feed)
         succession.recordHello(peer.region, peer.hello)
-        return this.#register(new Link(this.#host, this.#countingTraffic(connection, peer.region), peer, helloAgeMs))
+        return this.#register(new Link(this.#host, this.#withTrafficCount(connection, peer.region), peer, helloAgeMs))
       },
       onFrame: (region, bytes) => {
         this.#history.trafficWith(region).received += bytes
         succession.recordResponse(region)
       },
-      onHandshakeOver: (settled) => this.#pending.delete(settled),
+      onHandshakeOver: (finished) => this.#pendingLinks.delete(finished),
       onClosed: (link, end) => {
         if (link) this.#onLinkLost(link, end)
         else this.#onHandshakeFailed(end, dialedRegion !== undefined)
       },
       onError,
     })
-    this.#pending.add(pending)
+    this.#pendingLinks.add(pending)
     // Refuse on a later tick, because the handler is not attached to an incoming connection yet.
-    if (pending.isIncoming && (this.#isolated || !this.#host.isOwner()))
+    if (pending.isIncoming && (this.#isIsolated || !this.#host.isOwner()))
       clock.soon(() =>
-        pending.refuse(new SojournError('LINK_CLOSED', this.#isolated ? 'the region is isolated' : LEASE_LAPSED)),
+        pending.refuse(new SojournError('LINK_CLOSED', this.#isIsolated ? 'the region is isolated' : LEASE_LAPSED)),
       )
-    else if (this.#unauthenticatedIncoming.length > limits.maxHandshakes) this.#refuseOldest()
+    else if (this.#unauthenticatedIncoming.length > limits.maxHandshakes) this.#refuseOldestHandshake()
     return pending
   }
 
-  #handshake(
+  #createHandshake(
     connection: Connection,
     dialedRegion: string | undefined,
     onReady: (peer: AuthenticatedPeer) => void,
@@ -311,10 +307,8 @@ export class Links {
     })
   }
 
-  /**
-   * Evicts the oldest unauthenticated connection. It has had time to authenticate, and the newest may be a real peer.
-   */
-  #refuseOldest(): void {
+  /** Evicts the oldest unauthenticated connection: it has had its chance, while the newest may be a real peer. */
+  #refuseOldestHandshake(): void {
     this.#unauthenticatedIncoming[0]?.refuse(
       new SojournError('OVERLOADED', 'too many handshakes at a time (limits.maxHandshakes)'),
     )
@@ -323,14 +317,17 @@ export class Links {
   /** Called when a connection ended before it became a link. */
   #onHandshakeFailed({ region, code, fault, why }: ConnectionEnd, isDialed: boolean): void {
     // These failures are expected after closing, isolating, or changing an address.
-    if (isDialed && (this.#closed || this.#isolated || !this.#dialers.has(region))) return
+    if (isDialed && (this.#isClosed || this.#isIsolated || !this.#dialers.has(region))) return
+    // Not a failure: both sides dialed at once, or the process behind an existing link is still being probed.
     if (code === 'LINK_DUPLICATE') return
     const failureCode = code ?? (isDialed ? 'LINK_UNREACHABLE' : undefined)
     if (failureCode === undefined || (failureCode === 'LINK_CLOSED' && !isDialed)) return
-    // Report it only once, because every further dial fails in the same way.
+    // Emit a fault for differing options only once, because every further dial fails in the same way.
     const isRepeated = this.#history.failuresOf(region).lastError?.code === failureCode
     if (failureCode === 'OPTIONS_DIFFER' && this.split.shouldReportRefusal(region, isRepeated))
-      this.#host.onError(new SojournError(failureCode, `no link with ${quoted(region)}, because ${withoutCode(why)}`))
+      this.#host.onError(
+        new SojournError(failureCode, `no link with ${quoted(region)}, because ${withoutErrorCode(why)}`),
+      )
     const failure = this.#recordFailure({ region, code: failureCode, fault, why })
     this.#options.onChange({
       region,
@@ -346,7 +343,7 @@ export class Links {
     return failure
   }
 
-  #countingTraffic(connection: Connection, region: string): Connection {
+  #withTrafficCount(connection: Connection, region: string): Connection {
     return {
       send: (frame) => {
         this.#history.trafficWith(region).sent += frame.length
@@ -359,10 +356,7 @@ export class Links {
     }
   }
 
-  /**
-   * Handles a second process of a region. See {@link DuplicateRegions.resolveDuplicate}.
-   * @throws LINK_REGION_TAKEN, LINK_DUPLICATE
-   */
+  /** Keeps out a second process that uses a peer's region name. @throws LINK_REGION_TAKEN, LINK_DUPLICATE */
   #resolveDuplicate(region: string, feed: FeedId): void {
     const current = this.#links.get(region)
     const duplicateError = current && this.#duplicates.resolveDuplicate(current, feed)
@@ -384,8 +378,8 @@ export class Links {
     const current = this.#links.get(region)
     if (current) {
       const isSimultaneousDial = current.peer.feed === link.peer.feed && current.dialed !== link.dialed
-      const shouldDial = this.#options.region < region
-      if (isSimultaneousDial && link.dialed !== shouldDial)
+      const isPreferredDialer = this.#options.region < region
+      if (isSimultaneousDial && link.dialed !== isPreferredDialer)
         throw new SojournError('LINK_DUPLICATE', `a link with ${quoted(region)} is open already`)
       current.close(
         isSimultaneousDial
@@ -416,6 +410,6 @@ export class Links {
     this.#options.onChange({ region, state: 'down', ...(code && { code }), reason, why })
     // Keep the backoff for a link that fails at once, for example because of a full disk, or it would be redialed in a
     // tight loop.
-    this.#dialers.onLinkLost(region, link.heartbeat.ageMs >= STEADY_MS && code !== 'LINK_VERSION')
+    this.#dialers.onLinkLost(region, link.heartbeat.ageMs >= STEADY_LINK_MS && code !== 'LINK_VERSION')
   }
 }

@@ -1,25 +1,25 @@
 /**
- * The sending side of a link. It sends this replica's *feed* (its writes, numbered by sequence) to one peer: recent
- * commits as deltas from the journal's tail in memory, and older ones as whole records, by scanning the store.
+ * The sending side of a link. It sends this replica's *feed* (its writes, numbered by sequence) to one peer. Recent
+ * commits go out as deltas from the *tail*, the end of the journal that is kept in memory. A peer that is further
+ * behind gets whole records, from a *scan* of the store. `SegmentSender` packs both into frames, and leaves out the entries
+ * that the peer gets from another region.
  */
 import type { Clock, Connection, FeedId, Limits, Timer } from '@sojourn/core/internal'
 import { encodeItem, yieldToLoop } from '@sojourn/core/internal'
 import type { FeedCursor, RecordStore } from '@sojourn/store'
 import type { Peer } from './handshake.js'
 import type { ReplicationProgress } from './replication-progress.js'
-import { type FrameCache, Segments } from './segments.js'
+import { type FrameCache, SegmentSender } from './segments.js'
 
 /**
  * The minimum interval between segments. A quiet link sends at once; a busy one combines the commits of this interval,
  * which saves frames and batches at the peer, unless a write is waiting for its quorum.
  */
-const MIN_GAP_MS = 4
+const MIN_SEND_INTERVAL_MS = 4
 
-/** The delay before a failed scan is retried. */
 const SCAN_RETRY_MS = 1_000
 
-/** How many records are read before yielding to the event loop. */
-const ROWS_PER_TICK = 64
+const RECORDS_PER_TICK = 64
 
 export interface OutboundOptions {
   readonly frameCache: FrameCache
@@ -33,9 +33,8 @@ export interface OutboundOptions {
   readonly from: number
   /** The sequence that an earlier, interrupted scan has reached. */
   readonly scannedThrough: number
-  /** True if a write waits for acks. */
   readonly hasWaitingWrites: () => boolean
-  /** True if a write waits for a commit after `after` and up to `through`. */
+  /** Returns true if a write waits for the ack of a commit after `after` and up to `through`. */
   readonly isAwaitingRange: (after: number, through: number) => boolean
   /** Called when the link changes between sending new commits and reading the feed from the disk. */
   readonly onStateChange: (state: 'live' | 'lagging') => void
@@ -43,25 +42,25 @@ export interface OutboundOptions {
 }
 
 /**
- * The state of the sender. The journal's *tail* is its latest commits, which are kept in memory.
+ * The state of the sender.
  *
  *     behind ──▶ live                   the end of the feed is reached
- *     behind, live ──▶ scanning         the journal's tail does not reach back to the position
+ *     behind, live ──▶ scanning         the tail does not reach back to the position
  *     scanning ──▶ behind               the scan is complete, or the peer requested another position
  *     scanning ──▶ pausing ──▶ behind   the store could not be read
  *
- * `isPartial`: an incomplete scan has reached the position. A record that it has passed may have moved to a later
- * position, where the journal's tail has only a delta from a state that was not sent. So only another scan may
- * continue.
+ * `isPartial` means that an unfinished scan has brought us to the position, so only another scan may continue. A record
+ * that was written during the scan may have moved to a later sequence, where the tail has only a delta, and the peer
+ * never got the state to which that delta applies.
  */
-type State =
+type SenderState =
   | { readonly name: 'behind'; readonly isPartial: boolean }
   | { readonly name: 'live' }
-  | Scanning
+  | ScanningState
   | { readonly name: 'pausing'; readonly isPartial: boolean; readonly timer: Timer }
   | { readonly name: 'closed' }
 
-interface Scanning {
+interface ScanningState {
   readonly name: 'scanning'
   isPartial: boolean
   /** Set while the scan waits for capacity on the link. */
@@ -70,19 +69,19 @@ interface Scanning {
 
 export class Outbound {
   readonly #options: OutboundOptions
-  readonly #segments: Segments
-  #state: State
+  readonly #segments: SegmentSender
+  #state: SenderState
   /** Everything up to this sequence was sent, or left out because the peer gets it elsewhere. */
   #position: number
   #reportedState: 'live' | 'lagging' | undefined
   /** The monotonic time when deltas were last sent. */
-  #sentAt = Number.NEGATIVE_INFINITY
-  #gapTimer: Timer | undefined
+  #lastSentAt = Number.NEGATIVE_INFINITY
+  #batchTimer: Timer | undefined
 
   constructor(options: OutboundOptions) {
     this.#options = options
     this.#position = Math.max(options.from, options.scannedThrough)
-    this.#segments = new Segments({ ...options, from: this.#position })
+    this.#segments = new SegmentSender({ ...options, from: this.#position })
     this.#state = { name: 'behind', isPartial: options.scannedThrough > options.from }
   }
 
@@ -90,6 +89,7 @@ export class Outbound {
   get unacked(): number {
     const { store, progress, peer } = this.#options
     const acked = progress.ackedBy(peer.feed, store.actor)
+    // Once the peer has acknowledged the last segment, the entries that were left out after it do not count.
     return store.committed - (acked >= this.#segments.through ? Math.max(acked, this.#position) : acked)
   }
 
@@ -101,7 +101,7 @@ export class Outbound {
     return this.#reportedState === 'live' && this.#state.name !== 'closed' ? 'live' : 'lagging'
   }
 
-  /** Continues at the position that the peer requested. */
+  /** Continues at the position that the peer requested. Segments carry the new `epoch`, so it can ignore older ones. */
   resume(from: number, epoch: number): void {
     this.#position = from
     this.#segments.restart(from, epoch)
@@ -117,13 +117,12 @@ export class Outbound {
     if (epoch === this.#segments.epoch) this.handleAck(through)
   }
 
-  /** Called when the peer has acknowledged the feed through a sequence. */
   handleAck(through: number): void {
     this.#segments.handleAck(through)
     this.pump()
   }
 
-  /** Called when this replica has more of another region's feed. */
+  /** Called when this replica has more of another feed. If the peer has no link to it, an empty segment says so. */
   onFeedAdvanced(feed: FeedId): void {
     if (!this.#segments.onFeedAdvanced(feed)) return
     this.#options.clock.soon(() => {
@@ -134,12 +133,13 @@ export class Outbound {
   close(): void {
     const state = this.#state
     this.#state = { name: 'closed' }
-    this.#gapTimer?.cancel()
+    this.#batchTimer?.cancel()
     if (state.name === 'pausing') state.timer.cancel()
     if (state.name === 'scanning') state.wake?.()
   }
 
-  #isFull(): boolean {
+  /** Returns true if the socket's buffer or the unacknowledged data has reached its limit. */
+  #isWindowFull(): boolean {
     const { connection, limits } = this.#options
     return connection.bufferedBytes > limits.maxBufferedBytes || this.#segments.unackedBytes > limits.maxUnackedBytes
   }
@@ -149,25 +149,24 @@ export class Outbound {
     const { store } = this.#options
     for (;;) {
       const state = this.#state
-      if (state.name === 'scanning' && !this.#isFull()) state.wake?.()
+      if (state.name === 'scanning' && !this.#isWindowFull()) state.wake?.()
       if (state.name !== 'live' && state.name !== 'behind') return
       if (this.#position >= store.committed) {
         this.#onAllSent()
         return
       }
-      if (this.#isFull()) return
+      if (this.#isWindowFull()) return
       const isPartial = state.name === 'behind' && state.isPartial
       if (isPartial || !store.tail.covers(this.#position)) void this.#scan(isPartial)
-      else if (state.name === 'live' && this.#deferToCombine()) return
-      else this.#sendRecent()
+      else if (state.name === 'live' && this.#deferForBatching()) return
+      else this.#sendFromTail()
     }
   }
 
-  /** Called when everything was sent or left out. */
   #onAllSent(): void {
     if (this.#state.name === 'behind') this.#state = { name: 'live' }
     this.#reportState('live')
-    if (this.#isFull()) return
+    if (this.#isWindowFull()) return
     const { through, mustReportHolds } = this.#segments
     // Left-out entries are normally reported with the next segment, but at once if a write waits for the peer's ack.
     if (this.#position > through && this.#options.isAwaitingRange(through, this.#position))
@@ -181,25 +180,25 @@ export class Outbound {
     this.#options.onStateChange(state)
   }
 
-  /** Returns true if the next commits should wait briefly to be combined, and sets a timer that sends them. */
-  #deferToCombine(): boolean {
+  /** Returns true if the next commits should wait briefly to share a segment, and sets a timer that sends them. */
+  #deferForBatching(): boolean {
     const { clock, hasWaitingWrites } = this.#options
-    const waitMs = this.#sentAt + MIN_GAP_MS - clock.monotonic()
+    const waitMs = this.#lastSentAt + MIN_SEND_INTERVAL_MS - clock.monotonic()
     if (waitMs <= 0 || hasWaitingWrites()) return false
-    this.#gapTimer ??= clock.after(waitMs, () => {
-      this.#gapTimer = undefined
+    this.#batchTimer ??= clock.after(waitMs, () => {
+      this.#batchTimer = undefined
       this.pump()
     })
     return true
   }
 
-  #sendRecent(): void {
+  #sendFromTail(): void {
     const { store, limits, hasWaitingWrites, clock } = this.#options
     const segments = this.#segments
     const items: Uint8Array[] = []
     let bytes = 0
     let through = this.#position
-    this.#sentAt = clock.monotonic()
+    this.#lastSentAt = clock.monotonic()
     for (const commit of store.tail.after(this.#position)) {
       through = commit.sequence
       if (segments.tryLeaveOut(commit.sequence, commit.origin)) continue
@@ -209,7 +208,7 @@ export class Outbound {
       if (bytes >= limits.targetFrameBytes) break
     }
     this.#position = bytes >= limits.targetFrameBytes ? through : Math.max(through, store.committed)
-    // Left-out entries are reported with the next entry that is sent; see `pump`.
+    // If all entries were left out, send nothing. The next segment or heartbeat reports them.
     if (items.length > 0) segments.send(items, this.#position, hasWaitingWrites() ? 'prompt' : 'live')
   }
 
@@ -219,7 +218,7 @@ export class Outbound {
    */
   async #scan(isPartial: boolean): Promise<void> {
     const { store, onError, clock } = this.#options
-    const scan: Scanning = { name: 'scanning', isPartial, wake: undefined }
+    const scan: ScanningState = { name: 'scanning', isPartial, wake: undefined }
     this.#state = scan
     this.#reportState('lagging')
     const cursor = store.index.openFeed(this.#position)
@@ -235,7 +234,7 @@ export class Outbound {
     }
   }
 
-  #retryScanLater({ isPartial }: Scanning): void {
+  #retryScanLater({ isPartial }: ScanningState): void {
     // Rewind, because the records that were read since the last segment were not sent.
     this.#position = this.#segments.through
     const timer = this.#options.clock.after(SCAN_RETRY_MS, () => {
@@ -246,10 +245,10 @@ export class Outbound {
     this.#state = { name: 'pausing', isPartial, timer }
   }
 
-  async #sendScanned(scan: Scanning, cursor: FeedCursor): Promise<void> {
+  async #sendScanned(scan: ScanningState, cursor: FeedCursor): Promise<void> {
     const { store, limits, clock } = this.#options
     const segments = this.#segments
-    const start = segments.through
+    const startSequence = segments.through
     let items: Uint8Array[] = []
     let bytes = 0
     for (let count = 1; ; count++) {
@@ -258,7 +257,7 @@ export class Outbound {
       if (row === undefined) break
       scan.isPartial = true
       this.#position = Math.max(this.#position, row.sequence)
-      if (count % ROWS_PER_TICK === 0) await yieldToLoop(clock)
+      if (count % RECORDS_PER_TICK === 0) await yieldToLoop(clock)
       if (this.#state !== scan) return
       if (segments.tryLeaveOut(row.sequence, row.origin)) continue
       const reading = store.journaled(row.key)
@@ -274,15 +273,16 @@ export class Outbound {
       segments.send(items, row.sequence, 'catchup')
       items = []
       bytes = 0
-      if (this.#isFull()) await this.#waitForCapacity(scan)
+      if (this.#isWindowFull()) await this.#waitForCapacity(scan)
       if (this.#state !== scan) return
     }
     this.#position = Math.max(this.#position, store.committed)
     scan.isPartial = false
-    if (items.length > 0 || segments.through > start) segments.send(items, this.#position, 'caughtup')
+    // `caughtup` marks the end of the scan, after which the peer may acknowledge the feed.
+    if (items.length > 0 || segments.through > startSequence) segments.send(items, this.#position, 'caughtup')
   }
 
-  #waitForCapacity(scan: Scanning): Promise<void> {
+  #waitForCapacity(scan: ScanningState): Promise<void> {
     return new Promise((resolve) => {
       scan.wake = () => {
         scan.wake = undefined
@@ -291,10 +291,7 @@ export class Outbound {
     })
   }
 
-  /**
-   * Reports the entries that were left out since the last segment, so that the peer can acknowledge them. It is called
-   * with each heartbeat.
-   */
+  /** Called with each heartbeat. Reports the entries left out since the last segment, so that the peer can ack them. */
   flushLeftOut(): void {
     const state = this.#state
     const isStreaming = state.name === 'live' || (state.name === 'behind' && !state.isPartial)

@@ -7,10 +7,10 @@ import { isSojournError, parseError, SojournError } from '@sojourn/core/internal
 import type { AuthenticatedPeer, Handshake } from './handshake.js'
 import type { Link } from './link.js'
 
-/** How a connection ended. */
 export interface ConnectionEnd {
   readonly region: string
   readonly code?: ErrorCode | undefined
+  /** The kind of network failure, if the transport reported one. */
   readonly fault?: ConnectionFault | undefined
   readonly why: string
 }
@@ -20,7 +20,6 @@ export interface PendingLinkOptions {
   /** The dialed region; undefined for an incoming connection. */
   readonly dialedRegion: string | undefined
   readonly clock: Clock
-  /** The time limit for connecting and for the handshake. Milliseconds. */
   readonly timeoutMs: number
   readonly createHandshake: (onReady: (peer: AuthenticatedPeer) => void) => Handshake
   /**
@@ -38,13 +37,13 @@ export interface PendingLinkOptions {
 }
 
 /** `connecting` → `greeting` → `linked`. Each state can change to `refused`. */
-type State = 'connecting' | 'greeting' | 'linked' | 'refused'
+type ConnectionState = 'connecting' | 'greeting' | 'linked' | 'refused'
 
 export class PendingLink implements ConnectionHandler {
   readonly #options: PendingLinkOptions
   readonly #handshake: Handshake
   readonly #handshakeTimer: Timer
-  #state: State
+  #state: ConnectionState
   #link: Link | undefined
   #refusal: SojournError | undefined
 
@@ -71,7 +70,6 @@ export class PendingLink implements ConnectionHandler {
     return this.#options.connection
   }
 
-  /** True for an incoming connection. */
   get isIncoming(): boolean {
     return this.#options.dialedRegion === undefined
   }
@@ -102,7 +100,7 @@ export class PendingLink implements ConnectionHandler {
     this.#link?.drained()
   }
 
-  /** Closes the connection. */
+  /** Closes the connection because of `error`. */
   refuse(error: unknown): void {
     const isExpected = isSojournError(error)
     this.#refusal = isExpected ? error : new SojournError('FRAME_INVALID', String(error), { cause: error })
@@ -121,11 +119,11 @@ export class PendingLink implements ConnectionHandler {
     const isReasonTrusted = this.#link !== undefined || dialedRegion !== undefined
     const ownError = this.#refusal ?? this.#link?.closeError
     const code = ownError?.code ?? transportCode ?? (isReasonTrusted ? parseError(why)?.code : undefined)
-    const kind = ownError?.code === 'LINK_UNREACHABLE' ? 'timeout' : fault
+    const connectionFault = ownError?.code === 'LINK_UNREACHABLE' ? 'timeout' : fault
     onClosed(this.#link, {
       region: dialedRegion ?? this.#handshake.peerRegion,
       code,
-      fault: kind,
+      fault: connectionFault,
       why: ownError?.message ?? why,
     })
   }

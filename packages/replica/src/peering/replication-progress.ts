@@ -1,14 +1,16 @@
 /**
- * Tracks how far each region has replicated each *feed*, the numbered writes of one run of a store. A *vector* maps
- * feeds to the sequence through which a region has them on disk, and a *holder* is the replica that has a vector,
- * identified by its own feed. Write quorums and catch-ups are based on these vectors.
+ * Tracks how far each region has replicated each *feed*, the numbered writes of one run of a store. Write quorums and
+ * catch-ups are based on this.
+ *
+ * A *vector* maps feeds to the sequence through which a replica has them on disk. A *holder* is a replica whose vector
+ * we know. It is identified by the id of its own feed, so a region that restarts becomes a new holder.
  */
 import type { Ancestor, Clock, FeedId, Timer, Vector, VectorEntry } from '@sojourn/core/internal'
 import { heldThrough, quoted, raiseEntry, SojournError } from '@sojourn/core/internal'
 import type { Acks, FeedProgress } from '@sojourn/wire'
 import type { Peer } from './handshake.js'
 
-interface Holder {
+interface HolderState {
   readonly region: string
   readonly vector: Map<FeedId, number>
 }
@@ -17,6 +19,7 @@ export interface ReplicationProgressOptions {
   readonly region: string
   /** This replica's own feed. */
   readonly feed: FeedId
+  /** The vector that the store had saved. */
   readonly restored: readonly VectorEntry[]
   readonly maxFeeds: number
   /** Returns the last sequence of this replica's own feed that is on disk. */
@@ -32,13 +35,13 @@ export class ReplicationProgress {
   readonly #options: ReplicationProgressOptions
   /** Our progress on other feeds. It is raised only when the commits are on disk. */
   readonly #vector = new Map<FeedId, number>()
-  /** The progress of incomplete scans. It is not stored, so a reopened replica scans again. */
-  readonly #scanned = new Map<FeedId, number>()
-  readonly #holders = new Map<FeedId, Holder>()
+  /** How far unfinished catch-up scans of peers have come. It is not stored, so they begin anew after a restart. */
+  readonly #scanProgress = new Map<FeedId, number>()
+  readonly #holders = new Map<FeedId, HolderState>()
   /** The current or last known feed of each region. */
   readonly #currentFeeds = new Map<string, FeedId>()
   /** For each region, the feeds of its earlier runs, which will never grow again. */
-  readonly #retired = new Map<string, Set<FeedId>>()
+  readonly #retiredFeeds = new Map<string, Set<FeedId>>()
 
   constructor(options: ReplicationProgressOptions) {
     this.#options = options
@@ -49,13 +52,13 @@ export class ReplicationProgress {
     return this.#vector
   }
 
-  /** Returns our vector as a list, for messages and for the store. */
   vectorEntries(except: ReadonlySet<FeedId> = new Set()): VectorEntry[] {
-    const out: VectorEntry[] = []
-    for (const [feed, through] of this.#vector) if (!except.has(feed)) out.push({ feed, through })
-    return out
+    const entries: VectorEntry[] = []
+    for (const [feed, through] of this.#vector) if (!except.has(feed)) entries.push({ feed, through })
+    return entries
   }
 
+  /** Returns the sequence through which this replica has a feed on disk. */
   through(feed: FeedId): number {
     return heldThrough(this.#vector, feed)
   }
@@ -63,28 +66,27 @@ export class ReplicationProgress {
   /** Records that everything of `feed` through a sequence is on disk here. */
   advance(feed: FeedId, through: number): void {
     if (feed === this.#options.feed || this.#isRetired(feed) || !raiseEntry(this.#vector, feed, through)) return
-    this.#trim(this.#vector)
-    if ((this.#scanned.get(feed) ?? 0) <= through) this.#scanned.delete(feed)
+    this.#trimVector(this.#vector)
+    if ((this.#scanProgress.get(feed) ?? 0) <= through) this.#scanProgress.delete(feed)
     this.#options.onFeedAdvanced(feed)
   }
 
-  /** Returns the progress of the incomplete scans. */
   scanEntries(): VectorEntry[] {
-    return [...this.#scanned].map(([feed, through]) => ({ feed, through }))
+    return [...this.#scanProgress].map(([feed, through]) => ({ feed, through }))
   }
 
-  /** Records the progress of a scan. Records that have moved to a later sequence may still be missing. */
+  /** Records a scan's progress apart from the vector, because records that moved to a later sequence may be missing. */
   recordScan(feed: FeedId, through: number): void {
-    if (through <= this.through(feed) || !raiseEntry(this.#scanned, feed, through)) return
-    this.#trim(this.#scanned)
+    if (through <= this.through(feed) || !raiseEntry(this.#scanProgress, feed, through)) return
+    this.#trimVector(this.#scanProgress)
   }
 
   scannedThrough(feed: FeedId): number {
-    return Math.max(this.through(feed), this.#scanned.get(feed) ?? 0)
+    return Math.max(this.through(feed), this.#scanProgress.get(feed) ?? 0)
   }
 
   forgetScan(feed: FeedId): void {
-    this.#scanned.delete(feed)
+    this.#scanProgress.delete(feed)
   }
 
   /**
@@ -95,9 +97,9 @@ export class ReplicationProgress {
     const owner = holder === this.#options.feed ? this.#options.region : this.#holders.get(holder)?.region
     if (owner !== undefined && owner !== region)
       throw new SojournError('LINK_REGION', `${quoted(region)} claims the feed of ${quoted(owner)} as its own`)
-    // A feed that is being written now cannot be retired, even if a copy of its directory, running under another region
-    // name, has listed it as an ancestor.
-    for (const feeds of this.#retired.values()) feeds.delete(holder)
+    // A copy of the peer's directory, running under another region name, may have listed this feed as its ancestor. The
+    // feed is evidently in use, so it is not retired.
+    for (const feeds of this.#retiredFeeds.values()) feeds.delete(holder)
     for (const [feed, holderState] of this.#holders) if (holderState.region === region) this.#holders.delete(feed)
     if (this.#holders.size >= this.#options.maxFeeds) this.#evictHolder()
     this.#holders.set(holder, { region, vector: new Map() })
@@ -110,45 +112,46 @@ export class ReplicationProgress {
    * every restart.
    */
   retireFeeds(region: string, current: FeedId, lineage: readonly Ancestor[]): void {
-    const last = this.#currentFeeds.get(region)
+    const previousFeed = this.#currentFeeds.get(region)
     const retired = new Set(lineage.map(({ feed }) => feed))
-    if (last !== undefined && last !== current) retired.add(last)
-    for (const feed of this.#retired.get(region) ?? [])
+    if (previousFeed !== undefined && previousFeed !== current) retired.add(previousFeed)
+    for (const feed of this.#retiredFeeds.get(region) ?? [])
       if (feed !== current && retired.size < this.#options.maxFeeds) retired.add(feed)
     // A region cannot retire the current feed of another one.
     for (const [other, feed] of this.#currentFeeds) if (other !== region) retired.delete(feed)
     retired.delete(this.#options.feed)
     retired.delete(current)
     this.#currentFeeds.set(region, current)
-    this.#retired.set(region, retired)
+    this.#retiredFeeds.set(region, retired)
     for (const feed of retired) {
       this.#vector.delete(feed)
-      this.#scanned.delete(feed)
+      this.#scanProgress.delete(feed)
       this.#holders.delete(feed)
       for (const { vector } of this.#holders.values()) vector.delete(feed)
     }
   }
 
   #isRetired(feed: FeedId): boolean {
-    for (const feeds of this.#retired.values()) if (feeds.has(feed)) return true
+    for (const feeds of this.#retiredFeeds.values()) if (feeds.has(feed)) return true
     return false
   }
 
   /** Evicts the feed that has been idle longest if the vector is too large, but never a current feed. */
-  #trim(vector: Map<FeedId, number>): void {
+  #trimVector(vector: Map<FeedId, number>): void {
     if (vector.size <= this.#options.maxFeeds) return
-    const current = new Set([this.#options.feed, ...this.#currentFeeds.values()])
+    const currentFeeds = new Set([this.#options.feed, ...this.#currentFeeds.values()])
     for (const feed of vector.keys())
-      if (!current.has(feed)) {
+      if (!currentFeeds.has(feed)) {
         vector.delete(feed)
         return
       }
   }
 
+  /** Forgets the oldest holder that is not the current run of any region. */
   #evictHolder(): void {
-    const current = new Set(this.#currentFeeds.values())
+    const currentFeeds = new Set(this.#currentFeeds.values())
     for (const holder of this.#holders.keys())
-      if (!current.has(holder)) {
+      if (!currentFeeds.has(holder)) {
         this.#holders.delete(holder)
         return
       }
@@ -170,7 +173,7 @@ export class ReplicationProgress {
       this.#holders.set(holder, holderState)
     }
     if (!raiseEntry(holderState.vector, feed, through)) return false
-    this.#trim(holderState.vector)
+    this.#trimVector(holderState.vector)
     if (feed === this.#options.feed) this.#options.onAcked(region, through)
     return true
   }
@@ -186,11 +189,10 @@ export class ReplicationProgress {
   }
 
   /**
-   * Yields the progress to report to a peer: our own, and that of the regions to which it has no link. The writer of a
-   * feed gets our acknowledgement over its own link. If we have none to it, the peer must relay the acknowledgement,
-   * even though it receives that feed itself.
+   * Yields the progress to report to a peer, which passes it on where regions have no direct link:
+   * - Our own progress on each feed. It is omitted if both we and the peer are linked with the feed's writer.
+   * - The progress of the holders to which the peer has no link.
    * @param peerDirectFeeds the feeds that the peer receives over its own links
-   * @param ownDirectFeeds the feeds that this replica receives over its links
    */
   *progressToReport(
     peer: FeedId,
@@ -212,29 +214,27 @@ export class ReplicationProgress {
 /** The longest delay of an acknowledgement that no write is waiting for. */
 const ACK_DELAY_MS = 20
 
-export interface AcknowledgementsOptions {
+export interface AckReporterOptions {
   readonly peer: Peer
   readonly progress: ReplicationProgress
-  /** The feeds that this replica receives over links. */
   readonly directFeeds: () => readonly FeedId[]
   readonly clock: Clock
-  /** The maximum number of reported values to remember. */
   readonly maxRemembered: number
   readonly send: (acks: Acks) => void
 }
 
 /** Reports replication progress to one peer. It batches the reports, and omits values that it has already sent. */
-export class Acknowledgements {
-  readonly #options: AcknowledgementsOptions
-  /** The reported sequence for each `holder feed`. */
+export class AckReporter {
+  readonly #options: AckReporterOptions
+  /** The last sequence that was reported, keyed by holder and feed. */
   readonly #reported = new Map<string, number>()
   #timer: Timer | undefined
 
-  constructor(options: AcknowledgementsOptions) {
+  constructor(options: AckReporterOptions) {
     this.#options = options
   }
 
-  /** Schedules a report. @param isUrgent true if a write waits for it */
+  /** Reports at once if the peer is waiting for it, and otherwise after a short delay. */
   scheduleReport(isUrgent: boolean): void {
     if (isUrgent) this.#report()
     else this.#timer ??= this.#options.clock.after(ACK_DELAY_MS, () => this.#report())
@@ -245,9 +245,9 @@ export class Acknowledgements {
     const { peer, progress, directFeeds, maxRemembered, send } = this.#options
     const holdings = []
     for (const entry of progress.progressToReport(peer.feed, peer.directFeeds, directFeeds())) {
-      const name = `${entry.holder} ${entry.feed}`
-      if ((this.#reported.get(name) ?? 0) >= entry.through) continue
-      this.#reported.set(name, entry.through)
+      const reportKey = `${entry.holder} ${entry.feed}`
+      if ((this.#reported.get(reportKey) ?? 0) >= entry.through) continue
+      this.#reported.set(reportKey, entry.through)
       holdings.push(entry)
     }
     if (this.#reported.size > maxRemembered) this.#reported.clear()

@@ -1,7 +1,8 @@
 /**
- * Packs the outgoing feed of a link into consecutive *segments* (one frame each), and tracks the unacknowledged ones
- * for flow control. Entries that the peer gets directly from another region are left out; the segment then lists them
- * as `needs`, which the peer must have before it acknowledges.
+ * Packs the outgoing *feed* (the numbered writes) of a link into consecutive *segments*, one frame each, and tracks the
+ * unacknowledged ones for flow control. Besides its items, a segment has two lists about other regions' feeds:
+ * - `needs`: entries were left out because the peer gets them directly. It must have them before it acknowledges.
+ * - `holds`: the peer has no link to these feeds, but with this segment it has them as far as we do.
  */
 import type { Connection, FeedId } from '@sojourn/core/internal'
 import type { Origin, RecordStore } from '@sojourn/store'
@@ -12,31 +13,29 @@ import type { ReplicationProgress } from './replication-progress.js'
 /** The memory that the peer needs for a decoded item until it is on disk, in addition to its encoded size. */
 const RECEIVED_ITEM_BYTES = 2_048
 
-export interface SegmentsOptions {
+export interface SegmentSenderOptions {
   readonly frameCache: FrameCache
   readonly connection: Connection
   readonly peer: Peer
   readonly store: Pick<RecordStore, 'committed'>
   readonly progress: ReplicationProgress
-  /** The start of the first segment. */
   readonly from: number
 }
 
-export class Segments {
-  readonly #options: SegmentsOptions
+export class SegmentSender {
+  readonly #options: SegmentSenderOptions
   /** The end of the last segment. */
   #through: number
-  /** The needs of the entries that were left out since the last segment. */
   #needs = new NeedList()
   /** The epoch of the peer's last `resume`. It does not acknowledge segments of earlier epochs. */
   #epoch = 0
   /** Unacknowledged segments, oldest first. */
-  #unacked: { readonly through: number; readonly bytes: number }[] = []
+  #unackedSegments: { readonly through: number; readonly bytes: number }[] = []
   #unackedBytes = 0
-  /** True if the next segment must report which other feeds the peer gets through ours (`holds`). */
+  /** True if the peer has yet to learn, through `holds`, of our progress on the feeds to which it has no link. */
   #mustReportHolds = true
 
-  constructor(options: SegmentsOptions) {
+  constructor(options: SegmentSenderOptions) {
     this.#options = options
     this.#through = options.from
   }
@@ -61,24 +60,21 @@ export class Segments {
     this.#epoch = epoch
     this.#through = from
     this.#needs = new NeedList()
-    this.#unacked = []
+    this.#unackedSegments = []
     this.#unackedBytes = 0
   }
 
   handleAck(through: number): void {
     let count = 0
-    for (const sent of this.#unacked) {
-      if (sent.through > through) break
-      this.#unackedBytes -= sent.bytes
+    for (const segment of this.#unackedSegments) {
+      if (segment.through > through) break
+      this.#unackedBytes -= segment.bytes
       count++
     }
-    if (count > 0) this.#unacked.splice(0, count)
+    if (count > 0) this.#unackedSegments.splice(0, count)
   }
 
-  /**
-   * Called when this replica has more of another feed. Returns true if the peer must be notified, because it does not
-   * receive that feed itself.
-   */
+  /** Called when this replica has more of another feed. Returns true if a segment must tell the peer so. */
   onFeedAdvanced(feed: FeedId): boolean {
     const { peer } = this.#options
     if (feed === peer.feed || peer.directFeeds.has(feed) || this.#mustReportHolds) return false
@@ -87,8 +83,8 @@ export class Segments {
   }
 
   /**
-   * Returns true if an entry can be left out, because the peer has it or will get it from its origin. In the second
-   * case, the next segment lists that feed as a need.
+   * Returns true if an entry can be left out, because the peer has it or will get it from its `origin`, the feed from
+   * which we got it. In the second case, the next segment lists that feed in `needs`.
    */
   tryLeaveOut(sequence: number, origin: Origin | undefined): boolean {
     if (origin === undefined) return false
@@ -121,13 +117,16 @@ export class Segments {
     if (reachesHead) this.#mustReportHolds = false
     this.#through = through
     const bytes = frame.length + items.length * RECEIVED_ITEM_BYTES
-    this.#unacked.push({ through, bytes })
+    this.#unackedSegments.push({ through, bytes })
     this.#unackedBytes += bytes
     connection.send(frame)
   }
 }
 
-/** For each run of left-out entries: its first sequence, and the last needed sequence of each feed. */
+/**
+ * Collects `needs`. For each run of left-out entries and each origin feed, it keeps the first sequence in our feed
+ * (`at`) and the last one in the origin feed (`through`).
+ */
 class NeedList {
   readonly #needs: Omission[] = []
   #run = new Map<FeedId, { at: number; through: number }>()
@@ -164,9 +163,7 @@ export class FrameCache {
   }
 }
 
-/**
- * A cheap comparison that may return false for equal segments. Items are encoded once, so it compares them by identity.
- */
+/** A cheap comparison that may miss equal segments. It compares items by identity, since each is encoded only once. */
 const isSameSegment = (a: Segment, b: Segment): boolean =>
   a.from === b.from &&
   a.through === b.through &&

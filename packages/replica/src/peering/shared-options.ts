@@ -24,10 +24,7 @@ interface Settings {
   readonly [name: string]: unknown
 }
 
-/**
- * Hashes the options that a table marks as shared, except secrets.
- * @param settings the values of all options in the table
- */
+/** Hashes the options that a table marks as shared, except secrets. `settings` has the values of the table. */
 export const hashSharedOptions = (table: Options, settings: Settings, prefix = ''): OptionHashes =>
   Object.entries(table).flatMap(([name, option]) => {
     const path = `${prefix}${name}`
@@ -59,9 +56,9 @@ export class SharedOptions {
   }
 
   /** Reports a difference. Options that only one side has are ignored. */
-  received(peer: Peer, theirs: OptionHashes): void {
+  received(peer: Peer, peerHashes: OptionHashes): void {
     const differing = this.#hashes
-      .filter(({ option, hash }) => theirs.some((their) => their.option === option && their.hash !== hash))
+      .filter(({ option, hash }) => peerHashes.some((other) => other.option === option && other.hash !== hash))
       .map(({ option }) => option)
     this.#differing.set(peer, differing)
     if (differing.length === 0) return

@@ -2,8 +2,7 @@
 import type { Clock, Connection } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 
-/** The maximum number of waiting responses per link. */
-const MAX_WAITING = 64
+const MAX_WAITING_RESPONSES = 64
 
 export interface SocketCapacityOptions {
   readonly connection: Connection
@@ -15,8 +14,8 @@ export interface SocketCapacityOptions {
 
 export class SocketCapacity {
   readonly #options: SocketCapacityOptions
-  readonly #waiting: (() => void)[] = []
-  #closed = false
+  readonly #waitingResponses: (() => void)[] = []
+  #isClosed = false
 
   constructor(options: SocketCapacityOptions) {
     this.#options = options
@@ -24,16 +23,17 @@ export class SocketCapacity {
 
   /** True if the send buffer is below its limit, or the link is closed. */
   get hasCapacity(): boolean {
-    return this.#closed || this.#options.connection.bufferedBytes <= this.#options.maxBufferedBytes
+    return this.#isClosed || this.#options.connection.bufferedBytes <= this.#options.maxBufferedBytes
   }
 
   /** Resolves when the socket has capacity, or the link is closed. */
   async wait(): Promise<void> {
     while (!this.hasCapacity) {
-      if (this.#waiting.length < MAX_WAITING) await new Promise<void>((resolve) => this.#waiting.push(resolve))
+      if (this.#waitingResponses.length < MAX_WAITING_RESPONSES)
+        await new Promise<void>((resolve) => this.#waitingResponses.push(resolve))
       else {
-        const problem = `${MAX_WAITING} answers wait for a peer that does not read`
-        this.#options.onOverload(new SojournError('LINK_OVERLOADED', problem, { limit: MAX_WAITING }))
+        const problem = `${MAX_WAITING_RESPONSES} answers wait for a peer that does not read`
+        this.#options.onOverload(new SojournError('LINK_OVERLOADED', problem, { limit: MAX_WAITING_RESPONSES }))
       }
     }
   }
@@ -44,12 +44,12 @@ export class SocketCapacity {
    */
   drained(): void {
     if (!this.hasCapacity) return
-    this.#waiting.shift()?.()
-    if (this.#waiting.length > 0) this.#options.clock.soon(() => this.drained())
+    this.#waitingResponses.shift()?.()
+    if (this.#waitingResponses.length > 0) this.#options.clock.soon(() => this.drained())
   }
 
   close(): void {
-    this.#closed = true
-    for (const resolve of this.#waiting.splice(0)) resolve()
+    this.#isClosed = true
+    for (const resolve of this.#waitingResponses.splice(0)) resolve()
   }
 }

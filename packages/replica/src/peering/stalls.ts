@@ -1,16 +1,22 @@
-/** Detects a hanging peer before its link times out, so that it does not block the quorums of other regions. */
+/**
+ * Detects a hanging peer before its link times out, so that it does not block the quorums of other regions.
+ *
+ * For example, `us` leaves out the writes of `ap`, because we get them directly. If `ap` hangs, we cannot acknowledge
+ * the later writes of `us`, even for a quorum that does not need `ap`. So we mark `ap` as *stalled* and announce it as
+ * unlinked, which makes `us` send those writes itself.
+ */
 import type { Clock, Timer } from '@sojourn/core/internal'
 import type { Link } from './link.js'
 
 /**
- * The time without progress after which a peer counts as stalled. It is longer than any reasonable difference between
- * two paths, and short compared with the timeout of a quorum.
+ * A peer is stalled after this time without progress. It exceeds normal differences in latency between two paths, but
+ * is short compared with the timeout of a quorum.
  */
 const STALL_MS = 250
 
-export interface StallsOptions {
+export interface StallDetectorOptions {
   readonly clock: Clock
-  /** The shortest time for which a peer counts as stalled. */
+  /** A stall lasts at least this long, so that the state of a slow peer does not flap. */
   readonly minStallMs: number
   readonly links: () => Iterable<Link>
 }
@@ -24,24 +30,19 @@ interface BlockedAck {
   readonly blockerPosition: number
 }
 
-const isUnchanged = (before: BlockedAck, now: BlockedAck | undefined): boolean =>
-  now !== undefined &&
-  before.pendingAck === now.pendingAck &&
-  before.blocker === now.blocker &&
-  before.blockerPosition === now.blockerPosition
+const isUnchanged = (before: BlockedAck, current: BlockedAck | undefined): boolean =>
+  current !== undefined &&
+  before.pendingAck === current.pendingAck &&
+  before.blocker === current.blocker &&
+  before.blockerPosition === current.blockerPosition
 
-/**
- * Peers leave out the entries that this replica gets directly from another peer. If that peer hangs, their segments
- * cannot be acknowledged, which blocks even quorums that do not need it. So a hanging peer is treated as unlinked: the
- * others are notified, and send its entries themselves.
- */
-export class Stalls {
-  readonly #options: StallsOptions
+export class StallDetector {
+  readonly #options: StallDetectorOptions
   /** The stalled links, and when each stalled (monotonic). */
   readonly #stalled = new Map<Link, number>()
   #timer: Timer | undefined
 
-  constructor(options: StallsOptions) {
+  constructor(options: StallDetectorOptions) {
     this.#options = options
   }
 
@@ -49,7 +50,7 @@ export class Stalls {
     return this.#stalled.has(link)
   }
 
-  /** Starts a timer for the acknowledgements that are still blocked. Call it after all possible ones were made. */
+  /** Starts a timer that checks if the blocked acks stay blocked. Call it after all possible acks were completed. */
   watchBlockedAcks(): void {
     if (this.#timer) return
     const blockedAcks = [...this.#options.links()].flatMap((link) => this.#blockedAckOf(link) ?? [])
@@ -72,25 +73,24 @@ export class Stalls {
     return { link, pendingAck: link.inbound.nextAck, blocker, blockerPosition: blocker.inbound.position }
   }
 
-  /** Marks the blockers as stalled, and notifies all peers. */
+  /** Marks the blockers as stalled, and notifies all peers. The blocked ones are asked to resend. */
   #markStalled(blockedAcks: readonly BlockedAck[]): void {
     const { clock, links } = this.#options
     if (blockedAcks.length === 0) return
     for (const { blocker } of blockedAcks) this.#stalled.set(blocker, clock.monotonic())
-    const stuck = new Set(blockedAcks.map(({ link }) => link))
-    for (const link of links()) link.linksChanged(stuck.has(link))
+    const blockedLinks = new Set(blockedAcks.map(({ link }) => link))
+    for (const link of links()) link.linksChanged(blockedLinks.has(link))
   }
 
   /** Clears the stall of a peer once we have everything that it has sent, but not before `minStallMs`. */
   onFullyReceived(link: Link): void {
-    const since = this.#stalled.get(link)
+    const stalledAt = this.#stalled.get(link)
     const { clock, minStallMs, links } = this.#options
-    if (since === undefined || clock.monotonic() - since < minStallMs) return
+    if (stalledAt === undefined || clock.monotonic() - stalledAt < minStallMs) return
     this.#stalled.delete(link)
     for (const other of links()) if (other !== link) other.linksChanged(false)
   }
 
-  /** Called when a link is closed. */
   forget(link: Link): void {
     this.#stalled.delete(link)
   }

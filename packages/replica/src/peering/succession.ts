@@ -1,33 +1,31 @@
 /**
- * Asks the peers whether this *incarnation* (one run of a store) directly follows the last one that wrote. Only then
- * may it reuse that incarnation's actors (see `Actors`).
+ * Decides whether this *incarnation* (one run of a store) directly follows the last one that wrote. Only then may it
+ * reuse that incarnation's actors (see `Actors`).
+ *
+ * A disk that was rolled back to a snapshot knows nothing of later incarnations, but the peers do. Each incarnation has
+ * its own *feed* of writes, and a peer's hello lists the feeds that it has (its *vector*). A peer drops a feed from
+ * that list when it meets the next incarnation, so a peer that still lists our previous feed has met no later one.
  */
 import type { Clock, FeedId } from '@sojourn/core/internal'
 import type { RecordStore } from '@sojourn/store'
 import type { Hello } from '@sojourn/wire'
 
 /** How long a peer may need to persist that it has met this incarnation. It stores its progress every second. */
-const PERSIST_MS = 5_000
+const PEER_PERSIST_MS = 5_000
 
 /** What a peer's latest hello said about our feeds and those of other regions. */
 interface PeerReport {
   /** The current feed of the peer. */
   readonly feed: FeedId | undefined
-  /** False if the peer may know of an incarnation between the last one and this one. It never becomes true again. */
+  /** False if the peer may know an incarnation between the previous one and this one. It never becomes true again. */
   readonly confirmsSuccession: boolean
-  /** The feeds in its vector. */
   readonly vectorFeeds: readonly FeedId[]
-  /** The feeds that its region has written. */
+  /** The current and earlier feeds of the peer's own store. */
   readonly ownFeeds: ReadonlySet<FeedId>
   /** When the peer first responded to this incarnation (monotonic). */
   readonly answeredAt: number | undefined
 }
 
-/**
- * If a disk was rolled back to a snapshot, the store knows nothing of the later incarnations, but its peers do. A
- * replica removes a feed from its vector when it meets the next incarnation, so a peer that still has our previous feed
- * has met no later one.
- */
 export class Succession {
   readonly #store: Pick<RecordStore, 'actor' | 'lineage' | 'recovered'>
   readonly #clock: Clock
@@ -48,27 +46,27 @@ export class Succession {
     this.#knownFeeds = new Set([actor, ...[...lineage, ...recovered.progress.vector].map(({ feed }) => feed)])
   }
 
-  /** Handles the hello of a peer. */
   recordHello(region: string, { feed, lineage, vector }: Pick<Hello, 'feed' | 'lineage' | 'vector'>): void {
     const {
       actor,
       lineage: [previousIncarnation],
     } = this.#store
     const earlierReport = this.#reports.get(region)
-    const previousFeedEntry = vector.find((each) => each.feed === previousIncarnation?.feed)
+    const previousFeedEntry = vector.find((entry) => entry.feed === previousIncarnation?.feed)
     // If the peer already met this incarnation over an earlier connection, it has removed our previous feed, so the
     // absence of that feed proves nothing.
-    const isInconclusive = previousFeedEntry === undefined && vector.some((each) => each.feed === actor)
+    const isInconclusive = previousFeedEntry === undefined && vector.some((entry) => entry.feed === actor)
     if (isInconclusive && earlierReport === undefined) return
     this.#reports.set(region, {
       feed,
+      // The peer must list our previous feed, and have no more of it than our own disk has.
       confirmsSuccession:
         earlierReport?.confirmsSuccession !== false &&
         (isInconclusive ||
           (previousFeedEntry !== undefined && previousFeedEntry.through <= previousIncarnation!.through)),
-      vectorFeeds: vector.map((each) => each.feed),
-      ownFeeds: new Set([feed, ...lineage.map((each) => each.feed)]),
-      // A restarted peer that still has the last feed does not remember this incarnation.
+      vectorFeeds: vector.map((entry) => entry.feed),
+      ownFeeds: new Set([feed, ...lineage.map((entry) => entry.feed)]),
+      // A peer that has restarted and still lists our previous feed has forgotten this incarnation, so wait again.
       answeredAt: isInconclusive || earlierReport?.feed === feed ? earlierReport?.answeredAt : undefined,
     })
   }
@@ -80,7 +78,6 @@ export class Succession {
       this.#reports.set(region, { ...report, answeredAt: this.#clock.monotonic() })
   }
 
-  /** True if there are currently no peers. */
   get isAlone(): boolean {
     return this.#peers.size === 0
   }
@@ -91,7 +88,7 @@ export class Succession {
    */
   get isConfirmed(): boolean {
     if (this.isAlone) return false
-    const persistedIfBefore = this.#clock.monotonic() - PERSIST_MS
+    const persistedIfBefore = this.#clock.monotonic() - PEER_PERSIST_MS
     for (const region of this.#peers.keys()) {
       const {
         confirmsSuccession,

@@ -50,7 +50,7 @@ export interface WebSocketOptions {
 
 const ORIGINS_RULE: OptionRule = {
   allowed: "a list of origins, such as ['https://console.example.net']",
-  takes: (value) => Array.isArray(value) && value.every((each) => typeof each === 'string'),
+  takes: (value) => Array.isArray(value) && value.every((origin) => typeof origin === 'string'),
 }
 const CLOCK_RULE = portRule('now', 'monotonic', 'after', 'soon', 'endOfTurn')
 const OPTION_TABLE = optionTable<WebSocketOptions>({
@@ -89,7 +89,7 @@ const createTransport = (
   }: WebSocketOptions,
 ): Transport => ({
   dial: (url, handler, { maxFrameBytes, connectTimeoutMs }) => {
-    const connection = dialWebSocket(url, withLinkCodes(handler, tls), {
+    const connection = dialWebSocket(url, withTlsErrorCode(handler, tls), {
       protocol: LINK_PROTOCOL,
       maxFrameBytes,
       connectTimeoutMs,
@@ -100,10 +100,10 @@ const createTransport = (
     return withRegionCheck(connection, hostOf)
   },
 
-  listen: (at, accept, { maxFrameBytes, connectTimeoutMs, maxHandshakes, maxHandshakesPerAddress }) =>
+  listen: (address, accept, { maxFrameBytes, connectTimeoutMs, maxHandshakes, maxHandshakesPerAddress }) =>
     listenForWebSockets(
       {
-        ...at,
+        ...address,
         protocol: LINK_PROTOCOL,
         notice: 'This port takes links from Sojourn replicas (WebSocket).\n',
         name,
@@ -115,7 +115,7 @@ const createTransport = (
         clock,
         createServer,
       },
-      (connection) => withLinkCodes(accept(withRegionCheck(connection, hostOf))),
+      (connection) => withTlsErrorCode(accept(withRegionCheck(connection, hostOf))),
     ),
 })
 
@@ -128,7 +128,7 @@ const withRegionCheck = (connection: SocketConnection, hostOf: HostOf | undefine
       })
 
 /** Maps TLS failures to the error code LINK_TLS. @param ownCertificate the certificate that this side presents */
-const withLinkCodes = (handler: ConnectionHandler, ownCertificate?: TlsFiles): ConnectionHandler => {
+const withTlsErrorCode = (handler: ConnectionHandler, ownCertificate?: TlsFiles): ConnectionHandler => {
   let isOpen = false
   return {
     opened: () => {

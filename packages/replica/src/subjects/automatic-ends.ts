@@ -1,5 +1,5 @@
 /**
- * Ends sessions without a call from the app: after a superseded secret was used, or because a subject (a user) has more
+ * Ends sessions without a call from the app: after an old, rotated id was used, or because a subject (a user) has more
  * sessions than its limit.
  */
 import type { EndReason, SessionKey } from '@sojourn/core/internal'
@@ -25,7 +25,6 @@ export class AutomaticEnds {
     this.#options = options
   }
 
-  /** The number of uses of superseded secrets. */
   get reuseCount(): number {
     return this.#reuseCount
   }

@@ -1,8 +1,9 @@
 /**
  * The calls that issue session ids: `create`, `elevate` (login) and `rotate`.
  *
- * An id usually keeps its handle and only gets a new secret. Where that is impossible or unsafe, the data moves to a
- * *successor*, a new session with a new handle, and the old session ends.
+ * An id consists of a fixed part, whose hash is the session's key or *handle*, and a secret. Usually a new id only has
+ * a new secret. Where that is impossible or unsafe, the data moves to a *successor*, a new session with a new handle,
+ * and the old session ends. A *cutoff* is a logout of all earlier sessions of a *subject* (a user).
  */
 import type {
   CreateOptions,
@@ -38,10 +39,10 @@ import type { Committed, Entry } from '@sojourn/store'
 import type { Changes } from '../calls/changes.js'
 import { type Commits, UNREADABLE } from '../calls/commits.js'
 import { type HashedId, hashId } from '../calls/id-cache.js'
-import { lifetimeOf } from '../options.js'
+import { lifetimeMsOf } from '../options.js'
 import type { Runtime } from '../runtime.js'
 
-const LOGGED_OUT: Refusal = {
+const LOGGED_OUT_REFUSAL: Refusal = {
   refusal: new SojournError('SESSION_EXISTS', 'the user has logged out everywhere since `loggedInAt`', {
     state: 'ended',
   }),
@@ -75,17 +76,17 @@ export class LoginCalls {
     const resolved = hashId(id)
     const { key, secret } = resolved
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout') ?? settings.idleTimeoutMs
-    const lifetimeMs = lifetimeOf(settings, options.maxLifetime)
-    // Only an id that the caller chose can be created in two regions, so only then does the document need a time.
-    // Imported data gets none, so that any write here wins over it.
-    const isTimed = options.id !== undefined && options.loggedInAt === undefined && this.#changes.format === 2
-    const time = isTimed ? Math.floor(clock.now()) : undefined
+    const lifetimeMs = lifetimeMsOf(settings, options.maxLifetime)
+    // The time decides between two regions that create the same session, which only happens if the caller chose the id.
+    // An imported session (`loggedInAt`) gets none, so that any write here wins over it.
+    const needsTime = options.id !== undefined && options.loggedInAt === undefined && this.#changes.format === 2
+    const time = needsTime ? Math.floor(clock.now()) : undefined
     const document = createDocument(data, actors.mint(), this.#changes.dataOptions(options), time)
     const scopes = logins.cutoffScopesOf(options)
     // A later login may extend the absolute lifetime, so reserve time for that.
     const prolongedMs = secret === undefined ? 0 : settings.maxLifetimeMs
     const onCreated = this.#commits.order.protectNewSession()
-    const run = (writeOptions: WriteOptions) => {
+    const commitSession = (writeOptions: WriteOptions) => {
       // Stamp the login only now, so that it is later than the logouts that this call has waited for.
       const identity = logins.createIdentity(secret, options, clock.now())
       const request = { document, idleTimeoutMs, lifetimeMs, prolongedMs, identity, stamps: store.actor }
@@ -94,8 +95,9 @@ export class LoginCalls {
         writeOptions,
         (record, now) => {
           const decided = createSession(record, now, request)
+          // An imported login is refused if a cutoff has ended the subject's sessions since.
           if (options.loggedInAt === undefined || 'refusal' in decided) return decided
-          return subjects.cutoffFor(key, decided.next as LiveRecord) ? LOGGED_OUT : decided
+          return subjects.cutoffFor(key, decided.next as LiveRecord) ? LOGGED_OUT_REFUSAL : decided
         },
         ({ entry }) => {
           onCreated(key)
@@ -105,9 +107,9 @@ export class LoginCalls {
     }
     if (options.id !== undefined) this.#commits.fetchIfCatchingUp(key, options)
     const [subject] = scopes
-    if (subject === undefined) return this.#commits.order.runInOrder(key, () => run(options))
+    if (subject === undefined) return this.#commits.order.runInOrder(key, () => commitSession(options))
     return this.#orderLogin(scopes, key, options, async (orderedOptions) =>
-      this.#withinSubjectLimit(subject, key, orderedOptions, () => run(orderedOptions)),
+      this.#withinSubjectLimit(subject, key, orderedOptions, () => commitSession(orderedOptions)),
     )
   }
 
@@ -121,10 +123,7 @@ export class LoginCalls {
     )
   }
 
-  /**
-   * Orders a login. Logins of one subject run concurrently, but each waits for earlier logouts of that subject, and
-   * later logouts wait for it.
-   */
+  /** Runs a login after the earlier logouts of its subject, and before later ones. Other logins run concurrently. */
   #orderLogin<O extends WriteOptions, T extends object>(
     scopes: readonly SubjectHash[],
     key: SessionKey,
@@ -155,20 +154,21 @@ export class LoginCalls {
   ): Promise<Session<T>> {
     const { settings, store, logins } = this.#runtime
     const { key } = resolved
-    const lifetimeMs = lifetimeOf(settings, options.maxLifetime)
+    const lifetimeMs = lifetimeMsOf(settings, options.maxLifetime)
     const idleTimeoutMs = optionalDuration(options.idleTimeout, 'idleTimeout')
     const { clock, random } = settings.ports
     const entry = await this.#commits.readHealed(key)
     const lastLoginStamp = entry?.record.kind === 'live' ? entry.record.identity?.authentication?.stamp : undefined
-    const login = (secret: SecretHash | undefined) =>
+    const newIdentity = (secret: SecretHash | undefined) =>
       logins.createIdentity(secret, options, clock.now(), lastLoginStamp)
+    // A retry must take the same path as the first attempt, which ended the old session only if it made a successor.
     const hasSuccessor = this.#commits.wasApplied(options)
       ? entry?.record.kind !== 'live'
       : needsSuccessor(resolved, entry, subject, clock.now() + lifetimeMs)
     if (hasSuccessor)
       return this.#withinSubjectLimit(subject, key, options, () =>
         this.#moveToSuccessor<T>(id, options, onCreated, (newSecret) => ({
-          identity: login(newSecret),
+          identity: newIdentity(newSecret),
           lifetimeMs,
           prolongedMs: settings.maxLifetimeMs,
           idleTimeoutMs,
@@ -176,7 +176,7 @@ export class LoginCalls {
       )
     return this.#withinSubjectLimit(subject, key, options, () => {
       const newId = withNewSecret(id, random, writeIdOf(options)?.newId)
-      const identity = login(resolveId(newId).secret)
+      const identity = newIdentity(resolveId(newId).secret)
       const request = { identity, lifetimeMs, renewal: this.#changes.renewal(idleTimeoutMs, 0), stamps: store.actor }
       return this.#commits.write(
         resolved,
@@ -193,6 +193,7 @@ export class LoginCalls {
     const { key, secret } = resolved
     const { order } = this.#commits
     this.#commits.fetchIfCatchingUp(key, options)
+    // An id in another format, such as that of express-session, has no secret to replace.
     if (secret === undefined) {
       const onCreated = order.protectNewSession()
       return order.runUntilCommitted([key], options, (orderedOptions) =>
@@ -231,15 +232,15 @@ export class LoginCalls {
     await this.#commits.readHealed(resolved.key)
     const writeId = writeIdOf(options)
     const newId = writeId?.newId ?? settings.newId()
-    const next = resolveId(newId)
-    const document = (entry: Entry) =>
+    const successorId = resolveId(newId)
+    const copyDocument = (entry: Entry) =>
       createDocument(store.viewOf(entry)!.data, actors.mint(), this.#changes.dataOptions({}))
     return this.#commits.commitAndWait(
       options,
-      () => this.#commitSuccessor(resolved, next, document, login?.(next.secret!), writeId),
+      () => this.#commitSuccessor(resolved, successorId, copyDocument, login?.(successorId.secret!), writeId),
       (committed) => {
-        onCreated(next.key)
-        return this.#commits.toSession<T>(newId, next.key, committed.entry!)
+        onCreated(successorId.key)
+        return this.#commits.toSession<T>(newId, successorId.key, committed.entry!)
       },
     )
   }
@@ -253,10 +254,10 @@ export class LoginCalls {
   ): MaybePromise<T> {
     const { maxPerSubject, atLimit } = this.#runtime.settings
     if (maxPerSubject === undefined || atLimit !== 'refuse' || this.#commits.wasApplied(options)) return login()
-    return this.#checkSubjectLimit(subject, key, maxPerSubject, login)
+    return this.#loginIfBelowLimit(subject, key, maxPerSubject, login)
   }
 
-  async #checkSubjectLimit<T>(
+  async #loginIfBelowLimit<T>(
     subject: SubjectHash,
     key: SessionKey,
     limit: number,
@@ -267,11 +268,11 @@ export class LoginCalls {
     this.#loginsInProgress.set(subject, loginsInProgress.add(key))
     try {
       const liveSessions = await this.#runtime.subjects.liveSessionsOf(subject)
-      const countedKeys = new Set([...earlierLogins, ...liveSessions.map((each) => each.key)])
+      const countedKeys = new Set([...earlierLogins, ...liveSessions.map((session) => session.key)])
       countedKeys.delete(key)
       if (countedKeys.size < limit) return await login()
-      const why = `the subject has ${limit} sessions, and session.atLimit refuses more. End one of them first`
-      throw new SojournError('SUBJECT_LIMIT', why, { limit })
+      const message = `the subject has ${limit} sessions, and session.atLimit refuses more. End one of them first`
+      throw new SojournError('SUBJECT_LIMIT', message, { limit })
     } finally {
       loginsInProgress.delete(key)
       if (loginsInProgress.size === 0) this.#loginsInProgress.delete(subject)
@@ -280,7 +281,7 @@ export class LoginCalls {
 
   /**
    * Commits the successor and the end of the old session in one journal entry. The successor comes first, so that every
-   * region that sees the end also has it.
+   * region that sees the end also has the successor.
    */
   #commitSuccessor(
     id: ResolvedId,
@@ -310,12 +311,12 @@ export class LoginCalls {
       const ending = this.#commits.decideEnd(id.key, entry?.record, now, 'rotated')
       if ('refusal' in ending) throw ending.refusal
       const successorCommit = store.commitDecision(newId.key, successor!, decided, { writeId })
-      const ended = store.commitDecision(id.key, before!, ending, { isAdmitted: true })
+      const endCommit = store.commitDecision(id.key, before!, ending, { isAdmitted: true })
       return {
         ...successorCommit,
-        sequence: ended.sequence,
-        done: ended.done,
-        bytes: successorCommit.bytes + ended.bytes,
+        sequence: endCommit.sequence,
+        done: endCommit.done,
+        bytes: successorCommit.bytes + endCommit.bytes,
       }
     })
   }
@@ -324,9 +325,8 @@ export class LoginCalls {
 /**
  * Returns true if a login needs a new handle, for one of three reasons:
  * - The id has no secret that could be replaced.
- * - The new lifetime exceeds the horizon until which the old session is remembered.
- * - The subject changes. A handle that was given out for one subject, for example in a token, must not stand for
- *   another.
+ * - The new deadline is after the session's `horizon`, when other regions may forget that it has ended.
+ * - The subject changes. A handle that was issued for one subject, for example in a token, must not stand for another.
  */
 const needsSuccessor = ({ secret }: ResolvedId, entry: Entry | undefined, subject: SubjectHash, deadline: number) => {
   if (secret === undefined) return true

@@ -34,7 +34,6 @@ import type { ReplicaSettings } from '../options.js'
 import { SubjectKeys } from './subject-keys.js'
 import type { SubjectEntry, Subjects } from './subjects.js'
 
-/** The login options of a call. */
 export interface Login {
   readonly subject?: string | undefined
   readonly device?: string | null | undefined
@@ -51,7 +50,7 @@ export interface Login {
 }
 
 /** A time in 1973, in milliseconds. No login is that old, so a lower value must be in seconds. */
-const EARLIEST_MS = 1e11
+const MIN_PLAUSIBLE_TIME_MS = 1e11
 
 /** The error for a time in seconds, such as the unconverted `auth_time` of an ID token. */
 const timeInSecondsError = (time: number): SojournError =>
@@ -62,7 +61,7 @@ const timeInSecondsError = (time: number): SojournError =>
 export class Logins {
   readonly #region: string
   /** Undefined without a configured key. */
-  readonly #keys: SubjectKeys | undefined
+  readonly #subjectKeys: SubjectKeys | undefined
   readonly #subjects: Subjects
   readonly #actor: ActorId
   readonly #maxClockSkewMs: number
@@ -84,27 +83,22 @@ export class Logins {
     this.#region = region
     this.#actor = actor
     this.#maxClockSkewMs = maxClockSkewMs
-    this.#keys = subjectKey === undefined ? undefined : new SubjectKeys(subjectKey, ports.random)
+    this.#subjectKeys = subjectKey === undefined ? undefined : new SubjectKeys(subjectKey, ports.random)
     this.#subjects = subjects
   }
 
-  /** The subject keys. @throws INVALID_OPTION if no key is configured */
   get #requiredKeys(): SubjectKeys {
     const why = 'the replica has no key for subjects. Set `subjectKey`, or `secret`, the same in all regions'
-    return this.#keys ?? refuseOption('subject', why)
+    return this.#subjectKeys ?? refuseOption('subject', why)
   }
 
-  /** Hashes a subject. @throws INVALID_OPTION if it is invalid, or no key is configured */
+  /** Hashes a subject. One that stands for a Redis or Memcached key needs no subject key. @throws INVALID_OPTION */
   hashOf(subject: string): SubjectHash {
     checkOption(subject, 'subject', SUBJECT_RULE)
     return subject.startsWith(KEY_SUBJECT) ? sessionKey(subject) : this.#requiredKeys.hashOf(subject)
   }
 
-  /**
-   * Returns the hashes under which a cutoff can end this login's session: those of its subject and of its session at
-   * the identity provider.
-   * @throws INVALID_OPTION
-   */
+  /** Returns the scopes of a login: the hashes of its subject and of its provider session. @throws INVALID_OPTION */
   cutoffScopesOf({ subject, auth }: Login): readonly SubjectHash[] {
     if (subject === undefined) return []
     return auth?.sid ? [this.hashOf(subject), this.hashProviderSession(auth.sid)] : [this.hashOf(subject)]
@@ -116,8 +110,7 @@ export class Logins {
   }
 
   /**
-   * Creates the new identity of a session.
-   * @param secret undefined for an id without one
+   * Creates the new identity of a session: the hash of its secret, if its id has one, and the details of its login.
    * @param lastLoginStamp the stamp of the session's last login
    * @throws INVALID_OPTION
    */
@@ -128,7 +121,8 @@ export class Logins {
     // The identity provider's clock may be a little ahead of ours.
     if (auth?.time !== undefined && auth.time > now + this.#maxClockSkewMs)
       refuseOption('auth.time', `is ${auth.time}, and now is ${now}. Give the time at which the user was authenticated`)
-    if (auth?.time !== undefined && auth.time < EARLIEST_MS && now >= EARLIEST_MS) throw timeInSecondsError(auth.time)
+    if (auth?.time !== undefined && auth.time < MIN_PLAUSIBLE_TIME_MS && now >= MIN_PLAUSIBLE_TIME_MS)
+      throw timeInSecondsError(auth.time)
     const time = Math.min(auth?.time ?? loggedInAt ?? now, now)
     const amr = auth?.amr ?? []
     if (amr.length > MAX_AMR) refuseOption('auth.amr', `has ${amr.length} methods. Give at most ${MAX_AMR}`)
@@ -149,9 +143,9 @@ export class Logins {
     if (sid === undefined || sid === '') return undefined
     if (subject === undefined) refuseOption('auth.sid', 'nobody is logged in. Give the `subject`, too')
     const session = this.hashProviderSession(sid)
-    const ends = this.#subjects.cutoffOf(session)?.entries ?? []
+    const logouts = this.#subjects.cutoffOf(session)?.entries ?? []
     // The provider's logout may have arrived before this login.
-    if (time !== undefined && ends.some(({ stamp }) => stamp.time >= time))
+    if (time !== undefined && logouts.some(({ stamp }) => stamp.time >= time))
       refuseOption(
         'auth.sid',
         'the provider has ended this session since `auth.time`. Send the user there to log in again',
@@ -169,19 +163,17 @@ export class Logins {
       scope === undefined ? [] : (this.#subjects.cutoffOf(scope)?.entries ?? []),
     )
     // Ignore stamps from a wrong clock: a stamp after them would be refused by other regions.
-    const last = this.#lastStamp && this.#lastStamp.time <= now + this.#maxClockSkewMs ? this.#lastStamp : undefined
+    const regionStamp =
+      this.#lastStamp && this.#lastStamp.time <= now + this.#maxClockSkewMs ? this.#lastStamp : undefined
     const sessionStamps = [lastLoginStamp, ...cutoffs.map(({ stamp }) => stamp)].filter(
       (stamp) => stamp && !isFarAhead({ stamp }, now),
     )
-    const candidates = [last, ...sessionStamps].filter((stamp) => stamp !== undefined)
+    const candidates = [regionStamp, ...sessionStamps].filter((stamp) => stamp !== undefined)
     this.#lastStamp = nextStamp(candidates.sort(compareStamps).at(-1), now, this.#actor)
     return this.#lastStamp
   }
 
-  /**
-   * Decodes and decrypts the details of a login. They are read far more often than changed, so they are cached while
-   * the record is in memory.
-   */
+  /** Decodes and decrypts the details of a login. They rarely change, so they are cached as long as their record. */
   decodeLogin({ details }: Authentication): LoginInfo {
     const cached = this.#decodedLogins.get(details)
     if (cached) return cached
@@ -192,7 +184,7 @@ export class Logins {
 
   /** Decrypts a subject. Returns undefined if it was encrypted with a different key. */
   decryptSubject(encrypted: Uint8Array): string | undefined {
-    return this.#keys?.decrypt(encrypted)
+    return this.#subjectKeys?.decrypt(encrypted)
   }
 
   #decode(details: Uint8Array): LoginInfo {

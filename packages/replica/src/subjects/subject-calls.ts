@@ -56,8 +56,8 @@ export class SubjectCalls {
 
   async *sessionsOf(subject: string | number): AsyncIterable<SubjectSession> {
     const { subjects, logins } = this.#runtime
-    for (const liveSessions of await subjects.liveSessionsOf(logins.hashOf(subjectText(subject))))
-      yield logins.toSubjectSession(liveSessions)
+    for (const session of await subjects.liveSessionsOf(logins.hashOf(subjectText(subject))))
+      yield logins.toSubjectSession(session)
   }
 
   async endHandle(handle: SessionKey, options: EndHandleOptions): Promise<EndReceipt> {
@@ -76,7 +76,8 @@ export class SubjectCalls {
   async endOthers(id: string, options: EndHandleOptions): Promise<EndReceipt> {
     const { key } = resolveId(id)
     this.#commits.fetchIfCatchingUp(key, options)
-    const login = [...this.#commits.order.pendingLogins].findLast((each) => each.key === key)
+    // Ordering needs the subject at once. A pending login of this session has a newer one than the stored record.
+    const login = [...this.#commits.order.pendingLogins].findLast((pending) => pending.key === key)
     const subject = login?.cutoffScopes[0] ?? subjectOf(readIfSync(this.#runtime.store, key))
     const end = (orderedOptions: EndHandleOptions) => this.#endOthers(id, orderedOptions)
     return subject === undefined
@@ -114,14 +115,14 @@ export class SubjectCalls {
   }
 
   /**
-   * Chooses the scope of the cutoff: the provider's session if any region knows it or no subject is given,
-   * and otherwise the subject. Just after a start, it waits for the links to the regions that may know it.
+   * Chooses the scope of the cutoff: the provider's session if any region knows it or no subject is given, and
+   * otherwise the subject. Just after a start, it waits for the links to the regions that may know it.
    * @throws SESSION_NOT_FOUND if the provider's session must be known, and is not
    */
   async #chooseScope(
     subject: SubjectHash | undefined,
     providerSession: ProviderSession | undefined,
-    mustKnow: boolean,
+    requiresKnownSession: boolean,
   ): Promise<SubjectHash> {
     const { subjects, reads, links, settings } = this.#runtime
     const { clock } = settings.ports
@@ -131,7 +132,7 @@ export class SubjectCalls {
     await links.firstLinks.waitForLinks(settings.members - 1, deadline)
     await reads.askRegions(cutoffKey(providerSession), 'linked', Math.max(0, deadline - clock.monotonic()))
     if (subject === undefined || (await subjects.knowsProviderSession(providerSession, subject))) return providerSession
-    if (mustKnow) throw notFound().refusal
+    if (requiresKnownSession) throw notFound().refusal
     return subject
   }
 
@@ -142,11 +143,13 @@ export class SubjectCalls {
     options: EndHandleOptions,
     end: (options: EndHandleOptions) => Promise<EndReceipt>,
   ): Promise<EndReceipt> {
-    const logins = [...this.#commits.order.pendingLogins].flatMap(({ key, cutoffScopes }) =>
+    const loginKeys = [...this.#commits.order.pendingLogins].flatMap(({ key, cutoffScopes }) =>
       cutoffScopes.includes(scope) ? key : [],
     )
-    const blocked = [...new Set([cutoffKey(scope), ...logins, ...this.#runtime.subjects.candidateKeysSync(scope)])]
-    return this.#commits.order.runUntilCommitted(blocked, options, end, [scope, ...except, ...blocked])
+    const blockedKeys = [
+      ...new Set([cutoffKey(scope), ...loginKeys, ...this.#runtime.subjects.candidateKeysSync(scope)]),
+    ]
+    return this.#commits.order.runUntilCommitted(blockedKeys, options, end, [scope, ...except, ...blockedKeys])
   }
 
   async #writeCutoff(
@@ -196,7 +199,7 @@ export class SubjectCalls {
     const stamp = nextStamp(latest, now, store.actor)
     const exceptions = except.map((key) => ({
       key,
-      since: liveSessions.find((each) => each.key === key)?.authentication.stamp,
+      since: liveSessions.find((session) => session.key === key)?.authentication.stamp,
     }))
     const entry = { stamp, reason, except: exceptions, horizon: stamp.time + settings.maxLifetimeMs }
     const ended = liveSessions.filter(({ key, authentication }) => entryThatEnds([entry], key, authentication)).length
@@ -204,8 +207,8 @@ export class SubjectCalls {
   }
 
   /**
-   * Commits an end, and returns its receipt. It waits for all linked regions within the call's timeout, but fails only
-   * if the requested level is not met.
+   * Commits an end, and returns its *receipt*: how many sessions it ended, and which regions have it. It waits for all
+   * linked regions within the call's timeout, but fails only if the requested level is not met.
    * @param end commits, and reports the sequence and the number of ended sessions
    */
   async #withReceipt(
@@ -213,16 +216,16 @@ export class SubjectCalls {
     end: (write: WriteOptions, onCommit: (sequence: number, ended: number) => void) => unknown,
   ): Promise<EndReceipt> {
     const { settings, links } = this.#runtime
-    const required = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
-    const linked = 1 + [...links].filter(({ isLive }) => isLive).length
+    const requiredRegions = regionsNeeded(options.write ?? settings.write, settings.members, 'write')
+    const linkedRegions = 1 + [...links].filter(({ isLive }) => isLive).length
     let [commitSequence, endedCount] = [0, 0]
     try {
-      await end({ ...options, write: Math.max(required, linked) }, (sequence, ended) => {
+      await end({ ...options, write: Math.max(requiredRegions, linkedRegions) }, (sequence, ended) => {
         commitSequence = sequence
         endedCount = ended
       })
     } catch (error) {
-      if (!isSojournError(error, 'QUORUM_UNMET') || (error.got ?? 0) < required) throw error
+      if (!isSojournError(error, 'QUORUM_UNMET') || (error.got ?? 0) < requiredRegions) throw error
     }
     return { ended: endedCount, regions: this.#regionStates(commitSequence) }
   }

@@ -1,9 +1,9 @@
 /**
  * Enforces the rules that span the sessions of a *subject* (a user): cutoffs and the session limit.
  *
- * A *cutoff* is a record that ends all sessions with an earlier login in its *scope*: a subject, or a session at an
- * identity provider. Reads apply cutoffs immediately; a background task then ends those sessions one by one, and also
- * ends those above `session.maxPerSubject`. All regions derive the same result from the same records.
+ * A *cutoff* is a record that ends all sessions with an earlier login in its *scope*: a subject, or a *provider
+ * session* (the `sid` of an identity provider). Reads apply cutoffs immediately. A background task then ends those
+ * sessions one by one, and also those above `session.maxPerSubject`. All regions end the same sessions.
  */
 import type {
   Authentication,
@@ -43,7 +43,6 @@ const SESSIONS_PER_TICK = 64
 /** The delay before a failed end is retried. */
 const RETRY_MS = 1_000
 
-/** The behaviour when a subject has too many sessions. */
 export type AtLimit = 'endOldest' | 'refuse'
 
 export interface SubjectsOptions {
@@ -60,15 +59,13 @@ export interface SubjectsOptions {
 /** A live session of a subject, without its data, because the data of all its sessions may not fit into memory. */
 export interface SubjectEntry {
   readonly key: SessionKey
-  /** The idle deadline, under the key that records use for it. */
   readonly idle: IdleDeadline
-  /** The creation time and the absolute deadline. */
   readonly limit: LifetimeLimit
   readonly authentication: Authentication
   readonly providerSession: ProviderSession | undefined
 }
 
-/** A login that has a session at an identity provider. It is remembered until `horizon`. */
+/** A login with a provider session. The mapping from that session to its subject is stored until `horizon`. */
 interface ProviderLogin {
   readonly subject: SubjectHash
   readonly stamp: Stamp
@@ -97,11 +94,11 @@ export class Subjects {
   async start(): Promise<void> {
     const { store } = this.#options
     const keys = [...store.index.cutoffKeys()]
-    for (const [at, key] of keys.entries()) {
-      store.readAhead(keys, at)
+    for (const [index, key] of keys.entries()) {
+      store.readAhead(keys, index)
       this.#loadCutoff(key, await store.read(key, 'scan'))
     }
-    for (const subject of this.#cutoffs.keys()) this.#schedule(subject)
+    for (const scope of this.#cutoffs.keys()) this.#scheduleCheck(scope)
   }
 
   #loadCutoff(key: SessionKey, reading: Reading): void {
@@ -118,7 +115,7 @@ export class Subjects {
       else if (entry.record.kind === 'ended') {
         if (!entry.record.cutoff) continue
         this.#loadCutoff(key, entry)
-        this.#schedule(entry.record.cutoff.subject)
+        this.#scheduleCheck(entry.record.cutoff.subject)
       } else {
         const isLogin = event?.name === 'created' || event?.name === 'elevated'
         this.#checkSession(key, entry.record, isLogin)
@@ -130,12 +127,13 @@ export class Subjects {
   #checkSession(key: SessionKey, record: LiveRecord, isLogin: boolean): void {
     const { stamp, subject } = record.identity?.authentication ?? {}
     if (stamp === undefined || subject === undefined) return
-    const session = record.others && providerSessionOf(record)
-    if (session && isLogin)
-      this.#providerLogins.set(session, { subject: subject, stamp, horizon: record.limit.deadline })
+    // The provider session is stored in `others`, which most records lack.
+    const providerSession = record.others && providerSessionOf(record)
+    if (providerSession && isLogin)
+      this.#providerLogins.set(providerSession, { subject: subject, stamp, horizon: record.limit.deadline })
     const isCutOff = this.cutoffFor(key, record) !== undefined
-    if (isCutOff || this.#options.maxPerSubject !== undefined) this.#schedule(subject)
-    if (session && (isCutOff || isLogin)) this.#schedule(session)
+    if (isCutOff || this.#options.maxPerSubject !== undefined) this.#scheduleCheck(subject)
+    if (providerSession && (isCutOff || isLogin)) this.#scheduleCheck(providerSession)
   }
 
   /**
@@ -151,7 +149,7 @@ export class Subjects {
       if (cutoff === undefined) continue
       const owningSubject =
         this.#providerLogins.get(cutoff.subject)?.subject ?? providerSubjectOf(entry.record) ?? cutoff.subject
-      for (const session of this.#options.store.index.keysOfSubject(owningSubject)) keys.push(session)
+      for (const sessionKey of this.#options.store.index.keysOfSubject(owningSubject)) keys.push(sessionKey)
     }
     return keys
   }
@@ -163,7 +161,6 @@ export class Subjects {
     this.#cutoffs.delete(subject)
   }
 
-  /** The number of subjects with cutoffs. */
   get cutoffCount(): number {
     return this.#cutoffs.size
   }
@@ -184,18 +181,15 @@ export class Subjects {
     const { authentication } = record.identity ?? {}
     if (authentication?.subject === undefined) return undefined
     const cutoff = cutoffThatEnds(this.#cutoffs.get(authentication.subject), key, record)
-    const session = cutoff === undefined && record.others ? providerSessionOf(record) : undefined
-    return session === undefined
+    const providerSession = cutoff === undefined && record.others ? providerSessionOf(record) : undefined
+    return providerSession === undefined
       ? cutoff
-      : entryThatEnds(this.#cutoffs.get(session)?.entries ?? [], key, authentication)
+      : entryThatEnds(this.#cutoffs.get(providerSession)?.entries ?? [], key, authentication)
   }
 
-  /**
-   * Returns true if this region knows a login or logout with this provider session.
-   * @param subject the subject that it may belong to
-   */
+  /** Returns true if this region knows a login or logout with this provider session, which may belong to `subject`. */
   async knowsProviderSession(session: ProviderSession, subject: SubjectHash | undefined): Promise<boolean> {
-    if (this.#cutoffs.has(session) || (await this.#subjectOf(session)) !== undefined) return true
+    if (this.#cutoffs.has(session) || (await this.#subjectOfProviderSession(session)) !== undefined) return true
     if (subject === undefined) return false
     const login = (await this.liveSessionsOf(subject)).find(({ providerSession }) => providerSession === session)
     if (login === undefined) return false
@@ -204,7 +198,7 @@ export class Subjects {
     return true
   }
 
-  /** Returns a superset of the sessions of a subject or provider session, as far as it is known synchronously. */
+  /** Returns the keys that may belong to a scope, as far as they are known without waiting for the disk. */
   candidateKeysSync(scope: SubjectHash): readonly SessionKey[] {
     const { store } = this.#options
     const owningSubject =
@@ -212,16 +206,16 @@ export class Subjects {
     return store.index.keysOfSubject(owningSubject ?? scope)
   }
 
-  async #subjectOf(scope: SubjectHash): Promise<SubjectHash | undefined> {
+  async #subjectOfProviderSession(scope: SubjectHash): Promise<SubjectHash | undefined> {
     return (
       this.#providerLogins.get(scope)?.subject ??
       providerSubjectIn(await this.#options.store.read(cutoffKey(scope), 'scan'))
     )
   }
 
-  /** Returns a superset of the sessions of a subject or provider session. */
+  /** Returns the keys that may belong to a scope. The index is by subject, so a provider session is resolved first. */
   async #candidateKeys(scope: SubjectHash): Promise<readonly SessionKey[]> {
-    return this.#options.store.index.keysOfSubject((await this.#subjectOf(scope)) ?? scope)
+    return this.#options.store.index.keysOfSubject((await this.#subjectOfProviderSession(scope)) ?? scope)
   }
 
   /** Returns the live sessions of a subject or provider session, oldest login first. */
@@ -229,9 +223,9 @@ export class Subjects {
     const { store, clock } = this.#options
     const liveSessions: SubjectEntry[] = []
     const keys = await this.#candidateKeys(scope)
-    for (const [count, key] of keys.entries()) {
-      if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
-      store.readAhead(keys, count)
+    for (const [index, key] of keys.entries()) {
+      if (index % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
+      store.readAhead(keys, index)
       const entry = await store.readCommitted(key, 'scan')
       if (entry.state !== 'held' || !isVisible(entry.record, clock.now())) continue
       const { idle, limit, identity } = entry.record
@@ -245,26 +239,26 @@ export class Subjects {
     return liveSessions.sort(byLogin)
   }
 
-  #schedule(subject: SubjectHash): void {
-    this.#scopesToCheck.add(subject)
-    if (!this.#task.isClosed && !this.#task.isBusy) void this.#checkScheduled()
+  #scheduleCheck(scope: SubjectHash): void {
+    this.#scopesToCheck.add(scope)
+    if (!this.#task.isClosed && !this.#task.isBusy) void this.#checkScheduledScopes()
   }
 
-  async #checkScheduled(): Promise<void> {
+  async #checkScheduledScopes(): Promise<void> {
     this.#task.enter()
     await yieldToLoop(this.#options.clock)
-    for (const subject of this.#scopesToCheck) {
+    for (const scope of this.#scopesToCheck) {
       if (this.#task.isClosed) break
       // Delete it first, so that a change during the work schedules it again.
-      this.#scopesToCheck.delete(subject)
+      this.#scopesToCheck.delete(scope)
       try {
-        await this.#recordProviderSession(subject)
-        await this.#applyCutoff(subject)
-        await this.#enforceLimit(subject)
+        await this.#recordProviderSession(scope)
+        await this.#applyCutoff(scope)
+        await this.#enforceLimit(scope)
       } catch (error) {
         this.#options.onError(error)
-        this.#scopesToCheck.add(subject)
-        this.#task.after(RETRY_MS, () => this.#schedule(subject))
+        this.#scopesToCheck.add(scope)
+        this.#task.after(RETRY_MS, () => this.#scheduleCheck(scope))
         break
       }
     }
@@ -286,11 +280,11 @@ export class Subjects {
   }
 
   /** Ends the sessions to which a cutoff applies, so that their data is removed. */
-  async #applyCutoff(subject: SubjectHash): Promise<void> {
+  async #applyCutoff(scope: SubjectHash): Promise<void> {
     const { store, clock } = this.#options
-    if (!this.#cutoffs.has(subject)) return
-    for (const [count, key] of (await this.#candidateKeys(subject)).entries()) {
-      if (count % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
+    if (!this.#cutoffs.has(scope)) return
+    for (const [index, key] of (await this.#candidateKeys(scope)).entries()) {
+      if (index % SESSIONS_PER_TICK === SESSIONS_PER_TICK - 1) await yieldToLoop(clock)
       const committed = await store.transact(key, (reading) => {
         if (reading.state !== 'held' || reading.record.kind !== 'live') return NO_SESSION
         const entry = this.cutoffFor(key, reading.record)
@@ -306,8 +300,9 @@ export class Subjects {
     // Fast path: the index usually shows that there are not too many, and no record is read.
     if (maxPerSubject === undefined || store.index.keysOfSubject(subject).length <= maxPerSubject) return
     const liveSessions = await this.liveSessionsOf(subject)
-    const extra = atLimit === 'endOldest' ? liveSessions.slice(0, -maxPerSubject) : liveSessions.slice(maxPerSubject)
-    for (const { key } of extra) await displace(key)
+    const excessSessions =
+      atLimit === 'endOldest' ? liveSessions.slice(0, -maxPerSubject) : liveSessions.slice(maxPerSubject)
+    for (const { key } of excessSessions) await displace(key)
   }
 
   async close(): Promise<void> {
