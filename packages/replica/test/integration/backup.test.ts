@@ -25,8 +25,8 @@ const emptyPlace = async (): Promise<string> => {
   return join(directory, 'store')
 }
 
-describe("[FAULT-3] a backup of a replica's rows", () => {
-  test('taken under load and restored, catches up with its peers and revives no ended session', async () => {
+describe('[FAULT-3] backup and restore', () => {
+  test('a region restored from a backup taken under load catches up with its peers and revives no ended session', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids = await Promise.all(Array.from({ length: 300 }, async () => (await regions.a.create({ n: 0 })).id))
     await regions.settled()
@@ -52,7 +52,7 @@ describe("[FAULT-3] a backup of a replica's rows", () => {
     expect(regions.faults).toEqual([])
   })
 
-  test('restored without peers has the sessions from the time of the backup', async () => {
+  test('a region restored without peers has the sessions from the time of the backup', async () => {
     const replica = await openReplica({ region: 'a', location: ':memory:' })
     const { id } = await replica.create({ n: 1 })
     const rows = await copyOf(replica)
@@ -65,7 +65,7 @@ describe("[FAULT-3] a backup of a replica's rows", () => {
     expect(restored.status()).toMatchObject({ sessions: 1, head: 1 })
   })
 
-  test('is not restored over an existing store, or if it has unknown rows', async () => {
+  test('a restore is refused if the store already exists or the backup has unknown rows', async () => {
     const location = await emptyPlace()
     const good: Rows = [[[Buffer.from('s'), Buffer.from('x')]]]
     await fillStore(levelEngine, location, streamed(good))
@@ -79,7 +79,7 @@ describe("[FAULT-3] a backup of a replica's rows", () => {
       ).rejects.toSatisfy((error) => isSojournError(error, 'STORE_FORMAT'))
   })
 
-  test('is closed if its first rows are refused', async () => {
+  test('a restore closes the backup stream if it refuses the first rows', async () => {
     let isClosed = false
     const file = async function* () {
       try {

@@ -162,19 +162,19 @@ const expectEverywhere = async (
   for (const replica of all) expect(await replica.get(id)).toBeUndefined()
 }
 
-describe('concurrent operations of two regions', () => {
-  it('[MATRIX-1] have a documented outcome for every pair of the fourteen operations', () => {
+describe('concurrent operations in two regions', () => {
+  it('[MATRIX-1] every pair of the fourteen operations has a documented outcome', () => {
     expect(PAIRS.length).toBe(105)
     expect(Object.keys(MATRIX)).toEqual(PAIRS.map(([x, y]) => `${x} × ${y}`))
   })
 
   for (const [x, y] of PAIRS)
-    it(`[MATRIX-1] give the documented outcome for eu ${DOES[x]} × us ${DOES[y]}: ${outcomeOf(x, y).cell}`, () =>
+    it(`[MATRIX-1] concurrent calls give the documented outcome: eu ${DOES[x]} × us ${DOES[y]}: ${outcomeOf(x, y).cell}`, () =>
       run(x, y))
 })
 
 describe('id rotations and logins across regions', () => {
-  it('[MATRIX-1] the old id opens the session in every region during its grace period, and writes under it are kept', async () => {
+  it('[MATRIX-1] a rotated id opens the session in every region during its grace period, and writes under it are kept', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us', 'ap'], { maxClockSkew: '1d', ports: { clock } })
     const { eu, us, all } = regions
@@ -195,7 +195,7 @@ describe('id rotations and logins across regions', () => {
   })
 
   it.each(['rotate', 'elevate'] as const)(
-    '[MATRIX-1] %s of a middleware-chosen id drops concurrent writes under the old id',
+    '[MATRIX-1] calling %s on an id that the middleware chose drops concurrent writes under the old id',
     async (op) => {
       await using regions = await openRegions(['eu', 'us', 'ap'])
       const { eu, us, all } = regions
@@ -234,9 +234,9 @@ describe('id rotations and logins across regions', () => {
   })
 })
 
-describe('a session that some regions have seen expire', () => {
+describe('expiry across regions', () => {
   // Not in the table, because three regions must see it differently.
-  it('[MATRIX-3] is revived by a renewal in one region, with the edits that another region made before the expiry', async () => {
+  it('[MATRIX-3] a renewal in one region revives an expired session, with the edits that another region made before the expiry', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['eu', 'us', 'ap'], { maxClockSkew: '1d', ports: { clock } })
     const { eu, us, ap } = regions

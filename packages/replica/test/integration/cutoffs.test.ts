@@ -12,8 +12,8 @@ afterEach(closeOpened)
 
 const subjectKey = 'a key for subjects, of the tests'
 
-describe('the cutoffs of one subject', () => {
-  it('[CUT-1] allow 200 logins in a row that each end all other sessions', async () => {
+describe('logging out all sessions of a subject', () => {
+  it('[CUT-1] a subject can log in 200 times in a row and end all its other sessions each time', async () => {
     const eu = await open({ subjectKey })
     let last = await eu.create({}, { subject: 'ada' })
     for (let n = 0; n < 200; n++) {
@@ -26,7 +26,7 @@ describe('the cutoffs of one subject', () => {
     expect(await eu.get(last.id)).toBeUndefined()
   })
 
-  it('[CUT-1] are limited if they exempt unknown sessions, but the subject can still be ended', async () => {
+  it('[CUT-1] endSubject is refused after 64 calls that exempt unknown sessions, but still works without exemptions', async () => {
     const eu = await open({ subjectKey })
     const { id } = await eu.create({}, { subject: 'ada' })
     const unknown = (n: number) => n.toString(16).padStart(32, '0')
@@ -41,9 +41,9 @@ describe('the cutoffs of one subject', () => {
   })
 })
 
-describe('a region whose clock was ahead when it started', () => {
+describe('wrong clocks', () => {
   for (const hours of [20, 30])
-    it(`[CUT-1] [SUBJ-2] by ${hours} hours does not stamp later logins in the future once its clock is right`, async () => {
+    it(`[CUT-1] [SUBJ-2] a region that started ${hours} hours ahead does not date logins in the future once its clock is right`, async () => {
       const clock = steppedClock()
       let ahead = 0
       const wrong = { ...clock, now: () => clock.now() + ahead }
@@ -83,8 +83,8 @@ describe('a region whose clock was ahead when it started', () => {
     })
 })
 
-describe('a session that has not replicated yet', () => {
-  it('[END-1] stays ended by a cutoff, even if a login in another region prolongs it', async () => {
+describe('sessions that have not replicated yet', () => {
+  it('[END-1] a session that a region ended before receiving it stays ended, even if a login elsewhere extends its lifetime', async () => {
     const clock = steppedClock()
     const session = { idleTimeout: '10h', maxLifetime: '10h' } as const
     await using regions = await openRegions(['eu', 'us'], { ports: { clock }, session, purgeGrace: '1s' })
@@ -103,8 +103,8 @@ describe('a session that has not replicated yet', () => {
   })
 })
 
-describe('a majority read', () => {
-  it('[QUO-3] never returns a session whose subject a majority has ended, even if only the reading region has that session', async () => {
+describe('majority reads', () => {
+  it('[QUO-3] a majority read never returns a session whose subject a majority has ended, even if only the reader has it', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(THREE, { subjectKey, consistency: { timeout: '5s' }, ports: { clock } })
     const { eu, us, ap } = regions
@@ -125,8 +125,8 @@ describe('a majority read', () => {
   })
 })
 
-describe('a subject near its session limit', () => {
-  it('[SUBJ-2] gets only one of several concurrent logins if there is room for one', async () => {
+describe('the session limit', () => {
+  it('[SUBJ-2] only one of several concurrent logins succeeds if the subject has room for one more session', async () => {
     await using eu = await openReplica({
       region: 'eu',
       location: ':memory:',
@@ -141,7 +141,7 @@ describe('a subject near its session limit', () => {
   })
 })
 
-it("[CUT-1] a subject's cutoff causes no extra storage reads when a later session of that subject is used", async () => {
+it('[CUT-1] an earlier endSubject causes no extra storage reads when a later session of that subject is used', async () => {
   const location = await temporary()
   const before = await open({ location, subjectKey })
   await before.endSubject('ada')

@@ -22,13 +22,13 @@ const increment =
     return replica.increment(ID, path)
   }
 
-describe('the limits of session data', () => {
+describe('limits of session data', () => {
   it.each<[string, Act]>([
     ['a key as long as may be', create({ ['k'.repeat(maxKeyBytes)]: { ['é'.repeat(maxKeyBytes / 2)]: 1 } })],
     ['objects as deep as may be', create(nested(maxDepth))],
     ['an increment as deep as may be', increment('/a'.repeat(maxDepth))],
     ['an increment in a key as long as may be', increment(`/${'k'.repeat(maxKeyBytes)}`)],
-  ])('[API-1] allow data exactly at a limit, which survives a restart: %s', async (_, act) => {
+  ])('[API-1] data exactly at a limit is accepted and survives a restart: %s', async (_, act) => {
     const location = await temporary()
     const replica = await open({ location })
     await act(replica)
@@ -47,13 +47,13 @@ describe('the limits of session data', () => {
     ['a deeper increment', increment('/a'.repeat(maxDepth + 1))],
     ['a far deeper increment', increment('/a'.repeat(20_000))],
     ['an increment in a longer key', increment(`/cart/${'k'.repeat(maxKeyBytes + 1)}`)],
-  ])('[DATA-1] refuse data beyond a limit with INVALID_DATA: %s', async (_, act) => {
+  ])('[DATA-1] data beyond a limit is refused with INVALID_DATA: %s', async (_, act) => {
     const replica = await open()
     await refuses(act(replica), 'INVALID_DATA')
     expect((await replica.get(ID))?.data ?? {}).toEqual({})
   })
 
-  it('[DATA-1] cannot be configured with a maxDepth above what every region can read', async () => {
+  it('[DATA-1] a replica refuses a maxDepth above the depth that every region can read', async () => {
     await open({ limits: { maxDepth: 256 } })
     await expect(open({ limits: { maxDepth: 257 } })).rejects.toMatchObject({
       code: 'INVALID_OPTION',

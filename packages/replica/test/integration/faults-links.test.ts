@@ -35,7 +35,7 @@ const expectEverywhere = async (replicas: readonly Replica[], sessions: readonly
     for (const { id, n } of sessions) expect((await replica.get(id))?.data.n, `in ${replica.region}`).toBe(n)
 }
 
-describe('a chain of regions a–b–c without a link a–c', () => {
+describe('a chain of three regions', () => {
   const CHAIN = {
     pairs: [
       ['a', 'b'],
@@ -43,7 +43,7 @@ describe('a chain of regions a–b–c without a link a–c', () => {
     ],
   } as const
 
-  test('[CONV-3] merges updates of one session from both ends', async () => {
+  test('[CONV-3] a chain of regions merges updates that both ends make to one session', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], CHAIN)
     const { id } = await regions.a.create({ n: 0 })
     await regions.settled()
@@ -58,7 +58,7 @@ describe('a chain of regions a–b–c without a link a–c', () => {
     for (const replica of regions.all) expect((await replica.get(id))!.data).toEqual({ n: 200, a: 199, c: 199 })
   })
 
-  test('[CONV-3] replicates load in all three regions, and an end, a rotation and a creation at the ends', async () => {
+  test('[CONV-3] a chain of regions replicates every kind of write while all three are under load', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], CHAIN)
     const loads = regions.all.map((replica) => load(replica, 8))
     await until(() => regions.all.every((replica) => replica.status().head > 2_000), 'some load')
@@ -75,7 +75,7 @@ describe('a chain of regions a–b–c without a link a–c', () => {
     }
   })
 
-  test('[CONV-3] loses no write if the middle region restarts while both ends write', async () => {
+  test('[CONV-3] a chain of regions loses no write if the middle one restarts while both ends write', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { ...CHAIN, disk: true })
     const loads = [regions.a, regions.c].map((replica) => load(replica, 8))
     for (let round = 0; round < 3; round++) {
@@ -92,7 +92,7 @@ describe('a chain of regions a–b–c without a link a–c', () => {
     await expectEverywhere(regions.all, sessions)
   })
 
-  test('[CONV-3] reaches a quorum of both ends through the middle', async () => {
+  test('[CONV-3] the two ends of a chain of regions reach a quorum through the middle one', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], CHAIN)
     const { id } = await regions.a.create({ n: 0 }, { write: 'all', timeout: '10s' })
     expect((await regions.c.get(id))!.data).toEqual({ n: 0 })
@@ -100,7 +100,7 @@ describe('a chain of regions a–b–c without a link a–c', () => {
     expect((await regions.a.get(id))!.data).toEqual({ n: 1 })
   })
 
-  test("[CONV-3] lets a restarted end catch up with the other end's writes through the middle", async () => {
+  test("[CONV-3] a restarted end of a chain of regions gets the other end's writes through the middle one", async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { ...CHAIN, disk: true })
     const { id } = await regions.c.create({ n: 0 })
     await regions.settled()
@@ -116,7 +116,7 @@ describe('a chain of regions a–b–c without a link a–c', () => {
 })
 
 describe('rings and meshes of regions', () => {
-  test('[CONV-3] a ring of four converges after it loses one link', async () => {
+  test('[CONV-3] a ring of four regions converges after it loses one link', async () => {
     await using regions = await openRegions(['a', 'b', 'c', 'd'], {
       pairs: [
         ['a', 'b'],
@@ -140,7 +140,7 @@ describe('rings and meshes of regions', () => {
     for (const replica of regions.all) expect((await replica.get(id))!.data).toEqual({ n: 800 })
   })
 
-  test('[CONV-4] a mesh converges if one link fails under load and returns', async () => {
+  test('[CONV-4] a mesh of regions converges if one link fails under load and returns', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const loads = regions.all.map((replica) => load(replica, 8))
     const more = async (what: string) => {
@@ -160,7 +160,7 @@ describe('rings and meshes of regions', () => {
     await expectEverywhere(regions.all, sessions)
   })
 
-  test('[CONV-4] a mesh converges if one link is lost permanently', async () => {
+  test('[CONV-4] a mesh of regions converges if one link is lost permanently', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const loads = regions.all.map((replica) => load(replica, 4))
     await until(() => regions.all.every((replica) => replica.status().head > 500), 'load before')
@@ -180,7 +180,7 @@ describe('rings and meshes of regions', () => {
     await expectEverywhere(regions.all, sessions)
   })
 
-  test('[CONV-4] segments in flight when a link was lost do not block those that are sent again', async () => {
+  test('[CONV-4] writes that were in flight when a link was lost do not block those that are sent again', async () => {
     await using regions = await openRegions(['a', 'c'], { each: { a: { peers: { b: null, c: null } } } })
     const b = await linkAs(regions.a, 'b')
     await until(() => regions.a.status().links.b!.state === 'live', 'the link')
@@ -217,7 +217,7 @@ describe('rings and meshes of regions', () => {
     for (const peer of [b, c]) peer.socket.terminate()
   })
 
-  test('[QUO-5] a peer acknowledges the scan of a feed only when the scan is complete', async () => {
+  test('[QUO-5] a peer acknowledges a catch-up only when it is complete', async () => {
     await using regions = await openRegions(['a'], { each: { a: { peers: { b: null } } } })
     let b = await linkAs(regions.a, 'b')
     const segment = { type: 'segment', epoch: 0, from: 0, through: 9, needs: [], holds: [], items: [] } as const
@@ -238,7 +238,7 @@ describe('rings and meshes of regions', () => {
     b.socket.terminate()
   })
 
-  test('[CONV-4] a mesh converges while links are cut and healed at random under load', async () => {
+  test('[CONV-4] a mesh of regions converges while links are cut and restored at random under load', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const loads = regions.all.map((replica) => load(replica, 4))
     const pairs = [
@@ -260,8 +260,8 @@ describe('rings and meshes of regions', () => {
   })
 })
 
-describe('a peer that stops reading', () => {
-  test('[BOUND-1] has its stalled link closed after the timeout, and dialed again', async () => {
+describe('unresponsive peers', () => {
+  test('[BOUND-1] a region closes the link to a peer that stops reading after the timeout, and dials again', async () => {
     await using regions = await openRegions(['a', 'b'], {
       links: { heartbeat: 50, timeout: '1s', maxReconnectDelay: 100 },
     })

@@ -42,9 +42,9 @@ beforeAll(() => void process.on('warning', note))
 afterAll(() => void process.off('warning', note))
 afterEach(() => expect(warnings.splice(0)).toEqual([]))
 
-describe('a region refuses an unauthenticated caller that sends', () => {
+describe('unauthenticated callers', () => {
   const say = (what: string, codes: string | readonly string[], frames: () => (Uint8Array | string)[]) =>
-    test(`[HOST-1] malformed or unexpected frames: ${what}`, async () => {
+    test(`[HOST-1] a region refuses a caller whose first frame is malformed or unexpected: ${what}`, async () => {
       const remote = await connect(a)
       await expectRefusal(remote, codes, () => {
         for (const frame of frames()) remote.sendBytes(frame)
@@ -76,7 +76,7 @@ describe('a region refuses an unauthenticated caller that sends', () => {
   for (const message of MESSAGES.filter(({ type }) => type !== 'greet'))
     say(`a ${message.type} frame first`, 'FRAME_UNEXPECTED', () => [encodeMessage(message)])
 
-  test('[HOST-1] 300 random first frames', async () => {
+  test('[HOST-1] a region refuses 300 callers whose first frames are random bytes', async () => {
     const random = seeded(1)
     for (let round = 0; round < 300; round += 50) {
       const remotes = await Promise.all(Array.from({ length: 50 }, () => connect(a)))
@@ -87,7 +87,7 @@ describe('a region refuses an unauthenticated caller that sends', () => {
     await expectService()
   })
 
-  test('[HOST-2] a wrong secret', async () => {
+  test('[HOST-2] a region refuses a caller with a wrong secret', async () => {
     const before = await snapshot()
     const remote = await connect(a)
     const greet = greeting('b')
@@ -111,37 +111,43 @@ describe('a region refuses an unauthenticated caller that sends', () => {
     ['the oldest version', (greet) => ({ ...greet, min: 2 })],
     ['the capabilities', (greet) => ({ ...greet, capabilities: [] })],
   ]
-  test.each(changed)('[HOST-17] a greeting with %s changed in transit', async (_what, change) => {
-    const remote = await connect(a)
-    await expectRefusal(remote, 'LINK_SECRET', async () => {
-      const said = greeting('b')
-      remote.send(change(said))
-      const listener = await remote.next('prove')
-      const proof = computeProof(SECRET, 'dialer', { dialer: said, listener })
-      remote.send({ type: 'accept', proof })
-    })
-  })
+  test.each(changed)(
+    '[HOST-17] a region refuses a caller if the greeting had %s changed in transit',
+    async (_what, change) => {
+      const remote = await connect(a)
+      await expectRefusal(remote, 'LINK_SECRET', async () => {
+        const said = greeting('b')
+        remote.send(change(said))
+        const listener = await remote.next('prove')
+        const proof = computeProof(SECRET, 'dialer', { dialer: said, listener })
+        remote.send({ type: 'accept', proof })
+      })
+    },
+  )
 
   test.each([
     ['version', { version: 1 }],
     ['capabilities', { capabilities: [] }],
-  ] as const)('[HOST-17] a proof over a reply whose %s was changed in transit', async (_what, change) => {
-    const remote = await connect(a)
-    await expectRefusal(remote, 'LINK_SECRET', async () => {
-      const said = greeting('b')
-      remote.send(said)
-      const listener = { ...(await remote.next('prove')), ...change }
-      remote.send({ type: 'accept', proof: computeProof(SECRET, 'dialer', { dialer: said, listener }) })
-    })
-  })
+  ] as const)(
+    '[HOST-17] a region refuses a caller if its own reply had the %s changed in transit',
+    async (_what, change) => {
+      const remote = await connect(a)
+      await expectRefusal(remote, 'LINK_SECRET', async () => {
+        const said = greeting('b')
+        remote.send(said)
+        const listener = { ...(await remote.next('prove')), ...change }
+        remote.send({ type: 'accept', proof: computeProof(SECRET, 'dialer', { dialer: said, listener }) })
+      })
+    },
+  )
 
-  test('[HOST-1] no common protocol version, and the refusal names both ranges', async () => {
+  test('[HOST-1] a region refuses a caller without a common protocol version, and names both ranges of versions', async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_VERSION', () => remote.send({ ...greeting('b'), min: 7, max: 9 }))
     expect(remote.ended?.reason).toContain('the other side speaks versions 7 to 9, this side versions 1 to 3')
   })
 
-  test("[HOST-2] the region's own proof back to it", async () => {
+  test("[HOST-2] a region refuses a caller that sends the region's own proof back", async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_SECRET', async () => {
       remote.send(greeting('b'))
@@ -150,7 +156,7 @@ describe('a region refuses an unauthenticated caller that sends', () => {
     })
   })
 
-  test('[HOST-2] a replay of a recorded handshake', async () => {
+  test('[HOST-2] a region refuses a replay of a recorded handshake', async () => {
     const greet = greeting('b')
     const honest = await connect(a)
     honest.send(greet)
@@ -169,7 +175,7 @@ describe('a region refuses an unauthenticated caller that sends', () => {
   })
 
   test.each(MESSAGES.filter(({ type }) => type !== 'accept').map((message) => [message.type, message] as const))(
-    '[HOST-1] a %s frame in place of the proof',
+    '[HOST-1] a region refuses a caller that sends a %s frame in place of the proof',
     async (_type, message) => {
       const remote = await connect(a)
       await expectRefusal(remote, 'FRAME_UNEXPECTED', async () => {
@@ -181,14 +187,14 @@ describe('a region refuses an unauthenticated caller that sends', () => {
   )
 
   test.each(MESSAGES.filter(({ type }) => type !== 'hello').map((message) => [message.type, message] as const))(
-    '[HOST-1] a %s frame in place of the hello',
+    '[HOST-1] a region refuses a caller that sends a %s frame in place of the hello',
     async (_type, message) => {
       const remote = await authenticate(a, 'b')
       await expectRefusal(remote, 'FRAME_UNEXPECTED', () => remote.send(message))
     },
   )
 
-  test('[HOST-1] a malformed hello', async () => {
+  test('[HOST-1] a region refuses a caller whose hello is malformed', async () => {
     for (const bytes of [
       encodeMessage(helloOf(hex(16))).subarray(0, 20),
       Buffer.concat([encodeMessage(helloOf(hex(16))), Buffer.of(1)]),
@@ -198,14 +204,14 @@ describe('a region refuses an unauthenticated caller that sends', () => {
     }
   })
 
-  test('[HOST-1] a clock that is far off', async () => {
+  test('[HOST-1] a region refuses a caller whose clock is far off', async () => {
     for (const clock of [0, Date.now() + 60_000, Number.MAX_SAFE_INTEGER]) {
       const remote = await authenticate(a, 'b')
       await expectRefusal(remote, 'LINK_SKEW', () => remote.send({ ...helloOf(hex(16)), clock } as Message))
     }
   })
 
-  test('[HOST-3] invented close codes, and does not count those codes', async () => {
+  test('[HOST-3] a region does not count the error codes that unauthenticated callers invent as close reasons', async () => {
     const before = a.status().totals.refused
     const remotes: Remote[] = []
     for (let index = 0; index < 50; index++) {
@@ -219,7 +225,7 @@ describe('a region refuses an unauthenticated caller that sends', () => {
     expect(changes.filter(({ region }) => region !== 'c')).toEqual([])
   })
 
-  test('[HOST-3] an invalid WebSocket frame', async () => {
+  test('[HOST-3] a region refuses a caller that sends an invalid WebSocket frame', async () => {
     const remote = await connect(a)
     const socket = (remote.socket as unknown as { _socket: { write(bytes: Uint8Array): void } })._socket
     // Reserved bits, a reserved opcode and a missing mask.
@@ -227,7 +233,7 @@ describe('a region refuses an unauthenticated caller that sends', () => {
   })
 })
 
-describe('a region disconnects a slow caller', () => {
+describe('slow callers', () => {
   beforeEach(async () => {
     await Promise.all([a.close(), c.close()])
     await openBoth({
@@ -236,28 +242,28 @@ describe('a region disconnects a slow caller', () => {
     })
   })
 
-  test('[HOST-4] that sends nothing', async () => {
+  test('[HOST-4] a region disconnects a caller that sends nothing', async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_TIMEOUT', () => {})
   })
 
-  test('[HOST-4] that is silent after the greeting', async () => {
+  test('[HOST-4] a region disconnects a caller that is silent after the greeting', async () => {
     const remote = await connect(a)
     await expectRefusal(remote, 'LINK_TIMEOUT', () => remote.send(greeting('b')))
   })
 
-  test('[HOST-4] that is silent after the proof', async () => {
+  test('[HOST-4] a region disconnects a caller that is silent after the proof', async () => {
     const remote = await authenticate(a, 'b')
     await expectRefusal(remote, 'LINK_TIMEOUT', () => {})
   })
 
-  test('[HOST-4] that is silent on an established link', async () => {
+  test('[HOST-4] a region disconnects a peer that is silent on an established link', async () => {
     const peer = await linkAs(a, 'b')
     await until(() => a.status().links.b?.state === 'live', 'the link')
     await expectRefusal(peer, 'LINK_TIMEOUT', () => {})
   })
 
-  test('[HOST-4] that never completes the WebSocket upgrade', async () => {
+  test('[HOST-4] a region disconnects a caller that never completes the WebSocket upgrade', async () => {
     const sockets = ['', 'GET / HTTP/1.1\r\nHost: a\r\nX-Slow'].map((text) => {
       const socket = connectTcp(a.address!)
       socket.on('error', () => {})
@@ -268,7 +274,7 @@ describe('a region disconnects a slow caller', () => {
     await until(() => sockets.every(({ destroyed }) => destroyed), 'the connections to be closed')
   })
 
-  test('[HOST-5] when pending handshakes exceed limits.maxHandshakes', async () => {
+  test('[HOST-5] a region disconnects callers when the pending handshakes exceed limits.maxHandshakes', async () => {
     const remotes = await Promise.all(Array.from({ length: 12 }, () => connect(a)))
     const turnedAway = () => remotes.filter(({ ended }) => ended?.reason.startsWith('OVERLOADED'))
     await until(() => turnedAway().length >= 8, 'those beyond the limit to be turned away')
@@ -281,7 +287,7 @@ describe('a region disconnects a slow caller', () => {
   })
 })
 
-describe('a region that dials refuses a hostile listener', () => {
+describe('hostile listeners', () => {
   /** A peer that knows the secret, and proves this name and this side. */
   const proving = (region: string, side: 'listener' | 'dialer', more: Partial<Transcript['listener']> = {}) => {
     return (remote: Remote, greet: Message & { type: 'greet' }) => {
@@ -325,29 +331,32 @@ describe('a region that dials refuses a hostile listener', () => {
     ],
     ["a dialer's proof", 'LINK_SECRET', proving('b', 'dialer')],
   ]
-  test.each(answers)('[HOST-1] whatever invalid answer it gives: %s', async (_what, code, answer) => {
-    const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
-    await until(() => server.address(), 'the hostile listener')
-    let dialed = 0
-    server.on('connection', (socket) => {
-      dialed++
-      const remote = attend(socket)
-      void remote.next('greet').then(
-        (greet) => answer(remote, greet),
-        () => {},
+  test.each(answers)(
+    '[HOST-1] a dialing region refuses a listener that answers with %s',
+    async (_what, code, answer) => {
+      const server = new WebSocketServer({ port: 0, host: '127.0.0.1' })
+      await until(() => server.address(), 'the hostile listener')
+      let dialed = 0
+      server.on('connection', (socket) => {
+        dialed++
+        const remote = attend(socket)
+        void remote.next('greet').then(
+          (greet) => answer(remote, greet),
+          () => {},
+        )
+      })
+      const { port } = server.address() as { port: number }
+      const replica = await open('d', { peers: { b: `ws://127.0.0.1:${port}`, c: null } })
+      const seen: LinkChange[] = []
+      replica.on('link', (change) => seen.push(change))
+      await until(() => seen.length >= 2 && dialed >= 3, 'the region to refuse, and to try again')
+      expect(new Set(seen.map(({ state, code: reported }) => `${state} ${reported}`))).toEqual(
+        new Set([`refused ${code}`]),
       )
-    })
-    const { port } = server.address() as { port: number }
-    const replica = await open('d', { peers: { b: `ws://127.0.0.1:${port}`, c: null } })
-    const seen: LinkChange[] = []
-    replica.on('link', (change) => seen.push(change))
-    await until(() => seen.length >= 2 && dialed >= 3, 'the region to refuse, and to try again')
-    expect(new Set(seen.map(({ state, code: reported }) => `${state} ${reported}`))).toEqual(
-      new Set([`refused ${code}`]),
-    )
-    await replica.create({ still: 'serving' })
-    await replica.close()
-    for (const socket of server.clients) socket.terminate()
-    await new Promise((resolve) => server.close(resolve))
-  })
+      await replica.create({ still: 'serving' })
+      await replica.close()
+      for (const socket of server.clients) socket.terminate()
+      await new Promise((resolve) => server.close(resolve))
+    },
+  )
 })

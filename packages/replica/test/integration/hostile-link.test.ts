@@ -31,12 +31,12 @@ import { until } from '../../../../test/support/until.js'
 beforeEach(() => openBoth())
 afterEach(closeBoth)
 
-describe('a region stays correct and keeps serving despite an authenticated peer', () => {
+describe('hostile authenticated peers', () => {
   linkPeerForEach()
 
-  describe('that acknowledges writes that it does not have', () => {
+  describe('false acknowledgements', () => {
     const lie = (how: string, act: (through: number) => Promise<Remote>) =>
-      test(`[HOST-11] by closing its link and counting it in no quorum: ${how}`, async () => {
+      test(`[HOST-11] a region disconnects a peer that acknowledges writes that were never sent: ${how}`, async () => {
         const { ended } = await act(a.status().head + 1_000)
         expect(ended!.reason).toMatch(/^FRAME_INVALID/)
         // Without c and the liar, no region can acknowledge.
@@ -86,7 +86,7 @@ describe('a region stays correct and keeps serving despite an authenticated peer
       return remote
     })
 
-    test('[HOST-11] on behalf of unknown regions, or of the replica itself', async () => {
+    test('[HOST-11] a quorum does not count acknowledgements that a peer sends in the name of unknown regions or of the writer', async () => {
       await c.close()
       await until(() => a.status().links.c!.state === 'down', 'the honest peer to be gone')
       const write = a.increment(ID, '/n', 1, { write: 'majority', timeout: 500 })
@@ -97,7 +97,7 @@ describe('a region stays correct and keeps serving despite an authenticated peer
       await expect(write).rejects.toMatchObject({ code: 'QUORUM_UNMET', got: 1 })
     })
 
-    test('[HOST-11] for feeds that do not exist', async () => {
+    test('[HOST-11] a region keeps serving when a peer acknowledges thousands of write streams that do not exist', async () => {
       const before = await snapshot()
       const holdings = Array.from({ length: 4_000 }, () => ({
         region: 'b',
@@ -112,7 +112,7 @@ describe('a region stays correct and keeps serving despite an authenticated peer
       await expectService()
     })
 
-    test("[HOST-11] that presents an honest region's feed as its own", async () => {
+    test("[HOST-11] a region still receives an honest region's writes after a peer claims that region's stream as its own", async () => {
       peer.socket.terminate()
       await until(() => a.status().links.b!.state === 'down', 'the first link to be gone')
       const feed = c.status().replica
@@ -139,7 +139,7 @@ describe('a region stays correct and keeps serving despite an authenticated peer
     })
   })
 
-  describe('that floods it with requests', () => {
+  describe('floods of requests', () => {
     const LARGE = 'a large session'
     const ASKED = 50_000
     const MAX_BUFFERED = 1024 * 1024
@@ -172,28 +172,28 @@ describe('a region stays correct and keeps serving despite an authenticated peer
       await expectService()
     }
 
-    test('[BOUND-1] for the same record', () =>
+    test('[BOUND-1] a region limits its buffers when a peer requests one record thousands of times without reading', () =>
       expectBounded(() => {
         const keys = Array.from({ length: ASKED / 10 }, () => sessionKey(LARGE))
         peer.send({ type: 'want', keys })
       }))
-    test('[BOUND-1] for the version of a record', () =>
+    test('[BOUND-1] a region limits its buffers when a peer sends thousands of quorum reads without reading the answers', () =>
       expectBounded(() => {
         for (let request = 0; request < 5_000; request++)
           peer.send({ type: 'ask', request, key: sessionKey(LARGE), version: undefined })
       }))
-    test('[BOUND-1] for keys that do not exist', async () => {
+    test('[BOUND-1] a region answers a request for 15,000 keys that do not exist, and keeps serving', async () => {
       const keys = Array.from({ length: 15_000 }, () => hex(16))
       peer.send({ type: 'want', keys })
       const { absent } = await peer.next('records')
       expect(absent).toHaveLength(keys.length)
       await expectService()
     })
-    test('[BOUND-1] in the form of pings', () =>
+    test('[BOUND-1] a region limits its buffers when a peer floods it with pings', () =>
       expectBounded(() => {
         for (let index = 0; index < 50_000; index++) peer.socket.ping(randomBytes(125))
       }))
-    test('[BOUND-1] to resume beyond the head, or repeatedly from the start', async () => {
+    test('[BOUND-1] a region keeps serving when a peer asks it to resend from beyond its last write, or repeatedly from the start', async () => {
       peer.send({ type: 'resume', epoch: 1, from: Number.MAX_SAFE_INTEGER, linked: [] })
       for (let round = 0; round < 500; round++) peer.send({ type: 'resume', epoch: 1, from: 0, linked: [] })
       await expectService()
@@ -204,7 +204,7 @@ describe('a region stays correct and keeps serving despite an authenticated peer
     })
   })
 
-  test('[HOST-13] that answers quorum reads that were never sent', async () => {
+  test('[HOST-13] a region ignores answers to quorum reads that it never sent', async () => {
     const before = await snapshot()
     for (let request = 0; request < 100; request++)
       peer.send({ type: 'tell', request, what: 'record', record: encodeRecord(liveRecord()) })
@@ -214,7 +214,7 @@ describe('a region stays correct and keeps serving despite an authenticated peer
     await expectService()
   })
 
-  test('[HOST-13] that sends a malformed answer to a quorum read', async () => {
+  test('[HOST-13] a region disconnects a peer that sends a malformed answer to a quorum read', async () => {
     const before = await snapshot()
     const started = performance.now()
     const read = a.get(ID, { read: 'all', timeout: '60s' })
@@ -230,11 +230,11 @@ describe('a region stays correct and keeps serving despite an authenticated peer
     expect(performance.now() - started).toBeLessThan(50_000)
   })
 
-  test('[HOST-13] that sends malformed records', () =>
+  test('[HOST-13] a region disconnects a peer that supplies a malformed record', () =>
     refused('RECORD_INVALID', () =>
       peer.send({ type: 'records', records: [{ key: KEY, record: randomBytes(50) }], absent: [] }),
     ))
-  test('[HOST-13] that sends a good record before a malformed one', () =>
+  test('[HOST-13] a region stores no record of a frame in which a valid record precedes a malformed one', () =>
     refused('RECORD_INVALID', () =>
       peer.send({
         type: 'records',
@@ -246,7 +246,7 @@ describe('a region stays correct and keeps serving despite an authenticated peer
       }),
     ))
 
-  test('[HOST-7] that sends 400 valid frames with random bit flips', async () => {
+  test('[HOST-7] a region keeps serving after a peer sends 400 frames with random bit flips', async () => {
     const frames = [
       ...MESSAGES,
       segmentOf([encodeItem(record())]),

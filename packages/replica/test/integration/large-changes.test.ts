@@ -17,7 +17,7 @@ afterEach(() => served.close())
 const fields = (prefix: string, count: number) =>
   Object.fromEntries(Array.from({ length: count }, (_, n) => [prefix + n.toString(36), true]))
 
-describe('[DATA-3] a change that is too large for one replication item', () => {
+describe('[DATA-3] large changes', () => {
   const counters = Object.fromEntries(Array.from({ length: 70 }, (_, n) => [`page${n}`, 1]))
   const CASES: readonly [
     what: string,
@@ -42,7 +42,7 @@ describe('[DATA-3] a change that is too large for one replication item', () => {
     ],
   ]
   it.each(CASES)(
-    'replicates, blocks no later write, and survives a crash: %s',
+    'a change that is too large to send as a delta still replicates and survives a crash: %s',
     async (_, limits, data, next, counted) => {
       await using regions = await openRegions(['eu', 'us'], { disk: true, limits })
       const { eu, us } = regions
@@ -62,10 +62,10 @@ describe('[DATA-3] a change that is too large for one replication item', () => {
   )
 })
 
-describe('[DATA-3] a record', () => {
+describe('[DATA-3] the size limit of records', () => {
   const limits = { maxSessionBytes: 4_096, maxRecordBytes: 8_192, maxCacheEntries: 1, checkpointBytes: 1_000 }
 
-  it('that merges to more than maxRecordBytes stays readable in each region and blocks no link', async () => {
+  it('a record that merges to more than maxRecordBytes stays readable in each region and blocks no link', async () => {
     const names = ['eu', 'us', 'ap'] as const
     await using regions = await openRegions(names, { disk: true, limits })
     const { id } = await regions.eu.create({})
@@ -87,7 +87,7 @@ describe('[DATA-3] a record', () => {
     expect(regions.faults.filter(({ code }) => code !== 'ITEM_REFUSED')).toEqual([])
   })
 
-  it('stops growing at the limit when changes add metadata but no data', async () => {
+  it('a record stops growing at the limit when changes add metadata but no data', async () => {
     await using eu = await openReplica({ region: 'eu', location: await temporary(), limits })
     const { id } = await eu.create({ views: { p: 1 } })
     const change = async () => {
@@ -105,7 +105,7 @@ describe('[DATA-3] a record', () => {
     expect(await eu.end(id)).toBe(true)
   })
 
-  it('must fit the limits: options that leave it too little space are rejected', async () => {
+  it('a replica rejects limits that leave too little space for a record', async () => {
     const opening = (given: ReplicaOptions['limits']) =>
       openReplica({ region: 'eu', location: ':memory:', limits: given })
     await refuses(opening({ maxSessionBytes: 2 ** 21 }), 'INVALID_OPTION', { option: 'limits.maxRecordBytes' })
@@ -114,8 +114,8 @@ describe('[DATA-3] a record', () => {
   })
 })
 
-describe('[NET-7] a client', () => {
-  it('gets a short error for a very long pointer, and keeps its connection', async () => {
+describe('[NET-7] large errors', () => {
+  it('a client gets a short error for a very long pointer, and keeps its connection', async () => {
     const { url } = await served.serve()
     const client = await served.connect({ url })
     const { id } = await client.create({ user: 'ada', list: [1] })

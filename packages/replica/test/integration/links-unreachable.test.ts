@@ -37,7 +37,7 @@ const free = async (): Promise<number> => {
   return port
 }
 
-describe('[LINK-1] a peer that cannot be reached', () => {
+describe('[LINK-1] unreachable peers', () => {
   it.each<[string, string, string, () => Promise<string>]>([
     [
       'because nothing listens on the port',
@@ -105,23 +105,26 @@ describe('[LINK-1] a peer that cannot be reached', () => {
       'LINK_UNREACHABLE',
       async () => `ws://127.0.0.1:${await listening(createTcpServer(() => {}))}`,
     ],
-  ])('is reported with the reason and code of the failure: %s gives %s and %s', async (_, reason, code, serve) => {
-    const url = await serve()
-    const [eu, changes] = await dialing(url)
-    await until(() => changes.length >= 2, 'two tries to be reported')
-    const state = code === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused'
-    const of = { code, reason: code === 'LINK_UNREACHABLE' ? reason : code, why: expect.stringMatching(/./) }
-    for (const change of changes) expect(change).toEqual({ region: 'us', state, ...of })
-    const { us } = eu.status().links
-    expect(us).toMatchObject({ state: 'down', lastError: { ...of, at: expect.any(Number) } })
-    expect(us!.failures[of.reason as 'reset']).toBeGreaterThanOrEqual(2)
-    const next = await until(() => eu.status().links.us!.nextTryAt, 'the next try to be planned')
-    expect(Math.abs(next - Date.now())).toBeLessThan(10_000)
-    // The connection failed; it was not refused.
-    if (code === 'LINK_UNREACHABLE') expect(eu.status().totals.refused).toEqual({})
-  })
+  ])(
+    'a peer that cannot be reached %s is reported with the reason %s and the code %s',
+    async (_, reason, code, serve) => {
+      const url = await serve()
+      const [eu, changes] = await dialing(url)
+      await until(() => changes.length >= 2, 'two tries to be reported')
+      const state = code === 'LINK_UNREACHABLE' ? 'unreachable' : 'refused'
+      const of = { code, reason: code === 'LINK_UNREACHABLE' ? reason : code, why: expect.stringMatching(/./) }
+      for (const change of changes) expect(change).toEqual({ region: 'us', state, ...of })
+      const { us } = eu.status().links
+      expect(us).toMatchObject({ state: 'down', lastError: { ...of, at: expect.any(Number) } })
+      expect(us!.failures[of.reason as 'reset']).toBeGreaterThanOrEqual(2)
+      const next = await until(() => eu.status().links.us!.nextTryAt, 'the next try to be planned')
+      expect(Math.abs(next - Date.now())).toBeLessThan(10_000)
+      // The connection failed; it was not refused.
+      if (code === 'LINK_UNREACHABLE') expect(eu.status().totals.refused).toEqual({})
+    },
+  )
 
-  it('because it rejects the secret is reported by code, and the last error remains after the link recovers', async () => {
+  it('a peer that rejects the secret is reported by error code, and the error stays visible after the link recovers', async () => {
     const us = await open({ region: 'us', listen: { port: 0 }, peers: { eu: null }, secret: 'another secret of tests' })
     const { port } = us.address!
     const [eu, changes] = await dialing(`ws://127.0.0.1:${port}`)
@@ -135,7 +138,7 @@ describe('[LINK-1] a peer that cannot be reached', () => {
     expect(Object.keys(eu.status().links.us!.failures).sort()).toContain('LINK_SECRET')
   })
 
-  it('is not reported when the local replica closes or isolates itself', async () => {
+  it('a replica reports no unreachable peer when it closes or isolates itself', async () => {
     const [eu, changes] = await dialing(`ws://127.0.0.1:${await listening(createTcpServer(() => {}))}`)
     eu.isolate()
     eu.rejoin()

@@ -55,7 +55,7 @@ it('[ROT-3] a region without peers reports the loss once when both its rows and 
   expect(eu.status().losses).toBeUndefined()
 })
 
-describe('[ROT-3] a region without peers whose journal was deleted', () => {
+describe('[ROT-3] a deleted journal', () => {
   /** Some sessions are in the rows, and the last one only in the journal. */
   const write = async (eu: Replica) => {
     await Promise.all(Array.from({ length: 200 }, (_, n) => eu.create({ n, pad: 'x'.repeat(1_000) })))
@@ -63,7 +63,7 @@ describe('[ROT-3] a region without peers whose journal was deleted', () => {
     await eu.create({ n: 200 })
   }
 
-  it('reports lost sessions once if it had been killed', async () => {
+  it('a region without peers reports lost sessions once if it was killed and its journal was deleted', async () => {
     const killed = `${location}-killed`
     try {
       await using eu = await open({ limits: { checkpointBytes: 65_536 } })
@@ -82,7 +82,7 @@ describe('[ROT-3] a region without peers whose journal was deleted', () => {
     }
   })
 
-  it('reports lost sessions if it had been killed soon after a clean restart', async () => {
+  it('a region without peers reports a deleted journal even if it was killed soon after a clean restart', async () => {
     await writeAndLose()
     const killed = `${location}-killed`
     try {
@@ -98,7 +98,7 @@ describe('[ROT-3] a region without peers whose journal was deleted', () => {
     }
   })
 
-  it('keeps all sessions and reports nothing if it had closed cleanly', async () => {
+  it('a region without peers loses and reports nothing if its journal is deleted after a clean close', async () => {
     {
       await using eu = await open({ limits: { checkpointBytes: 65_536 } })
       await write(eu)

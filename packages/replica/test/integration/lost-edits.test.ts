@@ -28,7 +28,7 @@ const overlap = async (sessions: Pick<Replica, 'create' | 'replace'>, ...keys: s
   return handle
 }
 
-it('[CONFLICT-1] a region counts a lost edit and emits its pointer without the value, but ignores sequential writes', async () => {
+it('[CONFLICT-1] a region counts an edit lost to a concurrent write, and emits its pointer without the value', async () => {
   const replica = await open()
   const emitted = recordConflicts(replica)
   const { id } = await replica.create({ step: 'a' })
@@ -86,7 +86,7 @@ it.each([
   },
 )
 
-it('[CONFLICT-2] the status keeps the most frequent conflict pointers, and a process warns once each for at most 20 of them', async () => {
+it('[CONFLICT-2] the status keeps only the most frequent conflict pointers, and a process warns about at most 20', async () => {
   // Other tests of this process have used up its warnings.
   vi.resetModules()
   const { openReplica } = await import('@sojourn/replica')

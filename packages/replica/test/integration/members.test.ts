@@ -16,8 +16,8 @@ const alone = (region: string, peers: Record<string, string | null>): Promise<Re
 
 const urlOf = (replica: Replica) => `ws://127.0.0.1:${replica.address!.port}`
 
-describe('[MEM-1] adding a region at run time', () => {
-  test('gives it every session and counts it in majorities at once, even while another region is down', async () => {
+describe('[MEM-1] addPeer', () => {
+  test('a region added at run time gets every session and counts in majorities, even while another region is down', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const { id } = await regions.a.create({ n: 1 })
     await regions.settled()
@@ -38,7 +38,7 @@ describe('[MEM-1] adding a region at run time', () => {
     await until(async () => (await contents(d)).sessions.length === 1, 'd to hold it')
   })
 
-  test('only updates the address if the region is already a peer', async () => {
+  test('addPeer only updates the address of a region that is already a peer', async () => {
     await using a = await alone('a', {})
     await using b = await alone('b', { a: null })
     a.addPeer('b', 'ws://127.0.0.1:1')
@@ -49,7 +49,7 @@ describe('[MEM-1] adding a region at run time', () => {
     expect(Object.keys(a.status().links)).toEqual(['b'])
   })
 
-  test('fails for an invalid name or URL, or without a secret', async () => {
+  test('addPeer fails for an invalid name or URL, or without a secret', async () => {
     await using a = await alone('a', {})
     await using quiet = await openReplica({ region: 'q', location: ':memory:' })
     const cases: [Replica, string, string | null, RegExp][] = [
@@ -81,8 +81,8 @@ test('[API-1] the reported lag of a peer grows while it is disconnected', async 
   await until(() => regions.eu.status().links.us!.lag === 0, 'the acks')
 })
 
-describe('[MEM-2] removing a region at run time', () => {
-  test('refuses its connections and computes quorums from the remaining regions', async () => {
+describe('[MEM-2] removePeer', () => {
+  test('a replica refuses the connections of a removed region, and computes quorums from the remaining ones', async () => {
     await using regions = await openRegions(['a', 'b', 'c'])
     const { id } = await regions.a.create({ n: 1 })
     await regions.settled()
@@ -105,7 +105,7 @@ describe('[MEM-2] removing a region at run time', () => {
     expect(regions.a.status().links.c).toBeUndefined()
   })
 
-  test('excludes it from quorums even if another peer still relays its acknowledgements', async () => {
+  test('a removed region counts in no quorum, even if another peer still relays its acknowledgements', async () => {
     await using regions = await openRegions(['a', 'b', 'c', 'd'])
     const { id } = await regions.a.create({ n: 1 })
     await regions.settled()
@@ -118,7 +118,7 @@ describe('[MEM-2] removing a region at run time', () => {
     expect((await regions.c.get(id))!.data.n).toBe(2)
   })
 
-  test('discards its acknowledgements, because it may rejoin with a different disk', async () => {
+  test('removePeer discards the acknowledgements of a region, because it may rejoin with a different disk', async () => {
     await using regions = await openRegions(['a', 'b'])
     const { id } = await regions.a.create({})
     await regions.a.touch(id, { write: 'all', timeout: '10s' })
@@ -128,7 +128,7 @@ describe('[MEM-2] removing a region at run time', () => {
     await expect(regions.a.touch(id, { write: 'all', timeout: 50 })).rejects.toMatchObject({ regions: ['a'] })
   })
 
-  test('closes its open link', async () => {
+  test('removePeer closes the open link to the region', async () => {
     await using regions = await openRegions(['a', 'b'])
     regions.a.removePeer('b')
     await until(() => regions.b.status().links.a!.state === 'down', 'b to see the link go')
@@ -138,7 +138,7 @@ describe('[MEM-2] removing a region at run time', () => {
     expect(await regions.b.get(id)).toBeUndefined()
   })
 
-  test('fails if the default consistency level needs more regions than would remain', async () => {
+  test('removePeer fails if the default consistency level needs more regions than would remain', async () => {
     await using regions = await openRegions(['a', 'b'], { consistency: { write: 2 } })
     expect(() => regions.a.removePeer('b')).toThrow(/consistency\.write is 2/)
     expect(Object.keys(regions.a.status().links)).toEqual(['b'])

@@ -6,7 +6,7 @@ import { openRegions, steppedClock } from '../../../../test/support/simulation/v
 import { until } from '../../../../test/support/until.js'
 
 describe('consistency levels', () => {
-  it('[QUO-1] `all` fails unless every region responds', async () => {
+  it('[QUO-1] a call at the level `all` fails unless every region responds', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, us, ap } = regions
     const { id } = await eu.create({ n: 0 }, { write: 'all' })

@@ -5,8 +5,8 @@ import { consistency, dataIn, THREE } from '../../../../test/support/regions/quo
 import { openRegions, type Regions } from '../../../../test/support/regions/region.js'
 import { until } from '../../../../test/support/until.js'
 
-describe('responses to a quorum read that arrive together', () => {
-  it('[QUO-6] are all counted, even before their records reach the disk', async () => {
+describe('simultaneous responses', () => {
+  it('[QUO-6] a quorum read counts all responses that arrive together, even before their records reach the disk', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], { disk: true, fsync: 'always' })
     const { eu, us, ap } = regions
     const { id } = await eu.create({ n: 0 }, { write: 'all', timeout: '10s' })
@@ -17,7 +17,7 @@ describe('responses to a quorum read that arrive together', () => {
   })
 })
 
-describe('a majority read sees every majority write', () => {
+describe('majority reads', () => {
   const increments = async (writers: readonly Replica[], readers: readonly Replica[], rounds: number) => {
     const { id } = await writers[0]!.create({ n: 0 }, { write: 'majority' })
     for (const writer of writers) await writer.get(id, { read: 'majority' })
@@ -30,19 +30,19 @@ describe('a majority read sees every majority write', () => {
     }
   }
 
-  it('[QUO-3] in every region, whichever region wrote', async () => {
+  it('[QUO-3] a majority read in any region sees a majority write of any region', async () => {
     await using regions = await openRegions(THREE, { consistency })
     await increments(regions.all, regions.all, 60)
   })
 
-  it('[QUO-3] when the link between writer and reader is cut, and a third region has the write', async () => {
+  it('[QUO-3] a majority read sees a majority write through a third region when the link to the writer is cut', async () => {
     await using regions = await openRegions(THREE, { consistency })
     await regions.cut('eu', 'us')
     await increments([regions.eu], [regions.us], 40)
     await increments([regions.us], [regions.eu], 40)
   })
 
-  it('[QUO-3] when the writer is cut off right after the write is acknowledged', async () => {
+  it('[QUO-3] a majority read sees a majority write even if the writer is cut off right after the acknowledgement', async () => {
     for (let round = 0; round < 5; round++) {
       await using regions = await openRegions(THREE, { consistency })
       const { eu, us, ap } = regions
@@ -54,7 +54,7 @@ describe('a majority read sees every majority write', () => {
     }
   })
 
-  it('[QUO-3] including a logout, after which it returns no session', async () => {
+  it('[QUO-3] a majority read returns no session after a majority logout', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const [eu, us, ap] = [regions.eu, regions.us, regions.ap]
     await regions.cut('eu', 'us')
@@ -80,7 +80,7 @@ describe('a majority read sees every majority write', () => {
     return id
   }
 
-  it('[QUO-3] when the reader has a long backlog to catch up on', async () => {
+  it('[QUO-3] a majority read sees a majority write even if the reader has a long backlog to catch up on', async () => {
     await using regions = await openRegions(THREE, { consistency, limits: SLOW })
     const { eu, us } = regions
     const id = await letLag(regions)
@@ -90,7 +90,7 @@ describe('a majority read sees every majority write', () => {
     expect((await us.get(id, { read: 'majority' }))?.data).toEqual({ n: 1 })
   })
 
-  it('[QUO-4] and repairs a lagging reader before it has caught up', async () => {
+  it('[QUO-4] a majority read repairs the reading region before it has caught up', async () => {
     await using regions = await openRegions(THREE, { consistency, limits: SLOW })
     const { eu, us } = regions
     const id = await letLag(regions)
@@ -106,7 +106,7 @@ describe('a majority read sees every majority write', () => {
     await regions.settled()
   })
 
-  it('[QUO-4] and repairs a lagging peer before it has caught up', async () => {
+  it('[QUO-4] a majority read repairs a lagging peer before it has caught up', async () => {
     await using regions = await openRegions(THREE, { consistency, limits: SLOW })
     const { eu, us } = regions
     const id = await letLag(regions)
@@ -124,7 +124,7 @@ describe('a majority read sees every majority write', () => {
     for (const replica of regions.all) expect(await dataIn(replica, id)).toEqual({ n: 1 })
   })
 
-  it('[QUO-4] and repairs and writes nothing when all copies are equal', async () => {
+  it('[QUO-4] a majority read writes nothing when all copies are equal', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { id } = await regions.eu.create({ n: 0 })
     await regions.settled()
@@ -136,8 +136,8 @@ describe('a majority read sees every majority write', () => {
   })
 })
 
-describe('a quorum read on a connection that gets replaced', () => {
-  it('[QUO-3] is still answered when both regions dial at the same time', async () => {
+describe('replaced connections', () => {
+  it('[QUO-3] a quorum read is still answered when both regions dial at the same time and its connection is replaced', async () => {
     await using regions = await openRegions(THREE, { consistency, links: { timeout: '10s' } })
     const { eu, us } = regions
     const { id } = await eu.create({ n: 0 })

@@ -6,7 +6,7 @@ import { openRegions } from '../../../../test/support/simulation/virtual-regions
 import { until } from '../../../../test/support/until.js'
 
 describe('majorities with one region cut off', () => {
-  it('[QUO-1] writes and reads succeed on the majority side', async () => {
+  it('[QUO-1] majority writes and reads succeed on the majority side of a partition', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, ap } = regions
     await regions.cutOff('us')
@@ -24,7 +24,7 @@ describe('majorities with one region cut off', () => {
     expect(await eu.get(rotated.id, { read: 'majority' })).toBeUndefined()
   })
 
-  it('[QUO-1] calls fail on the minority side, and report the needed count and the regions that responded', async () => {
+  it('[QUO-1] majority calls fail on the minority side of a partition, and report which regions responded', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, us } = regions
     const { id } = await eu.create({ n: 0 })
@@ -53,7 +53,7 @@ describe('majorities with one region cut off', () => {
     await us.create({}, { write: 'local' })
   })
 
-  it('[QUO-1] a waiting write succeeds as soon as the region reconnects', async () => {
+  it('[QUO-1] a write that waits for its quorum succeeds as soon as the region reconnects', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, us } = regions
     const { id } = await eu.create({ n: 0 })
@@ -67,7 +67,7 @@ describe('majorities with one region cut off', () => {
   })
 })
 
-describe('a write whose quorum was not met', () => {
+describe('unmet write quorums', () => {
   const WRITES: readonly {
     readonly what: string
     readonly write: (us: Replica, id: string) => Promise<unknown>
@@ -128,7 +128,7 @@ describe('a write whose quorum was not met', () => {
   ]
 
   for (const { what, write, spread, as } of WRITES)
-    it(`[QUO-2] ${what}: is reported as indeterminate, applies locally, and replicates after the partition heals`, async () => {
+    it(`[QUO-2] a write that misses its quorum is reported as indeterminate and replicates after the partition: ${what}`, async () => {
       await using regions = await openRegions(THREE, { consistency })
       const { us } = regions
       const { id } = await regions.eu.create({ n: 1 })
@@ -142,7 +142,7 @@ describe('a write whose quorum was not met', () => {
       for (const replica of regions.all) expect(await spread(replica, id), replica.region).toEqual(as)
     })
 
-  it('[QUO-2] survives a restart, and replicates afterwards', async () => {
+  it('[QUO-2] a write that misses its quorum survives a restart, and replicates afterwards', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { id } = await regions.eu.create({ n: 1 })
     await regions.settled()
@@ -158,7 +158,7 @@ describe('a write whose quorum was not met', () => {
     for (const replica of regions.all) expect(await dataIn(replica, id)).toEqual({ n: 2 })
   })
 
-  it('[QUO-2] merges with concurrent writes of the majority side, and neither is rolled back', async () => {
+  it('[QUO-2] a write that misses its quorum merges with concurrent writes of the majority side, and neither is rolled back', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { eu, us } = regions
     const { id } = await eu.create({})
@@ -173,7 +173,7 @@ describe('a write whose quorum was not met', () => {
     for (const replica of regions.all) expect(await dataIn(replica, id)).toEqual({ eu: 1, us: 1 })
   })
 
-  it('[QUO-2] is not reported as indeterminate if it was rejected before being written', async () => {
+  it('[QUO-2] a quorum write is not reported as indeterminate if it was rejected before being written', async () => {
     await using regions = await openRegions(THREE, { consistency })
     const { us } = regions
     await regions.cutOff('us')
@@ -188,7 +188,7 @@ describe('a write whose quorum was not met', () => {
     expect(us.status().pending.writes).toBe(0)
   })
 
-  it('[QUO-2] fails at once when the replica closes, as does a waiting read', async () => {
+  it('[QUO-2] writes and reads that wait for a quorum fail at once when the replica closes', async () => {
     await using regions = await openRegions(THREE, { consistency: { timeout: '1m' } })
     const { us, ap } = regions
     await regions.cutOff('us')
@@ -202,8 +202,8 @@ describe('a write whose quorum was not met', () => {
   })
 })
 
-describe('a write that changes nothing', () => {
-  it('[QUO-6] asks the peer for its acknowledgement at once if the current state came from that peer', async () => {
+describe('writes that change nothing', () => {
+  it('[QUO-6] a majority write that changes nothing gets a prompt acknowledgement from the peer that wrote the current state', async () => {
     // Heartbeats are too rare to carry the acknowledgement in time.
     await using regions = await openRegions(['eu', 'us'], {
       links: { heartbeat: '9m', timeout: '10m' },
@@ -218,8 +218,8 @@ describe('a write that changes nothing', () => {
   })
 })
 
-describe('a region that hangs', () => {
-  it('[QUO-6] does not delay a majority of the others, even if its last write reached only one of them', async () => {
+describe('hanging regions', () => {
+  it('[QUO-6] a hanging region does not delay a majority of the others, even if its last write reached only one of them', async () => {
     // While the link is open here, waiting for its acknowledgement would exceed the test's timeout.
     await using regions = await openRegions(THREE, { links: { timeout: '10m' }, consistency: { timeout: '10s' } })
     const { eu, us, ap } = regions

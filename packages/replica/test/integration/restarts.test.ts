@@ -42,8 +42,8 @@ const storeWithSession = async () => {
   return { location, id: (await replica.create({ text: 'abc', other: 1 })).id }
 }
 
-describe('a session that is changed after each restart of its region', () => {
-  test('does not grow by a new actor at each restart', async () => {
+describe('author ids (actors) across restarts', () => {
+  test('a session that is changed after each restart of its region does not grow by a new author id each time', async () => {
     const { location, id } = await storeWithSession()
     await growth(location, id)
     let grown = 0
@@ -53,7 +53,7 @@ describe('a session that is changed after each restart of its region', () => {
     expect(await growth(`${location}-moved`, id)).toBeLessThan(ACTOR_BYTES)
   })
 
-  test('[UNIQ-1] gets a new actor if the directory was copied or a peer cannot be reached', async () => {
+  test('[UNIQ-1] a restarted region writes under a new author id if its directory was copied or a peer cannot be reached', async () => {
     const { location, id } = await storeWithSession()
     await cp(location, `${location}-copy`, { recursive: true })
     expect(await growth(`${location}-copy`, id)).toBeGreaterThanOrEqual(ACTOR_BYTES)
@@ -65,7 +65,7 @@ describe('a session that is changed after each restart of its region', () => {
   const NOTED_MS = 5_000
 
   test.each([[['eu', 'us'] as const], [['eu', 'us', 'ap'] as const]])(
-    'does not grow when linked regions restart one after another: %j',
+    'a session does not grow when linked regions restart one after another: %j',
     async (names) => {
       const clock = steppedClock()
       await using regions = await openRegions<'eu' | 'us' | 'ap'>(names, {

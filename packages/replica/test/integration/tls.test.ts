@@ -55,11 +55,11 @@ const linkOf = (replica: Replica) => Object.values(replica.status().links)[0]!
 const areLinked = ({ eu, us }: { readonly eu: Replica; readonly us: Replica }) =>
   linkOf(eu).state === 'live' && linkOf(us).state === 'live'
 
-describe('[TLS-1] links of embedded replicas', () => {
+describe('[TLS-1] TLS between embedded replicas', () => {
   it.each([
     ['hide session data from an eavesdropper with mutual TLS', true],
     ['expose session data to an eavesdropper without TLS', false],
-  ])('depend on TLS for privacy: they %s', async (_, secure) => {
+  ])('links %s', async (_, secure) => {
     const each = secure ? { eu: { tls: mutual('eu') }, us: { tls: mutual('us') } } : {}
     await using regions = await openRegions(['eu', 'us'], { secure, each })
     const recordings = [regions.proxy('eu', 'us').record(), regions.proxy('us', 'eu').record()]
@@ -86,7 +86,7 @@ describe('[TLS-1] links of embedded replicas', () => {
     ['no certificate', none, 'us'],
     ['an expired certificate', expired, 'eu'],
     ['a certificate from another authority', foreign, 'eu'],
-  ] as const)('fail with LINK_TLS if a peer presents %s', async (_, tls, dialer) => {
+  ] as const)('a link fails with LINK_TLS if a peer presents %s', async (_, tls, dialer) => {
     const regions = await pair({ eu: mutual('eu'), us: await tls() }, dialer)
     const { failures } = await until(() => {
       const link = linkOf(regions[dialer])
@@ -96,7 +96,7 @@ describe('[TLS-1] links of embedded replicas', () => {
     for (const replica of [regions.eu, regions.us]) expect(linkOf(replica).state).toBe('down')
   })
 
-  it('connect once a certificate is renewed, and keep the old one if its replacement is unusable', async () => {
+  it('a replica links once its certificate is renewed, and keeps the old one if the replacement is unusable', async () => {
     const { keyFile, certFile } = await certificates.issue('renewed', { days: -0.5 })
     const regions = await pair({ eu: mutual('eu'), us: mutual('renewed') })
     const { eu, us } = regions
@@ -154,7 +154,7 @@ describe('[TLS-1] links of embedded replicas', () => {
       () => ({ tls: { ...mutual('us'), ...BOUND } }),
       /tls\.certFile: the certificate is not for "eu\.sessions\.test", and peers would refuse it/,
     ],
-  ])('cannot be configured with %s', async (_, options, message) => {
+  ])('a replica refuses TLS options with %s', async (_, options, message) => {
     const opening = openReplica({ region: 'eu', location: ':memory:', secret: SECRET, ...options() })
     await refuses(opening, 'INVALID_OPTION')
     await expect(opening).rejects.toThrow(message)
@@ -163,8 +163,8 @@ describe('[TLS-1] links of embedded replicas', () => {
 
 const without = (name: string, file: keyof TlsPaths): Tls => ({ ...certificates.paths(name), [file]: undefined })
 
-describe('a certificate for servers only', () => {
-  it('is reported as a fault on both sides of a link with mutual TLS', async () => {
+describe('key usage', () => {
+  it('both sides of a link with mutual TLS report a fault for a certificate that is valid only for servers', async () => {
     await certificates.issue('public', { clientAuth: false })
     const { eu, us } = await pair({ eu: mutual('eu'), us: mutual('public') })
     const faults: { readonly [region: string]: string[] } = { eu: [], us: [] }
@@ -179,8 +179,8 @@ describe('a certificate for servers only', () => {
   })
 })
 
-describe('[TLS-4] a certificate that is bound to a region', () => {
-  it('is accepted for that region', async () => {
+describe('[TLS-4] tls.bindRegion', () => {
+  it('with bindRegion, a peer is accepted if its certificate names its region', async () => {
     const regions = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: { ...mutual('us'), ...BOUND } })
     await until(() => areLinked(regions), 'the links')
     const { id } = await regions.us.create({ text: MARKER })
@@ -192,32 +192,35 @@ describe('[TLS-4] a certificate that is bound to a region', () => {
     ['a longer name that contains the right one', ['us.sessions.test.example.net', 'x.us.sessions.test']],
     ['a wildcard', ['*.sessions.test']],
     ['no host', []],
-  ])('is refused if it was issued for %s, whichever side dials', async (_, hosts) => {
-    for (const dialer of ['eu', 'us'] as const) {
-      await certificates.issue('us.sessions.test', { hosts })
-      const regions = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: mutual('us.sessions.test') }, dialer)
-      const { eu, us } = regions
-      await until(() => linkOf(eu).failures.LINK_CERTIFICATE, `${dialer} to be refused`)
-      expect(linkOf(eu).lastError).toMatchObject({
-        code: 'LINK_CERTIFICATE',
-        reason: 'LINK_CERTIFICATE',
-        why: 'LINK_CERTIFICATE: the certificate is not for "us.sessions.test"',
-      })
-      expect(eu.status().totals.refused.LINK_CERTIFICATE).toBeGreaterThan(0)
-      for (const replica of [eu, us]) expect(linkOf(replica).state).toBe('down')
-      if (dialer === 'us')
-        // The refused side can read the reason.
-        await until(() => linkOf(us).failures.LINK_CERTIFICATE, 'the reason')
-    }
-  })
+  ])(
+    'with bindRegion, a peer is refused if its certificate was issued for %s, whichever side dials',
+    async (_, hosts) => {
+      for (const dialer of ['eu', 'us'] as const) {
+        await certificates.issue('us.sessions.test', { hosts })
+        const regions = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: mutual('us.sessions.test') }, dialer)
+        const { eu, us } = regions
+        await until(() => linkOf(eu).failures.LINK_CERTIFICATE, `${dialer} to be refused`)
+        expect(linkOf(eu).lastError).toMatchObject({
+          code: 'LINK_CERTIFICATE',
+          reason: 'LINK_CERTIFICATE',
+          why: 'LINK_CERTIFICATE: the certificate is not for "us.sessions.test"',
+        })
+        expect(eu.status().totals.refused.LINK_CERTIFICATE).toBeGreaterThan(0)
+        for (const replica of [eu, us]) expect(linkOf(replica).state).toBe('down')
+        if (dialer === 'us')
+          // The refused side can read the reason.
+          await until(() => linkOf(us).failures.LINK_CERTIFICATE, 'the reason')
+      }
+    },
+  )
 
-  it('is required even if a peer is dialed without TLS', async () => {
+  it('with bindRegion, a peer that is dialed without TLS is refused', async () => {
     const { eu } = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: {} }, 'eu', 'ws:')
     await until(() => linkOf(eu).failures.LINK_CERTIFICATE, 'the refusal')
     expect(linkOf(eu).lastError!.why).toBe('LINK_CERTIFICATE: no certificate shows that this is "us"')
   })
 
-  it('makes addPeer reject a region whose name gives an invalid host name', async () => {
+  it('with bindRegion, addPeer rejects a region whose name gives an invalid host name', async () => {
     const { eu } = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: { ...mutual('us'), ...BOUND } })
     expect(() => eu.addPeer('São Paulo', null)).toThrow(
       /INVALID_OPTION: peers\.São Paulo: tls\.bindRegion gives no valid host name/,
@@ -226,7 +229,7 @@ describe('[TLS-4] a certificate that is bound to a region', () => {
     expect(Object.keys(eu.status().links)).toEqual(['us', 'ap'])
   })
 
-  it('is not replaced by a renewed certificate for another region', async () => {
+  it('with bindRegion, a replica reports a fault if its renewed certificate names another region', async () => {
     await certificates.issue('moved', { hosts: ['us.sessions.test'] })
     const regions = await pair({ eu: { ...mutual('eu'), ...BOUND }, us: { ...mutual('moved'), ...BOUND } })
     await until(() => areLinked(regions), 'the links')

@@ -15,7 +15,7 @@ describe('links', () => {
   beforeEach(() => openBoth({ links: { heartbeat: 20, timeout: '10s', maxReconnectDelay: 100, digestInterval: 1 } }))
   afterEach(closeBoth)
 
-  it('[WIRE-4] use the latest version that both sides support, and report it in the status', async () => {
+  it('[WIRE-4] a link uses the latest protocol version that both sides support, and reports it in the status', async () => {
     expect(a.status().links.c).toMatchObject({
       version: LINK_DIALECT.newest,
       capabilities: ['digest', 'options', 'events', 'format', 'split'],
@@ -38,7 +38,7 @@ describe('links', () => {
     ['an unknown capability', { capabilities: ['digest', 'flight'] }, LINK_DIALECT.newest, ['digest']],
     ['an older version', OLDER, 1, []],
   ] as const)(
-    '[WIRE-4] agree on the common version and capabilities with a peer that offers %s',
+    '[WIRE-4] a link agrees on the common version and capabilities with a peer that offers %s',
     async (_what, protocolOffer, version, capabilities) => {
       const peer = await linkAs(a, 'b', {}, protocolOffer)
       await until(() => a.status().links.b?.state === 'live', 'the link')
@@ -47,7 +47,7 @@ describe('links', () => {
     },
   )
 
-  it('[WIRE-4] send digests only to peers that support them', async () => {
+  it('[WIRE-4] a region sends digests only to peers that support them', async () => {
     for (const [protocolOffer, isSent] of [
       [{}, true],
       [OLDER, false],
@@ -64,7 +64,7 @@ describe('links', () => {
     }
   })
 
-  it('[WIRE-4] refuse a message whose capability was not negotiated', async () => {
+  it("[WIRE-4] a region refuses a peer's message whose capability was not negotiated", async () => {
     const peer = await linkAs(a, 'b', {}, OLDER)
     await until(() => a.status().links.b?.state === 'live', 'the link')
     await expectRefusal(peer, 'FRAME_UNEXPECTED', () =>
@@ -77,7 +77,7 @@ describe('clients', () => {
   const opened = new Opened()
   afterEach(() => opened.close())
 
-  it('[WIRE-4] use the latest version that both sides support, and report it in the status', async () => {
+  it('[WIRE-4] a client uses the latest protocol version that both sides support, and reports it in the status', async () => {
     for (const [mine, theirs, version] of [
       [3, 3, 3],
       [2, 3, 2],
@@ -93,7 +93,7 @@ describe('clients', () => {
     }
   })
 
-  it('[WIRE-4] are refused if they use an option that was not negotiated', async () => {
+  it('[WIRE-4] a server refuses a client that uses an option that was not negotiated', async () => {
     const served = await opened.serve({ maxVersion: 1 })
     const create = { type: 'create', number: 1, data: NOTHING, choices: { atomic: ['/user'] } } as const
     const older = await joined(direct(served))
@@ -103,7 +103,7 @@ describe('clients', () => {
     expect(served.replica.status().head).toBe(0)
   })
 
-  it('[WIRE-4] fail a call that an older server does not support without sending it, and advise an upgrade', async () => {
+  it('[WIRE-4] a client fails a call that an older server does not support without sending it, and advises an upgrade', async () => {
     const served = await opened.serve({ maxVersion: 2, region: { subjectKey: 'a key for subjects' } })
     const client = await opened.connect({ url: served.url })
     const { id, handle, lastUsedAt, createdAt, written } = await client.create({ n: 1 })
@@ -139,7 +139,7 @@ describe('clients', () => {
     expect(await client.end(rotated.id, { reason: 'revoked' })).toBe(true)
   })
 
-  it('[WIRE-4] are refused if they send identity requests without having negotiated them', async () => {
+  it('[WIRE-4] a server refuses a client that sends identity requests without having negotiated them', async () => {
     const served = await opened.serve({ region: { subjectKey: 'a key for subjects' } })
     const said: FromClient[] = [
       { type: 'elevate', number: 1, id: 'a', subject: 'ada', choices: {} },
@@ -162,7 +162,7 @@ describe('clients', () => {
     expect(served.replica.status().head).toBe(0)
   })
 
-  it('[WIRE-4] omit the options of a write that the server does not support', () => {
+  it('[WIRE-4] a client omits the options of a write that the server does not support', () => {
     const write = {
       type: 'replace',
       number: 7,

@@ -118,18 +118,20 @@ const expectOrder = async (
 
 const KEY = 'a key for the subjects of these tests'
 
-describe('[NET-16] calls on a session take effect in call order, whether or not they are awaited', () => {
-  it('on an embedded replica', () =>
+describe('[NET-16] the order of calls', () => {
+  it('calls on an embedded replica take effect in call order, whether or not they are awaited', () =>
     expectOrder(async () => opened.add(await openReplica({ region: 'eu', location: ':memory:', subjectKey: KEY })), 40))
 
-  it.each([false, true])('through a client (near cache: %s)', (nearCache) =>
-    expectOrder(async () => {
-      const { url } = await opened.serve({ region: { subjectKey: KEY } })
-      return opened.connect({ url, nearCache })
-    }, 40),
+  it.each([false, true])(
+    'calls through a client take effect in call order, whether or not they are awaited (near cache: %s)',
+    (nearCache) =>
+      expectOrder(async () => {
+        const { url } = await opened.serve({ region: { subjectKey: KEY } })
+        return opened.connect({ url, nearCache })
+      }, 40),
   )
 
-  it('through a client that is disconnected when they are made', async () => {
+  it('calls take effect in call order even if the client is disconnected when they are made', async () => {
     const { url, proxy } = await opened.serve({ region: { subjectKey: KEY } })
     const client = await opened.connect({ url, whenUnavailable: 'wait', nearCache: true, timeout: '60s' })
     const disconnect = async () => {
@@ -140,7 +142,7 @@ describe('[NET-16] calls on a session take effect in call order, whether or not 
     await expectOrder(async () => client, 15, concurrentStep, disconnect)
   })
 
-  it('through a client while the sessions move between two servers', async () => {
+  it('calls through a client take effect in call order while the sessions move between two servers', async () => {
     const first = await opened.serve({ region: { subjectKey: KEY } })
     const second = await opened.serve({ on: first.replica })
     const client = await opened.connect({ url: first.url, nearCache: true })

@@ -22,8 +22,8 @@ const { data } = fc.letrec<{ data: object; value: unknown }>((tie) => ({
 const pointer = fc.array(fc.constantFrom(...KEYS), { minLength: 1, maxLength: 3 }).map((keys) => `/${keys.join('/')}`)
 const pointers = fc.array(pointer, { minLength: 1, maxLength: 3 })
 
-describe('[EVENT-7] the data of an event', () => {
-  it('includes every key or item for a * in a pointer, and keeps arrays as arrays', () => {
+describe('[EVENT-7] session data in events', () => {
+  it('a * in a pointer selects every key or item for an event, and arrays stay arrays', () => {
     const session = { cart: [{ sku: 'tea', note: 'private' }, 'gift', {}], seats: { a1: { row: 1, name: 'Ada' } } }
     expect(selected(session, ['/cart/*/sku', '/seats/*/row'])).toEqual({
       cart: [{ sku: 'tea' }, null, {}],
@@ -32,7 +32,7 @@ describe('[EVENT-7] the data of an event', () => {
     expect(selected(session, ['/cart/1'])).toEqual({ cart: { 1: 'gift' } })
   })
 
-  it('contains exactly the values that the pointers of its sink match, whatever other sinks select', () => {
+  it("an event contains exactly the values that its sink's pointers match, whatever other sinks select", () => {
     fc.assert(
       fc.property(data, pointers, pointers, (session, own, others) => {
         const allowed = numbersIn(session).filter(([at]) => isAtOrBelow(pointerSet(own)!, at))

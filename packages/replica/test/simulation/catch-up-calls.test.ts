@@ -77,9 +77,9 @@ const CALLS: [string, (replica: Replica, session: Named) => Promise<unknown>, un
   ['endOthers', async (us, { id }) => (await us.endOthers(id)).ended, 0, 'SESSION_NOT_FOUND'],
 ]
 
-describe('[CATCH-4] a region that has just started', () => {
+describe('[CATCH-4] calls during the catch-up after a start', () => {
   it.each(CALLS)(
-    'sees the logins and logouts that happened while it was down, in the call %s',
+    'a region that has just started sees the logins and logouts that it missed, in the call %s',
     async (_, call, live, ended) => {
       const { world, eu, ada, start, crowd } = await afterStop()
       await crowd()
@@ -91,7 +91,7 @@ describe('[CATCH-4] a region that has just started', () => {
     },
   )
 
-  it('sees an endSubject, a rotation and a newly used id that it missed while it was down', async () => {
+  it('a region that has just started sees an endSubject, a rotation and a newly used id that it missed', async () => {
     const { world, eu, ada, start, crowd } = await afterStop()
     await crowd()
     const [bob] = await world.runUntilDone(
@@ -109,7 +109,7 @@ describe('[CATCH-4] a region that has just started', () => {
     ])
   })
 
-  it('keeps the order of calls, and answers them before it closes', async () => {
+  it('a region that is catching up keeps the order of calls, and answers them before it closes', async () => {
     const { world, ada, start } = await afterStop()
     const us = await start('us')
     const calls = [us.update(ada.id, { n: 2 }), us.get(ada.id), us.end(ada.id), us.get(ada.id)].map(outcomeOf)
@@ -117,7 +117,7 @@ describe('[CATCH-4] a region that has just started', () => {
     expect(await Promise.all(calls)).toEqual([{ n: 2 }, { n: 2 }, true, undefined])
   })
 
-  it('lists, counts and ends the sessions that it has missed', async () => {
+  it('a region that has just started includes the sessions that it missed when it lists, counts or ends all', async () => {
     const { world, eu, start } = await afterStop()
     await world.runUntilDone(eu.create({}, { subject: 'ada' }))
     const us = await start('us')
@@ -128,13 +128,13 @@ describe('[CATCH-4] a region that has just started', () => {
     expect(await again.world.runUntilDone((await again.start('us')).endAll())).toBe(2)
   })
 
-  it('creates a session without waiting', async () => {
+  it('a region that is catching up creates a session without waiting', async () => {
     const { start, timed } = await afterStop()
     const [, ms] = await timed((await start('us')).create({}, { subject: 'bob' }))
     expect(ms).toBeLessThan(LATENCY_MS)
   })
 
-  it('reads synchronously once it has caught up, even if a peer restarts later', async () => {
+  it('a region reads synchronously once it has caught up, even if a peer restarts later', async () => {
     const { time, ada, start, stop, crowd } = await afterStop()
     await crowd()
     const us = await start('us')
@@ -148,7 +148,7 @@ describe('[CATCH-4] a region that has just started', () => {
     }
   })
 
-  it('waits once for a peer that is down, for two seconds or the timeout of the call', async () => {
+  it('a starting region waits once for a peer that is down, for two seconds or the timeout of the call', async () => {
     const { time, ada, start, stop, timed } = await afterStop()
     await stop('eu')
     const us = await start('us')
@@ -161,7 +161,7 @@ describe('[CATCH-4] a region that has just started', () => {
     expect(await us.isCaughtUp()).toBe(true)
   })
 
-  it('does not wait for a peer that is down once another one is linked', async () => {
+  it('a starting region does not wait for a peer that is down once another one is linked', async () => {
     const { world, eu, ada, start, stop, timed } = await afterStop(['ap', 'eu', 'us'])
     await stop('ap')
     await world.runUntilDone(eu.end(ada.id))
@@ -169,7 +169,7 @@ describe('[CATCH-4] a region that has just started', () => {
     expect([found, ms < 1_000]).toEqual([undefined, true])
   })
 
-  it('does not rely on a peer that has also just started', async () => {
+  it('a starting region does not rely on a peer that has also just started', async () => {
     const { world, network, eu, ada, start, stop } = await afterStop(['ap', 'eu', 'us'])
     await stop('ap')
     await world.runUntilDone(eu.end(ada.id))
@@ -180,7 +180,7 @@ describe('[CATCH-4] a region that has just started', () => {
     expect(await world.runUntilDone(Promise.all(both.map((each) => each.get(ada.id))))).toEqual([undefined, undefined])
   })
 
-  it('waits only once for a hanging peer, and queries it again when it recovers', async () => {
+  it('a starting region waits only once for a hanging peer, and queries it again when it recovers', async () => {
     const { world, time, network, eu, ada, start, timed, crowd } = await afterStop()
     await crowd()
     const us = await start('us')
@@ -194,7 +194,7 @@ describe('[CATCH-4] a region that has just started', () => {
     expect([await world.runUntilDone(us.get(ada.id)), await us.isCaughtUp()]).toEqual([undefined, false])
   })
 
-  it('rejects calls beyond maxPendingQuorums instead of answering them from stale data', async () => {
+  it('a starting region rejects calls beyond maxPendingQuorums instead of answering them from stale data', async () => {
     const { world, eu, ada, start } = await afterStop()
     await world.runUntilDone(eu.end(ada.id))
     const us = await start('us')

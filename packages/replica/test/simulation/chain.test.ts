@@ -9,10 +9,10 @@ const HEARTBEAT_MS = 1_000
 
 const PLAN = calmPlan(REGIONS, { links: { heartbeat: HEARTBEAT_MS, timeout: 3_000 } }, { latencyMs: 1 })
 
-describe('a region that is reached through another one', () => {
+describe('relayed acknowledgements', () => {
   // The middle region must relay the far region's progress at once, whether it learned of it from an acknowledgement or
   // from a heartbeat.
-  it('[QUO-1] counts toward a write quorum promptly, whether it acknowledges by ack or by heartbeat', async () => {
+  it('[QUO-1] a region that is reached only through another one counts promptly toward a write quorum', async () => {
     const world = new RegionWorld(PLAN)
     const { network, time } = world
     network.block('ap', 'us')

@@ -37,12 +37,15 @@ const minutesLeftAfter = async (...calls: (readonly [region: string, idleTimeout
   return Math.round((found[0]!.expiresAt - replicas[0]!.now()) / MINUTE)
 }
 
-describe('[EXP-6] an idle timeout that a call has set', () => {
-  it.each([LONG, SHORT])('of %i ms is kept when other regions renew the session later', async (chosen) => {
-    expect(await minutesLeftAfter(['eu', chosen], ['us'], ['ap'], ['us', USUAL])).toBe(chosen / MINUTE)
-  })
+describe('[EXP-6] idle timeouts set by calls', () => {
+  it.each([LONG, SHORT])(
+    'an idle timeout of %i ms that a call has set is kept when other regions renew the session later',
+    async (chosen) => {
+      expect(await minutesLeftAfter(['eu', chosen], ['us'], ['ap'], ['us', USUAL])).toBe(chosen / MINUTE)
+    },
+  )
 
-  it('is replaced by the one that a later call sets', async () => {
+  it('an idle timeout that a call has set is replaced by the one that a later call sets', async () => {
     expect(await minutesLeftAfter(['eu', LONG], ['us', SHORT], ['eu'], ['ap'])).toBe(SHORT / MINUTE)
     expect(await minutesLeftAfter(['eu', SHORT], ['us', LONG], ['eu'], ['ap'])).toBe(LONG / MINUTE)
     expect(await minutesLeftAfter(['eu', LONG], ['eu', USUAL], ['us'])).toBe(USUAL / MINUTE)
@@ -57,7 +60,7 @@ describe('[EXP-6] an idle timeout that a call has set', () => {
     afterMs: fc.constantFrom(2, 1_000, 50_000),
   })
 
-  it('converges to the latest choice in random histories, and regions agree even if one runs an earlier version', () => {
+  it('regions converge on the idle timeout that was set last, and agree even if one runs an earlier version', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 30 }), fc.option(region, { freq: 2 }), (steps, earlier) => {
         let [now, chosen] = [1e12, USUAL]

@@ -72,7 +72,7 @@ class Scenario {
   }
 }
 
-describe('[CLOCK-1] a clock that is wrong for a minute', () => {
+describe('[CLOCK-1] temporarily wrong clocks', () => {
   it.each([
     ['49 hours ahead', ['eu', 'us', 'ap'], 49 * HOUR],
     ['49 hours ahead, with two regions', ['eu', 'us'], 49 * HOUR],
@@ -80,32 +80,35 @@ describe('[CLOCK-1] a clock that is wrong for a minute', () => {
     ['an hour ahead, with two regions', ['eu', 'us'], HOUR],
     ['an hour behind', ['eu', 'us', 'ap'], -HOUR],
     ['forty years behind', ['eu', 'us', 'ap'], -40 * 365 * 24 * HOUR],
-  ])('loses no session, and the regions converge within seconds: %s', async (_, regions, byMs) => {
-    const scenario = new Scenario(regions)
-    await scenario.begin()
-    scenario.step('eu', byMs)
-    await scenario.use(1)
-    await scenario.pass(40_000)
-    // The region notices, uses the time of the others, and continues.
-    expect(scenario.at('eu').status().clock.isTrusted).toBe(false)
-    expect(Math.abs(scenario.at('eu').status().clock.offBy - byMs)).toBeLessThan(10_000)
-    for (const other of regions.slice(1))
-      expect(scenario.at(other).status().clock).toEqual({ isTrusted: true, offBy: 0 })
-    expect(scenario.faults.map(({ code }) => code)).toEqual(['CLOCK_UNTRUSTED'])
-    await scenario.use(2)
-    expect(await scenario.shown('eu')).toHaveLength(SESSIONS)
-    await scenario.pass(40_000)
-    expect(scenario.at('eu').status()).toMatchObject({ sessions: SESSIONS, expired: 0 })
-    expect(scenario.at('us').status().links.eu).toMatchObject({ state: 'down', lastError: { code: 'LINK_SKEW' } })
+  ])(
+    'regions lose no session and converge within seconds if one clock is wrong for a minute: %s',
+    async (_, regions, byMs) => {
+      const scenario = new Scenario(regions)
+      await scenario.begin()
+      scenario.step('eu', byMs)
+      await scenario.use(1)
+      await scenario.pass(40_000)
+      // The region notices, uses the time of the others, and continues.
+      expect(scenario.at('eu').status().clock.isTrusted).toBe(false)
+      expect(Math.abs(scenario.at('eu').status().clock.offBy - byMs)).toBeLessThan(10_000)
+      for (const other of regions.slice(1))
+        expect(scenario.at(other).status().clock).toEqual({ isTrusted: true, offBy: 0 })
+      expect(scenario.faults.map(({ code }) => code)).toEqual(['CLOCK_UNTRUSTED'])
+      await scenario.use(2)
+      expect(await scenario.shown('eu')).toHaveLength(SESSIONS)
+      await scenario.pass(40_000)
+      expect(scenario.at('eu').status()).toMatchObject({ sessions: SESSIONS, expired: 0 })
+      expect(scenario.at('us').status().links.eu).toMatchObject({ state: 'down', lastError: { code: 'LINK_SKEW' } })
 
-    scenario.step('eu', -byMs)
-    await scenario.pass(10_000)
-    await scenario.expectConverged()
-    expect(scenario.at('eu').status().clock).toEqual({ isTrusted: true, offBy: 0 })
-    for (const region of regions) expect(scenario.at(region).status().totals.refusedItems).toBe(0)
-  })
+      scenario.step('eu', -byMs)
+      await scenario.pass(10_000)
+      await scenario.expectConverged()
+      expect(scenario.at('eu').status().clock).toEqual({ isTrusted: true, offBy: 0 })
+      for (const region of regions) expect(scenario.at(region).status().totals.refusedItems).toBe(0)
+    },
+  )
 
-  it('loses no session if it is 49 hours ahead and the process restarts meanwhile', async () => {
+  it('regions lose no session if one clock is 49 hours ahead for a minute and its process restarts meanwhile', async () => {
     const scenario = new Scenario(['eu', 'us', 'ap'])
     await scenario.begin()
     scenario.step('eu', 49 * HOUR)
@@ -124,8 +127,8 @@ describe('[CLOCK-1] a clock that is wrong for a minute', () => {
   })
 })
 
-describe('[CLOCK-2] deadlines that an isolated region wrote with a wrong clock', () => {
-  it('are refused by peers, block no other writes, and are replaced when the session is used', async () => {
+describe('[CLOCK-2] deadlines from a wrong clock', () => {
+  it('peers refuse the deadlines that an isolated region wrote with a wrong clock, until a later use replaces them', async () => {
     const scenario = new Scenario(['eu', 'us', 'ap'])
     await scenario.begin()
     const { network } = scenario.world

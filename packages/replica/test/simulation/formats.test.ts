@@ -20,12 +20,12 @@ const formatsOf = ({ all }: Pick<Regions<string>, 'all'>) => all.map((replica) =
 const switched = (regions: Pick<Regions<string>, 'all'>) =>
   until(() => formatsOf(regions).every((format) => format === 5), 'format 5')
 
-describe('[FORMAT-1] linked regions', () => {
+describe('[FORMAT-1] keeping the old storage format', () => {
   it.each([
     ['an earlier version', EARLIER, 'links.maxVersion is 2', '"ap" runs an earlier version'],
     ['maxFormat', HELD, 'maxFormat is 4', '"ap" has a lower maxFormat'],
   ])(
-    'keep the old storage format while a peer has %s, report why, and switch when it is upgraded',
+    'regions keep the old storage format while a peer has %s, and switch when it is upgraded',
     async (_, ap, own, theirs) => {
       await using regions = await openRegions(['eu', 'us', 'ap'], { each: { ap } })
       await regions.eu.create({ n: 1 }, { write: 'all', timeout: '5s' })
@@ -39,7 +39,7 @@ describe('[FORMAT-1] linked regions', () => {
     },
   )
 
-  it('keep the old storage format while a peer is down, because it may return with an earlier version', async () => {
+  it('regions keep the old storage format while a peer is down, because it may return with an earlier version', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], { each: { us: HELD } })
     await regions.settled()
     await regions.shut('ap')
@@ -51,7 +51,7 @@ describe('[FORMAT-1] linked regions', () => {
     expect(formatsOf(regions)).toEqual([4, 4, 4])
   })
 
-  it('keep the old storage format while an app has yet to add its peers', async () => {
+  it('a region keeps the old storage format while the app has yet to add its peers', async () => {
     await using regions = await openRegions(['eu', 'us'], { each: { us: EARLIER } })
     await regions.us.create({}, { write: 'all', timeout: '5s' })
     const eu = await regions.reopen('eu', { peers: {} })
@@ -61,14 +61,14 @@ describe('[FORMAT-1] linked regions', () => {
   })
 })
 
-describe('[FORMAT-2] a region', () => {
-  it('switches to the new storage format when a peer that is linked to all regions has switched', async () => {
+describe('[FORMAT-2] following a peer to the new storage format', () => {
+  it('a region switches to the new storage format when a peer that is linked to all regions has switched', async () => {
     const pairs = [['eu', 'us'] as const, ['us', 'ap'] as const]
     await using regions = await openRegions(['eu', 'us', 'ap'], { pairs })
     await switched(regions)
   })
 
-  it('switches to the new storage format if its store is empty, even though another peer is down', async () => {
+  it('a region with an empty store switches to the new storage format, even though another peer is down', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     await switched(regions)
     await regions.eu.create({ n: 1 })
@@ -82,7 +82,7 @@ describe('[FORMAT-2] a region', () => {
     ['an earlier version', EARLIER],
     ['maxFormat', HELD],
   ])(
-    '[FORMAT-3] that is held back by %s receives nothing after its peers switch format, and loses no data',
+    '[FORMAT-3] a region that is held back by %s receives nothing after its peers switch format, and loses no data',
     async (_, options) => {
       await using regions = await openRegions(['eu', 'us'])
       await switched(regions)
@@ -101,7 +101,7 @@ describe('[FORMAT-2] a region', () => {
     },
   )
 
-  it('does not adopt the format of a new region if that would cut off an older peer', async () => {
+  it('a region does not adopt the format of a new peer if that would cut off an older peer', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], { each: { us: EARLIER } })
     await regions.reopen('ap', { ...(await emptyDisk()), peers: {} })
     regions.ap.addPeer('eu', null)

@@ -19,10 +19,10 @@ const PLAN = {
   options: { ...CALM.options, ap: { ...options, purgeGrace: 1, limits: { maxRecentCommits: 1 } } },
 }
 
-describe('a session that expired in two regions and is revived by a third', () => {
+describe('revived sessions', () => {
   // ap's progress on the feed of us covers an edit that ap has purged. If eu adopted that progress, us would never send
   // it the edit.
-  it('[EXP-2] keeps an edit that one region still has, although another acknowledged and then purged it', async () => {
+  it('[EXP-2] a revived session keeps an edit that one region still has, although another acknowledged and then purged it', async () => {
     const world = new RegionWorld(PLAN)
     const { network, time } = world
     const cut = (a: string, b: string) => {

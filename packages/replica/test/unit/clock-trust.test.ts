@@ -16,7 +16,7 @@ const view = (more: Partial<ClockView> = {}): ClockView => ({
 })
 const around = (center: number) => ({ min: center - SKEW, max: center + SKEW })
 
-describe('[CLOCK-1] the decision to trust the wall clock', () => {
+describe('[CLOCK-1] plausibleRangeOf', () => {
   it.each<[string, Partial<ClockView>, ReturnType<typeof plausibleRangeOf>]>([
     ['trusts a steady clock without peers', {}, undefined],
     ['trusts a drift within the allowed skew', { offset: SKEW }, undefined],
@@ -41,7 +41,7 @@ describe('[CLOCK-1] the decision to trust the wall clock', () => {
     ['trusts it if one of two peers disagrees', { peerOffsets: [HOUR, 0] }, undefined],
     ['distrusts it if two of three peers disagree', { peerOffsets: [HOUR, 0, HOUR] }, around(HOUR)],
     ['trusts it if two of four peers disagree', { peerOffsets: [HOUR, 0, HOUR, 0] }, undefined],
-  ])("depends on the clock's jump and the peers' clocks: it %s", (_, more, skew) => {
+  ])('the check of the wall clock %s', (_, more, skew) => {
     expect(plausibleRangeOf(view(more))).toEqual(skew)
   })
 })
@@ -94,8 +94,8 @@ const machine = (peers: readonly string[], knowsUptime = false) => {
   }
 }
 
-describe('[CLOCK-1] the trusted clock of a replica', () => {
-  it('follows the wall clock while that only drifts', () => {
+describe('[CLOCK-1] TrustedClock', () => {
+  it('the trusted clock follows the wall clock while that only drifts', () => {
     const { clock, pass, jump } = machine(['us'])
     for (let n = 0; n < 100; n++) {
       pass(1_000)
@@ -105,7 +105,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(clock.isTrusted).toBe(true)
   })
 
-  it('follows the peers after a jump, and allows no purge until they agree again', () => {
+  it('the trusted clock follows the peers after a local jump, and allows no purge until the clocks agree again', () => {
     const { clock, pass, jump, hear, changes, settle } = machine(['us', 'ap'])
     for (const peer of ['us', 'ap']) hear(peer)
     settle()
@@ -125,7 +125,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(changes).toEqual([true, true, true])
   })
 
-  it('accepts a jump caused by system sleep, and still allows purges', () => {
+  it('the trusted clock accepts a jump caused by system sleep, and still allows purges', () => {
     const { clock, pass, sleep, jump, hear, changes, settle } = machine(['us'], true)
     hear('us')
     settle()
@@ -142,7 +142,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(clock.isTrusted).toBe(false)
   })
 
-  it('accepts an uncontested jump forward, suspends purges, and defers to the first peer that returns', () => {
+  it('the trusted clock accepts a jump forward while no peer is reachable, but defers to the first that returns', () => {
     const { clock, jump, pass, hear, settle, changes } = machine(['us'])
     hear('us')
     settle()
@@ -162,7 +162,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(changes).toEqual([true, true, true])
   })
 
-  it('keeps rejecting a jump that a peer contradicted, even after that peer goes silent', () => {
+  it('the trusted clock keeps rejecting a jump that a peer contradicted, even after that peer goes silent', () => {
     const { clock, jump, pass, hear } = machine(['us'])
     hear('us')
     jump(HOUR)
@@ -171,7 +171,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(clock.isTrusted).toBe(false)
   })
 
-  it('accepts a jump that the peers also made', () => {
+  it('the trusted clock accepts a jump that the peers also made', () => {
     const { clock, jump } = machine(['us', 'ap'])
     jump(-HOUR)
     expect(clock.isTrusted).toBe(false)
@@ -181,7 +181,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(clock.mayPurge).toBe(true)
   })
 
-  it('ignores a peer that distrusts its own clock', () => {
+  it('the trusted clock ignores a peer that distrusts its own clock', () => {
     const { clock } = machine(['us', 'ap'])
     clock.recordPeerClock('us', unsure(START - HOUR), 20)
     expect(clock.now()).toBe(START)
@@ -190,7 +190,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(clock.isTrusted).toBe(false)
   })
 
-  it('reports the raw wall clock to peers, and whether it trusts it', () => {
+  it('the trusted clock reports the raw wall clock to peers, and whether it trusts that reading', () => {
     const { clock, jump, hear } = machine(['us', 'ap'])
     for (const peer of ['us', 'ap']) hear(peer)
     jump(-HOUR)
@@ -200,7 +200,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(clock.reportForPeers()).toEqual(sure(START - HOUR))
   })
 
-  it('accepts a jump forward at once without peers, and allows purges after ten minutes', () => {
+  it('without peers, the trusted clock accepts a jump forward at once, and allows purges after ten minutes', () => {
     const { clock, jump, pass } = machine([])
     jump(HOUR)
     expect(clock.now()).toBe(START + HOUR)
@@ -211,7 +211,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(clock.mayPurge).toBe(true)
   })
 
-  it('accepts a jump back after ten minutes without contact to a peer', () => {
+  it('the trusted clock accepts a jump back after ten minutes without contact with a peer', () => {
     const { clock, jump, pass } = machine(['us'])
     jump(-HOUR)
     expect(clock.now()).toBe(START - SKEW)
@@ -222,7 +222,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(clock.mayPurge).toBe(true)
   })
 
-  it('allows no purge after a start until a peer reports its time or a minute passes', () => {
+  it('the trusted clock allows no purge after a start until a peer reports its time or a minute passes', () => {
     const { clock, pass, hear } = machine(['us'])
     expect(clock.isInitialCheckDone).toBe(false)
     hear('us', SKEW + 1)
@@ -234,7 +234,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(other.clock.mayPurge).toBe(true)
   })
 
-  it('is not misled by clock readings that were delayed while this process was paused', () => {
+  it('the trusted clock is not misled by readings that were delayed while this process was paused', () => {
     const { clock, pass } = machine(['us', 'ap'])
     pass(30_000)
     // Written half a minute ago, and only read now.
@@ -245,7 +245,7 @@ describe('[CLOCK-1] the trusted clock of a replica', () => {
     expect(clock.isTrusted).toBe(true)
   })
 
-  it('discards the clock readings of peers after a minute', () => {
+  it('the trusted clock discards the readings of peers after a minute', () => {
     const members = ['us', 'ap']
     const { clock, pass } = machine(members)
     for (const peer of ['us', 'ap']) clock.recordPeerClock(peer, sure(START + HOUR), 0)

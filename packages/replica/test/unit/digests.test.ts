@@ -57,8 +57,8 @@ const compare = async (theirs: number | undefined, meanwhile = () => {}) => {
   return repaired
 }
 
-describe('[ROT-2] a record that differs between two regions', () => {
-  it('is repaired if it still differs after a delay', async () => {
+describe('[ROT-2] anti-entropy', () => {
+  it('a record that differs between two regions is repaired if it still differs after a delay', async () => {
     expect(await compare(2)).toEqual([KEY])
     expect(await compare(undefined)).toEqual([KEY])
     isHere = false
@@ -82,8 +82,11 @@ describe('[ROT-2] a record that differs between two regions', () => {
       () => Object.assign(ours, { deadline: NOW + 100 }),
     ],
     ['because it has expired locally', 2, () => {}, () => Object.assign(ours, { isDue: true })],
-  ])('is not repaired if the difference may be temporary: %s', async (_, theirs, meanwhile, before = () => {}) => {
-    before()
-    expect(await compare(theirs, meanwhile)).toEqual([])
-  })
+  ])(
+    'a record is not repaired if it differs between two regions %s',
+    async (_, theirs, meanwhile, before = () => {}) => {
+      before()
+      expect(await compare(theirs, meanwhile)).toEqual([])
+    },
+  )
 })

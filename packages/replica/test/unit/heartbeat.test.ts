@@ -24,7 +24,7 @@ const clockAfterDelay = (waitedMs: number) => {
   return clock
 }
 
-it('[CLOCK-1] a heartbeat that is delayed by a pause of the receiving process does not make that process distrust its clock', () => {
+it('[CLOCK-1] a paused process does not distrust its clock because of a heartbeat that the pause has delayed', () => {
   const clock = clockAfterDelay(10_400)
   expect(clock.isTrusted).toBe(true)
   expect(clock.now()).toBe(clock.wall())

@@ -7,8 +7,8 @@ import { hashId, IdCache } from '../../src/calls/id-cache.js'
 
 afterEach(closeOpened)
 
-describe('the cache of hashed session ids', () => {
-  it('is bounded, and keeps the most recently used ids', () => {
+describe('IdCache', () => {
+  it('the id cache is bounded, and keeps the most recently used ids', () => {
     const ids = new IdCache(8)
     const made = Array.from({ length: 40 }, () => newSessionId(systemRandom))
     for (const id of made) {
@@ -24,7 +24,7 @@ describe('the cache of hashed session ids', () => {
     expect(ids.resolve(long)).toEqual(hashId(long))
   })
 
-  it('does not retain the header string that an id was sliced from', async () => {
+  it('the id cache does not retain the header string that an id was sliced from', async () => {
     const headerBytes = 256 * 1024
     const ids = new IdCache(800)
     const made = Array.from({ length: 500 }, () => newSessionId(systemRandom))
@@ -36,7 +36,7 @@ describe('the cache of hashed session ids', () => {
     expect(ids.get(made[0]!)).toBeDefined()
   })
 
-  it('[END-1] does not let an id open a session that has ended, expired or been rotated', async () => {
+  it('[END-1] a cached id does not open a session that has ended, expired or been rotated', async () => {
     const [replica, clock] = await openStepped()
     const create = async (): Promise<string> => {
       const { id } = await replica.create({ n: 1 })
@@ -57,7 +57,7 @@ describe('the cache of hashed session ids', () => {
     expect(await replica.get(expired)).toBeUndefined()
   })
 
-  it('[END-1] lets a rotated id work only until its grace period ends, even if the session changes', async () => {
+  it('[END-1] a cached id that was rotated works only until its grace period ends, even if the session changes', async () => {
     const [replica, clock] = await openStepped()
     for (const isChanged of [false, true]) {
       const { id } = await replica.create({ n: 1 })
@@ -71,7 +71,7 @@ describe('the cache of hashed session ids', () => {
     }
   })
 
-  it('does not accept an id with the same locator and a different secret', async () => {
+  it('an id that differs from a cached one only in its secret does not open the session', async () => {
     const [replica] = await openStepped()
     const { id } = await replica.create({ n: 1 })
     const forged = id.slice(0, 23) + 'A'.repeat(22)

@@ -49,8 +49,8 @@ beforeEach(() => {
   failures = []
 })
 
-describe('[STORE-1] segments whose records are read asynchronously', () => {
-  it('are applied one at a time, in order of arrival', async () => {
+describe('[STORE-1] the queue of received segments', () => {
+  it('a link applies received batches of writes in order of arrival, even if their records are read asynchronously', async () => {
     const inbound = open()
     for (let from = 0; from < 5; from++) inbound.received(segment(from))
     expect(inbound.isWriting).toBe(true)
@@ -66,13 +66,16 @@ describe('[STORE-1] segments whose records are read asynchronously', () => {
   it.each([
     ['frames', 1_000_000, 1 + MAX_PENDING],
     ['bytes', 3 * ITEM_BYTES, 4],
-  ])('overload the link when the queue exceeds its limit of %s', (_what, maxPendingBytes, taken) => {
-    const inbound = open(maxPendingBytes)
-    for (let from = 0; from < taken; from++) inbound.received(segment(from))
-    expect(() => inbound.received(segment(taken))).toThrow('LINK_OVERLOADED')
-  })
+  ])(
+    'a link fails as overloaded when its queue of received writes exceeds the limit of %s',
+    (_what, maxPendingBytes, taken) => {
+      const inbound = open(maxPendingBytes)
+      for (let from = 0; from < taken; from++) inbound.received(segment(from))
+      expect(() => inbound.received(segment(taken))).toThrow('LINK_OVERLOADED')
+    },
+  )
 
-  it('are not applied after an earlier one fails or the link closes', async () => {
+  it('a link applies no queued writes after an earlier batch fails or the link closes', async () => {
     const failing = open()
     for (const from of [0, 1]) failing.received(segment(from))
     reading.pop()!.fail(new Error('the rows cannot be read'))

@@ -27,8 +27,8 @@ const link = (progress: ReplicationProgress, region: string, feed: string, linea
   )
 }
 
-describe('[SYNC-2] the bounded version vector', () => {
-  it('evicts the feed that has been idle longest, but never the current feed of a region', () => {
+describe('[SYNC-2] the version vector', () => {
+  it("a full version vector evicts the write stream that was idle longest, but never a region's current one", () => {
     const progress = open(4)
     link(progress, 'b', feedOf(1))
     progress.advance(feedOf(1), 7)
@@ -37,7 +37,7 @@ describe('[SYNC-2] the bounded version vector', () => {
     expect([...progress.vector.keys()]).toEqual([1, 27, 28, 29].map(feedOf))
   })
 
-  it('drops the feeds of previous incarnations, and ignores later reports about them', () => {
+  it("the version vector drops the write streams of a region's earlier runs, and ignores later reports about them", () => {
     const progress = open(64, [{ feed: feedOf(1), through: 5 }])
     link(progress, 'b', feedOf(3), [feedOf(2), feedOf(1)])
     progress.advance(feedOf(1), 9)
@@ -52,7 +52,7 @@ describe('[SYNC-2] the bounded version vector', () => {
     expect(progress.vectorEntries()).toEqual([{ feed: feedOf(4), through: 1 }])
   })
 
-  it('keeps the current feed of a region when another region lists it as an ancestor', () => {
+  it("the version vector keeps a region's current write stream when another region lists it as an ancestor", () => {
     const progress = open(64)
     link(progress, 'b', feedOf(1))
     progress.advance(feedOf(1), 7)

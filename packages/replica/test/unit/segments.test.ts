@@ -7,8 +7,8 @@ const items = [Uint8Array.of(1, 2, 3), Uint8Array.of(4)]
 const segment: Segment = { type: 'segment', epoch: 0, from: 3, through: 5, mode: 'live', needs: [], holds: [], items }
 const feed = '0a'.repeat(16)
 
-describe('[CATCH-3] a segment of commits', () => {
-  it('is encoded once for all links that send it', () => {
+describe('[CATCH-3] FrameCache', () => {
+  it('a batch of commits is encoded once for all links that send it', () => {
     const frames = new FrameCache()
     const frame = frames.encode(segment)
     expect(frame).toEqual(encodeMessage(segment))
@@ -24,7 +24,7 @@ describe('[CATCH-3] a segment of commits', () => {
     ['other `holds`', { holds: [{ feed, through: 1 }] }],
     ['fewer items', { items: items.slice(1) }],
     ['other items', { items: [items[0]!, Uint8Array.of(5)] }],
-  ])('is encoded again if it differs from the previous segment: %s', (_what, change) => {
+  ])('a batch of commits is encoded again if it differs from the previous one: %s', (_what, change) => {
     const frames = new FrameCache()
     frames.encode(segment)
     const other = { ...segment, ...change }

@@ -42,8 +42,8 @@ const open = (regions: readonly string[], restored: readonly VectorEntry[] = [])
   }
 }
 
-describe('[UNIQ-1] the previous incarnation of a store', () => {
-  test('is confirmed as the latest once every peer has its feed and has had time to persist the new feed', () => {
+describe('[UNIQ-1] detecting that a store was rolled back', () => {
+  test("a store trusts its previous run once every peer has that run's writes and has had time to persist the new run", () => {
     const { succession, greeted, pass, settled } = open(['us', 'ap'])
     greeted('us', held(LAST))
     expect(settled('us')).toBe(false)
@@ -62,20 +62,20 @@ describe('[UNIQ-1] the previous incarnation of a store', () => {
     ['has more of its commits than the store', [{ feed: LAST, through: HEAD + 1 }]],
     ['reports an unknown feed', held(LAST, LOST)],
     ['reports a later feed instead', held(LOST)],
-  ])('is not confirmed if a peer %s', (_what, vector) => {
+  ])('a store does not trust its previous run if a peer %s', (_what, vector) => {
     const { greeted, settled } = open(['us'])
     greeted('us', vector)
     expect(settled('us')).toBe(false)
   })
 
-  test('stays unconfirmed once a peer has contradicted it, whatever that peer reports later', () => {
+  test('a store never trusts its previous run once a peer has contradicted it, whatever that peer reports later', () => {
     const { greeted, settled } = open(['us'])
     greeted('us', held(LOST))
     greeted('us', held(LAST))
     expect(settled('us')).toBe(false)
   })
 
-  test('is judged by the vector that a peer had before it met the current incarnation', () => {
+  test('a store judges its previous run by the progress that a peer reported before it met the current run', () => {
     const [met, unmet] = [open(['us']), open(['us'])]
     met.greeted('us', held(LAST))
     met.greeted('us', held(OWN))
@@ -87,7 +87,7 @@ describe('[UNIQ-1] the previous incarnation of a store', () => {
     expect(unmet.settled('us')).toBe(true)
   })
 
-  test('must be confirmed again after a peer restarts', () => {
+  test('a store needs a new confirmation of its previous run after a peer restarts', () => {
     const { succession, greeted, settled } = open(['us'])
     greeted('us', held(LAST))
     expect(settled('us')).toBe(true)
@@ -98,7 +98,7 @@ describe('[UNIQ-1] the previous incarnation of a store', () => {
     expect(settled('us')).toBe(true)
   })
 
-  test('is confirmed once unknown feeds turn out to belong to other regions', () => {
+  test('a store trusts its previous run once unknown write streams turn out to belong to other regions', () => {
     const { greeted, settled } = open(['us', 'ap'], held('d0'.repeat(16)))
     greeted('us', held(LAST, 'd0'.repeat(16), 'c1'.repeat(16)))
     greeted('ap', held(LAST), 'c2'.repeat(16))
@@ -108,7 +108,7 @@ describe('[UNIQ-1] the previous incarnation of a store', () => {
     expect(settled('ap')).toBe(true)
   })
 
-  test('becomes unconfirmed as soon as a region is added', () => {
+  test('a store stops trusting its previous run as soon as a region is added', () => {
     const { succession, peers, greeted, settled } = open(['us'])
     greeted('us', held(LAST))
     expect(settled('us')).toBe(true)
