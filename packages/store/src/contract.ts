@@ -8,7 +8,7 @@ import {
   type Cases,
   del,
   ENTRIES,
-  EngineFixture,
+  EngineHarness,
   type EnginePlace,
   formatBytes,
   hasCode,
@@ -26,7 +26,7 @@ export type { ContractRunner } from './contract/runner.js'
 export { describeSharedEngine } from './contract/shared.js'
 export type { RefusedLocation, SharedPlace, TestNetwork } from './contract/shared-fixture.js'
 
-/** Optional properties of an engine. */
+/** The behavior of an engine, which decides which tests apply. */
 export interface EngineTraits {
   /** Data survives closing and reopening. Default: true. */
   readonly keeps?: boolean
@@ -53,7 +53,7 @@ export const describeEngine = (
 ): void => {
   const declare = (cases: Cases): void => {
     for (const [title, runCase] of Object.entries(cases))
-      declareCase(runner, title, () => EngineFixture.with(newFixture, runCase))
+      declareCase(runner, title, () => EngineHarness.with(newFixture, runCase))
   }
   runner.describe(name, () => {
     declare(JOURNAL_CASES)
@@ -67,26 +67,26 @@ export const describeEngine = (
 }
 
 const ROW_CASES: Cases = {
-  'a new location has no rows': async (bench) => {
-    assert.deepEqual(await bench.allRows(), [])
-    assert.equal(await bench.get('a'), NO_VALUE)
+  'a new location has no rows': async (harness) => {
+    assert.deepEqual(await harness.allRows(), [])
+    assert.equal(await harness.get('a'), NO_VALUE)
   },
 
-  'a row has its last written value, also after the rows are compacted': async (bench) => {
-    await bench.put('a', '1')
-    await bench.put('b', '2', true)
-    assert.equal(await bench.get('a'), formatBytes('1'))
-    const compacting = bench.rows.compact()
-    await bench.put('a', '3')
+  'a row has its last written value, also after the rows are compacted': async (harness) => {
+    await harness.put('a', '1')
+    await harness.put('b', '2', true)
+    assert.equal(await harness.get('a'), formatBytes('1'))
+    const compacting = harness.rows.compact()
+    await harness.put('a', '3')
     await compacting
-    assert.equal(await bench.get('a'), formatBytes('3'))
-    await bench.rows.write([del('a'), del('never')], false)
-    assert.equal(await bench.get('a'), NO_VALUE)
-    assert.equal(await bench.get('b'), formatBytes('2'))
-    await bench.rows.write([], true)
+    assert.equal(await harness.get('a'), formatBytes('3'))
+    await harness.rows.write([del('a'), del('never')], false)
+    assert.equal(await harness.get('a'), NO_VALUE)
+    assert.equal(await harness.get('b'), formatBytes('2'))
+    await harness.rows.write([], true)
   },
 
-  'keys and values may be any bytes, and values may be empty or large': async (bench) => {
+  'keys and values may be any bytes, and values may be empty or large': async (harness) => {
     const allByteValues = sampleBytes(256, 0)
     const pairs: [Uint8Array, Uint8Array][] = [
       [allByteValues, allByteValues],
@@ -95,43 +95,43 @@ const ROW_CASES: Cases = {
       [Buffer.of(0xff), Buffer.of(0xff)],
       [Buffer.from('large'), sampleBytes(LARGE_BYTES, 5)],
     ]
-    await bench.rows.write(
+    await harness.rows.write(
       pairs.map(([key, value]) => put(key, value)),
       true,
     )
-    for (const [key, value] of pairs) assert.equal(await bench.get(key), formatBytes(value))
-    assert.equal(await bench.get(Buffer.of(0, 0, 0)), NO_VALUE)
+    for (const [key, value] of pairs) assert.equal(await harness.get(key), formatBytes(value))
+    assert.equal(await harness.get(Buffer.of(0, 0, 0)), NO_VALUE)
   },
 
-  'concurrent reads each get their own row': async (bench) => {
-    await bench.rows.write([put('a', '1'), put('b', '2')], false)
+  'concurrent reads each get their own row': async (harness) => {
+    await harness.rows.write([put('a', '1'), put('b', '2')], false)
     const keys = Array.from({ length: 2_000 }, (_, index) => ['a', 'none', 'b'][index % 3]!)
     const expected = keys.map((key) => (key === 'none' ? NO_VALUE : formatBytes(key === 'a' ? '1' : '2')))
-    assert.deepEqual(await Promise.all(keys.map((key) => bench.get(key))), expected)
+    assert.deepEqual(await Promise.all(keys.map((key) => harness.get(key))), expected)
   },
 
-  'the writes of a batch are applied in order': async (bench) => {
-    await bench.rows.write([put('a', '1'), del('a'), put('b', '1'), put('b', '2'), del('c'), put('c', '3')], false)
-    assert.equal(await bench.get('a'), NO_VALUE)
-    assert.equal(await bench.get('b'), formatBytes('2'))
-    assert.equal(await bench.get('c'), formatBytes('3'))
+  'the writes of a batch are applied in order': async (harness) => {
+    await harness.rows.write([put('a', '1'), del('a'), put('b', '1'), put('b', '2'), del('c'), put('c', '3')], false)
+    assert.equal(await harness.get('a'), NO_VALUE)
+    assert.equal(await harness.get('b'), formatBytes('2'))
+    assert.equal(await harness.get('c'), formatBytes('3'))
   },
 
-  'batches are applied in call order, whether or not they are awaited': async (bench) => {
+  'batches are applied in call order, whether or not they are awaited': async (harness) => {
     const writes: Promise<void>[] = []
     for (let count = 1; count <= 200; count++) {
       const other = count % 2 === 0 ? put('other', String(count)) : del('other')
-      writes.push(bench.rows.write([put('a', String(count)), other], count % 50 === 0))
+      writes.push(harness.rows.write([put('a', String(count)), other], count % 50 === 0))
     }
     await Promise.all(writes)
-    assert.equal(await bench.get('a'), formatBytes('200'))
-    assert.equal(await bench.get('other'), formatBytes('200'))
+    assert.equal(await harness.get('a'), formatBytes('200'))
+    assert.equal(await harness.get('other'), formatBytes('200'))
   },
 
-  'a batch becomes visible atomically': async (bench) => {
+  'a batch becomes visible atomically': async (harness) => {
     const keys = Array.from({ length: 500 }, (_, index) => Buffer.from(`key ${index}`))
     const batch = (value: string) =>
-      bench.rows.write(
+      harness.rows.write(
         keys.map((key) => put(key, value)),
         false,
       )
@@ -144,7 +144,7 @@ const ROW_CASES: Cases = {
     while (!isWritten) {
       // The batch may be written between two of these reads. From then on, all of it must be visible.
       for (const key of keys) {
-        const value = bench.rows.get(key)
+        const value = harness.rows.get(key)
         if (value instanceof Promise) await value
         else if (isNew) assert.equal(formatBytes(value), formatBytes('new'))
         else isNew = formatBytes(value) === formatBytes('new')
@@ -152,12 +152,12 @@ const ROW_CASES: Cases = {
       await yieldToLoop(systemClock)
     }
     await writing
-    for (const key of keys) assert.equal(await bench.get(key), formatBytes('new'))
+    for (const key of keys) assert.equal(await harness.get(key), formatBytes('new'))
   },
 }
 
 const PERSISTENCE_CASES: Cases = {
-  'a scan returns rows in the byte order of their keys': async (bench) => {
+  'a scan returns rows in the byte order of their keys': async (harness) => {
     // 7,919 and the number of rows are coprime, so every key occurs once, in a mixed order.
     const rows = Array.from({ length: MANY_ROWS }, (_, index): [Buffer, Buffer] => {
       const position = (index * 7_919) % MANY_ROWS
@@ -166,43 +166,43 @@ const PERSISTENCE_CASES: Cases = {
         Buffer.from(String(position)),
       ]
     })
-    await bench.rows.write(
+    await harness.rows.write(
       rows.map(([key, value]) => put(key, value)),
       false,
     )
-    await bench.rows.write([del('no row'), put(Buffer.of(0xff), 'last')], false)
-    await bench.reopen()
+    await harness.rows.write([del('no row'), put(Buffer.of(0xff), 'last')], false)
+    await harness.reopen()
     const expected = [...rows, [Buffer.of(0xff), Buffer.from('last')] as const].sort(([a], [b]) => a.compare(b))
     assert.deepEqual(
-      await bench.allRows(),
+      await harness.allRows(),
       expected.map(([key, value]) => [formatBytes(key), formatBytes(value)]),
     )
   },
 
-  'synced and unsynced writes and deletes survive a reopen': async (bench) => {
-    await bench.put('synced', '1', true)
-    await bench.put('unsynced', '2')
-    await bench.put('empty', '')
-    await bench.put('gone', '3', true)
-    await bench.rows.write([del('gone')], false)
-    await bench.reopen()
-    assert.equal(await bench.get('synced'), formatBytes('1'))
-    assert.equal(await bench.get('unsynced'), formatBytes('2'))
-    assert.equal(await bench.get('empty'), formatBytes(''))
-    assert.equal(await bench.get('gone'), NO_VALUE)
-    assert.equal((await bench.allRows()).length, 3)
+  'synced and unsynced writes and deletes survive a reopen': async (harness) => {
+    await harness.put('synced', '1', true)
+    await harness.put('unsynced', '2')
+    await harness.put('empty', '')
+    await harness.put('gone', '3', true)
+    await harness.rows.write([del('gone')], false)
+    await harness.reopen()
+    assert.equal(await harness.get('synced'), formatBytes('1'))
+    assert.equal(await harness.get('unsynced'), formatBytes('2'))
+    assert.equal(await harness.get('empty'), formatBytes(''))
+    assert.equal(await harness.get('gone'), NO_VALUE)
+    assert.equal((await harness.allRows()).length, 3)
   },
 
-  'the journal and the rows survive a reopen independently': async (bench) => {
-    await bench.append(ENTRIES[0]!)
-    await bench.put('a', '1')
-    await bench.append(ENTRIES[1]!)
-    await bench.reopen()
-    assert.deepEqual(await bench.entries(0), NUMBERED_ENTRIES.slice(0, 2))
-    assert.equal(await bench.get('a'), formatBytes('1'))
-    await bench.journal.drop(2)
-    await bench.reopen()
-    assert.equal(await bench.get('a'), formatBytes('1'))
+  'the journal and the rows survive a reopen independently': async (harness) => {
+    await harness.append(ENTRIES[0]!)
+    await harness.put('a', '1')
+    await harness.append(ENTRIES[1]!)
+    await harness.reopen()
+    assert.deepEqual(await harness.entries(0), NUMBERED_ENTRIES.slice(0, 2))
+    assert.equal(await harness.get('a'), formatBytes('1'))
+    await harness.journal.drop(2)
+    await harness.reopen()
+    assert.equal(await harness.get('a'), formatBytes('1'))
   },
 }
 
@@ -210,55 +210,55 @@ const PERSISTENCE_CASES: Cases = {
 const ERASED_TEXTS = ['an old value', 'a deleted value', 'a dropped entry'].map((text) => `${text} that must go`)
 
 const ERASURE_CASES: Cases = {
-  'replaced and deleted data is gone when the rows are compacted, also during reads and writes': async (bench) => {
+  'replaced and deleted data is gone when the rows are compacted, also during reads and writes': async (harness) => {
     const [old = '', deleted = ''] = ERASED_TEXTS
     // Test twice: with the old values in the engine's log, and with them in its tables.
     for (const isReopened of [false, true]) {
-      await bench.rows.write([put('a', old), put('b', deleted), put('c', 'stays')], true)
-      if (isReopened) await bench.reopen()
-      await bench.rows.write([put('a', 'new'), del('b')], false)
-      const compacting = bench.rows.compact()
-      await bench.put('d', 'meanwhile')
-      assert.equal(await bench.get('c'), formatBytes('stays'))
+      await harness.rows.write([put('a', old), put('b', deleted), put('c', 'stays')], true)
+      if (isReopened) await harness.reopen()
+      await harness.rows.write([put('a', 'new'), del('b')], false)
+      const compacting = harness.rows.compact()
+      await harness.put('d', 'meanwhile')
+      assert.equal(await harness.get('c'), formatBytes('stays'))
       await compacting
-      assert.deepEqual(await bench.textsInFiles(...ERASED_TEXTS), [])
-      assert.deepEqual([await bench.get('a'), await bench.get('b')], [formatBytes('new'), NO_VALUE])
+      assert.deepEqual(await harness.textsInFiles(...ERASED_TEXTS), [])
+      assert.deepEqual([await harness.get('a'), await harness.get('b')], [formatBytes('new'), NO_VALUE])
     }
-    bench.skipUnlessFilesSearchable()
+    harness.skipUnlessFilesSearchable()
   },
 
-  'an entry that was dropped is gone at the latest when a later one is dropped': async (bench) => {
-    await bench.append(...ERASED_TEXTS.map((text) => Buffer.from(text)))
-    await bench.journal.drop(bench.journal.head)
-    assert.deepEqual(await bench.textsInFiles(...ERASED_TEXTS), [])
-    await bench.append(...ERASED_TEXTS.map((text) => Buffer.from(text)), Buffer.from('stays'))
-    await bench.journal.drop(bench.journal.head - 1)
-    await bench.append(Buffer.from('next'))
-    await bench.journal.drop(bench.journal.head - 1)
-    assert.deepEqual(await bench.textsInFiles(...ERASED_TEXTS), [])
-    await bench.reopen()
-    assert.deepEqual((await bench.entries(bench.journal.head - 1)).length, 1)
-    bench.skipUnlessFilesSearchable()
+  'an entry that was dropped is gone at the latest when a later one is dropped': async (harness) => {
+    await harness.append(...ERASED_TEXTS.map((text) => Buffer.from(text)))
+    await harness.journal.drop(harness.journal.head)
+    assert.deepEqual(await harness.textsInFiles(...ERASED_TEXTS), [])
+    await harness.append(...ERASED_TEXTS.map((text) => Buffer.from(text)), Buffer.from('stays'))
+    await harness.journal.drop(harness.journal.head - 1)
+    await harness.append(Buffer.from('next'))
+    await harness.journal.drop(harness.journal.head - 1)
+    assert.deepEqual(await harness.textsInFiles(...ERASED_TEXTS), [])
+    await harness.reopen()
+    assert.deepEqual((await harness.entries(harness.journal.head - 1)).length, 1)
+    harness.skipUnlessFilesSearchable()
   },
 }
 
 const LOCK_CASES: Cases = {
-  'a second open fails with STORE_LOCKED, and the owner keeps working': async (bench) => {
-    await bench.put('a', '1')
-    await assert.rejects(bench.openAnother(), hasCode('STORE_LOCKED'))
-    await assert.rejects(bench.openAnother(), hasCode('STORE_LOCKED'))
-    await bench.append(ENTRIES[0]!)
-    await bench.put('a', '2')
-    assert.equal(await bench.get('a'), formatBytes('2'))
-    await bench.reopen()
+  'a second open fails with STORE_LOCKED, and the owner keeps working': async (harness) => {
+    await harness.put('a', '1')
+    await assert.rejects(harness.openAnother(), hasCode('STORE_LOCKED'))
+    await assert.rejects(harness.openAnother(), hasCode('STORE_LOCKED'))
+    await harness.append(ENTRIES[0]!)
+    await harness.put('a', '2')
+    assert.equal(await harness.get('a'), formatBytes('2'))
+    await harness.reopen()
   },
 }
 
 const TAKEOVER_CASES: Cases = {
-  'opening a location takes it over, and the former owner can no longer write': async (bench) => {
-    await bench.append(ENTRIES[0]!)
-    await bench.put('a', '1')
-    const previousOwner = await bench.takeOver()
+  'opening a location takes it over, and the former owner can no longer write': async (harness) => {
+    await harness.append(ENTRIES[0]!)
+    await harness.put('a', '1')
+    const previousOwner = await harness.takeOver()
     const assertFenced = async () => {
       const { head } = previousOwner.journal
       await assert.rejects(async () => previousOwner.journal.append(head, Buffer.from('late')), hasCode('STORE_FENCED'))
@@ -266,13 +266,13 @@ const TAKEOVER_CASES: Cases = {
         await assert.rejects(previousOwner.rows.write([put('a', 'late'), del('b')], sync), hasCode('STORE_FENCED'))
     }
     await assertFenced()
-    await bench.put('b', '2')
-    await bench.append(ENTRIES[1]!)
+    await harness.put('b', '2')
+    await harness.append(ENTRIES[1]!)
     await assertFenced()
     await previousOwner.close()
-    await bench.append(ENTRIES[2]!)
-    await bench.reopen()
-    assert.deepEqual(await bench.entries(0), NUMBERED_ENTRIES.slice(0, 3))
-    assert.deepEqual([await bench.get('a'), await bench.get('b')], [formatBytes('1'), formatBytes('2')])
+    await harness.append(ENTRIES[2]!)
+    await harness.reopen()
+    assert.deepEqual(await harness.entries(0), NUMBERED_ENTRIES.slice(0, 3))
+    assert.deepEqual([await harness.get('a'), await harness.get('b')], [formatBytes('1'), formatBytes('2')])
   },
 }

@@ -1,7 +1,10 @@
 /**
- * The API through which a replica reads and changes its *records* (sessions and tombstones). A change is a *commit*: it
- * gets the next sequence in the store's *feed*, which peers replicate, and is appended to the journal. Checkpoints
- * later copy it to the rows. An in-memory index and a cache serve most reads.
+ * The API through which a replica reads and changes its *records* (sessions and tombstones). A write goes like this:
+ * 1. `transact` reads the record, and the caller's function returns a *decision* with the next state.
+ * 2. That becomes a *commit* with the next sequence number of the store's *feed*, which peers replicate. The commit is
+ *    *pending*: later decisions build on it, but answers wait until the journal has it.
+ * 3. At the end of the tick, the commit is appended to the journal. `onAppended` updates the index and the cache.
+ * 4. Later, a checkpoint copies the record to its row.
  */
 import type {
   Ancestor,
@@ -37,7 +40,7 @@ import {
 import type { JournalReaders } from './journal/readers.js'
 import { JournalTail } from './journal/tail.js'
 import { closeParts, openParts, type RecordStoreOptions, type StoreParts } from './opening/parts.js'
-import type { Recovered } from './opening/recovery.js'
+import type { RecoveryResult } from './opening/recovery.js'
 import type { StoreState } from './opening/state.js'
 import type { Entry } from './records/entry.js'
 import { type Journaled, type Reading, type ReadPurpose, type RecordBookmark, RecordReader } from './records/reader.js'
@@ -54,26 +57,24 @@ type PendingCommit = Commit & { done: Promise<void> }
  * const committed = store.transact(key, (reading) => decide(reading))
  */
 export class RecordStore {
+  /** The id of this run's feed. `lineage` lists the feeds of earlier runs. */
   readonly actor: FeedId
   readonly lineage: readonly Ancestor[]
-  /** The result of the recovery. */
-  readonly recovered: Recovered
+  readonly recovered: RecoveryResult
+  /** The latest commits, for links to peers. */
   readonly tail: JournalTail
   readonly notes: StoreParts<PendingCommit>['notes']
   readonly writeIds: Pick<StoreParts<PendingCommit>['writeIds'], 'has'>
   readonly unverified: StoreParts<PendingCommit>['unverified']
   readonly format: StoreParts<PendingCommit>['format']
-  /** The named readers of the journal. */
   readonly readers: Pick<JournalReaders, 'follow' | 'save' | 'release' | 'forgetAbsent'>
   readonly #options: RecordStoreOptions
   readonly #parts: StoreParts<PendingCommit>
   readonly #index: SessionIndex
   readonly #reader: RecordReader<PendingCommit>
   readonly #itemEncoder: ItemEncoder
-  /** The last assigned sequence. */
   #head: number
-  /** Everything up to this sequence is in the journal. */
-  #committed: number
+  #journaledThrough: number
   #expiredThrough: number
   #isClosed = false
 
@@ -86,7 +87,7 @@ export class RecordStore {
     ;({ notes: this.notes, writeIds: this.writeIds, readers: this.readers } = parts)
     ;({ unverified: this.unverified, format: this.format } = parts)
     ;({ actor: this.actor, lineage: this.lineage } = incarnation)
-    this.#head = this.#committed = recovered.head
+    this.#head = this.#journaledThrough = recovered.head
     this.#expiredThrough = recovered.progress.expiredThrough
     this.tail = new JournalTail(options.limits, recovered.head)
     this.#itemEncoder = new ItemEncoder(options.limits)
@@ -121,13 +122,14 @@ export class RecordStore {
     return this.#parts
   }
 
+  /** The last assigned sequence, which may belong to a pending commit. */
   get head(): number {
     return this.#head
   }
 
   /** The last sequence that is in the journal. */
   get committed(): number {
-    return this.#committed
+    return this.#journaledThrough
   }
 
   /** The data that the previous process handed over when it closed the store. */
@@ -139,6 +141,7 @@ export class RecordStore {
     return this.#index.counts
   }
 
+  /** The size of the cache, and its hits and misses. */
   get cached() {
     return this.#reader.cached
   }
@@ -147,7 +150,7 @@ export class RecordStore {
     return this.#parts.writer.pending
   }
 
-  /** Sizes and counters for the status. {@link cached} has those of the cache. */
+  /** Sizes and counters for the replica's status. */
   get figures() {
     const { checkpoint, storage } = this.#parts
     return {
@@ -158,7 +161,6 @@ export class RecordStore {
     }
   }
 
-  /** The read-only index. */
   get index(): IndexView {
     return this.#index
   }
@@ -174,8 +176,8 @@ export class RecordStore {
   }
 
   /** See {@link RecordReader.readAhead}. */
-  readAhead(source: readonly SessionKey[] | FeedCursor, at: number): void {
-    this.#reader.readAhead(source, at)
+  readAhead(source: readonly SessionKey[] | FeedCursor, readCount: number): void {
+    this.#reader.readAhead(source, readCount)
   }
 
   /** Returns a record's journaled state for peers, without waiting for pending commits (ADR 6). @throws STORE_FAILED */
@@ -248,9 +250,7 @@ export class RecordStore {
     return this.#commit(key, reading, decision, options)
   }
 
-  /**
-   * Throws if the store is closed or overloaded. Peers are throttled by {@link whenWritable} instead of the backlog.
-   */
+  /** Throws if the store is closed or overloaded. Peers skip the checkpoint's limit, and await `whenWritable`. */
   #admit({ isAdmitted, source }: TransactOptions): void {
     if (this.#isClosed) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
     if (isAdmitted) return
@@ -267,6 +267,7 @@ export class RecordStore {
   #commit(key: SessionKey, reading: Reading, decision: Decision, options: TransactOptions): Committed {
     const { next } = decision
     if (next === undefined) {
+      // Nothing changes, but the result may rest on a pending commit, so `done` waits for that.
       if (options.writeId) this.#parts.writer.addWriteId(options.writeId)
       const entry = reading.state === 'held' ? reading : undefined
       const [sequence, bytes] = [entry?.sequence ?? 0, entry?.size ?? 0]
@@ -274,6 +275,7 @@ export class RecordStore {
     }
     const { entry, encoded, item } = nextState(key, reading, decision, next, this.#head + 1)
     options.checkSize?.(encoded.length, next, reading, entry.view)
+    // A session that had expired here and is live again has no origin, so that every peer receives it.
     const origin = decision.isRevived ? undefined : this.#originAfter(key, reading, options.origin)
     if (options.writeId) this.#parts.writer.addWriteId(options.writeId)
     this.#head++
@@ -302,7 +304,7 @@ export class RecordStore {
     return pending.done
   }
 
-  /** A record has an origin only if all its content came from there, so that peers may skip it. */
+  /** Returns the origin (a peer's feed) to store. A record keeps one only while all its content came from that feed. */
   #originAfter(key: SessionKey, reading: Reading, origin: Origin | undefined): Origin | undefined {
     if (origin === undefined || reading.state === 'absent') return origin
     const pending = this.#reader.pending(key)
@@ -327,8 +329,9 @@ export class RecordStore {
     const now = clock.now()
     for (const commit of commits) {
       const { key, sequence, row, item, origin } = commit
-      this.#committed = Math.max(this.#committed, sequence)
+      this.#journaledThrough = Math.max(this.#journaledThrough, sequence)
       if (row && item) {
+        // `put` returns false if it replaces a record, whose old data must be erased from the files in time.
         if (!this.#index.put(key, indexChangeOf(row, now))) this.#parts.erasure.onDataReplaced()
         this.#parts.checkpoint.put(key, row)
         this.tail.push({ key, sequence, origin, committedAt, item })
@@ -358,7 +361,7 @@ export class RecordStore {
     corrupt(key)
   }
 
-  /** Stores the expiry state of a record and the time of its next check. Returns true if its expiry is new. */
+  /** Updates a record's expiry flags and the time of its next check. Returns true if it has newly expired. */
   updateExpiryState(key: SessionKey, record: SessionRecord | undefined, now: number, nextCheckAt: number): boolean {
     const previousEntry = this.#index.get(key)
     const isExpired = record?.kind === 'live' && expiresAt(record) <= now
@@ -382,7 +385,7 @@ export class RecordStore {
     this.scheduleProgressEntry()
   }
 
-  /** Called after the vector has changed, to write it to the journal soon. */
+  /** Writes the progress to the journal within a second. Call it when more of a peer's writes have been stored. */
   scheduleProgressEntry(): void {
     this.#parts.writer.scheduleProgressEntry()
   }
@@ -392,10 +395,10 @@ export class RecordStore {
     return { vector: this.#options.vector(), expiredThrough: this.#expiredThrough }
   }
 
-  /** @internal */
+  /** @internal Returns the state to store once the rows contain everything through the journal entry `checkpoint`. */
   stateAt(checkpoint: number, indexRows = 0): StoreState {
     const identity = { format: this.format.current, actor: this.actor, lineage: this.lineage }
-    return { ...identity, ...this.progress, head: this.#committed, checkpoint, indexRows, isIndexCurrent: true }
+    return { ...identity, ...this.progress, head: this.#journaledThrough, checkpoint, indexRows, isIndexCurrent: true }
   }
 
   /** Yields a copy of the store for `fillStore`, with all commits from before the iteration started. */
@@ -418,6 +421,6 @@ export class RecordStore {
   /** Writes pending commits, makes a checkpoint, and closes the storage. */
   async close(): Promise<void> {
     this.#isClosed = true
-    await closeParts(this.#parts, (...last) => this.stateAt(...last), this.#options.handover)
+    await closeParts(this.#parts, (...args) => this.stateAt(...args), this.#options.handover)
   }
 }

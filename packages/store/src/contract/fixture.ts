@@ -1,6 +1,6 @@
 /**
- * The fixture of the engine contract tests. `EngineFixture` opens storage for one test, and returns bytes as text so
- * that assertions are readable.
+ * The harness of the engine contract tests. It opens the *fixture* (an engine and an empty location) for one test, and
+ * returns bytes as text so that assertions are readable.
  */
 import { createHash } from 'node:crypto'
 import type { ErrorCode, RowWrite, StorageEngine } from '@sojourn/core/internal'
@@ -19,26 +19,27 @@ export interface EnginePlace {
 }
 
 /** The open storage of one test, which can be reopened or taken over. */
-export class EngineFixture {
-  readonly #setup: EnginePlace
+export class EngineHarness {
+  readonly #fixture: EnginePlace
   #storage: CompleteStorage
 
   private constructor(fixture: EnginePlace, storage: CompleteStorage) {
-    this.#setup = fixture
+    this.#fixture = fixture
     this.#storage = storage
   }
 
+  /** Runs a test with a new fixture, and cleans up afterwards. */
   static async with(
     newFixture: () => Promise<EnginePlace>,
-    use: (bench: EngineFixture) => Promise<void>,
+    use: (harness: EngineHarness) => Promise<void>,
   ): Promise<void> {
     const fixture = await newFixture()
     try {
-      const bench = new EngineFixture(fixture, await openAt(fixture))
+      const harness = new EngineHarness(fixture, await openAt(fixture))
       try {
-        await use(bench)
+        await use(harness)
       } finally {
-        await bench.#storage.close()
+        await harness.#storage.close()
       }
     } finally {
       await fixture.remove?.()
@@ -47,14 +48,14 @@ export class EngineFixture {
 
   /** Returns those of the texts that the engine's files contain. */
   async textsInFiles(...texts: readonly string[]): Promise<string[]> {
-    const out: string[] = []
-    for (const text of texts) if (await this.#setup.holds?.(Buffer.from(text))) out.push(text)
-    return out
+    const foundTexts: string[] = []
+    for (const text of texts) if (await this.#fixture.holds?.(Buffer.from(text))) foundTexts.push(text)
+    return foundTexts
   }
 
   /** Reports an erasure test as skipped if the fixture cannot search the files, because it then proved nothing. */
   skipUnlessFilesSearchable(): void {
-    requireOrSkip(this.#setup.holds, '`holds` of the place')
+    requireOrSkip(this.#fixture.holds, '`holds` of the place')
   }
 
   get journal() {
@@ -71,7 +72,7 @@ export class EngineFixture {
   }
 
   openAnother(): Promise<CompleteStorage> {
-    return openAt(this.#setup)
+    return openAt(this.#fixture)
   }
 
   /** Opens the location again while it is open, and returns the previous owner's storage. */
@@ -87,10 +88,10 @@ export class EngineFixture {
 
   /** Returns the entries after a number, formatted by {@link formatBytes}. */
   async entries(after: number): Promise<[number: number, bytes: string][]> {
-    const out: [number, string][] = []
+    const entries: [number, string][] = []
     for await (const chunk of this.journal.read(after))
-      for (const { number, bytes } of chunk) out.push([number, formatBytes(bytes)])
-    return out
+      for (const { number, bytes } of chunk) entries.push([number, formatBytes(bytes)])
+    return entries
   }
 
   put(key: string | Uint8Array, value: string | Uint8Array, sync = false): Promise<void> {
@@ -104,10 +105,10 @@ export class EngineFixture {
 
   /** Returns all rows, formatted by {@link formatBytes}. */
   async allRows(): Promise<[key: string, value: string][]> {
-    const out: [string, string][] = []
+    const rows: [string, string][] = []
     for await (const chunk of this.rows.scan())
-      for (const [key, value] of chunk) out.push([formatBytes(key), formatBytes(value)])
-    return out
+      for (const [key, value] of chunk) rows.push([formatBytes(key), formatBytes(value)])
+    return rows
   }
 }
 
@@ -149,4 +150,4 @@ export const ENTRIES = [
 ]
 export const NUMBERED_ENTRIES = ENTRIES.map((bytes, index): [number, string] => [index + 1, formatBytes(bytes)])
 
-export type Cases = { readonly [title: string]: (bench: EngineFixture) => Promise<void> }
+export type Cases = { readonly [title: string]: (harness: EngineHarness) => Promise<void> }

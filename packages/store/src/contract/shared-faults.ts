@@ -17,9 +17,9 @@ const readRowText = async ({ rows }: Storage, key: string): Promise<string> =>
 const ROUNDS = 20
 
 export const FAULT_CASES: SharedCases = {
-  'writes are executed once if connections break or answers are lost': async (bench) => {
-    const network = bench.requirePart('network')
-    const storage = await (await bench.startProcess()).open()
+  'writes are executed once if connections break or answers are lost': async (harness) => {
+    const network = harness.requirePart('network')
+    const storage = await (await harness.startProcess()).open()
     const expected: string[] = []
     for (let round = 0; round < ROUNDS; round++) {
       const text = `round ${round}`
@@ -35,9 +35,12 @@ export const FAULT_CASES: SharedCases = {
     assert.deepEqual(await readEntryTexts(storage), expected)
   },
 
-  'a write whose answer was lost is not reported as refused if the next owner has it': async (bench) => {
-    const [network, direct] = [bench.requirePart('network'), bench.requirePart('direct')]
-    const [a, b] = [await bench.startProcess({ leaseMs: 1, shards: 8 }), await bench.startProcess({ location: direct })]
+  'a write whose answer was lost is not reported as refused if the next owner has it': async (harness) => {
+    const [network, direct] = [harness.requirePart('network'), harness.requirePart('direct')]
+    const [a, b] = [
+      await harness.startProcess({ leaseMs: 1, shards: 8 }),
+      await harness.startProcess({ location: direct }),
+    ]
     for (let round = 0; round < 8; round++) {
       const previousOwner = await a.open(round)
       await append(previousOwner, 'one')
@@ -55,9 +58,9 @@ export const FAULT_CASES: SharedCases = {
     }
   },
 
-  'writes keep their order on a slow network': async (bench) => {
-    const network = bench.requirePart('network')
-    const process = await bench.startProcess({ shards: 4 })
+  'writes keep their order on a slow network': async (harness) => {
+    const network = harness.requirePart('network')
+    const process = await harness.startProcess({ shards: 4 })
     network.delay()
     const shards = await Promise.all([0, 1, 2, 3].map((shard) => process.open(shard)))
     const texts = ['one', 'two', 'three']
@@ -74,12 +77,12 @@ export const FAULT_CASES: SharedCases = {
     }
   },
 
-  'calls fail in time if the server hangs, and work when it is back': async (bench) => {
-    const [network, impatient] = [bench.requirePart('network'), bench.requirePart('impatient')]
+  'calls fail in time if the server hangs, and work when it is back': async (harness) => {
+    const [network, impatient] = [harness.requirePart('network'), harness.requirePart('impatient')]
     // Retry the setup, because on a busy machine a call with a short timeout can fail even without a fault.
     let shard = 0
     const openAndAppend = async () => {
-      const process = await bench.startProcess({ engine: impatient, shards: 64 })
+      const process = await harness.startProcess({ engine: impatient, shards: 64 })
       const storage = await process.tryOpen(shard++ % 64)
       if (!storage) return undefined
       await append(storage, 'one')
@@ -95,9 +98,9 @@ export const FAULT_CASES: SharedCases = {
     assert.deepEqual((await retryUntil(openAndAppend)).entries, ['one'])
   },
 
-  'an owner notices that the database has lost its last writes': async (bench) => {
-    const forget = bench.requirePart('forget')
-    const process = await bench.startProcess()
+  'an owner notices that the database has lost its last writes': async (harness) => {
+    const forget = harness.requirePart('forget')
+    const process = await harness.startProcess()
     const storage = await process.open()
     await append(storage, 'kept')
     await storage.rows.write([put('key', 'kept')], true)
@@ -111,15 +114,15 @@ export const FAULT_CASES: SharedCases = {
     await assert.rejects(storage.rows.write([put('key', 'next')], true), hasCode('STORE_FENCED'))
     await storage.close()
     // After a loss of data, an engine may make a process wait for one lease period, so use a short lease.
-    const reopened = await (await bench.startProcess({ leaseMs: 1 })).open()
+    const reopened = await (await harness.startProcess({ leaseMs: 1 })).open()
     assert.equal(await readRowText(reopened, 'key'), formatBytes('kept'))
     await append(reopened, 'next')
     assert.deepEqual(await readEntryTexts(reopened), ['kept', 'next'])
   },
 
-  'an owner cannot write if the database has lost its lease': async (bench) => {
-    const forget = bench.requirePart('forget')
-    const [a, b] = [await bench.startProcess({ leaseMs: 1 }), await bench.startProcess({ leaseMs: 1 })]
+  'an owner cannot write if the database has lost its lease': async (harness) => {
+    const forget = harness.requirePart('forget')
+    const [a, b] = [await harness.startProcess({ leaseMs: 1 }), await harness.startProcess({ leaseMs: 1 })]
     const previousOwner = await a.open()
     await append(previousOwner, 'one')
     let next: Storage | undefined
@@ -131,18 +134,18 @@ export const FAULT_CASES: SharedCases = {
     assert.deepEqual(await readEntryTexts(await b.open()), ['one'])
   },
 
-  'confirmed writes are kept when another server takes over': async (bench) => {
-    const failOver = bench.requirePart('failOver')
-    const process = await bench.startProcess()
+  'confirmed writes are kept when another server takes over': async (harness) => {
+    const failOver = harness.requirePart('failOver')
+    const process = await harness.startProcess()
     const confirmed: string[] = []
     let shouldStop = false
     const writing = (async () => {
       let storage = await process.open()
       for (let count = 0; !shouldStop; count++) {
-        const at = storage.journal.head
+        const position = storage.journal.head
         try {
           await append(storage, `${count}`)
-          confirmed[at] = `${count}`
+          confirmed[position] = `${count}`
         } catch (error) {
           // An entry without a response may have been written. The owner is then fenced, and reopens the shard.
           if (isSojournError(error, 'STORE_FENCED')) {
@@ -159,13 +162,13 @@ export const FAULT_CASES: SharedCases = {
     await retryUntil(async () => confirmed.length > before + 10)
     shouldStop = true
     const entries = await readEntryTexts(await writing)
-    for (const [at, text] of confirmed.entries()) if (text !== undefined) assert.equal(entries[at], text)
+    for (const [position, text] of confirmed.entries()) if (text !== undefined) assert.equal(entries[position], text)
   },
 
-  'the error for an unusable location names the cause and omits the password': async (bench) => {
-    const { engine, impatient = engine } = bench.fixture
-    for (const { location, code, says, hides } of bench.requirePart('refused')) {
-      const error: unknown = await bench.startProcess({ location, engine: impatient }).then(
+  'the error for an unusable location names the cause and omits the password': async (harness) => {
+    const { engine, impatient = engine } = harness.fixture
+    for (const { location, code, says, hides } of harness.requirePart('refused')) {
+      const error: unknown = await harness.startProcess({ location, engine: impatient }).then(
         () => undefined,
         (reason: unknown) => reason,
       )

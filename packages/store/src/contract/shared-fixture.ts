@@ -1,4 +1,4 @@
-/** The fixture of the contract tests for shared engines. It simulates several processes that use one database. */
+/** The harness of the contract tests for *shared engines*. It simulates several processes that use one database. */
 import assert from 'node:assert/strict'
 import type { ErrorCode, SharedEngine, SharedStorage, Storage } from '@sojourn/core/internal'
 import { systemClock, systemPause, systemRandom } from '@sojourn/core/internal'
@@ -61,7 +61,7 @@ const LONG_LEASE_MS = 600_000
 /** The time after which a retry loop fails instead of hanging. */
 const DEADLINE_MS = 120_000
 
-export class SharedBench {
+export class SharedHarness {
   readonly fixture: SharedPlace
   readonly #toClose: { close(): Promise<void> }[] = []
 
@@ -69,15 +69,18 @@ export class SharedBench {
     this.fixture = fixture
   }
 
-  static async with(newFixture: () => Promise<SharedPlace>, use: (bench: SharedBench) => Promise<void>): Promise<void> {
-    const bench = new SharedBench(await newFixture())
+  static async with(
+    newFixture: () => Promise<SharedPlace>,
+    use: (harness: SharedHarness) => Promise<void>,
+  ): Promise<void> {
+    const harness = new SharedHarness(await newFixture())
     try {
-      await use(bench)
+      await use(harness)
     } finally {
-      bench.fixture.network?.heal()
+      harness.fixture.network?.heal()
       // Close in reverse order: shards first, then the processes that opened them.
-      for (const each of bench.#toClose.reverse()) await each.close()
-      await bench.fixture.remove?.()
+      for (const resource of harness.#toClose.reverse()) await resource.close()
+      await harness.fixture.remove?.()
     }
   }
 
@@ -162,4 +165,4 @@ export const readEntryTexts = async ({ journal }: Storage): Promise<string[]> =>
   return texts
 }
 
-export type SharedCases = { readonly [title: string]: (bench: SharedBench) => Promise<void> }
+export type SharedCases = { readonly [title: string]: (harness: SharedHarness) => Promise<void> }

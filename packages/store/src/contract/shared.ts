@@ -1,6 +1,6 @@
 /**
  * The contract tests for *shared engines*, the databases in which several processes run the shards of one region. They
- * cover ownership, leases and notes, and are published in `@sojourn/store/contract`.
+ * cover ownership, leases and *notes* (small shared texts), and are published in `@sojourn/store/contract`.
  */
 import assert from 'node:assert/strict'
 import type { Storage } from '@sojourn/core/internal'
@@ -8,7 +8,7 @@ import { isSojournError, systemClock, yieldToLoop } from '@sojourn/core/internal
 import { del, formatBytes, hasCode, put } from './fixture.js'
 import { type ContractRunner, declareCase, requireOrSkip } from './runner.js'
 import { FAULT_CASES } from './shared-faults.js'
-import { append, readEntryTexts, SharedBench, type SharedCases, type SharedPlace } from './shared-fixture.js'
+import { append, readEntryTexts, type SharedCases, SharedHarness, type SharedPlace } from './shared-fixture.js'
 
 /**
  * Declares the tests. Also use `describeEngine` for a single shard.
@@ -25,37 +25,37 @@ export const describeSharedEngine = (
 ): void =>
   runner.describe(name, () => {
     for (const [title, runCase] of Object.entries({ ...OWNERSHIP_CASES, ...LEASE_CASES, ...FAULT_CASES }))
-      declareCase(runner, title, () => SharedBench.with(newFixture, runCase))
+      declareCase(runner, title, () => SharedHarness.with(newFixture, runCase))
   })
 
 const OWNERSHIP_CASES: SharedCases = {
-  'processes that start together create a region once': async (bench) => {
-    const all = await Promise.all(Array.from({ length: 10 }, () => bench.startProcess({ shards: 4 })))
-    assert.deepEqual(new Set(all.map(({ storage }) => storage.shards)), new Set([4]))
-    const owners = await Promise.all(all.map((process) => process.tryOpen()))
+  'processes that start together create a region once': async (harness) => {
+    const processes = await Promise.all(Array.from({ length: 10 }, () => harness.startProcess({ shards: 4 })))
+    assert.deepEqual(new Set(processes.map(({ storage }) => storage.shards)), new Set([4]))
+    const owners = await Promise.all(processes.map((process) => process.tryOpen()))
     assert.equal(owners.filter(Boolean).length, 1)
   },
 
-  'the number of shards and the region are fixed': async (bench) => {
-    const { storage } = await bench.startProcess()
+  'the number of shards and the region are fixed': async (harness) => {
+    const { storage } = await harness.startProcess()
     assert.ok(Number.isInteger(Math.log2(storage.shards)))
-    assert.equal((await bench.startProcess({ shards: 2 * storage.shards })).storage.shards, storage.shards)
-    await assert.rejects(bench.startProcess({ region: 'us' }), hasCode('STORE_FOREIGN'))
-    assert.equal((await bench.startProcess({ shards: storage.shards })).storage.shards, storage.shards)
-    assert.equal((await bench.startProcess()).storage.shards, storage.shards)
+    assert.equal((await harness.startProcess({ shards: 2 * storage.shards })).storage.shards, storage.shards)
+    await assert.rejects(harness.startProcess({ region: 'us' }), hasCode('STORE_FOREIGN'))
+    assert.equal((await harness.startProcess({ shards: storage.shards })).storage.shards, storage.shards)
+    assert.equal((await harness.startProcess()).storage.shards, storage.shards)
   },
 
-  'only one of several concurrent claims on a note sets its text': async (bench) => {
-    const all = await Promise.all(Array.from({ length: 4 }, () => bench.startProcess()))
-    const claim = ({ id, storage }: (typeof all)[number]) =>
+  'only one of several concurrent claims on a note sets its text': async (harness) => {
+    const processes = await Promise.all(Array.from({ length: 4 }, () => harness.startProcess()))
+    const claim = ({ id, storage }: (typeof processes)[number]) =>
       requireOrSkip(storage.notes?.claim, '`notes.claim`')('first', id)
-    const texts = await Promise.all(all.map(claim))
-    assert.ok(all.some(({ id }) => id === texts[0]))
-    assert.deepEqual(new Set([...texts, await all[0]!.storage.notes!.read('first')]), new Set([texts[0]]))
+    const texts = await Promise.all(processes.map(claim))
+    assert.ok(processes.some(({ id }) => id === texts[0]))
+    assert.deepEqual(new Set([...texts, await processes[0]!.storage.notes!.read('first')]), new Set([texts[0]]))
   },
 
-  'a shard has one owner, and the next one continues where it ended': async (bench) => {
-    const [a, b] = [await bench.startProcess(), await bench.startProcess()]
+  'a shard has one owner, and the next one continues where it ended': async (harness) => {
+    const [a, b] = [await harness.startProcess(), await harness.startProcess()]
     const first = await a.open()
     await append(first, 'one')
     await first.rows.write([put('key', 'value')], false)
@@ -71,8 +71,8 @@ const OWNERSHIP_CASES: SharedCases = {
     assert.equal(second.journal.head, 3)
   },
 
-  'each shard has its own journal and rows': async (bench) => {
-    const process = await bench.startProcess({ shards: 4 })
+  'each shard has its own journal and rows': async (harness) => {
+    const process = await harness.startProcess({ shards: 4 })
     const shards = await Promise.all([0, 1, 2, 3].map((shard) => process.open(shard)))
     const write = async (storage: Storage, shard: number) => {
       for (let count = 0; count <= shard; count++) await append(storage, `${shard} ${count}`)
@@ -89,8 +89,8 @@ const OWNERSHIP_CASES: SharedCases = {
     }
   },
 
-  'every process sees all members and owners': async (bench) => {
-    const [a, b] = [await bench.startProcess({ shards: 2 }), await bench.startProcess()]
+  'every process sees all members and owners': async (harness) => {
+    const [a, b] = [await harness.startProcess({ shards: 2 }), await harness.startProcess()]
     await a.open(0)
     await b.open(1)
     await a.storage.renew()
@@ -111,8 +111,8 @@ const OWNERSHIP_CASES: SharedCases = {
     assert.deepEqual(members, [{ id: a.id, address: `ws://${a.id}.example:7400` }])
   },
 
-  'a note is visible to every process until it is removed': async (bench) => {
-    const [a, b] = [await bench.startProcess(), await bench.startProcess()]
+  'a note is visible to every process until it is removed': async (harness) => {
+    const [a, b] = [await harness.startProcess(), await harness.startProcess()]
     const [notesOfA, notesOfB] = [requireOrSkip(a.storage.notes, '`notes`'), b.storage.notes!]
     assert.equal(await notesOfB.read('restored'), undefined)
     for (const text of ['first', 'second', undefined]) {
@@ -124,8 +124,8 @@ const OWNERSHIP_CASES: SharedCases = {
 }
 
 const LEASE_CASES: SharedCases = {
-  'another process can take an expired lease, which fences the previous owner': async (bench) => {
-    const [a, b] = [await bench.startProcess({ leaseMs: 1 }), await bench.startProcess()]
+  'another process can take an expired lease, which fences the previous owner': async (harness) => {
+    const [a, b] = [await harness.startProcess({ leaseMs: 1 }), await harness.startProcess()]
     const previousOwner = await a.open()
     await append(previousOwner, 'one')
     await previousOwner.rows.write([put('a', '1')], true)
@@ -149,8 +149,8 @@ const LEASE_CASES: SharedCases = {
     assert.deepEqual(rows.map(formatBytes), [formatBytes('1'), formatBytes('2')])
   },
 
-  'a lease that expired is not renewed': async (bench) => {
-    const process = await bench.startProcess({ leaseMs: 1 })
+  'a lease that expired is not renewed': async (harness) => {
+    const process = await harness.startProcess({ leaseMs: 1 })
     await process.open()
     // Longer than the lease, by any clock.
     const end = systemClock.monotonic() + 20
@@ -158,9 +158,9 @@ const LEASE_CASES: SharedCases = {
     assert.equal((await process.owners())[0], undefined)
   },
 
-  'a lease lasts as long as it is renewed': async (bench) => {
+  'a lease lasts as long as it is renewed': async (harness) => {
     const leaseMs = 1_000
-    const [a, b] = [await bench.startProcess({ leaseMs }), await bench.startProcess()]
+    const [a, b] = [await harness.startProcess({ leaseMs }), await harness.startProcess()]
     let renewedAt = systemClock.monotonic()
     await a.open()
     const end = renewedAt + 3 * leaseMs
@@ -177,25 +177,25 @@ const LEASE_CASES: SharedCases = {
     }
   },
 
-  'no confirmed entry is lost and no refused one is kept while owners replace each other': async (bench) => {
+  'no confirmed entry is lost and no refused one is kept while owners replace each other': async (harness) => {
     const confirmed: string[] = []
     const appendUntilFenced = async (name: string) => {
-      const storage = await (await bench.startProcess({ leaseMs: 1 })).open()
+      const storage = await (await harness.startProcess({ leaseMs: 1 })).open()
       for (let count = 0; count < 200; count++) {
         const text = `${name} ${count}`
-        const at = storage.journal.head
+        const position = storage.journal.head
         try {
           await append(storage, text)
         } catch (error) {
           if (isSojournError(error, 'STORE_FENCED')) return
           throw error
         }
-        assert.equal(confirmed[at], undefined)
-        confirmed[at] = text
+        assert.equal(confirmed[position], undefined)
+        confirmed[position] = text
       }
     }
     await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(appendUntilFenced))
-    const last = await (await bench.startProcess()).open()
+    const last = await (await harness.startProcess()).open()
     assert.ok(confirmed.length >= 200)
     assert.deepEqual(await readEntryTexts(last), confirmed)
   },

@@ -1,6 +1,6 @@
 /**
- * Converts between the rows of a store's copy and plain records, for copies that are kept outside of Sojourn, such as
- * in a Kafka topic.
+ * Converts between plain records and a *copy*, the stream of rows that makes up a backup (see `snapshot.ts`). With it,
+ * a server publishes its records to a Kafka topic, and `sojourn restore` rebuilds a store from that topic.
  */
 import {
   decodeRecord,
@@ -24,7 +24,7 @@ import {
 
 export type EncodedRecord = readonly [key: SessionKey, encoded: Uint8Array]
 
-const CHUNK_ROWS = 256
+const ROWS_PER_CHUNK = 256
 
 /**
  * Extracts the records from the rows of a copy.
@@ -41,18 +41,18 @@ export const recordsIn = (rows: readonly Row[]): EncodedRecord[] =>
     })
 
 /**
- * Builds the copy of a store with these records. Its state row is empty and only marks the end, so the copy must be
- * restored with `isForeign`.
+ * Builds a copy from records, numbered in the given order. Its state row is empty and only marks the end, so the copy
+ * must be restored with `isForeign`.
  * @example await fillStore(levelEngine, './data/eu', copyOfRecords(records), { isForeign: true })
  */
 export const copyOfRecords = async function* (records: readonly EncodedRecord[]): AsyncGenerator<readonly Row[]> {
   const needsNewestFormat = ([, encoded]: EncodedRecord) =>
     documentFormatOf(decodeRecord(encoded, NO_RECORD_LIMITS)) === 2
   if (records.some(needsNewestFormat)) yield formatRows(FORMATS.newest)
-  for (let start = 0; start < records.length; start += CHUNK_ROWS)
-    yield records.slice(start, start + CHUNK_ROWS).map(([key, encoded], at) => {
+  for (let start = 0; start < records.length; start += ROWS_PER_CHUNK)
+    yield records.slice(start, start + ROWS_PER_CHUNK).map(([key, encoded], index) => {
       const rowKey = recordRowKey(key)
-      const row = rowOf(key, decodeRecord(encoded, NO_RECORD_LIMITS), encoded, start + at + 1, undefined)
+      const row = rowOf(key, decodeRecord(encoded, NO_RECORD_LIMITS), encoded, start + index + 1, undefined)
       return [rowKey, encodeRecordRow(rowKey, row)]
     })
   yield [[STATE_KEY, new Uint8Array(0)]]

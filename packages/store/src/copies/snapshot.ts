@@ -1,20 +1,23 @@
-/** Backup and restore at the level of rows: takes a copy of a running store, and fills a new store from a copy. */
+/**
+ * Backup and restore at the level of rows. A *copy* of a store is a stream of rows: one for each record, and last the
+ * *state row* (see `opening/state.ts`). `snapshotRows` copies a running store, and `fillStore` restores a copy.
+ */
 import type { Clock, MaybePromise, Row, RowWrite, SessionKey, Storage, StorageEngine } from '@sojourn/core/internal'
 import { FORMATS, SojournError, yieldToLoop } from '@sojourn/core/internal'
 import type { IndexView } from '../index/index-view.js'
-import { isFlatCopy, migratedRows } from '../migration/flat-rows.js'
+import { isFlatCopy, migrateRows } from '../migration/flat-rows.js'
 import { decodeFormatRow, formatRows, type StoreFormat } from '../opening/format.js'
 import { encodeState, type StoreState } from '../opening/state.js'
 import type { Journaled } from '../records/reader.js'
 import { encodeRecordRow, FORMAT_KEY, isBackupRowKey, recordRowKey, rowOf, STATE_KEY } from '../records/row.js'
 
-/** The part of a store that a copy reads. */
+/** The part of `RecordStore` that {@link snapshotRows} reads. */
 export interface SnapshotSource {
   readonly committed: number
   readonly index: IndexView
   readonly format: Pick<StoreFormat, 'current'>
   stateAt(checkpoint: number): StoreState
-  readAhead(keys: readonly SessionKey[], at: number): void
+  readAhead(keys: readonly SessionKey[], readCount: number): void
   journaled(key: SessionKey): MaybePromise<Journaled>
 }
 
@@ -22,9 +25,8 @@ export interface SnapshotSource {
 const ROWS_PER_CHUNK = 256
 
 /**
- * Yields the records that exist at the start, then those that changed meanwhile, and finally the store's state as of
- * the start. So the copy contains everything that was committed before it began, and its state acknowledges no more
- * than that.
+ * Yields the existing records, then those that changed meanwhile, and finally the store's state as of the start. So the
+ * copy has every commit from before it began, and its state claims no replication progress that its records lack.
  * @param checkOpen throws if the store is closed, in which case another owner may have replaced its rows
  * @throws STORE_CORRUPT after the state, if corrupt records are missing from the copy
  */
@@ -33,7 +35,7 @@ export const snapshotRows = async function* (
   clock: Clock,
   checkOpen: () => void,
 ): AsyncGenerator<readonly Row[]> {
-  const corrupt = new Set<SessionKey>()
+  const corruptKeys = new Set<SessionKey>()
   const state = { ...store.stateAt(0), head: store.committed }
   const cursor = store.index.openFeed(store.committed)
   try {
@@ -41,7 +43,7 @@ export const snapshotRows = async function* (
     if (store.format.current > FORMATS.first) yield formatRows(store.format.current)
     for (const keys of store.index.keys())
       for (let start = 0; start < keys.length; start += ROWS_PER_CHUNK) {
-        yield await readRecordRows(store, keys.slice(start, start + ROWS_PER_CHUNK), corrupt)
+        yield await readRecordRows(store, keys.slice(start, start + ROWS_PER_CHUNK), corruptKeys)
         await yieldToLoop(clock)
       }
     for (;;) {
@@ -51,14 +53,15 @@ export const snapshotRows = async function* (
         if (next === undefined) break
         changed.push(next.key)
       }
-      if (changed.length > 0) yield await readRecordRows(store, changed, corrupt)
+      if (changed.length > 0) yield await readRecordRows(store, changed, corruptKeys)
       // Stop at the first partial chunk. Later changes may be left out, because they are newer than the copy's state.
       if (changed.length < ROWS_PER_CHUNK) break
     }
-    if (corrupt.size > 0) checkOpen()
+    if (corruptKeys.size > 0) checkOpen()
     const format = store.format.current
     yield [...(format === state.format ? [] : formatRows(format)), [STATE_KEY, encodeState({ ...state, format })]]
-    if (corrupt.size > 0) throw new SojournError('STORE_CORRUPT', `the copy lacks corrupt records: ${corrupt.size}`)
+    if (corruptKeys.size > 0)
+      throw new SojournError('STORE_CORRUPT', `the copy lacks corrupt records: ${corruptKeys.size}`)
   } finally {
     store.index.closeFeed(cursor)
   }
@@ -70,22 +73,19 @@ export const snapshotRows = async function* (
  */
 export const endsCopy = (rows: readonly Row[]): boolean => rows.some(([key]) => Buffer.compare(key, STATE_KEY) === 0)
 
-/**
- * Reads the rows of `keys`.
- * @param corrupt is updated with the keys that cannot be read, and those that a peer has repaired since
- */
+/** Reads the rows of `keys`. Adds unreadable keys to `corruptKeys`, and removes those that were repaired since. */
 const readRecordRows = async (
   store: SnapshotSource,
   keys: readonly SessionKey[],
-  corrupt: Set<SessionKey>,
+  corruptKeys: Set<SessionKey>,
 ): Promise<Row[]> => {
   const rows: Row[] = []
-  for (const [at, key] of keys.entries()) {
-    store.readAhead(keys, at)
-    // Only journaled states are copied, because the disk may refuse others.
+  for (const [index, key] of keys.entries()) {
+    store.readAhead(keys, index)
+    // Skip pending commits, because the journal may still refuse them.
     const journaled = await store.journaled(key)
-    if (journaled.state === 'corrupt') corrupt.add(key)
-    else corrupt.delete(key)
+    if (journaled.state === 'corrupt') corruptKeys.add(key)
+    else corruptKeys.delete(key)
     if (journaled.state !== 'held') continue
     const rowKey = recordRowKey(key)
     const row = rowOf(key, journaled.record, journaled.encoded, journaled.sequence, store.index.originOf(key))
@@ -98,19 +98,16 @@ export interface FillOptions {
   /** The region of the new store. Default: the first one that opens it. */
   readonly region?: string | undefined
   /**
-   * True if the rows come from another region. Then only sessions are copied, without the store's state, so that the
-   * new store does not continue a feed that another region writes. Default false.
+   * True if the rows come from another region. The state row is then left out, so that the new store does not claim to
+   * continue that region's *feed* (its numbered sequence of writes). Default: false.
    */
   readonly isForeign?: boolean
 }
 
 /**
- * Fills a new store with the rows of a copy (see `RecordStore.rows`). When it is opened, it starts a new feed and
- * catches up with its peers, like any old copy of a directory. Records are checked when they are read. Rows of version
- * 0.1.0 are converted.
- * @example
- * await fillStore(levelEngine, './data/copy', replica.rows(), { region: 'eu' })
- * @param location must not contain a store
+ * Fills a new store with the rows of a copy (see `RecordStore.rows`), and converts rows of version 0.1.0. Once opened,
+ * the store fetches the later writes from its peers. Checksums of records are verified only then.
+ * @example await fillStore(levelEngine, './data/copy', replica.rows(), { region: 'eu' })
  * @returns the number of rows
  * @throws INVALID_OPTION if there already is a store; STORE_FORMAT for an unknown row; STORE_LOCKED, STORE_FAILED
  */
@@ -141,8 +138,8 @@ export const fillStore = async (
 
 /** Checks that a storage is empty. @throws INVALID_OPTION if it has rows */
 export const refuseUnlessEmpty = async ({ rows }: Storage, location: string): Promise<void> => {
-  for await (const found of rows.scan())
-    if (found.length > 0)
+  for await (const chunk of rows.scan())
+    if (chunk.length > 0)
       throw new SojournError('INVALID_OPTION', `${location} already contains a store; give an empty location`, {
         option: 'location',
       })
@@ -153,7 +150,7 @@ export const checkedRows = async function* (
   rows: AsyncIterable<readonly Row[]>,
   isForeign: boolean,
 ): AsyncGenerator<readonly Row[]> {
-  for await (const chunk of inCurrentFormat(rows))
+  for await (const chunk of upgradeRows(rows))
     yield chunk.filter(([key, value]) => {
       if (!isBackupRowKey(key)) throw new SojournError('STORE_FORMAT', 'the copy has an unknown row')
       if (Buffer.compare(key, FORMAT_KEY) === 0) decodeFormatRow(value, 'the copy')
@@ -161,17 +158,17 @@ export const checkedRows = async function* (
     })
 }
 
-/** Converts rows to the current format. */
-const inCurrentFormat = async function* (rows: AsyncIterable<readonly Row[]>): AsyncGenerator<readonly Row[]> {
+/** Passes rows through, and converts them if the first chunk shows that they are from version 0.1.0. */
+const upgradeRows = async function* (rows: AsyncIterable<readonly Row[]>): AsyncGenerator<readonly Row[]> {
   const source = rows[Symbol.asyncIterator]()
   try {
     const first = await source.next()
     if (first.done) return
-    const all = (async function* () {
+    const allChunks = (async function* () {
       yield first.value
       yield* { [Symbol.asyncIterator]: () => source }
     })()
-    yield* isFlatCopy(first.value) ? migratedRows(all) : all
+    yield* isFlatCopy(first.value) ? migrateRows(allChunks) : allChunks
   } finally {
     // If the consumer stops early, the remaining rows were never read, so the source must be closed here.
     await source.return?.()
@@ -179,7 +176,7 @@ const inCurrentFormat = async function* (rows: AsyncIterable<readonly Row[]>): A
 }
 
 /**
- * Splits a stream of concatenated copies. Each copy ends with its state row.
+ * Splits a stream of concatenated copies at their state rows. Read each copy to its end before taking the next.
  * @example for await (const copy of copiesIn(rows)) await fillStore(levelEngine, nextLocation(), copy)
  */
 export const copiesIn = async function* (
@@ -190,10 +187,11 @@ export const copiesIn = async function* (
   let isSourceDone = false
   const nextCopy = async function* (): AsyncGenerator<readonly Row[]> {
     while (!isSourceDone) {
-      const end = chunk.findIndex(([key]) => Buffer.compare(key, STATE_KEY) === 0) + 1
-      if (end > 0) {
-        yield chunk.slice(0, end)
-        chunk = chunk.slice(end)
+      // The position after the state row, or 0 if the current copy continues beyond this chunk.
+      const endOfCopy = chunk.findIndex(([key]) => Buffer.compare(key, STATE_KEY) === 0) + 1
+      if (endOfCopy > 0) {
+        yield chunk.slice(0, endOfCopy)
+        chunk = chunk.slice(endOfCopy)
         return
       }
       if (chunk.length > 0) yield chunk

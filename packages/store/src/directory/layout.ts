@@ -1,6 +1,6 @@
 /**
- * Recognizes the kinds of data directories: a single store, a sharded region, or a server's directory. Opening one as
- * another would silently start an empty store next to the real one.
+ * Recognizes the three kinds of data directories: a single store, a sharded region, and a server's directory. Opening
+ * one kind as another would silently start an empty store next to the real one.
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'

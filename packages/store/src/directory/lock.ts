@@ -1,16 +1,14 @@
 /**
- * Ensures that a directory has one owner at a time, whatever path is used to reach it. There are three mechanisms.
+ * Ensures that a directory has one owner at a time, whatever path is used to reach it. There are three mechanisms:
  *
- * Between processes, a kernel file lock decides. It is released when its owner dies, on every system and across
- * containers. Node.js cannot lock a file, so an empty LevelDB in the folder `owner` holds the lock. The LevelDB of the
- * rows cannot, because it is closed and reopened while the store runs.
- *
- * That lock does not protect against the same process: a second attempt closes the file, and POSIX then releases the
- * first lock. So a thread keeps a second file open during its attempt, and gives up if its process has another
- * descriptor of that file or of LevelDB's lock file.
- *
- * The *owner file*, `owner.<n>` with the highest number, names the owner for error messages and for earlier versions.
- * It is emptied on release.
+ * 1. A *kernel lock* keeps out other processes, even in other containers, and is released when its owner dies. Node.js
+ *    cannot lock a file, so an empty LevelDB in the folder `owner` holds the lock. The LevelDB of the rows cannot hold
+ *    it, because it is closed and reopened while the store runs.
+ * 2. The *attempt file* keeps out other threads of the same process. If they tried the kernel lock, they would close
+ *    LevelDB's lock file, and POSIX would release the owner's lock. So a thread keeps the attempt file open while it
+ *    takes the lock, and gives up if its process already has the attempt file or the lock file open.
+ * 3. The *owner file*, `owner.<n>` with the highest number, names the owner for error messages and for earlier versions
+ *    of Sojourn. It is emptied on release.
  */
 import {
   closeSync,
@@ -34,13 +32,13 @@ import { makeFilesPrivate, makePrivateDirectory } from './private-directory.js'
 import { fileError, tryOrUndefined } from './small-files.js'
 
 const OWNER_FILE = /^owner\.(\d{1,15})$/
-const PREFIX = 'owner.'
+const OWNER_FILE_PREFIX = 'owner.'
 
 export interface DirectoryLock {
   /** The directory's real path. Use only this one to open it. */
   readonly directory: string
   /**
-   * Takes the kernel lock. Without it, only the owner file keeps out other processes, if they can see this one.
+   * Takes the kernel lock. Until then, only the owner file keeps out other processes, and only in the same container.
    * @throws STORE_LOCKED, STORE_FAILED
    */
   takeKernelLock(): Promise<void>
@@ -98,7 +96,7 @@ export const lockDirectory = (path: string): DirectoryLock => {
 
 class Lock implements DirectoryLock {
   readonly directory: string
-  /** The attempt file. It is closed once LevelDB's file is open, because Bun closes only that one with a thread. */
+  /** Closed once the kernel lock is held: when a thread ends, Bun closes LevelDB's files, but not this one. */
   #attemptDescriptor: number | undefined
   #level: { close(): Promise<void> } | undefined
   #ownerFile: { readonly path: string; readonly text: string; readonly inode: bigint | undefined } | undefined
@@ -108,7 +106,7 @@ class Lock implements DirectoryLock {
     refuseIfOwnerAlive(directory, latestOwnerFile(directory))
     const [attemptPath, levelLockPath] = [join(directory, 'owner', 'attempt'), join(directory, 'owner', 'LOCK')]
     this.#attemptDescriptor = openSync(attemptPath, 'a', 0o600)
-    // Check in this order, because another thread opens the second file before it closes the first.
+    // The order matters: a competing thread opens LevelDB's lock file before it closes the attempt file.
     if (!isOpenInThisProcess(attemptPath, this.#attemptDescriptor) && !isOpenInThisProcess(levelLockPath)) return
     this.#endAttempt()
     throw lockedError(directory)
@@ -129,7 +127,7 @@ class Lock implements DirectoryLock {
     try {
       this.#level = await open().catch((error: unknown) => {
         if (isLocked(error)) throw error
-        // Its files are damaged. Without CURRENT, LevelDB creates a new database.
+        // The lock's LevelDB is damaged. Deleting CURRENT makes LevelDB create a new database.
         rmSync(join(folder, 'CURRENT'), { force: true })
         return open()
       })
@@ -146,27 +144,26 @@ class Lock implements DirectoryLock {
     const { directory } = this
     const latest = latestOwnerFile(directory)
     if (this.#level === undefined) refuseIfOwnerAlive(directory, latest)
-    const name = `${PREFIX}${latest.number + 1}`
+    const name = `${OWNER_FILE_PREFIX}${latest.number + 1}`
     const path = join(directory, name)
     const text = JSON.stringify({ ...describeThisProcess(directory), isSecured: this.#level !== undefined })
     try {
       writeFileSync(path, text, { flag: 'wx', mode: 0o600 })
       this.#ownerFile = { path, text, inode: inodeOf(path) }
-      for (const other of readdirSync(directory))
-        if (other.startsWith(PREFIX) && other !== name) rmSync(join(directory, other), { force: true })
+      for (const fileName of readdirSync(directory))
+        if (fileName.startsWith(OWNER_FILE_PREFIX) && fileName !== name)
+          rmSync(join(directory, fileName), { force: true })
     } catch (cause) {
       if ((cause as NodeJS.ErrnoException).code === 'EEXIST') throw lockedError(directory)
       throw fileError(`${directory} cannot be locked`, cause)
     }
   }
 
-  /**
-   * True if the owner file is still ours. In a recreated directory, another owner's file can have its name.
-   */
+  /** True if the owner file is still ours. In a recreated directory, another owner's file can have the same name. */
   get #hasOwnerFile(): boolean {
     const ownerFile = this.#ownerFile
     if (ownerFile === undefined) return false
-    // Some file systems renumber inodes.
+    // Fall back on the text, because some file systems renumber inodes.
     return (
       inodeOf(ownerFile.path) === ownerFile.inode ||
       tryOrUndefined(() => readFileSync(ownerFile.path, 'utf8')) === ownerFile.text
@@ -190,21 +187,20 @@ class Lock implements DirectoryLock {
 
 const inodeOf = (path: string) => statSync(path, { bigint: true, throwIfNoEntry: false })?.ino
 
-/**
- * Returns true if this process has the file open. Windows lists no descriptors, but its locks work within a process.
- */
-const isOpenInThisProcess = (path: string, except?: number): boolean => {
+/** Returns true if this process has the file open. Always false on Windows, whose locks also work within a process. */
+const isOpenInThisProcess = (path: string, ownDescriptor?: number): boolean => {
   const file = statSync(path, { bigint: true, throwIfNoEntry: false })
   if (file === undefined) return false
   return (tryOrUndefined(() => readdirSync('/dev/fd')) ?? []).map(Number).some((descriptor) => {
-    const open = descriptor === except ? undefined : tryOrUndefined(() => fstatSync(descriptor, { bigint: true }))
-    return open?.ino === file.ino && open.dev === file.dev
+    const openFile =
+      descriptor === ownDescriptor ? undefined : tryOrUndefined(() => fstatSync(descriptor, { bigint: true }))
+    return openFile?.ino === file.ino && openFile.dev === file.dev
   })
 }
 
 const latestOwnerFile = (directory: string): OwnerFile => {
   const number = Math.max(0, ...readdirSync(directory).map((name) => Number(OWNER_FILE.exec(name)?.[1] ?? 0)))
-  const path = join(directory, `${PREFIX}${number}`)
+  const path = join(directory, `${OWNER_FILE_PREFIX}${number}`)
   const owner = tryOrUndefined(() => ({ ...JSON.parse(readFileSync(path, 'utf8')), since: statSync(path).mtime }))
   return { number, owner: Number.isSafeInteger(owner?.pid) ? owner : undefined }
 }
@@ -252,11 +248,12 @@ const describeThisProcess = (directory: string): Owner => {
 }
 
 /**
- * Returns the start time of a process: field 22 of /proc/<pid>/stat, counted from after the program's name, which may
- * contain any character (proc_pid_stat(5)). Returns undefined if the process has ended, or without /proc.
+ * Returns the start time of a process, which tells it from a later one with the same pid: field 22 of /proc/<pid>/stat.
+ * Returns undefined if the process has ended (state Z or X), or without /proc.
  */
 const startTimeOf = (pid: number | 'self'): string | undefined => {
   const stat = tryOrUndefined(() => readFileSync(`/proc/${pid}/stat`, 'utf8'))
+  // Field 2, the program's name in parentheses, may contain spaces. So split after it: `fields` begins at field 4.
   const [state, ...fields] = stat?.slice(stat.lastIndexOf(')') + 2).split(' ') ?? []
   return state === undefined || state === 'Z' || state === 'X' ? undefined : fields[18]
 }

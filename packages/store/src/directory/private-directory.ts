@@ -18,7 +18,7 @@ const missingPartOf = (path: string): string => {
   return existingPart === '.' ? path : path.slice(existingPart.length)
 }
 
-/** Detects `--permission` with an invalid descriptor, since Node.js checks the permission before the descriptor. */
+/** Detects Node.js's `--permission` flag by syncing an invalid descriptor: the permission is checked first. */
 const isSyncDenied = (): boolean => {
   try {
     if ('permission' in process) fsyncSync(2 ** 31 - 1)
@@ -55,10 +55,7 @@ export const makePrivateDirectory = (path: string): void => {
   tryChmod(path, DIRECTORY_MODE)
 }
 
-/**
- * Restricts the existing files of a directory, so that copies are protected, too. Files that the store creates later
- * are protected by the directory.
- */
+/** Restricts a directory's existing files to their owner, so that copies of them are protected too. */
 export const makeFilesPrivate = (directory: string): void => {
   for (const entry of tryOrUndefined(() => readdirSync(directory, { withFileTypes: true })) ?? [])
     if (entry.isFile()) tryChmod(join(directory, entry.name), FILE_MODE)

@@ -10,8 +10,8 @@ export const REGION_FILE = 'region'
 const SHARDED_SUFFIX = ' (divided into shards, which only openRegion opens)'
 
 /**
- * Assigns a directory to a region, or verifies the assignment. A store continues its earlier feeds, so if it were
- * opened as another region, third regions would retire the feed that the true region still writes.
+ * Assigns a directory to a region, or verifies the assignment. If a copy were opened as another region, peers would
+ * take it for a restart of the original, and would regard the original's *feed* (its numbered writes) as ended.
  * @param directory the store's directory, locked by this process
  * @returns true if it already belonged to this region
  * @throws STORE_FOREIGN if it belongs to another region; STORE_FAILED
@@ -38,15 +38,15 @@ export const refuseForeign = (directory: string, region: string): void => {
 }
 
 /**
- * Marks a directory as sharded. Earlier versions would start an empty store in it; with this marker, they refuse it as
- * belonging to another region, and show the explanation in the name.
+ * Marks a directory as sharded, by appending an explanation to the region's name. Versions without shards then refuse
+ * it as another region's and print the explanation, instead of starting an empty store in it.
  * @example markAsSharded('./data/eu', 'eu', member.id)
  * @throws STORE_FAILED
  */
-export const markAsSharded = (directory: string, region: string, writer: string): void => {
+export const markAsSharded = (directory: string, region: string, writerId: string): void => {
   const path = join(directory, REGION_FILE)
   const name = `${region}${SHARDED_SUFFIX}`
-  if (readMarker(path) !== name) writeMarker(path, name, writer)
+  if (readMarker(path) !== name) writeMarker(path, name, writerId)
 }
 
 /**
@@ -88,5 +88,5 @@ const readMarker = (path: string): string | undefined => {
   }
 }
 
-const writeMarker = (path: string, region: string, writer?: string): void =>
-  writeWhole(path, `${JSON.stringify({ region, crc: crc32(region) })}\n`, writer)
+const writeMarker = (path: string, region: string, writerId?: string): void =>
+  writeWhole(path, `${JSON.stringify({ region, crc: crc32(region) })}\n`, writerId)

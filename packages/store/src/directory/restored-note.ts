@@ -1,6 +1,6 @@
 /**
- * `sojourn restore` leaves a note file in or beside a store, because its sessions may have ended since the backup. This
- * file locates that note, and keeps an app from opening such a store.
+ * `sojourn restore` leaves a *restore note*, a file in or beside the store, because the restored sessions may have been
+ * logged out since the backup. These functions locate the note, and keep an app from opening such a store.
  */
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
@@ -8,7 +8,7 @@ import { SojournError } from '@sojourn/core/internal'
 import { SERVER_STORE } from './layout.js'
 
 /**
- * The path of the note, whether or not it exists: in the directory, unless a server has one beside its store.
+ * Returns the path of the note, even if there is none. It is in the directory, unless a server has one beside it.
  * @example restoredNoteOf('./data/eu') // 'data/eu/restored.note'
  */
 export const restoredNoteOf = (location: string): string => {

@@ -3,7 +3,7 @@ import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, write
 import { dirname } from 'node:path'
 import { SojournError } from '@sojourn/core/internal'
 
-/** Also matches the system's message, because LevelDB's errors have no code. */
+/** Matches the system's message as well as its code, because LevelDB's errors carry only the message. */
 const PERMISSION_DENIED = /\bEACCES\b|Permission denied/
 const OWNERSHIP_HINT =
   '. The user of this process may not use it. If the app has run as another user, such as root, stop it and give the whole directory back with `chown -R`'
@@ -84,6 +84,7 @@ export const writeWhole = (path: string, text: string, draftSuffix = 'new', isSy
 const renameWithRetries = (draft: string, path: string): void => {
   for (let attempt = 1; attempt < REPLACE_ATTEMPTS; attempt++) {
     if (tryOrUndefined(() => renameSync(draft, path) ?? true)) return
+    // Sleep synchronously.
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, REPLACE_PAUSE_MS)
   }
   renameSync(draft, path)

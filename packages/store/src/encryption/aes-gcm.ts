@@ -1,7 +1,6 @@
 /** Authenticated encryption with AES-256-GCM (NIST SP 800-38D), for rows, journal entries, data keys and subjects. */
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto'
 
-/** Bytes of a key. */
 export const KEY_BYTES = 32
 /** 96 bits, the standard size for GCM. */
 export const NONCE_BYTES = 12
@@ -10,9 +9,8 @@ const TAG_BYTES = 16
 
 const ALGORITHM = 'aes-256-gcm'
 /** Only decryption needs this option. Encryption always writes the full tag, and would be 10% slower with it. */
-const WHOLE_TAG = { authTagLength: TAG_BYTES }
+const REQUIRE_FULL_TAG = { authTagLength: TAG_BYTES }
 
-/** The overhead of encryption. */
 export const ENCRYPTION_OVERHEAD_BYTES = NONCE_BYTES + TAG_BYTES
 
 /**
@@ -29,24 +27,24 @@ export const encryptBytes = (
 ): Buffer => {
   const cipher = createCipheriv(ALGORITHM, key, nonce)
   cipher.setAAD(associatedData)
-  const start = prefix?.length ?? 0
-  const out = Buffer.allocUnsafe(start + ENCRYPTION_OVERHEAD_BYTES + body.length)
-  if (prefix) out.set(prefix)
-  out.set(nonce, start)
-  out.set(cipher.update(body), start + NONCE_BYTES)
+  const nonceStart = prefix?.length ?? 0
+  const encrypted = Buffer.allocUnsafe(nonceStart + ENCRYPTION_OVERHEAD_BYTES + body.length)
+  if (prefix) encrypted.set(prefix)
+  encrypted.set(nonce, nonceStart)
+  encrypted.set(cipher.update(body), nonceStart + NONCE_BYTES)
   cipher.final()
-  out.set(cipher.getAuthTag(), out.length - TAG_BYTES)
-  return out
+  encrypted.set(cipher.getAuthTag(), encrypted.length - TAG_BYTES)
+  return encrypted
 }
 
 /** Decrypts bytes. Returns undefined if they were altered, or if the key or the associated data differ. */
 export const decryptBytes = (key: KeyObject, associatedData: Uint8Array, encrypted: Uint8Array): Buffer | undefined => {
   if (encrypted.length < ENCRYPTION_OVERHEAD_BYTES) return undefined
-  const end = encrypted.length - TAG_BYTES
-  const decipher = createDecipheriv(ALGORITHM, key, encrypted.subarray(0, NONCE_BYTES), WHOLE_TAG)
+  const tagStart = encrypted.length - TAG_BYTES
+  const decipher = createDecipheriv(ALGORITHM, key, encrypted.subarray(0, NONCE_BYTES), REQUIRE_FULL_TAG)
   decipher.setAAD(associatedData)
-  decipher.setAuthTag(encrypted.subarray(end))
-  const body = decipher.update(encrypted.subarray(NONCE_BYTES, end))
+  decipher.setAuthTag(encrypted.subarray(tagStart))
+  const body = decipher.update(encrypted.subarray(NONCE_BYTES, tagStart))
   try {
     decipher.final()
   } catch {

@@ -1,6 +1,6 @@
 /**
- * The stored form of a store's *data keys*, which encrypt its rows and journal. Each is *wrapped* (encrypted) by a key
- * of the operator's key ring, whose id is stored in the clear. SPEC.md has the format.
+ * The row that stores a store's *data keys*, which encrypt its rows and journal. Each data key is *wrapped* (encrypted)
+ * by a *ring key*, one of the operator's keys, whose id is stored in the clear. SPEC.md has the format.
  */
 import { createSecretKey, type KeyObject } from 'node:crypto'
 import { ByteReader, ByteWriter, type Random, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
@@ -18,9 +18,9 @@ const MAX_ID_BYTES = 64
 export interface WrappedKey {
   /** Identifies the data key within its store, starting at 1. */
   readonly number: number
-  /** The id of the ring's key that wraps it. */
+  /** The id of the ring key that wraps it. */
   readonly ringKeyId: string
-  /** An upper bound on the values that it has encrypted. It is raised and stored before more are encrypted. */
+  /** An upper bound on the number of values that this key has encrypted. It is stored before they are encrypted. */
   readonly reservedUses: number
   readonly wrapped: Uint8Array
 }
@@ -67,27 +67,27 @@ export const unwrapDataKey = async (ring: Ring, wrappedKey: WrappedKey): Promise
   return { ...wrappedKey, key: createSecretKey(bytes) }
 }
 
-const encode = (keys: readonly WrappedKey[]): Uint8Array => {
-  const out = new ByteWriter().uint(ENCRYPTION_FORMAT).uint(keys.length)
+const encodeKeys = (keys: readonly WrappedKey[]): Uint8Array => {
+  const writer = new ByteWriter().uint(ENCRYPTION_FORMAT).uint(keys.length)
   for (const { number, ringKeyId, reservedUses, wrapped } of keys)
-    out.uint(number).text(ringKeyId).uint(reservedUses).raw(wrapped)
-  return out.finish()
+    writer.uint(number).text(ringKeyId).uint(reservedUses).raw(wrapped)
+  return writer.finish()
 }
 
 /** @throws STORE_FORMAT, STORE_CORRUPT */
-const decode = (body: Uint8Array): WrappedKey[] => {
-  const from = new ByteReader(body, 'STORE_CORRUPT')
-  const format = from.uint()
+const decodeKeys = (body: Uint8Array): WrappedKey[] => {
+  const reader = new ByteReader(body, 'STORE_CORRUPT')
+  const format = reader.uint()
   if (format !== ENCRYPTION_FORMAT)
     throw new SojournError(
       'STORE_FORMAT',
       `the store is encrypted in format ${format}; this version reads ${ENCRYPTION_FORMAT}`,
     )
   const keys: WrappedKey[] = []
-  for (let count = from.uint(from.left); count > 0; count--) {
-    const header = { number: from.uint(), ringKeyId: from.text(MAX_ID_BYTES), reservedUses: from.uint() }
-    if (!isKeyId(header.ringKeyId)) from.fail('a data key names no key of a ring')
-    keys.push({ ...header, wrapped: from.raw(WRAPPED_BYTES) })
+  for (let count = reader.uint(reader.left); count > 0; count--) {
+    const header = { number: reader.uint(), ringKeyId: reader.text(MAX_ID_BYTES), reservedUses: reader.uint() }
+    if (!isKeyId(header.ringKeyId)) reader.fail('a data key names no key of a ring')
+    keys.push({ ...header, wrapped: reader.raw(WRAPPED_BYTES) })
   }
   return keys
 }
@@ -103,7 +103,7 @@ export const readDataKeys = async (rows: Pick<Rows, 'get'>): Promise<readonly Wr
     const row = maybeRow instanceof Promise ? await maybeRow : maybeRow
     hasRow ||= row !== undefined
     const body = row && verifyChecksum(key, row)
-    if (body) return decode(body)
+    if (body) return decodeKeys(body)
   }
   if (!hasRow) return undefined
   throw new SojournError(
@@ -114,6 +114,6 @@ export const readDataKeys = async (rows: Pick<Rows, 'get'>): Promise<readonly Wr
 
 /** Returns the writes that store both copies of the data keys. */
 export const dataKeyWrites = (keys: readonly WrappedKey[]): RowWrite[] => {
-  const body = encode(keys)
+  const body = encodeKeys(keys)
   return DATA_KEY_ROWS.map((key) => ({ type: 'put', key, value: withChecksum(key, body) }))
 }

@@ -1,6 +1,9 @@
 /**
- * The *data keys* of an open store, which encrypt its rows and journal entries. AES-GCM is safe only for a limited
- * number of encryptions per key, so this file counts them and replaces a key before it reaches the limit.
+ * The *data keys* of an open store, which encrypt its rows and journal entries. They are stored *wrapped* (encrypted)
+ * by a key of the operator's key ring.
+ *
+ * AES-GCM is safe only for a limited number of *uses* (encryptions) per key, so a key is replaced before that limit.
+ * Storing the count at every use would be slow, so uses are reserved in blocks: store a higher count, then encrypt.
  */
 import { createSecretKey } from 'node:crypto'
 import type { Random, Rows } from '@sojourn/core/internal'
@@ -10,23 +13,22 @@ import { type DataKey, dataKeyWrites, unwrapDataKey, type WrappedKey, wrapDataKe
 import type { Ring } from './key-ring.js'
 
 /**
- * Nonces are 96 random bits, not a counter, because a restored or copied directory continues with the same data key and
- * would repeat the numbers. The chance that two of 2^31 are equal is 2^-35; NIST allows 2^-32 (SP 800-38D, 8.3).
+ * The limit for random 96-bit nonces: the chance that two of 2^31 are equal is 2^-35, and NIST SP 800-38D (8.3) allows
+ * 2^-32. A counter would be unsafe, because a copy of the directory would repeat it under the same key.
  */
 const MAX_USES = 2 ** 31
 
 /**
- * Uses are reserved in advance, so that a crash can never make the stored count too low. Each opening forfeits the rest
- * of a reservation, so a data key lasts for 512 openings. At 10,000 encryptions a second, reserving takes one write
- * every seven minutes.
+ * The size of a reservation. Each opening forfeits the rest of one, so a data key lasts for at most 512 openings. At
+ * 10,000 encryptions a second, reserving takes one write every seven minutes.
  */
-const RESERVED_USES = 2 ** 22
+const USES_PER_RESERVATION = 2 ** 22
 
-/** Nonces are drawn in batches. They are not secret, so views are sufficient. */
+/** Random bytes are drawn for this many nonces at once. Nonces are not secret, so they may share a buffer. */
 const NONCES_PER_BATCH = 256
 
 /** Each encrypted value starts with the number of its data key, big endian. */
-const NUMBER_BYTES = 4
+const KEY_NUMBER_BYTES = 4
 
 /** Limits for the use of data keys, which tests can lower. */
 export interface KeyUseLimits {
@@ -47,7 +49,6 @@ export interface KeysInUse {
   readonly active: string
   /** The ids of the ring's keys that are needed to open the store. */
   readonly ringKeys: readonly string[]
-  /** The number of data keys. */
   readonly dataKeys: number
 }
 
@@ -55,29 +56,28 @@ export class DataKeys {
   readonly #rows: Rows
   readonly #random: Random
   readonly #maxUses: number
-  readonly #reservedUses: number
+  readonly #usesPerReservation: number
   #ring: Ring
   /** The data keys, oldest first. The last one is current. */
   #keys: readonly DataKey[]
   readonly #byNumber = new Map<number, DataKey>()
   /** The encoded number of the current data key, which precedes every value that it encrypts. */
-  #prefix = Buffer.alloc(NUMBER_BYTES)
+  #prefix = Buffer.alloc(KEY_NUMBER_BYTES)
   #nonces: Uint8Array = new Uint8Array(0)
-  #noncesUsed = 0
-  /** The reserved uses that are left. */
+  #nonceOffset = 0
   #remainingUses = 0
   /** When fewer uses than this are left, more are reserved in the background. */
   #refillThreshold: number
   /** The latest change of the stored keys. Changes are chained, so that they run one at a time. */
-  #changing: Promise<void> = Promise.resolve()
+  #lastChange: Promise<void> = Promise.resolve()
   #reserving: Promise<void> | undefined
 
   private constructor(ring: Ring, keys: readonly DataKey[], options: DataKeysOptions) {
-    const { rows, random, maxUses = MAX_USES, reservedUses = RESERVED_USES } = options
+    const { rows, random, maxUses = MAX_USES, reservedUses = USES_PER_RESERVATION } = options
     this.#rows = rows
     this.#random = random
     this.#maxUses = maxUses
-    this.#reservedUses = reservedUses
+    this.#usesPerReservation = reservedUses
     this.#refillThreshold = reservedUses / 2
     this.#ring = ring
     this.#keys = keys
@@ -94,7 +94,7 @@ export class DataKeys {
     // Checked for a new store, too, so that a missing active key is reported at opening.
     await ring.key(ring.active)
     const keys: DataKey[] = []
-    for (const each of storedKeys) keys.push(await unwrapDataKey(ring, each))
+    for (const storedKey of storedKeys) keys.push(await unwrapDataKey(ring, storedKey))
     return new DataKeys(ring, keys, options)
   }
 
@@ -106,21 +106,22 @@ export class DataKeys {
     if (this.#remainingUses < count) return this.#reserve(count)
     if (this.#remainingUses < this.#refillThreshold && this.#reserving === undefined)
       this.#reserve(count).catch(() => {
-        // Lower the threshold, so that another attempt follows before the rest is used up.
-        this.#refillThreshold = this.#remainingUses - this.#reservedUses / 16
+        // Retry after another sixteenth of a reservation, instead of at every call.
+        this.#refillThreshold = this.#remainingUses - this.#usesPerReservation / 16
       })
     return undefined
   }
 
   #reserve(count: number): Promise<void> {
-    this.#reserving ??= this.#enqueueChange(() => this.#extendReservation(Math.max(count, this.#reservedUses))).finally(
-      () => {
-        this.#reserving = undefined
-      },
-    )
+    this.#reserving ??= this.#enqueueChange(() =>
+      this.#extendReservation(Math.max(count, this.#usesPerReservation)),
+    ).finally(() => {
+      this.#reserving = undefined
+    })
     return this.#reserving
   }
 
+  /** Reserves more uses of the current key. Creates a new key at the limit, or if the active ring key has changed. */
   async #extendReservation(extraUses: number): Promise<void> {
     const currentKey = this.#keys.at(-1)
     const needsNewKey =
@@ -133,15 +134,15 @@ export class DataKeys {
       [...this.#keys.slice(0, -1), await this.#rewrap(currentKey, reservedUses)],
       () => this.#remainingUses + extraUses,
     )
-    this.#refillThreshold = this.#reservedUses / 2
+    this.#refillThreshold = this.#usesPerReservation / 2
   }
 
   /** Creates a data key, and makes it the current one. */
-  async #createKey(others: readonly DataKey[], reservedUses: number): Promise<void> {
+  async #createKey(olderKeys: readonly DataKey[], reservedUses: number): Promise<void> {
     const key = createSecretKey(this.#random.bytes(KEY_BYTES))
-    const metadata = { number: (others.at(-1)?.number ?? 0) + 1, reservedUses }
-    await this.#persist([...others, await wrapDataKey(this.#ring, this.#random, metadata, key)], () => reservedUses)
-    this.#refillThreshold = this.#reservedUses / 2
+    const metadata = { number: (olderKeys.at(-1)?.number ?? 0) + 1, reservedUses }
+    await this.#persist([...olderKeys, await wrapDataKey(this.#ring, this.#random, metadata, key)], () => reservedUses)
+    this.#refillThreshold = this.#usesPerReservation / 2
   }
 
   #rewrap({ number, key }: DataKey, reservedUses: number): Promise<DataKey> {
@@ -150,7 +151,7 @@ export class DataKeys {
 
   /**
    * Stores the keys, and then starts using them.
-   * @param remainingUses returns the remaining uses of the last key, which must change in the same tick as the key
+   * @param remainingUses a function, because other values may be encrypted with the previous key during the write
    */
   async #persist(keys: readonly DataKey[], remainingUses = () => this.#remainingUses): Promise<void> {
     await this.#rows.write(dataKeyWrites(keys), true)
@@ -161,15 +162,15 @@ export class DataKeys {
   #useKeys(keys: readonly DataKey[]): void {
     this.#keys = keys
     this.#byNumber.clear()
-    for (const each of keys) this.#byNumber.set(each.number, each)
-    this.#prefix = Buffer.alloc(NUMBER_BYTES)
+    for (const key of keys) this.#byNumber.set(key.number, key)
+    this.#prefix = Buffer.alloc(KEY_NUMBER_BYTES)
     this.#prefix.writeUInt32BE(this.#currentNumber)
   }
 
   #enqueueChange(change: () => Promise<void>): Promise<void> {
-    const changing = this.#changing.then(change)
-    this.#changing = changing.catch(() => {})
-    return changing
+    const result = this.#lastChange.then(change)
+    this.#lastChange = result.catch(() => {})
+    return result
   }
 
   get #currentNumber(): number {
@@ -182,29 +183,29 @@ export class DataKeys {
     if (currentKey === undefined || this.#remainingUses < 1)
       throw new SojournError('STORE_FAILED', 'the store could not record the use of its data key. Is its disk full?')
     this.#remainingUses--
-    return encryptBytes(currentKey.key, this.#nonce(), associatedData, body, this.#prefix)
+    return encryptBytes(currentKey.key, this.#nextNonce(), associatedData, body, this.#prefix)
   }
 
-  #nonce(): Uint8Array {
-    if (this.#noncesUsed === this.#nonces.length) {
+  #nextNonce(): Uint8Array {
+    if (this.#nonceOffset === this.#nonces.length) {
       this.#nonces = this.#random.bytes(NONCES_PER_BATCH * NONCE_BYTES)
-      this.#noncesUsed = 0
+      this.#nonceOffset = 0
     }
-    const start = this.#noncesUsed
-    this.#noncesUsed += NONCE_BYTES
-    return this.#nonces.subarray(start, this.#noncesUsed)
+    const start = this.#nonceOffset
+    this.#nonceOffset += NONCE_BYTES
+    return this.#nonces.subarray(start, this.#nonceOffset)
   }
 
   /** Decrypts a value. Returns undefined if it was altered, or was encrypted with different associated data. */
   decrypt(associatedData: Uint8Array, encrypted: Uint8Array): Buffer | undefined {
-    if (encrypted.length < NUMBER_BYTES) return undefined
+    if (encrypted.length < KEY_NUMBER_BYTES) return undefined
     const key = this.#byNumber.get(keyNumberOf(encrypted))
-    return key && decryptBytes(key.key, associatedData, encrypted.subarray(NUMBER_BYTES))
+    return key && decryptBytes(key.key, associatedData, encrypted.subarray(KEY_NUMBER_BYTES))
   }
 
   /** Returns true if the bytes were encrypted with the current data key. */
   isCurrent(encrypted: Uint8Array): boolean {
-    return encrypted.length >= NUMBER_BYTES && keyNumberOf(encrypted) === this.#currentNumber
+    return encrypted.length >= KEY_NUMBER_BYTES && keyNumberOf(encrypted) === this.#currentNumber
   }
 
   /** True if other data keys or ring keys are still needed besides the current ones. */
@@ -227,9 +228,9 @@ export class DataKeys {
       const previousRing = this.#ring
       this.#ring = ring ?? previousRing
       try {
-        const old: DataKey[] = []
-        for (const each of this.#keys) old.push(await this.#rewrap(each, each.reservedUses))
-        await this.#createKey(old, this.#reservedUses)
+        const oldKeys: DataKey[] = []
+        for (const key of this.#keys) oldKeys.push(await this.#rewrap(key, key.reservedUses))
+        await this.#createKey(oldKeys, this.#usesPerReservation)
       } catch (error) {
         this.#ring = previousRing
         throw error
@@ -237,14 +238,14 @@ export class DataKeys {
     })
   }
 
-  /** Deletes the data keys before a number. Call it once nothing that they encrypted is needed. @throws STORE_FAILED */
+  /** Deletes the data keys below a number. Call it once no needed data is encrypted with them. @throws STORE_FAILED */
   deleteKeysBefore(number: number): Promise<void> {
-    return this.#enqueueChange(() => this.#persist(this.#keys.filter((each) => each.number >= number)))
+    return this.#enqueueChange(() => this.#persist(this.#keys.filter((key) => key.number >= number)))
   }
 
   /** Resolves when no change is in progress. */
   idle(): Promise<void> {
-    return this.#changing
+    return this.#lastChange
   }
 
   /** The number of the current data key. */

@@ -10,7 +10,7 @@ import { EncryptedJournal } from './encrypted-journal.js'
 import { EncryptedRows } from './encrypted-rows.js'
 import { type Encryption, keyRefused, Ring } from './key-ring.js'
 
-/** The encryption of an open store, for changing its keys. */
+/** The encrypting parts of an open store, which `Rekey` needs to rotate its keys. */
 export interface StoreEncryption {
   readonly keys: DataKeys
   readonly journal: EncryptedJournal
@@ -20,7 +20,7 @@ export interface StoreEncryption {
 export interface EncryptedEngineOptions extends KeyUseLimits {
   /** The key ring, or undefined if the store is not encrypted. */
   readonly encryption: Encryption | undefined
-  /** True to keep using the store's current ring key instead of the ring's active one. Default: false. */
+  /** True to keep wrapping with the ring key that the store already uses, not the active one. Default: false. */
   readonly keepsKey?: boolean
   /** The source of data keys and nonces. */
   readonly random: Random

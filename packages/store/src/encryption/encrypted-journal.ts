@@ -1,11 +1,11 @@
-/** A journal with encrypted entries, each bound to its number, so that none can be moved, repeated or altered. */
+/** Encrypts an engine's journal. Each entry is bound to its number, so none can be moved, repeated or altered. */
 import type { Journal, JournalEntry } from '@sojourn/core/internal'
 import type { DataKeys } from './data-keys.js'
 
 /** The first byte of an entry's associated data. Rows use a different one. */
 const ENTRY_TAG = 0x6a
 
-/** The tag, and the entry's number in 8 bytes. Segments store numbers in 6 bytes, so the upper two stay 0. */
+/** `ENTRY_TAG`, and the entry's number in 8 bytes. Numbers have at most 6 bytes, so the upper two stay 0. */
 const associatedData = Buffer.alloc(9)
 associatedData[0] = ENTRY_TAG
 
@@ -44,6 +44,7 @@ export class EncryptedJournal implements Required<Journal> {
   }
 
   async #appendAfterReservation(reservation: Promise<void>, after: number, bytes: Uint8Array): Promise<void> {
+    // Rows draw on the same reservation, so check again until it suffices in the tick that encrypts.
     for (let pending: Promise<void> | undefined = reservation; pending; pending = this.#keys.reserveUses(1))
       await pending
     await this.#encryptAndAppend(after, bytes)

@@ -25,16 +25,14 @@ const associatedDataOf = (key: Uint8Array): Uint8Array => {
 
 type Rows = CompleteStorage['rows']
 
-/**
- * The result for a row that cannot be decrypted. The store never writes an empty value, so readers treat it as corrupt.
- */
+/** Stands for a row that cannot be decrypted. It has no checksum, so the store treats the row as corrupt. */
 const UNREADABLE = new Uint8Array(0)
 
 export class EncryptedRows implements Rows {
   readonly #rows: Rows
   readonly #keys: DataKeys
   /** Resolves when all writes so far have ended. */
-  #writing: Promise<void> = Promise.resolve()
+  #lastWrite: Promise<void> = Promise.resolve()
 
   constructor(rows: Rows, keys: DataKeys) {
     this.#rows = rows
@@ -66,12 +64,12 @@ export class EncryptedRows implements Rows {
 
   /** Runs writes in call order, so that re-encryption cannot overwrite a newer value. */
   #enqueue<T>(work: () => Promise<T>): Promise<T> {
-    const working = this.#writing.then(work)
-    this.#writing = working.then(
+    const result = this.#lastWrite.then(work)
+    this.#lastWrite = result.then(
       () => {},
       () => {},
     )
-    return working
+    return result
   }
 
   #encryptWrite(write: RowWrite): RowWrite {
@@ -125,6 +123,6 @@ export class EncryptedRows implements Rows {
 
   /** Resolves when no write is in progress. */
   idle(): Promise<void> {
-    return this.#writing
+    return this.#lastWrite
   }
 }

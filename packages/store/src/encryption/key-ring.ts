@@ -16,14 +16,14 @@ export type RingKey = Uint8Array | string
  * const encryption: KeyRing = { keys: { '2026-11': process.env.SESSIONS_KEY! }, active: '2026-11' }
  */
 export interface KeyRing {
-  /** Keys by id. Keep each as long as the status lists it. */
+  /** Keys by id. Keep a key as long as the status lists it under `ringKeys`. */
   readonly keys: { readonly [id: string]: RingKey }
   /** The key that wraps new data keys. */
   readonly active: string
 }
 
 /**
- * Fetches keys, for example from a KMS: each id once whenever a store is opened.
+ * Fetches keys, for example from a KMS. It is asked once for each id whenever a store is opened.
  * @example
  * const encryption: KeyProvider = { active: '2026-11', key: async (id) => decrypt(await readFile(`./keys/${id}`)) }
  */
@@ -38,6 +38,7 @@ export type Encryption = KeyRing | KeyProvider
 
 const MAX_ID_CHARS = 64
 
+/** Describes a valid key id, for error messages. */
 export const KEY_IDS = `1 to ${MAX_ID_CHARS} of the characters A-Z, a-z, 0-9, ., _ and -`
 
 export const isKeyId = (id: unknown): id is string =>
@@ -60,13 +61,13 @@ const RING_OPTIONS = ['keys', 'key', 'active']
 
 /** Validates a key ring or provider. A fault names the invalid part, such as `keys.2026-11`, but never shows a key. */
 export const encryptionFault = (value: object): OptionFault | undefined => {
-  const { active, keys, key, ...others } = value as { active?: unknown; keys?: unknown; key?: unknown }
-  const [unknownPart] = Object.keys(others)
+  const { active, keys, key, ...unknownOptions } = value as { active?: unknown; keys?: unknown; key?: unknown }
+  const [unknownOption] = Object.keys(unknownOptions)
   // A provider may have additional fields.
-  if (unknownPart !== undefined && typeof key !== 'function') {
-    const suggestion = nearestName(unknownPart, RING_OPTIONS)
+  if (unknownOption !== undefined && typeof key !== 'function') {
+    const suggestion = nearestName(unknownOption, RING_OPTIONS)
     return fault(
-      unknownPart,
+      unknownOption,
       `is not an option of a key ring. ${suggestion ? `Did you mean ${suggestion}? ` : ''}Give keys, or key, and active`,
     )
   }
@@ -82,7 +83,7 @@ export const encryptionFault = (value: object): OptionFault | undefined => {
   const ids = Object.keys(keys)
   const invalidId = ids.find((id) => !isKeyId(id))
   if (invalidId !== undefined) return fault('keys', `has an invalid id. Give ids of ${KEY_IDS}`)
-  const invalidEntry = Object.entries(keys).find(([, each]) => ringKeyBytes(each) === undefined)
+  const invalidEntry = Object.entries(keys).find(([, ringKey]) => ringKeyBytes(ringKey) === undefined)
   if (invalidEntry)
     return fault(
       `keys.${invalidEntry[0]}`,

@@ -1,6 +1,9 @@
 /**
- * Rotates the keys of a running store (a *rekey*). It creates a new data key, wraps it with the active key of the
- * operator's key ring, re-encrypts all rows, and deletes the older data keys.
+ * Rotates the keys of a running store (a *rekey*):
+ * 1. Create a new *data key*, which encrypts rows and journal, and store it encrypted by the key ring's active key.
+ * 2. Checkpoint, which drops the journal entries under the older data keys.
+ * 3. Re-encrypt all rows.
+ * 4. Delete the older data keys, and compact the files.
  */
 import type { Clock, SessionKey } from '@sojourn/core/internal'
 import { isSojournError, SojournError, yieldToLoop } from '@sojourn/core/internal'
@@ -27,9 +30,8 @@ export interface RekeyableStore {
   checkpoint(): Promise<void>
 }
 
-/** The state of a store's encryption. */
 export interface EncryptionStatus extends KeysInUse {
-  /** Records that may still be encrypted with older data keys, until a rekey. */
+  /** The number of records that may still be encrypted with older data keys. A rekey brings it to 0. */
   readonly waiting: number
   readonly isRekeying: boolean
   /** The error message of the last rekey. Undefined if it succeeded, or if none has run since the store was opened. */
@@ -65,9 +67,8 @@ export class Rekey {
   }
 
   /**
-   * Resolves when the older keys are no longer needed and the files contain nothing that they decrypt. During a running
-   * rekey, waits for that one; with a new ring, starts another after it. After a failure or crash, everything remains
-   * readable, and the next rekey continues.
+   * Resolves when the older keys are no longer needed and the files contain nothing that they decrypt. A call during a
+   * rekey joins it, or, with a new ring, starts another afterwards. A failure or crash leaves all data readable.
    * @param encryption the new ring; default: the current one
    * @throws ENCRYPTION_KEY, STORE_FAILED, STORE_CORRUPT, REPLICA_CLOSED
    */
@@ -97,13 +98,13 @@ export class Rekey {
     const { current } = keys
     this.#checkOpen()
     await this.#store.checkpoint()
-    // Re-encrypt the rows that are not records. The index has no stored copy while the store is open.
+    // First the rows that are not records. A saved index exists only while the store is closed.
     await rows.reencrypt([STATE_KEY, FORMAT_KEY, ERASED_KEY, READERS_KEY, UNVERIFIED_KEY, WRITE_IDS_KEY])
     for (const sessionKeys of this.#store.index.keys())
       for (let start = 0; start < sessionKeys.length; start += ROWS_PER_TICK)
         await this.#reencryptRecords(sessionKeys.slice(start, start + ROWS_PER_TICK))
     await keys.deleteKeysBefore(current)
-    // Otherwise, somebody with the old ring key could decrypt replaced rows as long as they are in the files.
+    // Without compaction, the replaced rows would stay in the files, where the old ring key could decrypt them.
     this.#checkOpen()
     await rows.compact()
   }

@@ -1,6 +1,4 @@
-/**
- * Fills in defaults for the optional parts of a storage engine, so that the rest of the store can rely on all of them.
- */
+/** Fills in the optional parts of a storage engine with defaults, so that the store can rely on all of them. */
 import type { Journal, Rows, Storage } from '@sojourn/core/internal'
 
 /** Storage with all optional parts. Wrappers return this type, so that none of them can forget a part. */
@@ -9,8 +7,7 @@ export interface CompleteStorage extends Storage {
   readonly rows: Required<Omit<Rows, 'getMany' | 'limitBuffer'>> & Pick<Rows, 'limitBuffer'>
 }
 
-/** The maximum number of keys in one `getMany`. */
-const MAX_KEYS = 1_024
+const MAX_KEYS_PER_READ = 1_024
 
 /**
  * Adds the parts that an engine has left out.
@@ -61,7 +58,7 @@ const batchReads = (getMany: NonNullable<Rows['getMany']>): Rows['get'] => {
   const read = async (batch: readonly PendingRead[]) => {
     try {
       const values = await getMany(batch.map(({ key }) => key))
-      for (const [at, { resolve }] of batch.entries()) resolve(values[at])
+      for (const [index, { resolve }] of batch.entries()) resolve(values[index])
     } catch (error) {
       for (const { reject } of batch) reject(error)
     }
@@ -69,9 +66,10 @@ const batchReads = (getMany: NonNullable<Rows['getMany']>): Rows['get'] => {
   const flushReads = async () => {
     // Wait for a microtask, so that the caller can request more rows first.
     await undefined
-    const all = pending
+    const reads = pending
     pending = []
-    for (let start = 0; start < all.length; start += MAX_KEYS) void read(all.slice(start, start + MAX_KEYS))
+    for (let start = 0; start < reads.length; start += MAX_KEYS_PER_READ)
+      void read(reads.slice(start, start + MAX_KEYS_PER_READ))
   }
   return (key) =>
     new Promise((resolve, reject) => {

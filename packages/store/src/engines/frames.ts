@@ -1,6 +1,9 @@
 /**
- * The framing of journal entries in segment files: length, number, two checksums, and the entry's bytes (SPEC.md). The
- * reader skips damaged frames, so that one flipped bit loses only one entry.
+ * Frames the journal's entries in segment files. A frame has these fields (SPEC.md), with their sizes in bytes:
+ *
+ *     length (4) | entry number (6) | CRC-32 of the body (4) | CRC-32 of the previous fields (4) | body
+ *
+ * The reader skips damaged frames, so that one flipped bit loses only one entry.
  */
 import { crc32 } from 'node:zlib'
 import type { JournalEntry } from '@sojourn/core/internal'
@@ -14,32 +17,34 @@ export const FRAME_HEADER_BYTES = 18
 const NUMBER_BYTES = BODY_CHECK_AT - NUMBER_AT
 
 /** The most entries that a damaged stretch is assumed to contain, which bounds the search for the next header. */
-const MAX_GAP = 2 ** 20
+const MAX_LOST_ENTRIES = 2 ** 20
 
-/** Writes an entry at `at`. The frame is {@link FRAME_HEADER_BYTES} longer than the entry. */
-export const writeFrame = (out: Buffer, at: number, number: number, bytes: Uint8Array): void => {
-  out.writeUInt32LE(bytes.length, at)
-  out.writeUIntLE(number, at + NUMBER_AT, NUMBER_BYTES)
-  out.writeUInt32LE(crc32(bytes), at + BODY_CHECK_AT)
-  out.writeUInt32LE(crc32(out.subarray(at, at + HEADER_CHECK_AT)), at + HEADER_CHECK_AT)
-  out.set(bytes, at + FRAME_HEADER_BYTES)
+/** Writes an entry's frame at `offset`. The frame is {@link FRAME_HEADER_BYTES} longer than the entry. */
+export const writeFrame = (buffer: Buffer, offset: number, number: number, bytes: Uint8Array): void => {
+  buffer.writeUInt32LE(bytes.length, offset)
+  buffer.writeUIntLE(number, offset + NUMBER_AT, NUMBER_BYTES)
+  buffer.writeUInt32LE(crc32(bytes), offset + BODY_CHECK_AT)
+  buffer.writeUInt32LE(crc32(buffer.subarray(offset, offset + HEADER_CHECK_AT)), offset + HEADER_CHECK_AT)
+  buffer.set(bytes, offset + FRAME_HEADER_BYTES)
 }
 
-interface Header {
+interface FrameHeader {
   readonly number: number
+  /** The offsets at which the body starts and ends. */
   readonly start: number
   readonly end: number
 }
 
 /** Reads a frame's header. It has its own checksum, so the end of an entry is known even if its body is damaged. */
-const readHeader = (buffer: Buffer, at: number): Header | undefined => {
-  const start = at + FRAME_HEADER_BYTES
+const readHeader = (buffer: Buffer, offset: number): FrameHeader | undefined => {
+  const start = offset + FRAME_HEADER_BYTES
   if (start > buffer.length) return undefined
-  if (crc32(buffer.subarray(at, at + HEADER_CHECK_AT)) !== buffer.readUInt32LE(at + HEADER_CHECK_AT)) return undefined
-  return { number: numberAt(buffer, at), start, end: start + buffer.readUInt32LE(at) }
+  if (crc32(buffer.subarray(offset, offset + HEADER_CHECK_AT)) !== buffer.readUInt32LE(offset + HEADER_CHECK_AT))
+    return undefined
+  return { number: numberAt(buffer, offset), start, end: start + buffer.readUInt32LE(offset) }
 }
 
-const numberAt = (buffer: Buffer, at: number): number => buffer.readUIntLE(at + NUMBER_AT, NUMBER_BYTES)
+const numberAt = (buffer: Buffer, offset: number): number => buffer.readUIntLE(offset + NUMBER_AT, NUMBER_BYTES)
 
 export interface Frames {
   /** Complete entries, and damaged ones with a number but no bytes. */
@@ -48,33 +53,30 @@ export interface Frames {
   readonly end: number
 }
 
-/**
- * Reads the frames of a segment.
- * @param at the start of the first frame
- * @param first its expected number
- */
-export const readFrames = (buffer: Buffer, at: number, first: number): Frames => {
+/** Reads the frames of a segment from `offset`, where entry `firstNumber` is expected. */
+export const readFrames = (buffer: Buffer, offset: number, firstNumber: number): Frames => {
   const entries: JournalEntry[] = []
-  let end = at
-  let expected = first
+  let end = offset
+  let nextNumber = firstNumber
   for (;;) {
-    const header = readHeader(buffer, end) ?? searchHeader(buffer, end + 1, expected)
-    if (header === undefined || header.number < expected || header.end > buffer.length) return { entries, end }
-    for (; expected < header.number; expected++) entries.push({ number: expected, bytes: undefined })
+    const header = readHeader(buffer, end) ?? searchHeader(buffer, end + 1, nextNumber)
+    if (header === undefined || header.number < nextNumber || header.end > buffer.length) return { entries, end }
+    // Report the entries that a damaged stretch has swallowed.
+    for (; nextNumber < header.number; nextNumber++) entries.push({ number: nextNumber, bytes: undefined })
     const bytes = buffer.subarray(header.start, header.end)
     const isIntact = crc32(bytes) === buffer.readUInt32LE(header.start - FRAME_HEADER_BYTES + BODY_CHECK_AT)
     entries.push({ number: header.number, bytes: isIntact ? bytes : undefined })
-    expected = header.number + 1
+    nextNumber = header.number + 1
     end = header.end
   }
 }
 
 /** Finds the next valid header after a damaged one. */
-const searchHeader = (buffer: Buffer, start: number, damagedNumber: number): Header | undefined => {
-  for (let at = start; at + FRAME_HEADER_BYTES <= buffer.length; at++) {
-    const number = numberAt(buffer, at)
-    if (number <= damagedNumber || number > damagedNumber + MAX_GAP) continue
-    const header = readHeader(buffer, at)
+const searchHeader = (buffer: Buffer, start: number, damagedNumber: number): FrameHeader | undefined => {
+  for (let offset = start; offset + FRAME_HEADER_BYTES <= buffer.length; offset++) {
+    const number = numberAt(buffer, offset)
+    if (number <= damagedNumber || number > damagedNumber + MAX_LOST_ENTRIES) continue
+    const header = readHeader(buffer, offset)
     if (header) return header
   }
   return undefined

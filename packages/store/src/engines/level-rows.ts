@@ -1,7 +1,8 @@
 /**
- * Stores rows in LevelDB. It hides LevelDB's quirks from the store: the database must be reopened after a disk error,
- * repaired after corruption, and reopened to resize its write buffer, and erasing deleted data takes a forced
- * compaction.
+ * Stores rows in LevelDB, and hides LevelDB's quirks from the store:
+ * - After a disk error, it accepts no writes until it is reopened. After corruption, it must be repaired.
+ * - Its write buffer can be resized only by reopening it (see `write-buffer.ts`).
+ * - Deleted data stays in its files until a compaction is forced.
  */
 import { closeSync, existsSync, fdatasync, openSync, readdirSync, statfsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
@@ -22,14 +23,14 @@ interface Database extends Level<Uint8Array, Uint8Array> {
 const ENCODINGS = { keyEncoding: 'view', valueEncoding: 'view' } as const
 const ROWS_PER_CHUNK = 1_024
 
-/** Logs above this size come from a write buffer that has grown. */
+/** A LevelDB log (its write-ahead file) above this size comes from a write buffer that has grown. */
 const LARGE_LOG_BYTES = 3 * MIN_BUFFER_BYTES
 
 /** The size of the buffer is checked again after this many written bytes. */
 const RESIZE_CHECK_BYTES = MIN_BUFFER_BYTES / 2
 
-/** No table reaches this key, so compacting it only writes the buffer to a table. */
-const BEYOND_ROWS = Uint8Array.of(0xff, 0xff)
+/** A key after all rows. Compacting it only flushes the write buffer to a table. */
+const KEY_AFTER_ALL_ROWS = Uint8Array.of(0xff, 0xff)
 
 /** A compaction runs in this many ranges, so that closing waits for one of them only. */
 const COMPACTED_RANGES = 16
@@ -48,7 +49,6 @@ const RANGE_ENDS = Array.from({ length: COMPACTED_RANGES + 1 }, (_, range) => {
 /** LevelDB writes new tables before it removes old ones, about this many bytes at a time. */
 const COMPACTION_BYTES = 128 * 1024 * 1024
 
-/** Converts LevelDB's errors. */
 const translateError = (error: unknown, operation: string): SojournError => {
   if (error instanceof SojournError) return error
   const reason = unwrapOpenError(error)
@@ -103,21 +103,20 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   readonly #isTakenOver: () => boolean
   #level: Database
   /** Resolves when all writes so far have ended. */
-  #writing: Promise<void> = Promise.resolve()
+  #lastWrite: Promise<void> = Promise.resolve()
   /** Set while the database is being reopened. Reads wait for it. */
   #reopening: Promise<void> | undefined
   /** After a disk error, LevelDB accepts no writes until it is reopened. */
   #needsReopen = false
-  #isRepaired: boolean
-  #compacting: Promise<void> = Promise.resolve()
-  /** The number of compactions that are running or queued. */
-  #compactions = 0
+  #wasRepaired: boolean
+  #lastCompaction: Promise<void> = Promise.resolve()
+  #compactionCount = 0
   #isClosing = false
   /** The size of the write buffer, which LevelDB accepts only when it is opened. */
   #bufferBytes: number
   /** The limit of the write buffer, or undefined to keep its size. */
   #maxBufferBytes: number | undefined
-  #bytesUntilCheck = 0
+  #bytesUntilResizeCheck = 0
 
   private constructor(
     directory: string,
@@ -130,7 +129,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     this.#directory = directory
     this.#isTakenOver = isTakenOver
     this.#level = level
-    this.#isRepaired = isRepaired
+    this.#wasRepaired = isRepaired
   }
 
   /**
@@ -171,13 +170,13 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   limitBuffer(maxBytes: number): void {
     this.#maxBufferBytes = maxBytes
-    this.#bytesUntilCheck = 0
+    this.#bytesUntilResizeCheck = 0
   }
 
   /** Writes batches one at a time, because LevelDB's threads would apply concurrent ones in any order. */
   write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
-    const writing = this.#writing.then(() => this.#writeWithRecovery(writes, sync))
-    this.#writing = writing.catch(() => {})
+    const writing = this.#lastWrite.then(() => this.#writeWithRecovery(writes, sync))
+    this.#lastWrite = writing.catch(() => {})
     return writing
   }
 
@@ -185,16 +184,16 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     this.#checkOwner()
     if (this.#needsReopen) await this.#reopen(openLevel)
     try {
-      if (this.#bytesUntilCheck <= 0) await this.#resizeBuffer()
+      if (this.#bytesUntilResizeCheck <= 0) await this.#resizeBuffer()
       await this.#write(writes, sync)
     } catch (error) {
       const failure = translateError(error, 'writing rows')
-      if (failure.code !== 'STORE_CORRUPT' || this.#isRepaired) {
+      if (failure.code !== 'STORE_CORRUPT' || this.#wasRepaired) {
         this.#needsReopen = true
         throw failure
       }
-      // A compaction found a corrupt table, and LevelDB accepts no writes until it is reopened. It is repaired once.
-      this.#isRepaired = true
+      // A background compaction found a corrupt table, which blocks all writes. Repair the database, but only once.
+      this.#wasRepaired = true
       await this.#reopen(repairLevel)
       await this.#write(writes, sync)
     }
@@ -211,13 +210,13 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   }
 
   /**
-   * Resizes the write buffer by reopening LevelDB. Reads wait meanwhile, so the log is flushed first to keep that
-   * short. A running `compact` postpones it.
+   * Resizes the write buffer by reopening LevelDB, unless a compaction is running or disk space is short. Reads wait
+   * during the reopening, so the buffer is flushed first, which leaves no log to replay.
    */
   async #resizeBuffer(): Promise<void> {
-    this.#bytesUntilCheck = RESIZE_CHECK_BYTES
+    this.#bytesUntilResizeCheck = RESIZE_CHECK_BYTES
     const bufferBytes = this.#nextBufferBytes
-    if (bufferBytes === this.#bufferBytes || this.#compactions > 0 || !this.#hasSpace()) return
+    if (bufferBytes === this.#bufferBytes || this.#compactionCount > 0 || !this.#hasSpace()) return
     await this.#flushBuffer()
     this.#checkOwner()
     await this.#reopen(openLevel, bufferBytes)
@@ -225,7 +224,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   /** Writes the buffer to a table. If that fails, the log stays, and the next write or opening reports the cause. */
   async #flushBuffer(): Promise<void> {
-    await this.#level.compactRange(BEYOND_ROWS, BEYOND_ROWS, { keyEncoding: 'view' }).catch(() => {})
+    await this.#level.compactRange(KEY_AFTER_ALL_ROWS, KEY_AFTER_ALL_ROWS, { keyEncoding: 'view' }).catch(() => {})
   }
 
   async #write(writes: readonly RowWrite[], sync: boolean): Promise<void> {
@@ -235,7 +234,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     for (const write of writes) {
       if (write.type === 'put') batch.put(write.key, write.value)
       else batch.del(write.key)
-      this.#bytesUntilCheck -= write.key.length + (write.type === 'put' ? write.value.length : 0)
+      this.#bytesUntilResizeCheck -= write.key.length + (write.type === 'put' ? write.value.length : 0)
     }
     await batch.write({ sync } as object)
   }
@@ -274,7 +273,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     }
   }
 
-  /** Yields all rows. Call it only before the first write (ADR 13). */
+  /** Yields all rows. Call it only before the first write: LevelDB's iterators can bring deleted rows back (ADR 13). */
   async *scan(): AsyncIterable<readonly Row[]> {
     const iterator = this.#level.iterator()
     try {
@@ -293,9 +292,9 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
   }
 
   compact(): Promise<void> {
-    this.#compactions++
-    const compacting = this.#compacting.then(() => this.#compact()).finally(() => this.#compactions--)
-    this.#compacting = compacting.catch(() => {})
+    this.#compactionCount++
+    const compacting = this.#lastCompaction.then(() => this.#compact()).finally(() => this.#compactionCount--)
+    this.#lastCompaction = compacting.catch(() => {})
     return compacting
   }
 
@@ -306,8 +305,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
         'STORE_FAILED',
         `the disk of ${this.#directory} has too little space to remove deleted data from the files. That takes ${bytes} bytes`,
       )
-    // LevelDB keeps all versions of a row when it writes its memory to a table, and does not rewrite a table that
-    // overlaps no other. So this table and the next one are made to span all keys, and LevelDB merges them.
+    // LevelDB keeps all versions of a row when it flushes its buffer to a table, and never rewrites a table that
+    // overlaps no other. So flush two tables that span all keys, which forces LevelDB to merge everything.
     await this.#touchKeyRangeEnds()
     for (let range = 0; range < COMPACTED_RANGES; range++)
       await this.#compactRange(RANGE_ENDS[range]!, RANGE_ENDS[range + 1]!)
@@ -319,10 +318,7 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
     await this.#touchKeyRangeEnds()
   }
 
-  /**
-   * Deletes two keys that do not exist, before the first row and after the last one, so that LevelDB's next table spans
-   * all keys.
-   */
+  /** Deletes two unused keys, before the first row and after the last, so that the next table spans all keys. */
   async #touchKeyRangeEnds(): Promise<void> {
     if (this.#isClosing) return
     const ends = [RANGE_ENDS[0]!, RANGE_ENDS[COMPACTED_RANGES]!]
@@ -344,8 +340,8 @@ export class LevelRows implements Required<Omit<Rows, 'getMany'>> {
 
   async close(): Promise<void> {
     this.#isClosing = true
-    await this.#compacting
-    await this.#writing
+    await this.#lastCompaction
+    await this.#lastWrite
     // Flush a large buffer, so that the next opening need not replay its log.
     if (this.#bufferBytes > LARGE_LOG_BYTES && !this.#isTakenOver()) await this.#flushBuffer()
     await this.#level.close()

@@ -75,7 +75,7 @@ const openParts = async (lock: DirectoryLock, hadStore: boolean): Promise<Comple
     return {
       journal,
       rows,
-      // The port's `place` identifies this directory. A copy of it gets a different value.
+      // `place` identifies the files on the disk. A copy of the directory gets a different value.
       place: `${ino} ${birthtimeNs}`,
       isEmptied,
       async close() {

@@ -30,12 +30,13 @@ class MemoryJournal implements Required<Journal> {
   async sync(): Promise<void> {}
 
   async *read(after: number): AsyncIterable<readonly JournalEntry[]> {
-    for (let last = after; last < this.#head; ) {
-      const start = Math.max(0, last - this.#head + this.#entries.length)
+    for (let lastYielded = after; lastYielded < this.#head; ) {
+      // The array index of the next entry to yield, or 0 if that entry was dropped.
+      const start = Math.max(0, lastYielded - this.#head + this.#entries.length)
       const chunk = this.#entries.slice(start, start + ENTRIES_PER_CHUNK)
       if (chunk.length === 0) return
       yield chunk
-      last = chunk.at(-1)!.number
+      lastYielded = chunk.at(-1)!.number
     }
   }
 
@@ -67,7 +68,7 @@ class MemoryRows implements Rows {
 
   async *scan(): AsyncIterable<readonly Row[]> {
     const rows = [...this.#rows.values()].sort(([a], [b]) => Buffer.compare(a, b))
-    for (let at = 0; at < rows.length; at += ROWS_PER_CHUNK) yield rows.slice(at, at + ROWS_PER_CHUNK)
+    for (let start = 0; start < rows.length; start += ROWS_PER_CHUNK) yield rows.slice(start, start + ROWS_PER_CHUNK)
   }
 }
 

@@ -25,14 +25,14 @@ import { FRAME_HEADER_BYTES, type Frames, readFrames, writeFrame } from './frame
 
 const SUFFIX = '.journal'
 const NAME_DIGITS = 16
-const NAME = /^\d{16}\.journal$/
-/** "SJRN" and the version of the frames. */
-const HEADER = Buffer.from([0x53, 0x4a, 0x52, 0x4e, 1, 0, 0, 0])
+const SEGMENT_NAME = /^\d{16}\.journal$/
+/** The first bytes of a segment: "SJRN" and the format version. */
+const FILE_HEADER = Buffer.from([0x53, 0x4a, 0x52, 0x4e, 1, 0, 0, 0])
 const VERSION_AT = 4
 /** A new segment is started at this size. Entries are dropped in whole segments. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
 export interface SegmentJournalOptions {
-  /** The size at which a segment ends, bytes. Default 4 MiB. */
+  /** The size at which a new segment is started. Default: 4 MiB. */
   readonly segmentBytes?: number
 }
 
@@ -44,7 +44,7 @@ interface Segment {
   readonly first: number
   readonly path: string
   bytes: number
-  /** Where the last read ended, so that a reader that follows the journal need not parse the file again. */
+  /** The entry number and file offset at which the last read ended, so that the next read can continue there. */
   resumeAt?: { readonly number: number; readonly at: number }
 }
 
@@ -57,8 +57,7 @@ export class SegmentJournal implements Required<Journal> {
   readonly #segmentBytes: number
   /** The segments, oldest first. Entries are appended to the last one. */
   readonly #segments: Segment[]
-  /** The size of all segments but the last. */
-  #earlierBytes: number
+  #earlierSegmentBytes: number
   #file: number
   #head: number
   /** True if a failed append left bytes that could not be removed. */
@@ -75,7 +74,7 @@ export class SegmentJournal implements Required<Journal> {
     this.#directory = directory
     this.#segmentBytes = segmentBytes
     this.#segments = segments
-    this.#earlierBytes = segments.slice(0, -1).reduce((sum, { bytes }) => sum + bytes, 0)
+    this.#earlierSegmentBytes = segments.slice(0, -1).reduce((sum, { bytes }) => sum + bytes, 0)
     this.#file = file
     this.#head = head
   }
@@ -85,7 +84,7 @@ export class SegmentJournal implements Required<Journal> {
     try {
       mkdirSync(directory, { recursive: true, mode: 0o700 })
       const segments = readdirSync(directory)
-        .filter((name) => NAME.test(name))
+        .filter((name) => SEGMENT_NAME.test(name))
         .sort()
         .map((name): Segment => ({ first: Number.parseInt(name, 10), path: join(directory, name), bytes: 0 }))
       if (segments.length === 0) segments.push(newSegment(directory, 1))
@@ -95,7 +94,7 @@ export class SegmentJournal implements Required<Journal> {
       const head = entries.at(-1)?.number ?? last.first - 1
       last.bytes = end
       const file = openSync(last.path, 'r+', 0o600)
-      if (!hasHeader) writeAll(file, HEADER, HEADER.length, 0)
+      if (!hasHeader) writeAll(file, FILE_HEADER, FILE_HEADER.length, 0)
       ftruncateSync(file, last.bytes)
       return new SegmentJournal(directory, segments, file, head, segmentBytes)
     } catch (error) {
@@ -108,7 +107,7 @@ export class SegmentJournal implements Required<Journal> {
   }
 
   get bytes(): number {
-    return this.#earlierBytes + this.#activeSegment.bytes
+    return this.#earlierSegmentBytes + this.#activeSegment.bytes
   }
 
   append(after: number, bytes: Uint8Array): undefined {
@@ -116,7 +115,7 @@ export class SegmentJournal implements Required<Journal> {
       throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.#head}, not at ${after}`)
     try {
       this.#repairTail()
-      if (this.#activeSegment.bytes >= this.#segmentBytes) this.#rotate()
+      if (this.#activeSegment.bytes >= this.#segmentBytes) this.#startSegment()
       this.#write(bytes)
     } catch (error) {
       throw fileError('appending to the journal', error)
@@ -156,12 +155,12 @@ export class SegmentJournal implements Required<Journal> {
     this.#hasTornTail = false
   }
 
-  #rotate(): void {
+  #startSegment(): void {
     const segment = newSegment(this.#directory, this.#head + 1)
     const file = openSync(segment.path, 'r+', 0o600)
     this.#unsyncedFiles.push(this.#file)
     this.#file = file
-    this.#earlierBytes += this.#activeSegment.bytes
+    this.#earlierSegmentBytes += this.#activeSegment.bytes
     this.#segments.push(segment)
     this.#isDirectoryUnsynced = true
   }
@@ -190,9 +189,9 @@ export class SegmentJournal implements Required<Journal> {
     this.#unsyncedFiles = []
     this.#isDirectoryUnsynced = false
     try {
-      for (const each of [...rotatedFiles, file]) await syncData(each)
+      for (const descriptor of [...rotatedFiles, file]) await syncData(descriptor)
       if (isDirectoryUnsynced) await syncDirectory(this.#directory)
-      for (const each of rotatedFiles) closeSync(each)
+      for (const descriptor of rotatedFiles) closeSync(descriptor)
     } catch (error) {
       this.#unsyncedFiles.unshift(...rotatedFiles)
       this.#isDirectoryUnsynced ||= isDirectoryUnsynced
@@ -201,31 +200,31 @@ export class SegmentJournal implements Required<Journal> {
   }
 
   async *read(after: number): AsyncIterable<readonly JournalEntry[]> {
-    for (let last = after; last < this.#head; ) {
+    for (let lastRead = after; lastRead < this.#head; ) {
       // Segments may be added or dropped during a read. If the next entry was dropped, the first remaining one follows.
       const index = Math.max(
         0,
-        this.#segments.findLastIndex(({ first }) => first <= last + 1),
+        this.#segments.findLastIndex(({ first }) => first <= lastRead + 1),
       )
       const next = this.#segments[index + 1]
-      const entries = this.#readSegmentEntries(this.#segments[index]!, last, next ? next.first - 1 : this.#head)
+      const entries = this.#readSegmentEntries(this.#segments[index]!, lastRead, next ? next.first - 1 : this.#head)
       // Everything was dropped.
       if (entries.length === 0) return
       yield entries
-      last = entries.at(-1)!.number
+      lastRead = entries.at(-1)!.number
     }
   }
 
-  /** Reads the entries of a segment after `after`. Missing ones are returned without bytes. */
+  /** Reads a segment's entries after `after` and through `through`. Missing entries are returned without bytes. */
   #readSegmentEntries(segment: Segment, after: number, through: number): readonly JournalEntry[] {
     const { first, resumeAt, path, bytes } = segment
-    const isContinued = resumeAt?.number === after + 1
-    const { entries: read, end } = isContinued
+    const canResume = resumeAt?.number === after + 1
+    const { entries: parsedEntries, end } = canResume
       ? readFrames(readFileRange(path, resumeAt.at, bytes), 0, resumeAt.number)
       : readSegment(segment)
-    const entries = read.filter(({ number }) => number > after && number <= through)
+    const entries = parsedEntries.filter(({ number }) => number > after && number <= through)
     const last = entries.at(-1)?.number ?? Math.max(after, first - 1)
-    if (last === through) segment.resumeAt = { number: through + 1, at: isContinued ? resumeAt.at + end : end }
+    if (last === through) segment.resumeAt = { number: through + 1, at: canResume ? resumeAt.at + end : end }
     for (let number = last + 1; number <= through; number++) entries.push({ number, bytes: undefined })
     return entries
   }
@@ -239,7 +238,7 @@ export class SegmentJournal implements Required<Journal> {
       // Delete first, because a full disk may have no space for the new segment.
       this.#removeThrough(through)
       if (this.#activeSegment.first > through) return
-      this.#rotate()
+      this.#startSegment()
       this.#removeThrough(through)
     } catch (error) {
       throw fileError('dropping a part of the journal', error)
@@ -250,7 +249,7 @@ export class SegmentJournal implements Required<Journal> {
   #removeThrough(through: number): void {
     while (this.#segments.length > 1 && this.#segments[1]!.first <= through + 1) {
       unlinkSync(this.#segments[0]!.path)
-      this.#earlierBytes -= this.#segments.shift()!.bytes
+      this.#earlierSegmentBytes -= this.#segments.shift()!.bytes
     }
   }
 
@@ -263,10 +262,10 @@ export class SegmentJournal implements Required<Journal> {
 }
 
 const readFileRange = (path: string, start: number, end: number): Buffer => {
-  const out = Buffer.allocUnsafe(end - start)
+  const buffer = Buffer.allocUnsafe(end - start)
   const file = openSync(path, 'r')
   try {
-    return out.subarray(0, readSync(file, out, 0, out.length, start))
+    return buffer.subarray(0, readSync(file, buffer, 0, buffer.length, start))
   } finally {
     closeSync(file)
   }
@@ -285,15 +284,16 @@ const syncDirectory = async (directory: string): Promise<void> => {
 }
 
 /** Loops until all bytes are written. When a disk fills up, a write may be partial, and only the next one fails. */
-const writeAll = (file: number, bytes: Buffer, length: number, at: number): void => {
-  for (let done = 0; done < length; ) done += writeSync(file, bytes, done, length - done, at + done)
+const writeAll = (file: number, bytes: Buffer, length: number, offset: number): void => {
+  for (let written = 0; written < length; )
+    written += writeSync(file, bytes, written, length - written, offset + written)
 }
 
 const newSegment = (directory: string, first: number): Segment => {
   const path = join(directory, `${String(first).padStart(NAME_DIGITS, '0')}${SUFFIX}`)
   const file = openSync(path, 'w', 0o600)
   try {
-    writeAll(file, HEADER, HEADER.length, 0)
+    writeAll(file, FILE_HEADER, FILE_HEADER.length, 0)
   } catch (error) {
     // On a full disk, an incomplete file would prevent the journal from being opened.
     unlinkSync(path)
@@ -301,29 +301,30 @@ const newSegment = (directory: string, first: number): Segment => {
   } finally {
     closeSync(file)
   }
-  return { first, path, bytes: HEADER.length }
+  return { first, path, bytes: FILE_HEADER.length }
 }
 
 /** Reads a whole segment file. @throws STORE_FORMAT if it is from another version */
 const readSegment = ({ first, path, bytes: length }: Segment): Frames & { readonly hasHeader: boolean } => {
   const bytes = readFileSync(path).subarray(0, length)
-  const header = bytes.subarray(0, HEADER.length)
-  const frames = readFrames(bytes, Math.min(HEADER.length, bytes.length), first)
-  // A power failure can leave an empty file, or one with zeros. With damaged bits in the header, the file is ours if
-  // the version or the first entry is valid, or if it has no entries, because each checkpoint starts such a segment.
+  const header = bytes.subarray(0, FILE_HEADER.length)
+  const frames = readFrames(bytes, Math.min(FILE_HEADER.length, bytes.length), first)
+  // Tell a damaged file from a foreign one. The file is ours if its header is intact, or truncated or zeroed by a power
+  // failure, or has flipped bits. It is also ours if its first entry is valid, or if it has no entries (each checkpoint
+  // starts such a segment) and does not name another version.
   const isReadable =
-    header.equals(HEADER.subarray(0, header.length)) ||
+    header.equals(FILE_HEADER.subarray(0, header.length)) ||
     header.every((byte) => byte === 0) ||
     isDamagedHeader(header) ||
-    (bytes.length === HEADER.length && !isOfOtherVersion(header)) ||
+    (bytes.length === FILE_HEADER.length && !isOfOtherVersion(header)) ||
     frames.entries[0]?.bytes !== undefined
   if (!isReadable) throw new SojournError('STORE_FORMAT', `${path} is not a journal segment that this version reads`)
-  return { ...frames, end: Math.max(frames.end, HEADER.length), hasHeader: header.equals(HEADER) }
+  return { ...frames, end: Math.max(frames.end, FILE_HEADER.length), hasHeader: header.equals(FILE_HEADER) }
 }
 
 /** The header of another version differs in the version byte only. */
 const isOfOtherVersion = (header: Buffer): boolean =>
-  header.every((byte, at) => at === VERSION_AT || byte === HEADER[at])
+  header.every((byte, index) => index === VERSION_AT || byte === FILE_HEADER[index])
 
 /**
  * Returns true if the version differs by at most one bit and most bytes match. A later version must therefore differ
@@ -331,5 +332,5 @@ const isOfOtherVersion = (header: Buffer): boolean =>
  */
 const isDamagedHeader = (header: Buffer): boolean =>
   header.length > VERSION_AT &&
-  Number.isInteger(Math.log2(header[VERSION_AT]! ^ HEADER[VERSION_AT]! || 1)) &&
-  header.filter((byte, at) => byte === HEADER[at]).length > HEADER.length / 2
+  Number.isInteger(Math.log2(header[VERSION_AT]! ^ FILE_HEADER[VERSION_AT]! || 1)) &&
+  header.filter((byte, index) => byte === FILE_HEADER[index]).length > FILE_HEADER.length / 2

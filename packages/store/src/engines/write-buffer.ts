@@ -1,16 +1,16 @@
 /**
  * Chooses the size of LevelDB's write buffer (ADR 59).
  *
- * Reads make LevelDB merge each full buffer into the lowest level. Keys are hashes, so each such merge rewrites all
- * rows. Write amplification is therefore the ratio of rows to buffer, and the buffer must grow with the rows.
+ * Under a read load, LevelDB merges each full buffer into its last level. Keys are hashes, so each such merge rewrites
+ * all rows. Write amplification is therefore the ratio of rows to buffer, and the buffer must grow with the rows.
  */
 
 const MB = 1024 * 1024
 
 export const MIN_BUFFER_BYTES = 8 * MB
 
-/** The largest ratio of rows to buffer, unless the limit is reached. */
-const ROWS_PER_BUFFER = 3
+/** The largest ratio of the rows' size to the buffer's, unless the buffer has reached its limit. */
+const MAX_AMPLIFICATION = 3
 
 /** A buffer shrinks only by this factor or more, because rows move between levels, and each change reopens LevelDB. */
 const SHRINK_FACTOR = 4
@@ -26,7 +26,7 @@ export const rowBytesIn = (stats: string): number =>
 /** Returns the next size for a buffer of `current` bytes. It grows by doubling. */
 export const nextBufferBytes = (current: number, rowBytes: number, maxBytes: number): number => {
   let wanted = MIN_BUFFER_BYTES
-  while (wanted * ROWS_PER_BUFFER < rowBytes) wanted *= 2
+  while (wanted * MAX_AMPLIFICATION < rowBytes) wanted *= 2
   wanted = Math.min(wanted, maxBytes)
   return wanted > current || wanted * SHRINK_FACTOR <= current || current > maxBytes ? wanted : current
 }

@@ -1,13 +1,13 @@
 /**
- * The per-session data of the index, stored in typed arrays instead of objects. Each session has a *slot*, its position
- * in every array. With all lookup structures, a session takes at most 80 bytes, and 12 more with subjects.
+ * The per-record data of the index, stored in typed arrays instead of objects. Each record has a *slot*, its position
+ * in every array. With all lookup structures, a record takes at most 80 bytes, and 12 more with subjects.
  */
 import type { FeedId, SessionKey } from '@sojourn/core/internal'
 import { KEY_WORDS, keyOfWords } from './key-table.js'
 
 /**
- * The peer's feed and sequence from which a record came, if it contains nothing else. Links use it to avoid sending a
- * record to a region that has it already.
+ * Where a record came from: a peer's *feed* (its numbered writes) and the number in it. Only a record whose whole
+ * content came from that feed has one. Links use it to skip records that the other region already has.
  */
 export interface Origin {
   readonly feed: FeedId
@@ -18,7 +18,7 @@ export interface Origin {
 const MAX_FEEDS = 0xffff
 const FEED_BYTES = 16
 
-/** The size of a slot in a stored copy of the index: key, sequence, version, origin, flags, due time, subject. */
+/** The size of a saved slot: key, sequence, version, origin feed and sequence, flags, due time, subject. */
 export const SLOT_BYTES = 16 + 8 + 8 + 2 + 8 + 1 + 8 + 4
 export const SUBJECT_AT = SLOT_BYTES - 4
 
@@ -26,7 +26,7 @@ export class Columns {
   /** The keys, as four 32-bit words per slot. */
   words = new Uint32Array(0)
   sequences = new Float64Array(0)
-  /** The version hashes, as two 32-bit halves per slot. */
+  /** The hashes of each record's key and version, as two 32-bit halves per slot. */
   versions = new Uint32Array(0)
   flags = new Uint8Array(0)
   /** For each slot, the index of its origin in `#feeds` plus 1, or 0 for none. */
@@ -36,9 +36,9 @@ export class Columns {
   readonly #feedNumbers = new Map<FeedId, number>()
 
   grow(capacity: number): void {
-    const copyInto = <A extends Uint32Array | Float64Array | Uint16Array | Uint8Array>(array: A, into: A): A => {
-      into.set(array)
-      return into
+    const copyInto = <A extends Uint32Array | Float64Array | Uint16Array | Uint8Array>(array: A, target: A): A => {
+      target.set(array)
+      return target
     }
     this.words = copyInto(this.words, new Uint32Array(capacity * KEY_WORDS))
     this.sequences = copyInto(this.sequences, new Float64Array(capacity))
@@ -50,8 +50,8 @@ export class Columns {
 
   get bytes(): number {
     const { words, sequences, versions, flags } = this
-    const all = [words, sequences, versions, flags, this.#originFeeds, this.#originSequences]
-    return all.reduce((sum, array) => sum + array.byteLength, 0)
+    const arrays = [words, sequences, versions, flags, this.#originFeeds, this.#originSequences]
+    return arrays.reduce((sum, array) => sum + array.byteLength, 0)
   }
 
   keyAt(slot: number): SessionKey {
@@ -77,37 +77,38 @@ export class Columns {
     return feedNumber
   }
 
-  /** Encodes the list of origin feeds for a stored copy. */
+  /** Encodes the list of origin feeds for the saved index. */
   packFeeds(): Buffer {
     return Buffer.from(this.#feeds.join(''), 'hex')
   }
 
-  unpackFeeds(from: Buffer): void {
-    for (let at = 0; at < from.length; at += FEED_BYTES) this.#feedNumberOf(from.toString('hex', at, at + FEED_BYTES))
+  unpackFeeds(bytes: Buffer): void {
+    for (let offset = 0; offset < bytes.length; offset += FEED_BYTES)
+      this.#feedNumberOf(bytes.toString('hex', offset, offset + FEED_BYTES))
   }
 
-  /** Writes a slot and its due time to a copy, little endian. */
-  pack(slot: number, dueAt: number, into: DataView, start: number): void {
+  /** Writes a slot and its due time for the saved index, little endian, in the order of {@link SLOT_BYTES}. */
+  pack(slot: number, dueAt: number, view: DataView, start: number): void {
     for (let word = 0; word < KEY_WORDS; word++)
-      into.setUint32(start + 4 * word, this.words[slot * KEY_WORDS + word]!, true)
-    into.setFloat64(start + 16, this.sequences[slot]!, true)
-    into.setUint32(start + 24, this.versions[2 * slot]!, true)
-    into.setUint32(start + 28, this.versions[2 * slot + 1]!, true)
-    into.setUint16(start + 32, this.#originFeeds[slot]!, true)
-    into.setFloat64(start + 34, this.#originSequences[slot]!, true)
-    into.setUint8(start + 42, this.flags[slot]!)
-    into.setFloat64(start + 43, dueAt, true)
+      view.setUint32(start + 4 * word, this.words[slot * KEY_WORDS + word]!, true)
+    view.setFloat64(start + 16, this.sequences[slot]!, true)
+    view.setUint32(start + 24, this.versions[2 * slot]!, true)
+    view.setUint32(start + 28, this.versions[2 * slot + 1]!, true)
+    view.setUint16(start + 32, this.#originFeeds[slot]!, true)
+    view.setFloat64(start + 34, this.#originSequences[slot]!, true)
+    view.setUint8(start + 42, this.flags[slot]!)
+    view.setFloat64(start + 43, dueAt, true)
   }
 
-  /** Reads a slot from a stored copy. The flags and due time are returned instead of set. */
-  unpack(slot: number, from: DataView, start: number): { readonly flags: number; readonly dueAt: number } {
+  /** The inverse of {@link pack}. It returns the flags and the due time, which the caller must set. */
+  unpack(slot: number, view: DataView, start: number): { readonly flags: number; readonly dueAt: number } {
     for (let word = 0; word < KEY_WORDS; word++)
-      this.words[slot * KEY_WORDS + word] = from.getUint32(start + 4 * word, true)
-    this.sequences[slot] = from.getFloat64(start + 16, true)
-    this.versions[2 * slot] = from.getUint32(start + 24, true)
-    this.versions[2 * slot + 1] = from.getUint32(start + 28, true)
-    this.#originFeeds[slot] = from.getUint16(start + 32, true)
-    this.#originSequences[slot] = from.getFloat64(start + 34, true)
-    return { flags: from.getUint8(start + 42), dueAt: from.getFloat64(start + 43, true) }
+      this.words[slot * KEY_WORDS + word] = view.getUint32(start + 4 * word, true)
+    this.sequences[slot] = view.getFloat64(start + 16, true)
+    this.versions[2 * slot] = view.getUint32(start + 24, true)
+    this.versions[2 * slot + 1] = view.getUint32(start + 28, true)
+    this.#originFeeds[slot] = view.getUint16(start + 32, true)
+    this.#originSequences[slot] = view.getFloat64(start + 34, true)
+    return { flags: view.getUint8(start + 42), dueAt: view.getFloat64(start + 43, true) }
   }
 }

@@ -14,7 +14,6 @@ export class DueHeap {
   #dueAt = new Float64Array(0)
   #count = 0
 
-  /** Grows the arrays to `capacity` slots. */
   grow(capacity: number): void {
     const heap = new Int32Array(capacity)
     heap.set(this.#heap)
@@ -66,11 +65,12 @@ export class DueHeap {
     const position = this.#position[slot]!
     if (position === NOT_IN_HEAP) return
     this.#position[slot] = NOT_IN_HEAP
-    const moved = this.#heap[--this.#count]!
-    if (moved === slot) return
-    this.#setAt(moved, position)
+    // Fill the hole with the heap's last slot, which may belong further up or further down.
+    const lastSlot = this.#heap[--this.#count]!
+    if (lastSlot === slot) return
+    this.#setAt(lastSlot, position)
     this.#siftUp(position)
-    this.#siftDown(this.#position[moved]!)
+    this.#siftDown(this.#position[lastSlot]!)
   }
 
   #setAt(slot: number, position: number): void {
@@ -78,10 +78,10 @@ export class DueHeap {
     this.#position[slot] = position
   }
 
-  #siftUp(from: number): void {
-    const slot = this.#heap[from]!
+  #siftUp(startPosition: number): void {
+    const slot = this.#heap[startPosition]!
     const dueAt = this.#dueAt[slot]!
-    let position = from
+    let position = startPosition
     while (position > 0) {
       const parent = (position - 1) >> 1
       const parentSlot = this.#heap[parent]!
@@ -92,10 +92,10 @@ export class DueHeap {
     this.#setAt(slot, position)
   }
 
-  #siftDown(from: number): void {
-    const slot = this.#heap[from]!
+  #siftDown(startPosition: number): void {
+    const slot = this.#heap[startPosition]!
     const dueAt = this.#dueAt[slot]!
-    let position = from
+    let position = startPosition
     for (;;) {
       let child = 2 * position + 1
       if (child >= this.#count) break

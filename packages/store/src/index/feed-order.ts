@@ -1,6 +1,6 @@
 /**
- * Keeps the index's sessions in *feed* order: each occurs once, at the sequence of its latest commit. Catch-ups and
- * backups walk this order with cursors while writes continue.
+ * Keeps the order of the store's *feed*: each record occurs once, at the sequence number of its latest commit. Backups,
+ * and links to peers that lag behind, walk it with cursors while writes continue.
  */
 
 /** The end of the list. */
@@ -12,7 +12,7 @@ export interface FeedCursor {
   slot: number
 }
 
-/** A doubly linked list of slots ordered by sequence. Committing a session again moves it to the end. */
+/** A doubly linked list of *slots* (a record's position in the index's arrays). A commit moves its slot to the end. */
 export class FeedOrder {
   #previous = new Int32Array(0)
   #next = new Int32Array(0)
@@ -20,7 +20,6 @@ export class FeedOrder {
   #last = NONE
   readonly #cursors = new Set<FeedCursor>()
 
-  /** Grows the arrays to `capacity` slots. */
   grow(capacity: number): void {
     const [previous, next] = [new Int32Array(capacity), new Int32Array(capacity)]
     previous.set(this.#previous)
@@ -69,16 +68,12 @@ export class FeedOrder {
     else this.#previous[next] = previous
   }
 
-  /** Rebuilds the list in the given order. */
   rebuild(slots: Int32Array): void {
     this.#first = this.#last = NONE
     for (const slot of slots) this.append(slot)
   }
 
-  /**
-   * Opens a cursor, which must be closed with {@link close}.
-   * @param slot the last slot to skip, or -1 for none
-   */
+  /** Opens a cursor after `slot`, or at the start for -1. It must be closed with {@link close}. */
   open(slot: number): FeedCursor {
     const cursor = { slot }
     this.#cursors.add(cursor)
@@ -92,15 +87,16 @@ export class FeedOrder {
 
 /** A radix sort by sequence, 16 bits at a time. It is ten times as fast as a comparison sort for a million slots. */
 export const sortedBySequence = (slots: Int32Array, sequences: Float64Array): Int32Array => {
-  let [from, into] = [slots, new Int32Array(slots.length)] as [Int32Array, Int32Array]
+  let [source, target] = [slots, new Int32Array(slots.length)] as [Int32Array, Int32Array]
   for (let scale = 1; scale < 2 ** 53; scale *= 2 ** 16) {
     const offsets = new Uint32Array(2 ** 16 + 1)
     const digitOf = (slot: number): number => Math.floor(sequences[slot]! / scale) % 2 ** 16
-    for (const slot of from) offsets[digitOf(slot) + 1]!++
-    if (offsets[1] === from.length) continue
+    // Count the slots per digit, and skip the pass if all have digit 0. Then turn the counts into start offsets.
+    for (const slot of source) offsets[digitOf(slot) + 1]!++
+    if (offsets[1] === source.length) continue
     for (let digit = 1; digit < offsets.length; digit++) offsets[digit]! += offsets[digit - 1]!
-    for (const slot of from) into[offsets[digitOf(slot)]!++] = slot
-    ;[from, into] = [into, from]
+    for (const slot of source) target[offsets[digitOf(slot)]!++] = slot
+    ;[source, target] = [target, source]
   }
-  return from
+  return source
 }

@@ -1,12 +1,10 @@
-/**
- * Saves the in-memory index to rows at a clean close, so that the next opening need not read all records to rebuild it.
- */
+/** Saves the in-memory index to rows at a clean close, so that the next opening need not scan all records. */
 import type { Rows, RowWrite } from '@sojourn/core/internal'
 import { indexRowKey, verifyChecksum, withChecksum } from '../records/row.js'
 import type { SessionIndex } from './session-index.js'
 
-/** Writes the copy, and returns its number of rows for the store's state. @throws STORE_FAILED */
-export const writeIndexCopy = async (rows: Rows, index: SessionIndex): Promise<number> => {
+/** Saves the index, and returns the number of its rows, which the state row must record. @throws STORE_FAILED */
+export const saveIndex = async (rows: Rows, index: SessionIndex): Promise<number> => {
   let count = 0
   for (const part of index.dump()) {
     const key = indexRowKey(count++)
@@ -15,8 +13,8 @@ export const writeIndexCopy = async (rows: Rows, index: SessionIndex): Promise<n
   return count
 }
 
-/** Loads the index from a copy. Returns false if a row is missing or corrupt; then the index must be rebuilt. */
-export const readIndexCopy = async (rows: Rows, index: SessionIndex, count: number): Promise<boolean> => {
+/** Loads the saved index. Returns false if a row is missing or corrupt; then the index must be rebuilt. */
+export const loadSavedIndex = async (rows: Rows, index: SessionIndex, count: number): Promise<boolean> => {
   index.reserve(count)
   for (let part = 0; part < count; part++) {
     const key = indexRowKey(part)
@@ -28,6 +26,6 @@ export const readIndexCopy = async (rows: Rows, index: SessionIndex, count: numb
   return true
 }
 
-/** Returns the writes that delete an outdated copy. */
-export const indexCopyDeletions = (count: number): RowWrite[] =>
+/** Returns the writes that delete the saved index. */
+export const savedIndexDeletions = (count: number): RowWrite[] =>
   Array.from({ length: count }, (_, part) => ({ type: 'del', key: indexRowKey(part) }))

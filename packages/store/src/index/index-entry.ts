@@ -4,6 +4,7 @@ import type { Origin } from './columns.js'
 import type { VersionSum } from './version-sums.js'
 
 export interface IndexEntry {
+  /** The sequence number of the record's latest commit. */
   readonly sequence: number
   readonly origin: Origin | undefined
   /** The hash of key and version, in two halves of 32 bits. */
@@ -11,17 +12,17 @@ export interface IndexEntry {
   readonly isEnded: boolean
   /** True if the record's deadline has passed and its expiry was reported. */
   readonly isExpired: boolean
-  /** True if no region can show the record any more. It is then excluded from the digest sums. */
+  /** True if the session is over in every region, so that the record only awaits its purge. Digests leave it out. */
   readonly isDue: boolean
-  /** True for a record that holds a subject's cutoffs instead of a session. */
+  /** True for a record that holds no session but *cutoffs*, each of which ends a user's earlier sessions. */
   readonly isCutoff: boolean
 }
 
-/** The data to set at a commit. */
+/** The data that a commit stores in the index. */
 export interface IndexChange extends IndexEntry {
-  /** The next time at which the record must be checked, milliseconds since the epoch. */
+  /** When the record must next be checked for expiry or purge, milliseconds since the epoch. */
   readonly dueAt: number
-  /** The subject of the session. */
+  /** The hash of the session's user. */
   readonly subject: SubjectHash | undefined
 }
 

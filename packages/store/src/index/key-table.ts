@@ -18,12 +18,12 @@ const HEX_DIGIT_VALUES = Uint8Array.from({ length: 128 }, (_, code) => {
 })
 const HEX_OF_BYTE = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
 
-/** Writes the words of a key (32 lower-case hex digits) to `out`, starting at `at`. */
-export const writeKeyWords = (key: SessionKey, out: Uint32Array, at: number): void => {
+/** Writes the words of a key (32 lower-case hex digits) to `words`, starting at `offset`. */
+export const writeKeyWords = (key: SessionKey, words: Uint32Array, offset: number): void => {
   for (let word = 0, digit = 0; word < KEY_WORDS; word++) {
     let value = 0
     for (let end = digit + 8; digit < end; digit++) value = (value << 4) | HEX_DIGIT_VALUES[key.charCodeAt(digit)]!
-    out[at + word] = value
+    words[offset + word] = value
   }
 }
 
@@ -33,11 +33,11 @@ const hexOf = (word: number): string =>
   HEX_OF_BYTE[(word >>> 8) & 0xff]! +
   HEX_OF_BYTE[word & 0xff]!
 
-/** Returns the key whose words start at `at`. */
-export const keyOfWords = (words: Uint32Array, at: number): SessionKey =>
-  hexOf(words[at]!) + hexOf(words[at + 1]!) + hexOf(words[at + 2]!) + hexOf(words[at + 3]!)
+/** Returns the key whose words start at `offset`. */
+export const keyOfWords = (words: Uint32Array, offset: number): SessionKey =>
+  hexOf(words[offset]!) + hexOf(words[offset + 1]!) + hexOf(words[offset + 2]!) + hexOf(words[offset + 3]!)
 
-/** The table stores only slots. The caller keeps the keys, and passes their words to each method. */
+/** The table stores only slots. The caller keeps the keys of all slots in one array, and passes it as `words`. */
 export class KeyTable {
   /** Each bucket has a slot plus 1, or 0 if it is free. Collisions use the next free bucket (linear probing). */
   #buckets = new Int32Array(MIN_BUCKETS)
@@ -52,7 +52,6 @@ export class KeyTable {
     this.#seed = seed
   }
 
-  /** The size of the table in bytes. */
   get bytes(): number {
     return this.#buckets.byteLength
   }
@@ -68,7 +67,7 @@ export class KeyTable {
   add(slot: number, words: Uint32Array): void {
     if (this.#count + 1 > this.#buckets.length * MAX_LOAD) this.#grow(this.#buckets.length * GROWTH, words)
     this.#count++
-    this.#put(slot, words)
+    this.#insert(slot, words)
   }
 
   /** Removes a key, whose words must still be at its slot. */
@@ -77,7 +76,7 @@ export class KeyTable {
     const size = this.#buckets.length
     let hole = this.#probe(words)
     this.#count--
-    // Backward-shift deletion: move later entries up unless they would precede their home, so no markers are needed.
+    // Backward-shift deletion: move each following entry into the hole, unless that puts it before its home bucket.
     for (let bucket = (hole + 1) % size; this.#buckets[bucket] !== 0; bucket = (bucket + 1) % size) {
       const home = this.#homeBucket(words, this.#buckets[bucket]! - 1)
       if ((bucket - home + size) % size < (bucket - hole + size) % size) continue
@@ -110,13 +109,14 @@ export class KeyTable {
     for (;;) {
       const occupant = this.#buckets[bucket]!
       if (occupant === 0) return bucket
-      const at = (occupant - 1) * KEY_WORDS
-      if (words[at] === a && words[at + 1] === b && words[at + 2] === c && words[at + 3] === d) return bucket
+      const offset = (occupant - 1) * KEY_WORDS
+      if (words[offset] === a && words[offset + 1] === b && words[offset + 2] === c && words[offset + 3] === d)
+        return bucket
       if (++bucket === size) bucket = 0
     }
   }
 
-  #put(slot: number, words: Uint32Array): void {
+  #insert(slot: number, words: Uint32Array): void {
     const size = this.#buckets.length
     let bucket = this.#homeBucket(words, slot)
     while (this.#buckets[bucket] !== 0) if (++bucket === size) bucket = 0
@@ -131,6 +131,6 @@ export class KeyTable {
   #grow(size: number, words: Uint32Array): void {
     const oldBuckets = this.#buckets
     this.#buckets = new Int32Array(Math.ceil(size))
-    for (const occupant of oldBuckets) if (occupant !== 0) this.#put(occupant - 1, words)
+    for (const occupant of oldBuckets) if (occupant !== 0) this.#insert(occupant - 1, words)
   }
 }

@@ -1,7 +1,9 @@
 /**
- * The in-memory index of all records of a store. Without reading a record, it answers whether a key exists, where it is
- * in the *feed* (the order of commits), when it is next due for expiry or purge, which sessions a subject has, and what
- * the version sums for digests are.
+ * The in-memory index of a store's records. Without reading a record, it answers:
+ * - Does the key exist, and where is it in the *feed* (the records in the order of their latest commits)?
+ * - Which record must be checked next for expiry or purge?
+ * - Which sessions does a *subject* (a user) have?
+ * - What is the sum of the version hashes in a range of keys? Regions compare these *digests* to find differences.
  */
 import type { SessionKey, SubjectHash } from '@sojourn/core/internal'
 import { Columns, type Origin, SLOT_BYTES, SUBJECT_AT } from './columns.js'
@@ -16,7 +18,7 @@ import { RANGE_BITS, type VersionSum, VersionSums } from './version-sums.js'
 const MIN_CAPACITY = 1_024
 /** Growing by less than doubling wastes less memory, and copying is cheap compared with filling the slots. */
 const GROWTH = 1.1
-/** The number of sessions in each chunk of a stored copy. */
+/** The number of slots in each chunk of {@link SessionIndex.dump}. */
 const SLOTS_PER_CHUNK = 4_096
 
 /** Each record has a *slot*, its position in a set of typed arrays. The index can be rebuilt from the records. */
@@ -49,11 +51,11 @@ export class SessionIndex {
     return { sessions: records - ended - expired, expired, tombstones: ended }
   }
 
+  /** The number of unreadable records. */
   get corrupt(): number {
     return this.#counts.corrupt
   }
 
-  /** The size of all arrays in bytes. */
   get bytes(): number {
     return this.#columns.bytes + this.#table.bytes + this.#order.bytes + this.#dueHeap.bytes + this.#subjects.bytes
   }
@@ -74,7 +76,7 @@ export class SessionIndex {
     return this.#find(key) >= 0
   }
 
-  /** Returns the sequence that a key's record must have, or undefined if there is no record. */
+  /** Returns the sequence of a record's latest commit, or undefined if there is no record. */
   sequenceOf(key: SessionKey): number | undefined {
     const slot = this.#find(key)
     return slot < 0 ? undefined : this.#columns.sequences[slot]!
@@ -85,7 +87,7 @@ export class SessionIndex {
     return slot >= 0 && (this.#columns.flags[slot]! & FLAG.corrupt) !== 0
   }
 
-  /** Returns true if the record was marked as no longer visible in any region. */
+  /** Returns true if the session is over in every region, so that the record only awaits its purge. */
   isDue(key: SessionKey): boolean {
     const slot = this.#find(key)
     return slot >= 0 && (this.#columns.flags[slot]! & FLAG.due) !== 0
@@ -137,7 +139,8 @@ export class SessionIndex {
         (change.isDue ? FLAG.due : 0) |
         (change.isCutoff ? FLAG.cutoff : 0),
     )
-    // Nearly every request extends the deadline, so a later due time is ignored until the earlier one has passed.
+    // Nearly every request extends the deadline. Keeping the earlier due time saves a heap update, and the check at
+    // that time schedules the next one.
     if (!(this.#dueHeap.timeOf(slot) <= change.dueAt)) this.#dueHeap.set(slot, change.dueAt)
     return isNew
   }
@@ -153,6 +156,7 @@ export class SessionIndex {
     return slot
   }
 
+  /** Sets a slot's flags, and adds the slot to the counts and digests. `#removeFromTotals` is the inverse. */
   #addToTotals(slot: number, flags: number): void {
     this.#columns.flags[slot] = flags
     this.#adjustCounts(flags, 1)
@@ -177,7 +181,6 @@ export class SessionIndex {
     if (flags & FLAG.corrupt) this.#counts.corrupt += delta
   }
 
-  /** Removes a purged record. */
   remove(key: SessionKey): void {
     const slot = this.#find(key)
     if (slot < 0) return
@@ -189,8 +192,8 @@ export class SessionIndex {
     this.#freeSlots.push(slot)
   }
 
-  #setFlags(slot: number, set: number, clear = 0): void {
-    const flags = (this.#columns.flags[slot]! | set) & ~clear
+  #setFlags(slot: number, flagsToSet: number, flagsToClear = 0): void {
+    const flags = (this.#columns.flags[slot]! | flagsToSet) & ~flagsToClear
     if (flags === this.#columns.flags[slot]) return
     this.#removeFromTotals(slot)
     this.#addToTotals(slot, flags)
@@ -207,7 +210,7 @@ export class SessionIndex {
     this.#dueHeap.set(slot, dueAt)
   }
 
-  /** Adds a record or commit that cannot be read. */
+  /** Adds a placeholder for a record that cannot be read. */
   putCorrupt(key: SessionKey, sequence: number, dueAt: number): void {
     const version = { high: 0, low: 0 }
     const noFlags = { isEnded: false, isExpired: false, isDue: false, isCutoff: false, subject: undefined }
@@ -224,7 +227,7 @@ export class SessionIndex {
       if ((this.#columns.flags[slot]! & flag) !== 0) yield this.#columns.keyAt(slot)
   }
 
-  /** Returns the keys of the records that store cutoffs. */
+  /** Returns the keys of the records that hold *cutoffs*, each of which ends a subject's earlier sessions. */
   cutoffKeys(): Iterable<SessionKey> {
     return this.#keysWithFlag(FLAG.cutoff)
   }
@@ -234,56 +237,51 @@ export class SessionIndex {
     return this.#subjects.slotsOf(subject).map((slot) => this.#columns.keyAt(slot))
   }
 
-  /** Removes all records. */
   clear(): void {
     for (const keys of this.keys()) for (const key of keys) this.remove(key)
   }
 
-  /** Marks a record as expired or due. Both can be reverted if the clock was set back. */
+  /** Sets a record's expiry flags. They can also be cleared, because the clock may have been set back. */
   setExpiryFlags(key: SessionKey, isExpired: boolean, isDue: boolean): void {
     const slot = this.#find(key)
     if (slot < 0) return
-    const set = (isExpired ? FLAG.expired : 0) | (isDue ? FLAG.due : 0)
-    this.#setFlags(slot, set, ~set & (FLAG.expired | FLAG.due))
+    const flags = (isExpired ? FLAG.expired : 0) | (isDue ? FLAG.due : 0)
+    this.#setFlags(slot, flags, ~flags & (FLAG.expired | FLAG.due))
   }
 
-  /** Sets the time of the next check. */
-  setDue(key: SessionKey, at: number): void {
+  /** Sets when the record must next be checked for expiry or purge. */
+  setDue(key: SessionKey, dueAt: number): void {
     const slot = this.#find(key)
-    if (slot >= 0) this.#dueHeap.set(slot, at)
+    if (slot >= 0) this.#dueHeap.set(slot, dueAt)
   }
 
-  /** The next due time, milliseconds since the epoch, or infinity. */
+  /** The time of the earliest check, milliseconds since the epoch, or infinity. */
   get nextDue(): number {
     return this.#dueHeap.earliest
   }
 
-  /** Returns the first key that is due by `now`. It is returned again until it is postponed or committed. */
+  /** Returns the key whose check is earliest, if that is due by `now`. It stays first until {@link setDue} moves it. */
   firstDue(now: number): SessionKey | undefined {
     return this.#dueHeap.earliest <= now ? this.#columns.keyAt(this.#dueHeap.top) : undefined
   }
 
-  /**
-   * Encodes the index for {@link load}: the origin feeds, then the sessions in feed order. The parts share one buffer.
-   */
+  /** Encodes the index in parts for {@link load}. A part is valid only until the next, because they share a buffer. */
   *dump(): Iterable<Uint8Array> {
     yield this.#columns.packFeeds()
     const chunk = new DataView(new ArrayBuffer(SLOTS_PER_CHUNK * SLOT_BYTES))
     for (let slot = this.#order.first; slot >= 0; ) {
-      let at = 0
-      for (; slot >= 0 && at < chunk.byteLength; at += SLOT_BYTES, slot = this.#order.after(slot)) {
-        this.#columns.pack(slot, this.#dueHeap.timeOf(slot), chunk, at)
-        chunk.setUint32(at + SUBJECT_AT, this.#subjects.wordAt(slot), true)
+      let offset = 0
+      for (; slot >= 0 && offset < chunk.byteLength; offset += SLOT_BYTES, slot = this.#order.after(slot)) {
+        this.#columns.pack(slot, this.#dueHeap.timeOf(slot), chunk, offset)
+        chunk.setUint32(offset + SUBJECT_AT, this.#subjects.wordAt(slot), true)
       }
-      yield new Uint8Array(chunk.buffer, 0, at)
+      yield new Uint8Array(chunk.buffer, 0, offset)
     }
   }
 
-  /**
-   * Allocates space for a {@link dump} with this many parts. Growing in steps would dominate the time of loading it.
-   */
+  /** Allocates space for a {@link dump} with this many parts, because growing in steps would make loading slow. */
   reserve(parts: number): void {
-    // The first part has no sessions, and the last one may have few.
+    // Count the full chunks only: the first part lists the origin feeds, and the last one may be nearly empty.
     const capacity = Math.ceil((parts - 2) * SLOTS_PER_CHUNK * GROWTH)
     if (capacity > this.#capacity) this.#grow(capacity)
     this.#table.reserve(capacity, this.#columns.words)
@@ -295,16 +293,16 @@ export class SessionIndex {
       this.#columns.unpackFeeds(Buffer.from(part.buffer, part.byteOffset, part.byteLength))
       return
     }
-    const from = new DataView(part.buffer, part.byteOffset, part.byteLength)
-    for (let at = 0; at < from.byteLength; at += SLOT_BYTES) {
+    const view = new DataView(part.buffer, part.byteOffset, part.byteLength)
+    for (let offset = 0; offset < view.byteLength; offset += SLOT_BYTES) {
       if (this.#firstUnusedSlot === this.#capacity) this.#grow(Math.ceil(this.#capacity * GROWTH))
       const slot = this.#firstUnusedSlot++
-      const { flags, dueAt } = this.#columns.unpack(slot, from, at)
+      const { flags, dueAt } = this.#columns.unpack(slot, view, offset)
       this.#table.add(slot, this.#columns.words)
       this.#order.append(slot)
       this.#addToTotals(slot, flags)
       this.#dueHeap.set(slot, dueAt)
-      this.#subjects.setWord(slot, from.getUint32(at + SUBJECT_AT, true))
+      this.#subjects.setWord(slot, view.getUint32(offset + SUBJECT_AT, true))
     }
   }
 
@@ -313,14 +311,14 @@ export class SessionIndex {
     const { sequences } = this.#columns
     const slots = new Int32Array(this.size)
     let isSorted = true
-    for (let at = 0, slot = this.#order.first; slot >= 0; at++, slot = this.#order.after(slot)) {
-      isSorted &&= at === 0 || sequences[slots[at - 1]!]! < sequences[slot]!
-      slots[at] = slot
+    for (let position = 0, slot = this.#order.first; slot >= 0; position++, slot = this.#order.after(slot)) {
+      isSorted &&= position === 0 || sequences[slots[position - 1]!]! < sequences[slot]!
+      slots[position] = slot
     }
     if (!isSorted) this.#order.rebuild(sortedBySequence(slots, sequences))
   }
 
-  /** Opens a cursor before the first session committed after a sequence. It takes time linear in the later sessions. */
+  /** Opens a cursor over the records committed after a sequence. It takes time linear in their number. */
   openFeed(after: number): FeedCursor {
     let slot = this.#order.last
     while (slot >= 0 && this.#columns.sequences[slot]! > after) slot = this.#order.before(slot)
@@ -355,42 +353,42 @@ export class SessionIndex {
     }
   }
 
-  /** The sum over all records that are not due. */
+  /** The sum of the version hashes of all records, except due and corrupt ones. */
   get sum(): VersionSum {
     return this.#sums.total
   }
 
-  /** The low halves of the sums of all ranges with the first {@link RANGE_BITS} bits. */
+  /** The low halves of the sums by *range*: the keys that share their first {@link RANGE_BITS} bits. */
   get rangeSums(): Uint32Array {
     return this.#sums.ranges
   }
 
-  /** Splits ranges of `parentBits` key bits into ranges of `bits` bits, and returns the low halves of their sums. */
+  /** Splits ranges (key prefixes of `parentBits` bits) into prefixes of `bits` bits. Returns the sums' low halves. */
   sumsBelow(ranges: readonly number[], parentBits: number, bits: number): Uint32Array {
-    const children = 2 ** (bits - parentBits)
-    const offsets = new Map(ranges.map((range, index) => [range, index * children]))
-    const sums = new Uint32Array(ranges.length * children)
+    const childCount = 2 ** (bits - parentBits)
+    const offsets = new Map(ranges.map((range, index) => [range, index * childCount]))
+    const sums = new Uint32Array(ranges.length * childCount)
     const { words, versions } = this.#columns
     for (let slot = 0; slot < this.#firstUnusedSlot; slot++) {
       const word = words[slot * KEY_WORDS]!
       const offset = offsets.get(word >>> (32 - parentBits))
       if (offset !== undefined && this.#isSummed(slot))
-        sums[offset + ((word >>> (32 - bits)) % children)]! += versions[2 * slot + 1]!
+        sums[offset + ((word >>> (32 - bits)) % childCount)]! += versions[2 * slot + 1]!
     }
     return sums
   }
 
-  /** Returns the versions of the records in the given ranges of `bits` key bits. */
+  /** Returns the version hashes of the records whose first `bits` key bits are one of `ranges`. */
   versionsIn(
     ranges: ReadonlySet<number>,
     bits: number,
   ): { readonly key: SessionKey; readonly high: number; readonly low: number }[] {
-    const out = []
+    const entries = []
     const { words, versions } = this.#columns
     for (let slot = 0; slot < this.#firstUnusedSlot; slot++)
       if (ranges.has(words[slot * KEY_WORDS]! >>> (32 - bits)) && this.#isSummed(slot))
-        out.push({ key: this.#columns.keyAt(slot), high: versions[2 * slot]!, low: versions[2 * slot + 1]! })
-    return out
+        entries.push({ key: this.#columns.keyAt(slot), high: versions[2 * slot]!, low: versions[2 * slot + 1]! })
+    return entries
   }
 
   #isSummed(slot: number): boolean {

@@ -1,6 +1,6 @@
 /**
- * Finds the sessions of a *subject* (a user) in the index. It is a chained hash table over slots in typed arrays, which
- * takes ten bytes per session, and no memory until the first subject appears.
+ * Finds the sessions of a *subject* (a user) in the index. It is a chained hash table in typed arrays, whose entries
+ * are *slots* (a record's position in those arrays). It takes ten bytes per slot, and none until a subject appears.
  */
 import type { SubjectHash } from '@sojourn/core/internal'
 
@@ -24,7 +24,6 @@ export class SubjectLists {
     return this.#words.byteLength + this.#heads.byteLength + this.#next.byteLength
   }
 
-  /** Sets the number of slots. Without subjects, no memory is used. */
   grow(capacity: number): void {
     this.#capacity = capacity
     if (this.#hasSubjects) this.#rebuild()
@@ -47,14 +46,14 @@ export class SubjectLists {
 
   #unlink(slot: number, word: number): void {
     const chain = word % this.#heads.length
-    const after = this.#next[slot]!
+    const nextLink = this.#next[slot]!
     if (this.#heads[chain] === slot + 1) {
-      this.#heads[chain] = after
+      this.#heads[chain] = nextLink
       return
     }
-    let before = this.#heads[chain]! - 1
-    while (this.#next[before] !== slot + 1) before = this.#next[before]! - 1
-    this.#next[before] = after
+    let previousSlot = this.#heads[chain]! - 1
+    while (this.#next[previousSlot] !== slot + 1) previousSlot = this.#next[previousSlot]! - 1
+    this.#next[previousSlot] = nextLink
   }
 
   /** @param subject undefined for a session without a subject */
@@ -75,7 +74,7 @@ export class SubjectLists {
     if (word !== 0) this.#link(slot, word)
   }
 
-  /** Returns the subject word of a slot, for a stored copy of the index. */
+  /** Returns the subject word of a slot, for the saved index. */
   wordAt(slot: number): number {
     return this.#hasSubjects ? this.#words[slot]! : 0
   }

@@ -1,22 +1,24 @@
 /**
- * Checkpoints. A write goes to the journal first; in the background, a checkpoint copies the latest state of each
- * changed record to the rows, and then drops that part of the journal. Until then, the changed records stay in memory.
+ * A write goes to the journal first. In the background, a *checkpoint* makes that part of the journal unnecessary:
+ * 1. Write the latest state of each *dirty* record (changed, and so far kept in memory) to its row, in batches.
+ * 2. Write the state row, which names the last journal entry that the rows cover.
+ * 3. Drop the journal through that entry.
  */
 import type { Clock, Journal, Limits, Rows, RowWrite, SessionKey, Timer } from '@sojourn/core/internal'
 import { isSojournError, SojournError, yieldToLoop } from '@sojourn/core/internal'
 import { encodeState, type StoreState } from '../opening/state.js'
 import { encodeRecordRow, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
-import type { Unverified } from '../records/unverified.js'
+import type { UnverifiedRecords } from '../records/unverified.js'
 import type { JournalCommit } from './entry.js'
 import type { JournalReaders } from './readers.js'
 import type { JournalWriter } from './writer.js'
 
-/** The longest time before changed records are written to the rows, however few there are. */
+/** The longest time that a record stays dirty, however few there are. */
 const MAX_AGE_MS = 300_000
 
 /**
- * After a crash, calls wait while the journal is replayed. So a checkpoint starts early, after `EARLY_BYTES` of
- * journal, if it is cheap: it must write at most `EARLY_SHARE` of those bytes.
+ * After a crash, calls wait while the journal is replayed. So a checkpoint starts early if it is cheap: the journal has
+ * grown by `EARLY_BYTES`, and the dirty records take at most `EARLY_SHARE` of that growth.
  */
 const EARLY_BYTES = 2 * 1024 * 1024
 const EARLY_SHARE = 0.25
@@ -25,8 +27,8 @@ const EARLY_SHARE = 0.25
 const MIN_RETRY_MS = 500
 const MAX_RETRY_MS = 10_000
 
-/** The memory that a row needs in addition to its record, in bytes. */
-const ROW_OVERHEAD = 256
+/** The memory that a dirty row needs in addition to its record. */
+const ROW_OVERHEAD_BYTES = 256
 
 export interface CheckpointOptions {
   readonly journal: Journal
@@ -35,7 +37,7 @@ export interface CheckpointOptions {
   readonly limits: Pick<Limits, 'checkpointBytes' | 'checkpointRows' | 'maxUncheckpointedBytes'>
   readonly writer: Pick<JournalWriter<JournalCommit>, 'head' | 'fenceError' | 'fence'>
   readonly readers: Pick<JournalReaders, 'isRetaining' | 'checkpointWrites' | 'drop'>
-  readonly unverified: Pick<Unverified, 'save'>
+  readonly unverified: Pick<UnverifiedRecords, 'save'>
   /** Returns the state to store once the rows contain everything through a journal entry. */
   readonly state: (checkpoint: number) => StoreState
   /** Returns further writes to store atomically with that state. */
@@ -49,21 +51,19 @@ interface DirtyRow {
   readonly bytes: number
 }
 
-/** Keeps the records that are in the journal but not yet in the rows, and runs the checkpoints. */
 export class Checkpoint {
   readonly #options: CheckpointOptions
   readonly #dirty = new Map<SessionKey, DirtyRow>()
-  #bytes = 0
+  #dirtyBytes = 0
   #running: Promise<void> | undefined
   #timer: Timer | undefined
   #retryMs = MIN_RETRY_MS
   #isBackingOff = false
   /** Callers that wait for {@link whenWritable}. */
   #blockedWriters: (() => void)[] = []
-  /** The last entry that a checkpoint has covered. Later ones are still needed. */
   #checkpointedThrough: number
-  /** The size of the journal without the entries after {@link #checkpointedThrough}. */
-  #journalBytes: number
+  /** The baseline for the journal's growth: its size without the entries that the next checkpoint will cover. */
+  #baselineBytes: number
   #isClosed = false
   readonly totals = { checkpoints: 0, rows: 0, failed: 0 }
 
@@ -71,12 +71,12 @@ export class Checkpoint {
   constructor(options: CheckpointOptions, through: number) {
     this.#options = options
     this.#checkpointedThrough = through
-    this.#journalBytes = options.journal.bytes
+    this.#baselineBytes = options.journal.bytes
   }
 
-  /** The size of the records that are not in the rows yet. */
+  /** The size of the dirty records. */
   get bytes(): number {
-    return this.#bytes
+    return this.#dirtyBytes
   }
 
   get count(): number {
@@ -92,7 +92,7 @@ export class Checkpoint {
     return this.#dirty.has(key)
   }
 
-  /** Returns the latest row of a key, if it is still waiting for a checkpoint. */
+  /** Returns the row of a dirty record. Undefined if the record is not dirty, or was purged. */
   row(key: SessionKey): RecordRow | undefined {
     return this.#dirty.get(key)?.row
   }
@@ -109,7 +109,7 @@ export class Checkpoint {
   }
 
   get #hasCapacity(): boolean {
-    return this.#bytes < this.#options.limits.maxUncheckpointedBytes
+    return this.#dirtyBytes < this.#options.limits.maxUncheckpointedBytes
   }
 
   /** Resolves when more changes fit, or after closing. Returns undefined if they fit now. */
@@ -118,30 +118,32 @@ export class Checkpoint {
     return new Promise((resolve) => this.#blockedWriters.push(resolve))
   }
 
-  #wakeBlocked(): void {
+  #wakeBlockedWriters(): void {
     if (this.#hasCapacity || this.#isClosed) for (const resolve of this.#blockedWriters.splice(0)) resolve()
   }
 
-  /** Queues a change that has reached the journal. */
+  /** Marks a record as dirty once the journal has its change. Without a row, the checkpoint deletes the record. */
   put(key: SessionKey, row: RecordRow | undefined): void {
-    this.#bytes -= this.#dirty.get(key)?.bytes ?? 0
-    const bytes = ROW_OVERHEAD + (row?.encoded.length ?? 0)
+    this.#dirtyBytes -= this.#dirty.get(key)?.bytes ?? 0
+    const bytes = ROW_OVERHEAD_BYTES + (row?.encoded.length ?? 0)
     this.#dirty.set(key, { row, bytes })
-    this.#bytes += bytes
+    this.#dirtyBytes += bytes
   }
 
-  /** Counts a recovered entry toward the next checkpoint. Otherwise, each crash would lengthen the next replay. */
+  /** Counts a replayed entry as growth of the journal. Otherwise, each crash would lengthen the next replay. */
   countReplayed(bytes: number): void {
-    this.#journalBytes -= bytes
+    this.#baselineBytes -= bytes
   }
 
   /** Starts a checkpoint if one is due. Called after each append. */
   poll(): void {
     const { journal, limits } = this.#options
     if (this.#running || this.#isBackingOff || this.#isClosed) return
-    const journalGrowth = journal.bytes - this.#journalBytes
-    const isCheap = journalGrowth >= EARLY_BYTES && this.#bytes <= journalGrowth * EARLY_SHARE
-    const isDue = isCheap || journalGrowth >= limits.checkpointBytes || this.#bytes * 4 >= limits.maxUncheckpointedBytes
+    const journalGrowth = journal.bytes - this.#baselineBytes
+    const isCheap = journalGrowth >= EARLY_BYTES && this.#dirtyBytes <= journalGrowth * EARLY_SHARE
+    // Start at a quarter of the limit for dirty records, so that writes can continue during the checkpoint.
+    const isDue =
+      isCheap || journalGrowth >= limits.checkpointBytes || this.#dirtyBytes * 4 >= limits.maxUncheckpointedBytes
     if (isDue) this.#start()
     else if (this.#timer === undefined) this.#startIn(MAX_AGE_MS)
   }
@@ -171,8 +173,8 @@ export class Checkpoint {
   #track(run: Promise<void>): void {
     this.#running = run.then(() => {
       this.#running = undefined
-      this.#wakeBlocked()
-      // The changes since then may already have reached the limit.
+      this.#wakeBlockedWriters()
+      // The changes made during this checkpoint may already call for the next one.
       if (this.#dirty.size > 0) this.poll()
     })
   }
@@ -197,9 +199,8 @@ export class Checkpoint {
   }
 
   /**
-   * Writes all changed records, and drops the journal up to this point.
-   * @throws STORE_FENCED if another owner has taken the store; it has then read the missing changes from the journal
-   * @throws STORE_FAILED, STORE_CORRUPT
+   * Writes all dirty records, and drops the journal up to this point.
+   * @throws STORE_FENCED if another owner has taken the store, and replayed the journal; STORE_FAILED, STORE_CORRUPT
    */
   async run(): Promise<void> {
     const { writer } = this.#options
@@ -215,10 +216,10 @@ export class Checkpoint {
   async #run(): Promise<void> {
     const { journal, rows: into, clock, writer, readers, state } = this.#options
     const through = writer.head
-    // Capture the state now, because the rows may lack later changes.
+    // Capture the state before writing, because a later one could claim changes that the rows lack.
     const capturedState = state(through)
     const extraWrites = this.#options.extraWrites?.(through) ?? []
-    this.#journalBytes = journal.bytes
+    this.#baselineBytes = journal.bytes
     const keys = [...this.#dirty.keys()]
     for (let start = 0, batchSize = 0; start < keys.length; start += batchSize) {
       batchSize = this.#rowsPerBatch
@@ -239,14 +240,14 @@ export class Checkpoint {
     await readers.drop(through)
     // Set this last, so that the next checkpoint retries a failed drop even if nothing has changed.
     this.#checkpointedThrough = through
-    this.#journalBytes = journal.bytes
+    this.#baselineBytes = journal.bytes
     this.totals.checkpoints++
   }
 
-  /** The batch size. It grows with the backlog, because a busy process gets to run a batch less often. */
+  /** Grows with the backlog, to 8 times `checkpointRows`, because a busy process gets to run a batch less often. */
   get #rowsPerBatch(): number {
     const { checkpointRows, maxUncheckpointedBytes } = this.#options.limits
-    return checkpointRows * (1 + Math.min(7, Math.floor((8 * this.#bytes) / maxUncheckpointedBytes)))
+    return checkpointRows * (1 + Math.min(7, Math.floor((8 * this.#dirtyBytes) / maxUncheckpointedBytes)))
   }
 
   async #writeBatch(keys: readonly SessionKey[]): Promise<void> {
@@ -261,26 +262,25 @@ export class Checkpoint {
     })
     // After a power failure, a row must not contain commits that the journal has lost.
     await journal.sync()
+    // Save the keys of corrupt records first, because this batch may overwrite the rows that show the corruption.
     const saving = unverified.save()
     if (saving) await saving
     await rows.write(writes, false)
     this.totals.rows += writes.length
     for (const [key, dirty] of dirtyRows) {
+      // A record that changed again during the write stays dirty.
       if (this.#dirty.get(key) !== dirty) continue
       this.#dirty.delete(key)
-      this.#bytes -= dirty.bytes
+      this.#dirtyBytes -= dirty.bytes
     }
-    this.#wakeBlocked()
+    this.#wakeBlockedWriters()
   }
 
-  /**
-   * Writes all remaining changes to the rows.
-   * @throws STORE_FAILED, STORE_CORRUPT; the changes are then still in the journal
-   */
+  /** Makes a last checkpoint. @throws STORE_FAILED, STORE_CORRUPT; the changes are then still in the journal */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#timer?.cancel()
-    this.#wakeBlocked()
+    this.#wakeBlockedWriters()
     await this.#running
     await this.run()
   }

@@ -1,6 +1,6 @@
 /**
  * Turns a *decision* (the pure result of a call on a record) into a *commit*: the next state of the record, its encoded
- * bytes, and the *item* that is journaled and sent to other regions.
+ * bytes, and its *item*. The item, a delta or the whole record, is journaled and sent to other regions.
  */
 import type { Decision, SessionKey, SessionRecord, Transition, View, WriteId } from '@sojourn/core/internal'
 import {
@@ -36,10 +36,7 @@ export interface Commit extends JournalCommit, PendingRecord {
   done: Promise<void> | undefined
 }
 
-/**
- * Creates the commit that removes a record.
- * @param sequence the sequence of the previous commit, because a purge has none of its own
- */
+/** Creates the commit that removes a record. A purge gets no sequence, so `sequence` is the previous commit's. */
 export const purgeCommit = (key: SessionKey, sequence: number): Commit => ({
   key,
   sequence,
@@ -60,9 +57,9 @@ export interface Committed {
   readonly decision: Decision
   /** The current record; undefined if there is none. */
   readonly entry: Entry | undefined
-  /** Its sequence in the feed; 0 without a record. */
+  /** The sequence of the record's latest commit; 0 without a record. */
   readonly sequence: number
-  /** Encoded size of the record. */
+  /** The size of the encoded record. */
   readonly bytes: number
   /** Resolves when {@link entry} is as durable as configured; undefined if it already is. */
   readonly done: Promise<void> | undefined
@@ -75,11 +72,11 @@ export interface TransactOptions {
   readonly origin?: Origin | undefined
   /** The item as a peer sent it. */
   readonly bytes?: Uint8Array | undefined
-  /** True for an item of a catch-up, which must not displace cached records. */
+  /** True for an item that a peer sends while this region catches up. It must not displace cached records. */
   readonly isCatchUp?: boolean
   /** Speeds up the cache lookup. A bookmark must always be used with the same key. */
   readonly bookmark?: RecordBookmark
-  /** Skips the overload check, because a commit that belongs with this one has passed it in the same tick. */
+  /** Skips the overload check, for the second of two commits that must be made together in one tick. */
   readonly isAdmitted?: boolean
   /** Stored with the commit, so that a retry is recognized. See `write-ids.ts`. */
   readonly writeId?: WriteId | undefined
@@ -87,7 +84,7 @@ export interface TransactOptions {
   readonly checkSize?: (bytes: number, next: SessionRecord, before: Reading, view: View | undefined) => void
 }
 
-/** Called with each commit before it is appended, to add notes to its entry. See `notes.ts`. */
+/** Called with each commit before it is appended, to add *notes* (events) to its journal entry. See `notes.ts`. */
 export type Annotator = (commit: Commit, before: Reading, options: TransactOptions) => void
 
 export interface NextState {
@@ -112,6 +109,7 @@ export const nextState = (
   const view = nextView(reading, decision, next)
   const entry = newEntry(compactRecordOf(next, encoded), sequence, encoded.length)
   entry.view = view
+  // Keep the result of the last id check, so that the next request need not hash the id again.
   if (reading.state === 'held' && hasSameIdentity(next, reading.record)) entry.verifiedId = reading.verifiedId
   return { entry, encoded, item: recordItem?.item }
 }
@@ -119,7 +117,7 @@ export const nextState = (
 const hasSameIdentity = (next: SessionRecord, before: SessionRecord): boolean =>
   next.kind === 'live' && before.kind === 'live' && next.identity === before.identity
 
-/** Derives the next view from the previous one if that is cheap. Otherwise, it is built on first use. */
+/** Derives the next *view* (the data that callers see) if that is cheap. Otherwise, it is built on first use. */
 const nextView = (reading: Reading, { sets }: Decision, next: SessionRecord): View | undefined => {
   if (reading.state !== 'held' || !reading.view || reading.record.kind !== 'live' || next.kind !== 'live')
     return undefined
@@ -128,12 +126,9 @@ const nextView = (reading: Reading, { sets }: Decision, next: SessionRecord): Vi
   return sets ? setInView(view, sets) : deriveView(view, record.document, next.document)
 }
 
-/**
- * Encodes the items of one store, once for all links. Items can share blocks of memory, because the journal's tail
- * drops them in order.
- */
+/** Encodes each item once for all links. Items share blocks of memory, because `JournalTail` drops them in order. */
 export class ItemEncoder {
-  readonly #out = new ByteWriter(BLOCK_BYTES)
+  readonly #writer = new ByteWriter(BLOCK_BYTES)
   readonly #isAccepted: (change: Uint8Array) => boolean
 
   constructor(limits: RecordLimits) {
@@ -141,8 +136,8 @@ export class ItemEncoder {
   }
 
   /**
-   * Returns the item to send: the one that was received, or the delta. It sends the whole record instead if that is
-   * shorter, or if receivers would refuse the delta.
+   * Returns the delta, as received if a peer sent it. Returns the whole record instead if that is shorter, or if peers
+   * would refuse the delta.
    */
   encode(
     key: SessionKey,
@@ -150,11 +145,11 @@ export class ItemEncoder {
     record: Uint8Array,
     received: Uint8Array | undefined,
   ): Uint8Array {
-    const out = this.#out
-    out.clear()
+    const writer = this.#writer
+    writer.clear()
     // Copy the received item, because it is a view that would keep its whole frame in memory.
-    if (received && item && !isRevived) return out.raw(received).take()
-    const isDelta = item && fitsReceiver(item, this.#isAccepted) && writeItem(out, item).length <= record.length
-    return (isDelta ? out : writeItem(out, { type: 'record', key, record })).take()
+    if (received && item && !isRevived) return writer.raw(received).take()
+    const isDelta = item && fitsReceiver(item, this.#isAccepted) && writeItem(writer, item).length <= record.length
+    return (isDelta ? writer : writeItem(writer, { type: 'record', key, record })).take()
   }
 }

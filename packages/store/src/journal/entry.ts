@@ -1,6 +1,8 @@
 /**
- * The format of journal entries (SPEC.md). An entry contains the commits of one tick of the event loop, and may also
- * record the start of a run, write ids, or the store's replication progress.
+ * Encodes and decodes journal entries (SPEC.md). An entry contains the commits of one tick of the event loop. It may
+ * also record the start of a run of the store, the ids of writes from other processes, and replication progress.
+ *
+ *     optional notes | format | parts, each tagged with a byte of `PART`
  */
 import type { SessionKey, WriteId } from '@sojourn/core/internal'
 import {
@@ -26,17 +28,17 @@ import {
 /** A commit in the journal. */
 export interface JournalCommit {
   readonly key: SessionKey
-  /** Its sequence in the feed; for a purge, which has none, that of the previous commit. */
+  /** Its number in the store's *feed*, which peers replicate. A purge has none, and repeats the previous commit's. */
   readonly sequence: number
   /** The sequence of the commit on which it builds; 0 if there was no readable record. Not stored for purges. */
   readonly base: number
-  /** The encoded item; undefined for a purge. */
+  /** The encoded *item*: a delta, or the whole record. Undefined for a purge. */
   readonly item: Uint8Array | undefined
   /** The peer's feed and sequence, if the record contains nothing but that peer's changes. */
   readonly origin: Origin | undefined
 }
 
-/** Extra data that the store's user attaches to an entry. See `notes.ts`. */
+/** Opaque bytes that are stored with an entry, such as the events of its commits. See `notes.ts`. */
 export interface Notes {
   /** When the entry was written, milliseconds since the epoch; 0 if unknown. */
   readonly time: number
@@ -50,15 +52,12 @@ const WITH_NOTES = 127
 
 const NO_NOTES: Notes = { time: 0, sequence: 0, bytes: new Uint8Array(0) }
 
-const readNotes = (from: ByteReader): Notes => {
-  from.skip(1)
-  return { time: from.f64(), sequence: from.uint(), bytes: from.bytes(from.left) }
+const readNotes = (reader: ByteReader): Notes => {
+  reader.skip(1)
+  return { time: reader.f64(), sequence: reader.uint(), bytes: reader.bytes(reader.left) }
 }
 
-/**
- * Returns the notes of an entry, or undefined if it has commits that were written without notes.
- * @throws STORE_CORRUPT
- */
+/** Returns an entry's notes. Undefined if it has commits without notes, so events are missing. @throws STORE_CORRUPT */
 export const decodeNotes = (bytes: Uint8Array): Notes | undefined => {
   if (bytes[0] === WITH_NOTES) return readNotes(new ByteReader(bytes, 'STORE_CORRUPT'))
   return decodeCommits(bytes)?.length === 0 ? NO_NOTES : undefined
@@ -83,22 +82,26 @@ const PART = { incarnation: 1, item: 2, itemOfPeer: 3, purge: 4, progress: 5 } a
 export const MAX_UNSETTLED_WRITES = 0xffff
 
 /**
- * Encodes a write id like a purge at sequence 0, which no record has. Versions without write ids then purge a key that
- * does not exist, and so can still take over the shard.
+ * Encodes a write id as a purge at sequence 0, with the id in place of the key. Versions without write ids then purge a
+ * key that does not exist, and so can still take over the shard.
  */
-const writeWriteId = (out: ByteWriter, { caller, number, settled }: WriteId): void => {
-  writeIdScratch.writeUIntBE(number, 0, NUMBER_BYTES)
-  writeIdScratch.writeUInt16BE(Math.min(number - settled, MAX_UNSETTLED_WRITES), NUMBER_BYTES)
-  out.u8(PART.purge).uint(0).hex(caller).raw(writeIdScratch)
+const writeWriteId = (output: ByteWriter, { caller, number, settled }: WriteId): void => {
+  writeIdScratch.writeUIntBE(number, 0, WRITE_NUMBER_BYTES)
+  writeIdScratch.writeUInt16BE(Math.min(number - settled, MAX_UNSETTLED_WRITES), WRITE_NUMBER_BYTES)
+  output.u8(PART.purge).uint(0).hex(caller).raw(writeIdScratch)
 }
 
 const decodeWriteId = (key: SessionKey): WriteId => {
   writeIdScratch.write(key.slice(2 * CALLER_BYTES), 'hex')
-  const number = writeIdScratch.readUIntBE(0, NUMBER_BYTES)
-  return { caller: key.slice(0, 2 * CALLER_BYTES), number, settled: number - writeIdScratch.readUInt16BE(NUMBER_BYTES) }
+  const number = writeIdScratch.readUIntBE(0, WRITE_NUMBER_BYTES)
+  return {
+    caller: key.slice(0, 2 * CALLER_BYTES),
+    number,
+    settled: number - writeIdScratch.readUInt16BE(WRITE_NUMBER_BYTES),
+  }
 }
 
-const NUMBER_BYTES = 6
+const WRITE_NUMBER_BYTES = 6
 const writeIdScratch = Buffer.alloc(KEY_BYTES - CALLER_BYTES)
 const writer = new ByteWriter(16 * 1024)
 
@@ -107,16 +110,17 @@ export const encodeEntry = (content: EntryContent, notes?: Notes): Uint8Array =>
   if (notes) writer.u8(WITH_NOTES).f64(notes.time).uint(notes.sequence).bytes(notes.bytes)
   writer.uint(format)
   if (incarnation) writeIncarnation(writer.u8(PART.incarnation), incarnation)
-  let feed: string | undefined
+  let previousFeed: string | undefined
   for (const { key, sequence, base, item, origin } of commits) {
+    // The base is stored as its distance from the sequence, which takes fewer bytes.
     const baseDistance = base === 0 ? 0 : sequence - base
     if (item === undefined) writer.u8(PART.purge).uint(Math.max(1, sequence)).hex(key)
     else if (origin) {
       // The commits of a tick mostly come from one or two peers, so a repeated feed is written only once.
       writer.u8(PART.itemOfPeer).uint(sequence).uint(baseDistance).uint(origin.sequence)
-      writer.u8(origin.feed === feed ? 0 : 1)
-      if (origin.feed !== feed) writer.hex(origin.feed)
-      feed = origin.feed
+      writer.u8(origin.feed === previousFeed ? 0 : 1)
+      if (origin.feed !== previousFeed) writer.hex(origin.feed)
+      previousFeed = origin.feed
       writer.bytes(item)
     } else writer.u8(PART.item).uint(sequence).uint(baseDistance).bytes(item)
   }
@@ -137,38 +141,38 @@ export const decodeCommits = (bytes: Uint8Array): readonly JournalCommit[] | und
 
 /** Decodes an entry. Its items share memory with `bytes`. @throws STORE_FORMAT, STORE_CORRUPT */
 export const decodeEntry = (bytes: Uint8Array): EntryContent => {
-  const from = new ByteReader(bytes, 'STORE_CORRUPT')
-  if (bytes[0] === WITH_NOTES) readNotes(from)
-  const format = checkFormat(from.uint(), 'the journal')
+  const reader = new ByteReader(bytes, 'STORE_CORRUPT')
+  if (bytes[0] === WITH_NOTES) readNotes(reader)
+  const format = checkFormat(reader.uint(), 'the journal')
   let incarnation: Incarnation | undefined
   let progress: StoreProgress | undefined
   const commits: JournalCommit[] = []
   let writeIds: WriteId[] | undefined
-  let feed: string | undefined
-  while (from.left > 0) {
-    const part = from.u8()
-    if (part === PART.incarnation) incarnation = readIncarnation(from)
-    else if (part === PART.progress) progress = readProgress(from)
+  let previousFeed: string | undefined
+  while (reader.left > 0) {
+    const part = reader.u8()
+    if (part === PART.incarnation) incarnation = readIncarnation(reader)
+    else if (part === PART.progress) progress = readProgress(reader)
     else if (part === PART.purge) {
-      const [sequence, key] = [from.uint(), from.hex(KEY_BYTES)]
+      const [sequence, key] = [reader.uint(), reader.hex(KEY_BYTES)]
       if (sequence > 0) commits.push({ sequence, key, base: 0, item: undefined, origin: undefined })
       else {
         writeIds ??= []
         writeIds.push(decodeWriteId(key))
       }
     } else if (part === PART.item || part === PART.itemOfPeer) {
-      const sequence = from.uint()
-      const baseDistance = from.uint(sequence)
+      const sequence = reader.uint()
+      const baseDistance = reader.uint(sequence)
       const base = baseDistance === 0 ? 0 : sequence - baseDistance
       let origin: Origin | undefined
       if (part === PART.itemOfPeer) {
-        const originSequence = from.uint()
-        if (from.u8() === 1) feed = from.hex(16)
-        origin = { feed: feed ?? from.fail('an item names no feed'), sequence: originSequence }
+        const originSequence = reader.uint()
+        if (reader.u8() === 1) previousFeed = reader.hex(16)
+        origin = { feed: previousFeed ?? reader.fail('an item names no feed'), sequence: originSequence }
       }
-      const item = from.bytes(from.left)
+      const item = reader.bytes(reader.left)
       commits.push({ key: keyOfItem(item), sequence, base, item, origin })
-    } else from.fail('an entry has an unknown part')
+    } else reader.fail('an entry has an unknown part')
   }
   return { format, incarnation, commits, writeIds, progress }
 }

@@ -1,19 +1,19 @@
 /**
- * *Notes* are opaque bytes that the store's user attaches to journal entries, atomically with the entry's commits. The
- * outbox stores its events in them. This file collects the notes of the next entry, and caches recent ones for readers.
+ * *Notes* are opaque bytes that are stored in a journal entry, atomically with its commits. The replica's outbox keeps
+ * its events in them. This file collects the notes of the next entry, and caches recent ones for readers.
  */
 import type { Clock, Journal } from '@sojourn/core/internal'
 import { ByteWriter } from '@sojourn/core/internal'
 import { decodeNotes, type JournalCommit, type Notes } from './entry.js'
 import { entriesBetween } from './readers.js'
 
-/** The memory that a cached entry needs in addition to its notes, in bytes. */
-const ENTRY_OVERHEAD = 256
+/** The memory that a cached entry needs in addition to its notes. */
+const ENTRY_OVERHEAD_BYTES = 256
 const SLAB_BYTES = 32 * 1024
 
 export interface NotedEntry {
   readonly number: number
-  /** Undefined if entries up to this one were dropped, are corrupt, or were written without an annotator. */
+  /** Undefined for a gap that ends at this entry: entries were dropped, are corrupt, or were written without notes. */
   readonly notes: Notes | undefined
 }
 
@@ -25,13 +25,13 @@ export interface JournalNotesOptions {
   readonly writer: () => { readonly head: number; write(): Promise<void> }
 }
 
-const memoryBytesOf = ({ notes }: NotedEntry): number => ENTRY_OVERHEAD + notes!.bytes.length
+const memoryBytesOf = ({ notes }: NotedEntry): number => ENTRY_OVERHEAD_BYTES + notes!.bytes.length
 
 export class JournalNotes<Annotator = unknown> {
   readonly #options: JournalNotesOptions
   /** Writes the notes of each commit to {@link out}. Without one, entries have no notes. */
   annotator: Annotator | undefined
-  /** The notes of the next entry. */
+  /** Collects the notes of the next entry. */
   readonly out = new ByteWriter()
   /** The latest entries, without gaps, so that readers that keep up never touch the storage. */
   readonly #recent: NotedEntry[] = []
@@ -74,7 +74,7 @@ export class JournalNotes<Annotator = unknown> {
     return this.out.moveTo(this.#slab, this.#slabOffset - length)
   }
 
-  /** @internal Called when the journal has an entry. */
+  /** @internal Caches the notes of an appended entry. An entry without notes is a gap, and so clears the cache. */
   onAppended(number: number, notes: Notes | undefined): void {
     if (notes) {
       const entry = { number, notes }

@@ -1,6 +1,6 @@
 /**
- * Named readers of the journal, such as event sinks. Each has a stored position, and checkpoints retain the entries
- * that it has not read yet, up to a size limit and across restarts.
+ * Named readers of the journal, such as event sinks. Like a consumer of a Kafka topic, each has a stored position.
+ * Checkpoints retain the entries that a reader has not read yet, up to a size limit and across restarts.
  */
 import type { Clock, Journal, JournalEntry, RowWrite } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, SojournError, sleep } from '@sojourn/core/internal'
@@ -19,9 +19,9 @@ const DROP_STEPS = 16
 const RELEASE_WAIT_MS = 1_000
 const RELEASE_POLL_MS = 50
 
-/** The next part of the journal. */
+/** One entry as a reader receives it, or a gap of several. */
 export interface JournalPart {
-  /** The last entry of the part. */
+  /** The number of the entry, or of the gap's last entry. */
   readonly through: number
   /** Undefined if the entries are corrupt, or were dropped because the reader lagged. */
   readonly commits: readonly JournalCommit[] | undefined
@@ -31,7 +31,7 @@ export interface JournalReader {
   readonly name: string
   /** The last entry that the reader has marked as done. */
   readonly through: number
-  /** The numbers that were last passed to {@link done}. They are stored with the position. */
+  /** Opaque numbers that the reader last passed to {@link done}. They are stored with the position. */
   readonly bookmark: readonly number[]
   /** Yields the entries after `through`, up to the current end of the journal. */
   read(): AsyncIterable<JournalPart>
@@ -41,18 +41,17 @@ export interface JournalReader {
   remove(): Promise<void>
 }
 
-/** The positions of readers, by their names. */
 export type ReaderPositions = ReadonlyMap<string, Pick<JournalReader, 'through' | 'bookmark'>>
 
 /** Returns the write that stores the positions. */
 export const positionsWrite = (positions: ReaderPositions): RowWrite => {
   if (positions.size === 0) return { type: 'del', key: READERS_KEY }
-  const out = new ByteWriter().u8(WITH_BOOKMARKS)
+  const output = new ByteWriter().u8(WITH_BOOKMARKS)
   for (const [name, { through, bookmark }] of positions) {
-    out.text(name).uint(through).uint(bookmark.length)
-    for (const number of bookmark) out.f64(number)
+    output.text(name).uint(through).uint(bookmark.length)
+    for (const number of bookmark) output.f64(number)
   }
-  return { type: 'put', key: READERS_KEY, value: withChecksum(READERS_KEY, out.finish()) }
+  return { type: 'put', key: READERS_KEY, value: withChecksum(READERS_KEY, output.finish()) }
 }
 
 interface ReaderPosition {
@@ -71,10 +70,7 @@ export interface JournalReadersOptions {
   readonly maxBytes: number
 }
 
-/**
- * Yields the entries after `after` and through `through`, in chunks. Each missing run is represented by one entry
- * without bytes.
- */
+/** Yields the entries after `after` and through `through`, in chunks. One entry without bytes stands for each gap. */
 export const entriesBetween = async function* (
   journal: Journal,
   after: number,
@@ -108,12 +104,12 @@ export class JournalReaders {
     this.#options = options
     const body = row && verifyChecksum(READERS_KEY, row)
     this.#arePositionsLost = row !== undefined && body === undefined
-    const from = new ByteReader(body ?? new Uint8Array(0), 'STORE_CORRUPT')
+    const input = new ByteReader(body ?? new Uint8Array(0), 'STORE_CORRUPT')
     const hasBookmarks = body?.[0] === WITH_BOOKMARKS
-    if (hasBookmarks) from.skip(1)
-    while (from.left > 0) {
-      const [name, through] = [from.text(MAX_NAME_BYTES), from.uint()]
-      const bookmark = Array.from({ length: hasBookmarks ? from.uint(from.left) : 0 }, () => from.f64())
+    if (hasBookmarks) input.skip(1)
+    while (input.left > 0) {
+      const [name, through] = [input.text(MAX_NAME_BYTES), input.uint()]
+      const bookmark = Array.from({ length: hasBookmarks ? input.uint(input.left) : 0 }, () => input.f64())
       this.#positions.set(name, { through, bookmark, isFollowed: false })
     }
   }
@@ -126,9 +122,9 @@ export class JournalReaders {
   static async open(options: JournalReadersOptions): Promise<JournalReaders> {
     const { journal, rows } = options.storage
     const readers = new JournalReaders(options, await rows.get(READERS_KEY))
-    const ahead = [...readers.#positions.values()].filter(({ through }) => through > journal.head)
-    for (const reader of ahead) reader.through = journal.head
-    if (ahead.length > 0) await rows.write(readers.checkpointWrites(), true)
+    const readersAhead = [...readers.#positions.values()].filter(({ through }) => through > journal.head)
+    for (const reader of readersAhead) reader.through = journal.head
+    if (readersAhead.length > 0) await rows.write(readers.checkpointWrites(), true)
     return readers
   }
 
@@ -173,11 +169,11 @@ export class JournalReaders {
     }
   }
 
-  /** Frees slots for these names if necessary, by removing the other readers that are furthest behind. */
+  /** Makes room for these names within the limit of readers, by removing the unlisted ones that lag the most. */
   forgetAbsent(names: readonly string[]): void {
-    const absent = [...this.#positions].filter(([name]) => !names.includes(name))
-    absent.sort(([, a], [, b]) => b.through - a.through)
-    for (const [name] of absent.slice(MAX_READERS - names.length)) this.#positions.delete(name)
+    const unlisted = [...this.#positions].filter(([name]) => !names.includes(name))
+    unlisted.sort(([, a], [, b]) => b.through - a.through)
+    for (const [name] of unlisted.slice(MAX_READERS - names.length)) this.#positions.delete(name)
   }
 
   async *#read(after: number): AsyncIterable<JournalPart> {
@@ -190,7 +186,6 @@ export class JournalReaders {
     return this.#positions
   }
 
-  /** Returns the writes that store the positions. */
   checkpointWrites(): RowWrite[] {
     return this.#positions.size === 0 ? [] : [positionsWrite(this.#positions)]
   }
@@ -212,22 +207,23 @@ export class JournalReaders {
    */
   async drop(through: number): Promise<void> {
     const { storage, maxBytes } = this.#options
-    for (let steps = DROP_STEPS; ; steps = Math.max(1, steps - 1)) {
-      const [slowest = through, ...others] = this.#positionsBehind(through)
+    for (let stepsLeft = DROP_STEPS; ; stepsLeft = Math.max(1, stepsLeft - 1)) {
+      const [slowest = through, ...otherPositions] = this.#positionsBehind(through)
       await storage.journal.drop(slowest)
       this.#isRetaining = slowest < through
       if (!this.#isRetaining || storage.journal.bytes <= maxBytes) return
-      const next = others.find((other) => other > slowest) ?? through
+      // Still too large: give up the next step of the slowest reader's backlog, but do not pass the next reader.
+      const nextSlowest = otherPositions.find((position) => position > slowest) ?? through
       this.#releasedThrough = Math.max(
         this.#releasedThrough,
-        Math.min(next, slowest + Math.ceil((through - slowest) / steps)),
+        Math.min(nextSlowest, slowest + Math.ceil((through - slowest) / stepsLeft)),
       )
     }
   }
 
   /**
-   * Returns the positions of the readers that are behind `through`, lowest first. A reader that nobody follows stops
-   * retaining entries once it has missed some.
+   * Returns the positions of the readers that are behind `through`, lowest first. A stored reader that this process
+   * does not follow is left out once it has missed entries.
    */
   #positionsBehind(through: number): number[] {
     return [...this.#positions.values()]

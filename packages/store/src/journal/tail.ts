@@ -1,7 +1,4 @@
-/**
- * Keeps the latest commits in memory, so that links to peers that have caught up can send them without reading the
- * disk.
- */
+/** Keeps the latest commits in memory, so that links can send them to up-to-date peers without reading the disk. */
 import type { Limits, SessionKey } from '@sojourn/core/internal'
 import type { Origin } from '../index/session-index.js'
 
@@ -9,7 +6,7 @@ import type { Origin } from '../index/session-index.js'
 export interface TailCommit {
   readonly sequence: number
   readonly key: SessionKey
-  /** The encoded item. */
+  /** The encoded delta or record. */
   readonly item: Uint8Array
   readonly origin: Origin | undefined
   /** The monotonic time of the commit, milliseconds. */
@@ -21,7 +18,7 @@ type TailLimits = Pick<Limits, 'maxRecentCommits' | 'maxRecentBytes'>
 /** A bounded queue of commits. A link that lags further behind sends whole records from the store instead. */
 export class JournalTail {
   readonly #limits: TailLimits
-  /** In feed order. The first `#start` are already evicted, and are sliced off once they are half of the array. */
+  /** Oldest first. The first `#start` are already evicted, and are sliced off once they are half of the array. */
   #commits: TailCommit[] = []
   #start = 0
   #bytes = 0

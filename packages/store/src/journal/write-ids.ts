@@ -1,9 +1,9 @@
 /**
- * Makes writes from other processes idempotent: it remembers the ids of those that were applied, so that a retry is not
- * applied again, even by the next owner of the shard.
+ * Makes writes from other processes idempotent. It remembers the ids (calling process and number) of applied writes, so
+ * that a retry is not applied again, even by the next owner of the shard.
  *
- * An id is in the journal entry of its commit, and each checkpoint copies the ids to one row. Callers report which
- * writes they will never retry (`settled`), so only a few ids are kept for each caller.
+ * An id is in the journal entry of its commit, and each checkpoint copies the ids to one row. With each write, the
+ * caller reports the number below which it will never retry (`settled`), so only a few ids are kept for each caller.
  */
 import type { Clock, RowWrite, WriteId } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, CALLER_BYTES, SojournError } from '@sojourn/core/internal'
@@ -12,7 +12,7 @@ import { MAX_UNSETTLED_WRITES } from './entry.js'
 
 /** Beyond this many callers, the one that has not written for the longest time is evicted. */
 const MAX_CALLERS = 1_024
-/** How long a caller may still retry a write whose id was lost. */
+/** After ids may have been lost, retries with an unknown id fail for this long. By then, callers have given up. */
 const INCOMPLETE_MS = 60_000
 
 interface CallerWrites {
@@ -54,10 +54,7 @@ export class WriteIds {
     this.#incompleteUntil = this.#clock.monotonic() + INCOMPLETE_MS
   }
 
-  /**
-   * Records an applied write.
-   * @param isJournaled false while the journal may still refuse the write
-   */
+  /** Records an applied write, and forgets settled ones. `isJournaled` is false while the journal may refuse it. */
   add({ caller, number, settled }: WriteId, isJournaled: boolean): void {
     const writes = this.#writesOf(caller)
     writes.settledBelow = Math.max(writes.settledBelow, settled, number - MAX_UNSETTLED_WRITES)
@@ -74,6 +71,7 @@ export class WriteIds {
     if (applied?.get(number) === false) applied.delete(number)
   }
 
+  /** Returns a caller's writes, and marks the caller as the most recently active. */
   #writesOf(caller: string): CallerWrites {
     const writes = this.#callers.get(caller) ?? { settledBelow: 0, applied: new Map() }
     if (caller === this.#lastCaller) return writes
@@ -84,18 +82,15 @@ export class WriteIds {
     return writes
   }
 
-  /**
-   * Returns the write that stores the journaled ids.
-   * @param checkpoint the last journal entry that they cover
-   */
+  /** Returns the row write that stores the journaled ids, as of the journal entry `checkpoint`. */
   checkpointWrite(checkpoint: number): RowWrite {
-    const out = new ByteWriter().uint(checkpoint).u8(this.#isIncomplete ? 1 : 0)
+    const writer = new ByteWriter().uint(checkpoint).u8(this.#isIncomplete ? 1 : 0)
     for (const [caller, { settledBelow, applied }] of this.#callers) {
       const numbers = [...applied].filter(([, isJournaled]) => isJournaled)
-      out.hex(caller).uint(settledBelow).uint(numbers.length)
-      for (const [number] of numbers) out.uint(number)
+      writer.hex(caller).uint(settledBelow).uint(numbers.length)
+      for (const [number] of numbers) writer.uint(number)
     }
-    return { type: 'put', key: WRITE_IDS_KEY, value: withChecksum(WRITE_IDS_KEY, out.finish()) }
+    return { type: 'put', key: WRITE_IDS_KEY, value: withChecksum(WRITE_IDS_KEY, writer.finish()) }
   }
 
   /** Reads the row of {@link checkpointWrite}. @param checkpoint the entry after which the journal is replayed */
@@ -105,14 +100,14 @@ export class WriteIds {
       if (checkpoint > 0) this.markIncomplete()
       return
     }
-    const from = new ByteReader(body, 'STORE_CORRUPT')
-    const [savedCheckpoint, wasIncomplete] = [from.uint(), from.flag()]
+    const reader = new ByteReader(body, 'STORE_CORRUPT')
+    const [savedCheckpoint, wasIncomplete] = [reader.uint(), reader.flag()]
     if (wasIncomplete || savedCheckpoint !== checkpoint) this.markIncomplete()
     // Ignore ids from beyond the checkpoint: the journal has lost its tail, and may lack those writes too.
-    while (from.left > 0 && savedCheckpoint <= checkpoint) {
-      const writes = this.#writesOf(from.hex(CALLER_BYTES))
-      writes.settledBelow = from.uint()
-      for (let count = from.uint(from.left); count > 0; count--) writes.applied.set(from.uint(), true)
+    while (reader.left > 0 && savedCheckpoint <= checkpoint) {
+      const writes = this.#writesOf(reader.hex(CALLER_BYTES))
+      writes.settledBelow = reader.uint()
+      for (let count = reader.uint(reader.left); count > 0; count--) writes.applied.set(reader.uint(), true)
     }
   }
 }

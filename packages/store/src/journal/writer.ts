@@ -1,6 +1,7 @@
 /**
  * Group commit for the journal: it collects the commits of one tick of the event loop, appends them as one entry, and
- * syncs according to the `fsync` option.
+ * syncs according to the `fsync` option. Once a second, it also journals the store's *progress*: how much of other
+ * regions' writes it has, and up to which time it has reported expiries.
  */
 import type { Clock, Journal, Timer, WriteId } from '@sojourn/core/internal'
 import { isSojournError, SojournError } from '@sojourn/core/internal'
@@ -27,7 +28,6 @@ export interface JournalWriterOptions<C> {
   readonly maxPending: number
   /** The size limit of the pending items. */
   readonly maxPendingBytes: number
-  /** Returns the store's replication and expiry progress, which is journaled once a second. */
   readonly progress: () => StoreProgress
   /** Called before the commits resolve, when they are as durable as `fsync` requires. */
   readonly onAppended: (commits: readonly C[]) => void
@@ -53,9 +53,9 @@ interface Batch<C> {
 const newBatch = <C>(): Batch<C> => {
   let resolve!: () => void
   let reject!: (error: unknown) => void
-  const done = new Promise<void>((yes, no) => {
-    resolve = yes
-    reject = no
+  const done = new Promise<void>((resolveDone, rejectDone) => {
+    resolve = resolveDone
+    reject = rejectDone
   })
   // Callers receive the error. If all have given up, it must not end the process.
   done.catch(() => {})
@@ -69,18 +69,18 @@ const notWrittenError = (cause: SojournError): SojournError =>
 /** Appends one entry at a time. Commits that arrive meanwhile form the next one. */
 export class JournalWriter<C extends JournalCommit> {
   readonly #options: JournalWriterOptions<C>
-  /** The batch that is being collected. */
   #nextBatch: Batch<C> | undefined
-  #running: Promise<void> | undefined
+  #runningAppend: Promise<void> | undefined
   #isFlushScheduled = false
-  #pending = 0
+  #pendingCount = 0
   #pendingBytes = 0
   /** The last entry in the journal. */
   #head: number
   /** True if the last entries are not synced yet. */
   #isUnsynced = false
+  /** True if the next entry must include the progress. The timer sets it if there is new progress. */
   #isProgressDue = false
-  #hasProgressed = false
+  #hasNewProgress = false
   #timer: Timer | undefined
   #fenceError: SojournError | undefined
   #isRemote = false
@@ -92,7 +92,7 @@ export class JournalWriter<C extends JournalCommit> {
 
   /** The number of commits that are not in the journal yet. */
   get pending(): number {
-    return this.#pending
+    return this.#pendingCount
   }
 
   /** The last appended entry. */
@@ -120,7 +120,7 @@ export class JournalWriter<C extends JournalCommit> {
   admit(): void {
     if (this.#fenceError) throw this.#fenceError
     const { maxPending, maxPendingBytes } = this.#options
-    if (this.#pending >= maxPending)
+    if (this.#pendingCount >= maxPending)
       throw new SojournError('OVERLOADED', `${maxPending} commits wait for the disk (limits.maxPendingCommits)`, {
         limit: maxPending,
       })
@@ -150,7 +150,7 @@ export class JournalWriter<C extends JournalCommit> {
    * but not synced.
    */
   add(commit: C): Promise<void> {
-    this.#pending++
+    this.#pendingCount++
     this.#pendingBytes += commit.item?.length ?? 0
     const done = this.write()
     this.#nextBatch!.commits.push(commit)
@@ -164,7 +164,7 @@ export class JournalWriter<C extends JournalCommit> {
     return this.#nextBatch.done
   }
 
-  /** Adds a write id to this tick's entry, even if the write changed nothing, because a retry might. */
+  /** Adds a write id to this tick's entry. Even a write that changed nothing needs it, because its retry might. */
   addWriteId(id: WriteId): void {
     this.write()
     this.#nextBatch!.writeIds.push(id)
@@ -173,11 +173,11 @@ export class JournalWriter<C extends JournalCommit> {
 
   /** Schedules a progress entry within a second. */
   scheduleProgressEntry(): void {
-    this.#hasProgressed = true
+    this.#hasNewProgress = true
   }
 
   #flushSoon(): void {
-    if (this.#isFlushScheduled || this.#running) return
+    if (this.#isFlushScheduled || this.#runningAppend) return
     this.#isFlushScheduled = true
     this.#options.clock.soon(() => {
       this.#isFlushScheduled = false
@@ -186,7 +186,7 @@ export class JournalWriter<C extends JournalCommit> {
   }
 
   #flush(): void {
-    if (this.#running) return
+    if (this.#runningAppend) return
     const batch = this.#nextBatch ?? (this.#isProgressDue ? newBatch<C>() : undefined)
     if (batch === undefined) return
     this.#nextBatch = undefined
@@ -199,8 +199,9 @@ export class JournalWriter<C extends JournalCommit> {
       const format = this.#options.format.current
       const entry = encodeEntry({ format, incarnation: undefined, commits, writeIds, progress }, batch.notes)
       const appending = journal.append(this.#head, entry)
+      // A local disk appends synchronously, so the batch is complete unless it must be synced first.
       if (appending === undefined && fsync !== 'always') this.#completeBatch(batch)
-      else this.#running = this.#awaitAppend(batch, appending)
+      else this.#runningAppend = this.#awaitAppend(batch, appending)
     } catch (error) {
       this.#fail(batch, error)
     }
@@ -213,7 +214,7 @@ export class JournalWriter<C extends JournalCommit> {
     } catch (error) {
       this.#fail(batch, error)
     }
-    this.#running = undefined
+    this.#runningAppend = undefined
     this.#flush()
   }
 
@@ -232,7 +233,7 @@ export class JournalWriter<C extends JournalCommit> {
   #completeBatch(batch: Batch<C>, syncError?: SojournError): void {
     this.#head++
     this.#isUnsynced = this.#options.fsync === 'everysec'
-    this.#pending -= batch.commits.length
+    this.#pendingCount -= batch.commits.length
     for (const { item } of batch.commits) this.#pendingBytes -= item?.length ?? 0
     for (const id of batch.writeIds) this.#options.writeIds.add(id, true)
     this.#options.notes.onAppended(this.#head, batch.notes)
@@ -244,18 +245,18 @@ export class JournalWriter<C extends JournalCommit> {
   }
 
   /**
-   * Fails a batch, and the next one, whose commits may build on it. The head is not advanced. If the engine did keep
-   * the entry after all, the next append reveals that by being refused.
+   * Fails a batch, and the next one, whose commits may build on it. The head is not advanced, so if the engine has
+   * stored the entry after all, it refuses the next append with STORE_FENCED.
    */
   #fail(batch: Batch<C>, error: unknown): void {
     const followingBatch = this.#nextBatch
     this.#nextBatch = undefined
     // Retry the progress entry only at the next interval, because a broken journal would refuse it in a loop.
-    this.#hasProgressed ||= this.#isProgressDue || batch.progress !== undefined
+    this.#hasNewProgress ||= this.#isProgressDue || batch.progress !== undefined
     this.#isProgressDue = false
     this.#options.notes.out.clear()
     for (const id of [...batch.writeIds, ...(followingBatch?.writeIds ?? [])]) this.#options.writeIds.removeRefused(id)
-    this.#pending = 0
+    this.#pendingCount = 0
     this.#pendingBytes = 0
     if (isSojournError(error, 'STORE_FENCED')) this.fence(error)
     this.#options.onRefused([...batch.commits, ...(followingBatch?.commits ?? [])], error)
@@ -266,7 +267,7 @@ export class JournalWriter<C extends JournalCommit> {
   /** Resolves when all commits are in the journal or have failed. */
   async idle(): Promise<void> {
     for (;;) {
-      if (this.#running) await this.#running
+      if (this.#runningAppend) await this.#runningAppend
       else if (this.#nextBatch) await this.#nextBatch.done.catch(() => {})
       else return
     }
@@ -282,8 +283,8 @@ export class JournalWriter<C extends JournalCommit> {
   }
 
   #writeProgress(): void {
-    if (!this.#hasProgressed || this.#fenceError) return
-    this.#hasProgressed = false
+    if (!this.#hasNewProgress || this.#fenceError) return
+    this.#hasNewProgress = false
     this.#isProgressDue = true
     this.#flush()
   }

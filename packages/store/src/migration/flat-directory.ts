@@ -1,6 +1,8 @@
 /**
- * Converts a directory of version 0.1.0 when it is first opened. That version kept its LevelDB files at the top level,
- * and its documents as *flat* maps.
+ * Converts a directory of version 0.1.0 when it is first opened. That version kept its LevelDB files at the top level.
+ * 1. Write the converted rows to a draft folder, and sync them.
+ * 2. Rename LevelDB's file `CURRENT`. This is the commit point: a crash before it restarts the conversion.
+ * 3. Rename the draft folder to `rows`, and delete the old files. After a crash, the next opening completes this.
  */
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,15 +10,14 @@ import { type Row, SojournError } from '@sojourn/core/internal'
 import { makePrivateDirectory } from '../directory/private-directory.js'
 import { syncDirectory } from '../directory/small-files.js'
 import { LevelRows } from '../engines/level-rows.js'
-import { type MigrationProgress, migratedRows } from './flat-rows.js'
+import { type MigrationProgress, migrateRows } from './flat-rows.js'
 
-/** LevelDB's main file. Renaming it, once the converted rows are on disk, is the commit point of the conversion. */
+/** LevelDB's main file, without which the old database cannot be opened. */
 const CURRENT = 'CURRENT'
 const CONVERTED_MARKER = 'CURRENT.converted'
 const DRAFT_FOLDER = 'rows.converting'
 const OLD_FILE = /^(CURRENT\.converted|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(ldb|sst|log|dbtmp))$/
 
-/** The progress of a conversion. */
 export interface Migration extends MigrationProgress {
   readonly directory: string
   /** `done` means that the old files have been deleted. */
@@ -24,8 +25,7 @@ export interface Migration extends MigrationProgress {
 }
 
 /**
- * Converts the files of version 0.1.0, if there are any. They are kept until the new ones are on the disk. After a
- * crash, the next opening starts again, or deletes the remaining old files.
+ * Converts the files of version 0.1.0, if there are any.
  * @param directory the store's directory, locked by this process
  * @throws STORE_LOCKED if version 0.1.0 has it open; STORE_FORMAT, STORE_CORRUPT, STORE_FAILED
  */
@@ -54,8 +54,8 @@ export const migrateDirectory = async (directory: string, report: (migration: Mi
   if (!existsSync(pathOf(CONVERTED_MARKER))) return
   if (existsSync(pathOf(DRAFT_FOLDER))) renameSync(pathOf(DRAFT_FOLDER), pathOf('rows'))
   syncDirectory(directory)
-  const old = readdirSync(directory).filter((name) => OLD_FILE.test(name) && name !== CONVERTED_MARKER)
-  for (const name of [...old, CONVERTED_MARKER]) rmSync(pathOf(name), { force: true })
+  const oldFiles = readdirSync(directory).filter((name) => OLD_FILE.test(name) && name !== CONVERTED_MARKER)
+  for (const name of [...oldFiles, CONVERTED_MARKER]) rmSync(pathOf(name), { force: true })
   report({ ...latestProgress, directory, state: 'done' })
 }
 
@@ -69,28 +69,28 @@ export const warnOfMigration = ({ directory, state, records, corrupt }: Migratio
 }
 
 const convert = async (from: string, to: string, report: (progress: MigrationProgress) => void): Promise<void> => {
-  const old = await LevelRows.open(from)
+  const oldRows = await LevelRows.open(from)
   try {
     makePrivateDirectory(to)
-    const rows = await LevelRows.open(to)
+    const newRows = await LevelRows.open(to)
     try {
       let heldBackRows: readonly Row[] = []
       const write = (sync: boolean) =>
-        rows.write(
+        newRows.write(
           heldBackRows.map(([key, value]) => ({ type: 'put', key, value })),
           sync,
         )
-      for await (const chunk of migratedRows(old.scan(), report)) {
+      for await (const chunk of migrateRows(oldRows.scan(), report)) {
         await write(false)
         heldBackRows = chunk
       }
       // The last write is synced, which includes all earlier ones.
       await write(true)
     } finally {
-      await rows.close()
+      await newRows.close()
     }
   } finally {
-    await old.close()
+    await oldRows.close()
   }
 }
 

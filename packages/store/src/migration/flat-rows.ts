@@ -1,6 +1,4 @@
-/**
- * Converts the rows of version 0.1.0 (format 1) to the current format, whether they come from a directory or a backup.
- */
+/** Converts the rows of version 0.1.0 (the *flat* format 1) to the current format, from a directory or a backup. */
 import type { Row, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import {
   ByteReader,
@@ -22,19 +20,16 @@ import { nestedDocument } from './flat-document.js'
 const FLAT_FORMAT = 1
 const FLAT_STATE_KEY: Uint8Array = Buffer.from('mstate')
 
-/**
- * Format 1 had rows for the feed (`f` and a number) and for expiry times (`x`, a time and a key), which the index
- * replaces.
- */
+/** Format 1 indexed records by sequence (`f` and a number) and by expiry (`x`, a time and a key). Both are dropped. */
 const isFeedRow = (key: Uint8Array): boolean => key[0] === 0x66 && key.length === 9
 const isExpiryRow = (key: Uint8Array): boolean => key[0] === 0x78 && key.length === 9 + KEY_BYTES
 const isStateRow = (key: Uint8Array): boolean => Buffer.compare(key, FLAT_STATE_KEY) === 0
 
 /** The progress of a conversion. */
 export interface MigrationProgress {
-  /** Converted records: sessions and tombstones. */
+  /** The number of converted records: sessions and tombstones. */
   readonly records: number
-  /** The total number, or 0 if unknown. */
+  /** The total number of records, or 0 if unknown. */
   readonly of: number
   /** Records that were already corrupt. Peers supply them, if there are any. */
   readonly corrupt: number
@@ -50,7 +45,7 @@ export const isFlatCopy = ([first]: readonly Row[]): boolean =>
  * @param report called after each chunk with records
  * @throws STORE_FORMAT
  */
-export const migratedRows = async function* (
+export const migrateRows = async function* (
   rows: AsyncIterable<readonly Row[]>,
   report: (progress: MigrationProgress) => void = () => {},
 ): AsyncGenerator<readonly Row[]> {
@@ -59,10 +54,11 @@ export const migratedRows = async function* (
   for await (const chunk of rows) {
     const migrated: Row[] = []
     for (const [rowKey, value] of chunk) {
+      // Each record has one feed row, and those come first, so they give the total.
       if (isFeedRow(rowKey)) progress.of++
       else if (isStateRow(rowKey)) state = new Uint8Array(value)
       else if (isRecordRow(rowKey)) {
-        const { sequence, row } = migratedRow(rowKey, value)
+        const { sequence, row } = migrateRecordRow(rowKey, value)
         head = Math.max(head, sequence)
         migrated.push([new Uint8Array(rowKey), row ?? CORRUPT_ROW])
         progress.records++
@@ -73,7 +69,7 @@ export const migratedRows = async function* (
     yield migrated
     report(progress)
   }
-  if (state) yield [[STATE_KEY, migratedState(state, head)]]
+  if (state) yield [[STATE_KEY, migrateStateRow(state, head)]]
 }
 
 /** No valid row is empty, so the record counts as corrupt and is requested from the peers. */
@@ -82,14 +78,14 @@ const CORRUPT_ROW = new Uint8Array(0)
 /** The error codes that indicate a corrupt record. */
 const CORRUPTION_CODES: readonly ErrorCode[] = ['STORE_CORRUPT', 'RECORD_INVALID']
 
-const migratedRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: number; row?: Uint8Array } => {
+const migrateRecordRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: number; row?: Uint8Array } => {
   const body = verifyChecksum(rowKey, value)
   if (body === undefined) return { sequence: 0 }
   try {
-    const from = new ByteReader(body, 'STORE_CORRUPT')
-    const sequence = from.uint()
+    const reader = new ByteReader(body, 'STORE_CORRUPT')
+    const sequence = reader.uint()
     const key: SessionKey = keyOfRecordRow(rowKey)
-    const record = readFlatRecord(from)
+    const record = readFlatRecord(reader)
     const encoded = encodeRecord(record)
     // Verify that the record can be read back while the old files still exist.
     decodeRecord(encoded, NO_RECORD_LIMITS)
@@ -101,24 +97,21 @@ const migratedRow = (rowKey: Uint8Array, value: Uint8Array): { sequence: number;
 }
 
 /** Reads an old record: `00` and an end, or `01` and an idle deadline, limit and document, without tags or lengths. */
-const readFlatRecord = (from: ByteReader): SessionRecord => {
-  if (!from.flag()) {
-    const end = readEnd(from)
-    from.end()
+const readFlatRecord = (reader: ByteReader): SessionRecord => {
+  if (!reader.flag()) {
+    const end = readEnd(reader)
+    reader.end()
     return { kind: 'ended', end }
   }
-  const idle = readIdleDeadline(from)
-  const limit = { createdAt: from.uint(), deadline: from.uint(), horizon: from.uint() }
+  const idle = readIdleDeadline(reader)
+  const limit = { createdAt: reader.uint(), deadline: reader.uint(), horizon: reader.uint() }
   // The format is the current one, except that keys are pointers.
-  const { document } = new CompactRecord(from.raw(from.left), { idle, limit })
+  const { document } = new CompactRecord(reader.raw(reader.left), { idle, limit })
   return { kind: 'live', idle, limit, document: nestedDocument(document) }
 }
 
-/**
- * Converts the state row.
- * @param head the highest sequence of any record. The stored head may be lower if the process was killed
- */
-const migratedState = (value: Uint8Array, head: number): Uint8Array => {
+/** Converts the state row. After a crash, its head may be below `head`, the highest sequence of any record. */
+const migrateStateRow = (value: Uint8Array, head: number): Uint8Array => {
   const state = readFlatState(value)
   return state ? encodeState({ ...state, head: Math.max(state.head, head) }) : CORRUPT_ROW
 }
@@ -126,12 +119,12 @@ const migratedState = (value: Uint8Array, head: number): Uint8Array => {
 const readFlatState = (value: Uint8Array): StoreState | undefined => {
   const body = verifyChecksum(FLAT_STATE_KEY, value)
   if (body === undefined) return undefined
-  const from = new ByteReader(body, 'STORE_FORMAT')
-  const format = from.uint()
+  const reader = new ByteReader(body, 'STORE_FORMAT')
+  const format = reader.uint()
   if (format !== FLAT_FORMAT)
-    from.fail(`the rows of version 0.1.0 have format ${FLAT_FORMAT}, and these have format ${format}`)
-  const header = { actor: from.hex(16), head: from.uint(), expiredThrough: from.uint() }
-  const [lineage, vector] = [readFeedPositions(from), readFeedPositions(from)]
-  from.end()
+    reader.fail(`the rows of version 0.1.0 have format ${FLAT_FORMAT}, and these have format ${format}`)
+  const header = { actor: reader.hex(16), head: reader.uint(), expiredThrough: reader.uint() }
+  const [lineage, vector] = [readFeedPositions(reader), readFeedPositions(reader)]
+  reader.end()
   return { ...header, lineage, vector, checkpoint: 0, indexRows: 0, isIndexCurrent: true }
 }

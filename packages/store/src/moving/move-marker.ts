@@ -1,7 +1,7 @@
 /**
- * The *move marker* of a shard that takes part in a move or split (ADR 52). Both the frozen shard and its *successors*,
- * the shards that replace it, carry one until the region has decided. The marker wraps the state row and looks like a
- * state of an unknown format, so that earlier versions refuse the shard.
+ * When a region moves or splits, each shard is *frozen* (stops writing) and replaced by *successors* (ADR 52). Both
+ * carry a *move marker*, so that neither is opened before the region has decided if that *attempt* to move succeeded.
+ * The marker wraps the state row and looks like an unknown format, so that earlier versions refuse the shard.
  */
 import { ByteReader, ByteWriter, type Rows, type RowWrite, SojournError } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
@@ -25,8 +25,8 @@ export interface MoveMarker {
 /** The checks that a region performs when one of its shards opens. */
 export interface StoreMove {
   /**
-   * Aborts the attempt if it is still undecided.
-   * @throws STORE_MOVED if the region did move in that attempt; STORE_FAILED
+   * Called for a frozen shard. Checks that the region did not move in this attempt, and aborts an undecided attempt.
+   * @throws STORE_MOVED if the region did move; STORE_FAILED
    */
   readonly checkStayed: (attempt: string) => Promise<void>
   /**
@@ -48,29 +48,28 @@ export const moveMarkerWrite = ({ attempt = '', filledFor, stateRow = new Uint8A
 export const decodeMoveMarker = (row: Uint8Array | undefined): MoveMarker | undefined => {
   const body = row && verifyChecksum(STATE_KEY, row)
   if (body?.[0] !== MARKER_FORMAT) return undefined
-  const from = new ByteReader(body.subarray(1), 'STORE_CORRUPT')
-  const name = from.text(MAX_ATTEMPT_BYTES) || undefined
-  const stateRow = from.left > 0 ? from.raw(from.left) : undefined
+  const reader = new ByteReader(body.subarray(1), 'STORE_CORRUPT')
+  const name = reader.text(MAX_ATTEMPT_BYTES) || undefined
+  const stateRow = reader.left > 0 ? reader.raw(reader.left) : undefined
   return name?.startsWith(FILLED_PREFIX)
     ? { filledFor: name.slice(FILLED_PREFIX.length), stateRow }
     : { attempt: name, stateRow }
 }
 
-/** A view of a store that hides its move marker. */
-interface WithoutMoveMarker {
+interface UnmarkedStorage {
   readonly hadMarker: boolean
   readonly stateRow: Uint8Array | undefined
-  /** Storage whose state row reads as unwrapped. Recovery needs it, because nothing may be written before its scan. */
+  /** Storage whose state row reads as if unmarked. The marker is removed only after recovery has scanned the rows. */
   readonly storage: CompleteStorage
   /** Set if the rows need not be scanned. */
   readonly index?: SessionIndex | undefined
 }
 
 /** Checks with the region that a marked shard may open, and hides the marker. @throws STORE_MOVED, STORE_FAILED */
-export const withoutMoveMarker = async (
+export const checkAndHideMoveMarker = async (
   storage: CompleteStorage,
   move: StoreMove | undefined,
-): Promise<WithoutMoveMarker> => {
+): Promise<UnmarkedStorage> => {
   const { rows } = storage
   const row = await rows.get(STATE_KEY)
   const marker = decodeMoveMarker(row)

@@ -1,6 +1,9 @@
 /**
- * Restores a backup into a region with a different number of shards, by splitting or joining the copied shards (ADR
- * 53).
+ * Restores a backup into a region with a different number of shards, by splitting or joining shards (ADR 53).
+ *
+ * A session goes to the shard of its key. Two kinds of records belong to a user instead: a *cutoff*, which ends the
+ * user's earlier sessions, goes to every new shard of the range; the record of a *provider session* (an OpenID Connect
+ * `sid`) goes to the shards that have its logins.
  */
 import {
   cutoffKey,
@@ -47,12 +50,12 @@ export interface ReshardOptions {
 const decodeRowRecord = ({ encoded }: RecordRow): SessionRecord =>
   decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT')
 
-/** The new shards for one range of keys: the several that one old shard splits into, or the one that joins several. */
+/** The new shards for one range of keys: those into which an old shard splits, or the one that joins several. */
 class ShardRange {
   readonly #options: ReshardOptions
   readonly #isJoining: boolean
   readonly #shards = new Map<number, { readonly storage: Storage; readonly writes: RowWrite[] }>()
-  /** Cutoffs and the records of provider sessions. They belong to subjects, not to a range of keys. */
+  /** Cutoffs and the records of provider sessions. They are written last, when all logins have been placed. */
   readonly #subjectRecords = new Map<SessionKey, RecordRow>()
   /** The shards with logins of a provider's session, by the key of its record. */
   readonly #shardsByProviderSession = new Map<SessionKey, Set<number>>()
@@ -76,7 +79,7 @@ class ShardRange {
     for await (const rows of checkedRows(copy, this.#isJoining || this.#options.isForeign)) {
       for (const [rowKey, value] of rows)
         if (isRecordRow(rowKey)) this.#distributeRecord(rowKey, value)
-        else this.#put(this.#shards.keys(), rowKey, value)
+        else this.#queueWrite(this.#shards.keys(), rowKey, value)
       if (this.#queuedBytes >= MAX_QUEUED_BYTES) await this.#flush(false)
     }
   }
@@ -85,6 +88,7 @@ class ShardRange {
     const key = keyOfRecordRow(rowKey)
     const shard = this.#options.shardOf(key)
     const row = decodeRecordRow(rowKey, value)
+    // Decode only tombstones, which may be cutoffs or provider sessions, and, in a split, the logins.
     const record = row && (row.isEnded || (row.subject && !this.#isJoining)) ? decodeRowRecord(row) : undefined
     if (record && (row!.isCutoff || providerSubjectOf(record))) {
       this.#keepSubjectRecord(key, row!, record)
@@ -97,9 +101,10 @@ class ShardRange {
         providerKey,
         (this.#shardsByProviderSession.get(providerKey) ?? new Set<number>()).add(shard),
       )
-    this.#put([shard], rowKey, row && this.#isJoining ? this.#encodeRow(rowKey, row) : value)
+    this.#queueWrite([shard], rowKey, row && this.#isJoining ? this.#encodeRow(rowKey, row) : value)
   }
 
+  /** Sets a record aside for {@link finish}. When shards are joined, their versions of it are merged. */
   #keepSubjectRecord(key: SessionKey, row: RecordRow, record: SessionRecord): void {
     const earlier = this.#isJoining ? this.#subjectRecords.get(key) : undefined
     const joined = earlier ? joinRecords(decodeRowRecord(earlier), record) : record
@@ -112,7 +117,7 @@ class ShardRange {
     return encodeRecordRow(rowKey, this.#isJoining ? { ...row, sequence: ++this.#sequence, origin: undefined } : row)
   }
 
-  #put(shards: Iterable<number>, key: Uint8Array, value: Uint8Array): void {
+  #queueWrite(shards: Iterable<number>, key: Uint8Array, value: Uint8Array): void {
     for (const shard of shards) {
       const writes = this.#shards.get(shard)?.writes
       if (writes === undefined) throw new SojournError('STORE_CORRUPT', 'the copy has a record in the wrong shard')
@@ -129,13 +134,13 @@ class ShardRange {
     )
   }
 
-  /** Writes the shared records, syncs, and returns the number of rows written. */
+  /** Writes the cutoffs and provider sessions, syncs, and returns the number of rows written. */
   async finish(): Promise<number> {
-    const all = [...this.#shards.keys()]
+    const allShards = [...this.#shards.keys()]
     for (const [key, row] of this.#subjectRecords) {
       const rowKey = recordRowKey(key)
-      const shards = row.isCutoff ? all : (this.#shardsByProviderSession.get(key) ?? all.slice(0, 1))
-      this.#put(shards, rowKey, this.#encodeRow(rowKey, row))
+      const shards = row.isCutoff ? allShards : (this.#shardsByProviderSession.get(key) ?? allShards.slice(0, 1))
+      this.#queueWrite(shards, rowKey, this.#encodeRow(rowKey, row))
       if (this.#queuedBytes >= MAX_QUEUED_BYTES) await this.#flush(false)
     }
     await this.#flush(true)
@@ -156,16 +161,16 @@ class ShardRange {
  */
 export const reshard = async (rows: AsyncIterable<readonly Row[]>, options: ReshardOptions): Promise<number> => {
   const { from, to } = options
-  const ranges = Math.min(from, to)
+  const rangeCount = Math.min(from, to)
   const copies = copiesIn(rows)
   const shardCountError = () => new SojournError('STORE_CORRUPT', `the copy has another number of shards than ${from}`)
   let count = 0
   try {
-    for (let number = 0; number < ranges; number++) {
+    for (let rangeIndex = 0; rangeIndex < rangeCount; rangeIndex++) {
       const range = new ShardRange(options)
       try {
-        for (let at = 0; at < to / ranges; at++) await range.open((number * to) / ranges + at)
-        for (let at = 0; at < from / ranges; at++) {
+        for (let index = 0; index < to / rangeCount; index++) await range.open((rangeIndex * to) / rangeCount + index)
+        for (let index = 0; index < from / rangeCount; index++) {
           const copy = await copies.next()
           if (copy.done) throw shardCountError()
           await range.distribute(copy.value)

@@ -1,10 +1,11 @@
 /**
  * Copies the records of a running shard to its *successors*, the shards that replace it after a move or split (ADR 52,
- * 53).
+ * 53). The replica calls `step` until the copy has caught up, then `blockWrites`, `finish` and `writeMoveMarker`, and
+ * finally `retire` if the region has moved, or `unblockWrites` if it stays.
  *
- * A cursor walks the feed (the records in commit order). A record that changes moves to the end, so the same loop first
- * copies and then follows new writes. Expiries and purges are not in the feed, so they are mirrored when a record
- * becomes due in its successor's index.
+ * A cursor walks the *feed* (the records in commit order). A record that changes moves to the end, so the same loop
+ * first copies and then follows new writes. Expiries and purges are not in the feed, so they are mirrored when a
+ * record's expiry check is due in its successor's index.
  */
 import {
   type Clock,
@@ -29,10 +30,10 @@ const ROWS_PER_STEP = 4_096
 const BYTES_PER_STEP = 1024 * 1024
 /** How many records are read before yielding to the event loop. */
 const ROWS_PER_TICK = 64
-/** The space that a row needs in addition to its record, in bytes. */
-const ROW_OVERHEAD = 100
+/** The space that a row needs in addition to its record. */
+const ROW_OVERHEAD_BYTES = 100
 /** How long a successor keeps the placeholder of an unreadable record. */
-const CORRUPT_MS = 30 * 86_400_000
+const KEEP_CORRUPT_MS = 30 * 86_400_000
 /** When to recheck a due record that the source shard has not purged yet. */
 const RECHECK_MS = 60_000
 
@@ -53,7 +54,7 @@ export class StoreCopy {
   readonly #cursor: FeedCursor
   readonly #totals = { rows: 0, bytes: 0 }
   /** The number of records that are present in the successor that owns their key. */
-  #copied = 0
+  #copiedCount = 0
 
   constructor(options: StoreCopyOptions) {
     this.#options = options
@@ -64,8 +65,8 @@ export class StoreCopy {
   get progress(): { readonly copied: number; readonly total: number; readonly bytesLeft: number } {
     const { rows, bytes } = this.#totals
     const total = this.#options.store.index.size
-    const copied = Math.min(total, this.#copied)
-    return { copied, total, bytesLeft: Math.round((total - copied) * (ROW_OVERHEAD + bytes / Math.max(1, rows))) }
+    const copied = Math.min(total, this.#copiedCount)
+    return { copied, total, bytesLeft: Math.round((total - copied) * (ROW_OVERHEAD_BYTES + bytes / Math.max(1, rows))) }
   }
 
   /** Copies the next records. Returns true if it has reached the end of the feed. @throws STORE_FAILED, STORE_FENCED */
@@ -88,19 +89,16 @@ export class StoreCopy {
     return false
   }
 
-  /**
-   * Copies one record.
-   * @param onlySuccessor restricts the copy to this successor
-   */
+  /** Copies one record to every successor that needs it, or only to `onlySuccessor`. */
   async #copyRecord(key: SessionKey, onlySuccessor?: Successor): Promise<void> {
     const { store, clock, successorOf } = this.#options
     const journaled = await store.journaled(key)
     const homeSuccessor = successorOf(key)
     if (journaled.state === 'absent') return
-    if (onlySuccessor === undefined && !homeSuccessor.index.has(key)) this.#copied++
+    if (onlySuccessor === undefined && !homeSuccessor.index.has(key)) this.#copiedCount++
     if (journaled.state === 'corrupt') {
-      // It may be a cutoff, which every successor needs. Digest comparisons with peers bring it to the others.
-      homeSuccessor.putCorrupt(key, store.index.get(key)?.sequence ?? 0, clock.now() + CORRUPT_MS)
+      // If the record was a cutoff, the other successors need it too. They get it when they compare digests with peers.
+      homeSuccessor.putCorrupt(key, store.index.get(key)?.sequence ?? 0, clock.now() + KEEP_CORRUPT_MS)
       return
     }
     const { record, encoded, sequence } = journaled
@@ -110,19 +108,23 @@ export class StoreCopy {
       this.#totals.bytes += encoded.length
     }
     this.#totals.rows++
-    // The record of a provider session may have been copied before this login, and so not to this successor.
+    // A login needs the record of its provider session, which may have been copied earlier, to other successors only.
     const provider = record.kind === 'live' && record.others ? providerSessionOf(record) : undefined
     if (provider !== undefined && !homeSuccessor.index.has(cutoffKey(provider)))
       await this.#copyRecord(cutoffKey(provider), homeSuccessor)
   }
 
+  /**
+   * A *cutoff* ends a user's earlier sessions, so every successor needs it. The record of a *provider session* (an
+   * OpenID Connect `sid`) follows its user's sessions. Any other record goes to the successor of its key.
+   */
   #successorsOf(key: SessionKey, record: SessionRecord): Iterable<Successor> {
     const { store, successors, successorOf } = this.#options
     if (record.kind === 'ended' && record.cutoff) return successors
     const subject = providerSubjectOf(record)
     if (subject === undefined) return [successorOf(key)]
-    const withSessions = [key, ...store.index.keysOfSubject(subject)].map(successorOf)
-    return new Set([...withSessions, ...successors.filter(({ index }) => index.has(key))])
+    const successorsWithSessions = [key, ...store.index.keysOfSubject(subject)].map(successorOf)
+    return new Set([...successorsWithSessions, ...successors.filter(({ index }) => index.has(key))])
   }
 
   /** Mirrors the reported expiries and the purges to the successors. Returns false if more are left. */
@@ -140,7 +142,7 @@ export class StoreCopy {
           index.setDue(key, expiredThrough + RECHECK_MS)
         } else {
           successor.remove(key)
-          if (successor === successorOf(key)) this.#copied--
+          if (successor === successorOf(key)) this.#copiedCount--
         }
       }
     }
@@ -156,13 +158,13 @@ export class StoreCopy {
 
   /**
    * Copies the remaining records and the state. Call it after {@link blockWrites}.
-   * @param positionsIn the positions of the journal's readers in a successor
+   * @param positionsIn returns the positions that the journal's readers get in a successor
    * @throws STORE_FAILED, STORE_FENCED
    */
   async finish(attempt: string, positionsIn: (successor: Successor) => ReaderPositions): Promise<void> {
     const { store, successors } = this.#options
     let state = store.stateAt(0)
-    // The reaper keeps running, so capture the state first: it must not be ahead of the successors' records.
+    // Expiries continue meanwhile. Capture the state before the last pass, so that it is not ahead of the records.
     while (!(await this.#queueNextRecords())) {
       await Promise.all(successors.map((successor) => successor.flush()))
       state = store.stateAt(0)
@@ -177,10 +179,7 @@ export class StoreCopy {
     )
   }
 
-  /**
-   * Marks the shard, so that it opens again only if this attempt to move was aborted.
-   * @throws STORE_FAILED, STORE_FENCED
-   */
+  /** Marks the shard, so that it reopens only if this attempt to move is aborted. @throws STORE_FAILED, STORE_FENCED */
   async writeMoveMarker(attempt: string): Promise<void> {
     const { journal, rows } = this.#options.store.parts.gate.ungated
     const row = await rows.get(STATE_KEY)

@@ -18,14 +18,14 @@ import { SessionIndex } from '../index/session-index.js'
 import { encodeEntry, type JournalCommit, type Notes } from '../journal/entry.js'
 import { encodeState, type StoreState } from '../opening/state.js'
 import { encodeRecordRow, indexChangeOf, type RecordRow, recordRowKey, STATE_KEY } from '../records/row.js'
-import { Unverified } from '../records/unverified.js'
+import { UnverifiedRecords } from '../records/unverified.js'
 import { decodeMoveMarker, moveMarkerWrite } from './move-marker.js'
 import { keysToWipe, wipe } from './wipe.js'
 
 /** The placeholder of a corrupt record. It fails its checksum, so the successor asks its peers for the record. */
 const UNREADABLE = Uint8Array.of(0)
 
-/** The purge of a key that does not exist. An entry with a commit and without notes is a gap to readers of events. */
+/** A no-op: the purge of an unused key. Event readers treat an entry with a commit but without notes as a gap. */
 const GAP_COMMIT: JournalCommit = { key: '0'.repeat(32), sequence: 1, base: 0, item: undefined, origin: undefined }
 
 export interface SuccessorOptions {
@@ -74,19 +74,22 @@ export class Successor {
    * @throws STORE_FOREIGN if the shard is or was in use; ENCRYPTION_KEY, STORE_FAILED, STORE_FENCED
    */
   static async begin(rawStorage: Storage, { encryption, random, check }: SuccessorOptions): Promise<Successor> {
-    const keys = await keysToWipe(rawStorage, check)
+    const rowKeysToWipe = await keysToWipe(rawStorage, check)
     const { storage, keys: dataKeys } = await openWithKeyRing(rawStorage, { encryption, random })
     const row = await storage.rows.get(STATE_KEY)
-    // A row is empty if its data key was deleted.
+    // A row reads as empty if its data key was deleted, so it is from an earlier copy.
     const marker = row?.length === 0 ? {} : decodeMoveMarker(row)
+    // Refuse data without a marker, which is an ordinary store, and a marker with an attempt, which is a frozen shard.
     const isUsed =
-      row === undefined ? rawStorage.journal.head > 0 || keys.length > 0 : !marker || marker.attempt !== undefined
+      row === undefined
+        ? rawStorage.journal.head > 0 || rowKeysToWipe.length > 0
+        : !marker || marker.attempt !== undefined
     if (isUsed) throw new SojournError('STORE_FOREIGN', 'the new location has sessions of its own. Give an empty one')
-    // An earlier copy may have used a key that has been replaced since.
+    // If an earlier copy left data keys, replace them, because their ring key may have been rotated since.
     const staleKeys = marker && dataKeys
     await staleKeys?.rotate()
     await storage.rows.write([moveMarkerWrite({})], true)
-    if (marker) await wipe(storage, check, keys)
+    if (marker) await wipe(storage, check, rowKeysToWipe)
     await staleKeys?.deleteKeysBefore(staleKeys.current)
     return new Successor(storage, random)
   }
@@ -118,7 +121,7 @@ export class Successor {
     return this.#storage.journal
   }
 
-  /** Appends an entry with events. @param notes undefined to record that events are missing */
+  /** Appends a journal entry with events (`notes`). Without them, the entry records that events are missing. */
   async appendNotes(notes: Notes | undefined): Promise<void> {
     const { journal } = this.#storage
     const content = { incarnation: undefined, commits: notes ? [] : [GAP_COMMIT], progress: undefined }
@@ -129,7 +132,7 @@ export class Successor {
     return this.#storage.rows.compact()
   }
 
-  /** Makes the successor ready to be opened, and durable. It may be filled further, and finished again. */
+  /** Writes the state durably, marked with the attempt `filledFor`. A later attempt may add rows and finish again. */
   async finish(
     filledFor: string,
     state: StoreState,
@@ -138,7 +141,7 @@ export class Successor {
   ): Promise<void> {
     const { journal, rows } = this.#storage
     if (unverifiedKeys.length > 0) {
-      const unverified = await Unverified.open(rows)
+      const unverified = await UnverifiedRecords.open(rows)
       for (const key of unverifiedKeys) unverified.add(key)
       await unverified.save()
     }

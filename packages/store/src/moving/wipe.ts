@@ -6,16 +6,16 @@ import { ByteReader, ByteWriter, type RowWrite, type Storage } from '@sojourn/co
 import { isDataKeyRow, STATE_KEY } from '../records/row.js'
 
 /**
- * Returns the keys of the rows to delete, packed into chunks. All are read first, because no scan may follow a write.
- * They take a fifth of the memory of an index.
+ * Returns the keys of the rows to delete, packed into chunks. All are read first, because no scan may follow a write
+ * (ADR 13). Packed, they take a fifth of the memory of an index.
  */
 export const keysToWipe = async ({ rows }: Storage, checkWanted: () => void): Promise<Uint8Array[]> => {
   const chunks: Uint8Array[] = []
   for await (const chunk of rows.scan()) {
     checkWanted()
-    const out = new ByteWriter()
-    for (const [key] of chunk) if (!isDataKeyRow(key) && Buffer.compare(key, STATE_KEY) !== 0) out.bytes(key)
-    if (out.length > 0) chunks.push(out.finish())
+    const writer = new ByteWriter()
+    for (const [key] of chunk) if (!isDataKeyRow(key) && Buffer.compare(key, STATE_KEY) !== 0) writer.bytes(key)
+    if (writer.length > 0) chunks.push(writer.finish())
   }
   return chunks
 }
@@ -31,8 +31,8 @@ export const wipe = async (storage: Storage, checkWanted: () => void, keys?: rea
   for (const chunk of keys ?? (await keysToWipe(storage, checkWanted))) {
     checkWanted()
     const writes: RowWrite[] = []
-    for (const from = new ByteReader(chunk, 'STORE_CORRUPT'); from.left > 0; )
-      writes.push({ type: 'del', key: from.bytes(from.left) })
+    for (const reader = new ByteReader(chunk, 'STORE_CORRUPT'); reader.left > 0; )
+      writes.push({ type: 'del', key: reader.bytes(reader.left) })
     await rows.write(writes, false)
   }
   await rows.write([], true)

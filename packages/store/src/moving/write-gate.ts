@@ -1,6 +1,6 @@
 /**
- * Wraps a store's storage so that all writes can be blocked while its region decides whether to move. To the store,
- * this looks like a disk that hangs.
+ * Wraps a store's storage so that all writes can be blocked while its region decides whether to move to another
+ * location. To the store, this looks like a disk that hangs.
  */
 import { type Deferred, deferred, WorkCounter } from '@sojourn/core/internal'
 import type { CompleteStorage } from '../engines/complete.js'
@@ -10,15 +10,15 @@ export class WriteGate {
   readonly storage: CompleteStorage
   /** The underlying storage, which bypasses the gate. */
   readonly ungated: CompleteStorage
-  readonly #writes = new WorkCounter()
+  readonly #writesInProgress = new WorkCounter()
   #appending: Promise<void> | undefined
   /** Set while the gate is shut. It is rejected if writes will never pass again. */
-  #reopened: Deferred | undefined
+  #reopening: Deferred | undefined
 
   constructor(ungated: CompleteStorage) {
     const { journal, rows } = ungated
     const append: typeof journal.append = (after, bytes) => {
-      if (this.#reopened) return this.#reopened.promise.then(() => append(after, bytes))
+      if (this.#reopening) return this.#reopening.promise.then(() => append(after, bytes))
       this.#appending = journal.append(after, bytes)
       return this.#appending
     }
@@ -49,25 +49,27 @@ export class WriteGate {
   }
 
   #whenOpen(write: () => Promise<void>): Promise<void> {
-    return this.#reopened ? this.#reopened.promise.then(() => this.#whenOpen(write)) : this.#writes.track(write())
+    return this.#reopening
+      ? this.#reopening.promise.then(() => this.#whenOpen(write))
+      : this.#writesInProgress.track(write())
   }
 
   /** Blocks further writes. Resolves when those already in progress have finished. */
   async shut(): Promise<void> {
-    this.#reopened ??= deferred()
-    this.#reopened.promise.catch(() => {})
-    await Promise.allSettled([this.#appending, this.#writes.idle()])
+    this.#reopening ??= deferred()
+    this.#reopening.promise.catch(() => {})
+    await Promise.allSettled([this.#appending, this.#writesInProgress.idle()])
   }
 
   open(): void {
-    const shut = this.#reopened
-    this.#reopened = undefined
-    shut?.resolve()
+    const reopening = this.#reopening
+    this.#reopening = undefined
+    reopening?.resolve()
   }
 
   /** Fails the waiting writes, and all later ones. */
   refuse(error: Error): void {
     void this.shut()
-    this.#reopened!.reject(error)
+    this.#reopening!.reject(error)
   }
 }

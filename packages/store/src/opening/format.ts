@@ -23,8 +23,8 @@ export const checkFormat = (format: number, dataName: string): number => {
 }
 
 /**
- * Returns the row that names a format later than the first. The state names it too, but a foreign copy has no state.
- * Earlier versions refuse a copy with this row.
+ * Returns the format row, or none for the first format. The state row names the format too, but a backup that is
+ * restored into another region loses its state row. Earlier versions refuse a backup with a format row.
  */
 export const formatRows = (format: number): Row[] =>
   format > FORMATS.first ? [[FORMAT_KEY, withChecksum(FORMAT_KEY, Uint8Array.of(format))]] : []
@@ -33,7 +33,7 @@ export const formatRows = (format: number): Row[] =>
 export const decodeFormatRow = (row: Uint8Array | undefined, dataName: string): number =>
   checkFormat((row && verifyChecksum(FORMAT_KEY, row)?.[0]) ?? FORMATS.first, dataName)
 
-/** The state and every journal entry name the format, so it reaches the disk with the first record that needs it. */
+/** The store's format. Every journal entry names it, so it reaches the disk with the first record that needs it. */
 export class StoreFormat {
   #current: number
 

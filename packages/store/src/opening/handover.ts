@@ -1,17 +1,15 @@
 /**
  * Passes data from the process that closes a store to the next one that opens it, but only if the store is provably
- * unchanged and is not a copy. The replica uses it to reuse its actors safely.
+ * unchanged and is not a copy. The replica passes on its *actors* (the author ids of its changes) this way: reusing
+ * them keeps records small, but after a rollback or in a copy, two different changes would get the same id.
  */
 import type { FeedId, RowWrite, Storage } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter } from '@sojourn/core/internal'
 import type { SessionIndex } from '../index/session-index.js'
 import { HANDOVER_KEY, verifyChecksum, withChecksum } from '../records/row.js'
-import type { Recovered } from './recovery.js'
+import type { RecoveryResult } from './recovery.js'
 
-/**
- * Identifies the final state of a store by its files (`place`), its last feed, the end of its journal, and the
- * sum of its records.
- */
+/** Identifies a store's final state: its files (`place`), last feed, journal head, and the digest of its records. */
 const fingerprintOf = ({ place }: Storage, { sum, size }: SessionIndex, feed: FeedId, head: number): Uint8Array =>
   new ByteWriter()
     .text(place ?? '')
@@ -42,13 +40,13 @@ export const handoverWrites = (
 }
 
 /**
- * Returns the previous process's data once, after deleting it from the disk. Undefined if the store was not closed, is
- * a copy, or has lost data. Call it after the recovery and before the first entry.
+ * Returns the previous process's data once, after deleting it from the disk. Undefined if the store was not closed
+ * cleanly, is a copy, or has lost data. Call it after the recovery and before the first append.
  */
 export const consumeHandover = async (
   storage: Storage,
   index: SessionIndex,
-  { incarnation, corrupt, lostEntries, isStateLost }: Recovered,
+  { incarnation, corrupt, lostEntries, isStateLost }: RecoveryResult,
 ): Promise<Uint8Array | undefined> => {
   const row = await storage.rows.get(HANDOVER_KEY)
   if (row === undefined) return undefined
@@ -56,8 +54,8 @@ export const consumeHandover = async (
   const body = verifyChecksum(HANDOVER_KEY, row)
   if (body === undefined || incarnation === undefined || isStateLost || lostEntries + corrupt.length > 0)
     return undefined
-  const from = new ByteReader(body, 'STORE_CORRUPT')
+  const reader = new ByteReader(body, 'STORE_CORRUPT')
   const fingerprint = fingerprintOf(storage, index, incarnation.actor, storage.journal.head)
-  const isUnchanged = Buffer.compare(from.bytes(from.left), fingerprint) === 0
-  return isUnchanged ? from.raw(from.left) : undefined
+  const isUnchanged = Buffer.compare(reader.bytes(reader.left), fingerprint) === 0
+  return isUnchanged ? reader.raw(reader.left) : undefined
 }

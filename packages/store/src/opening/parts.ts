@@ -1,6 +1,6 @@
 /**
- * Opens and closes the parts of a store in the right order: the engine, recovery, the index, the journal writer,
- * checkpoints and erasure. `RecordStore` is the API on top of them.
+ * Opens and closes the parts of a store in the right order: the engine, the index, the journal writer, checkpoints,
+ * recovery and the erasure of deleted data. `RecordStore` is the API on top of them.
  */
 import type {
   Clock,
@@ -14,7 +14,7 @@ import type {
 } from '@sojourn/core/internal'
 import { isSojournError, longestLifeMs } from '@sojourn/core/internal'
 import { type CompleteStorage, completeStorage } from '../engines/complete.js'
-import { writeIndexCopy } from '../index/index-copy.js'
+import { saveIndex } from '../index/index-copy.js'
 import { SessionIndex } from '../index/session-index.js'
 import { Checkpoint } from '../journal/checkpoint.js'
 import type { Annotator, Commit } from '../journal/commit.js'
@@ -23,14 +23,14 @@ import { JournalNotes } from '../journal/notes.js'
 import { JournalReaders } from '../journal/readers.js'
 import { WriteIds } from '../journal/write-ids.js'
 import { type Fsync, JournalWriter } from '../journal/writer.js'
-import { removeMoveMarker, type StoreMove, withoutMoveMarker } from '../moving/move-marker.js'
+import { checkAndHideMoveMarker, removeMoveMarker, type StoreMove } from '../moving/move-marker.js'
 import { WriteGate } from '../moving/write-gate.js'
 import { Erasure } from '../records/erasure.js'
 import { STATE_KEY, WRITE_IDS_KEY } from '../records/row.js'
-import { Unverified } from '../records/unverified.js'
+import { UnverifiedRecords } from '../records/unverified.js'
 import { formatRows, StoreFormat } from './format.js'
 import { consumeHandover, handoverWrites } from './handover.js'
-import { decodeStoredState, type Recovered, recover } from './recovery.js'
+import { decodeStoredState, type RecoveryResult, recover } from './recovery.js'
 import { encodeState, type Incarnation, nextIncarnation, type StoreProgress, type StoreState } from './state.js'
 
 const ERASURE_INTERVAL_MS = 12 * 3_600_000
@@ -40,7 +40,7 @@ export interface PartsOptions {
   readonly location: string
   /** The region of the store; undefined to accept any. */
   readonly region?: string | undefined
-  /** True for a shard of a region, whose checkpoints must keep the write ids. Default: false. */
+  /** True for a shard of a region. Its checkpoints keep the ids of writes from other processes. Default: false. */
   readonly isShard?: boolean | undefined
   /** Undefined if the store is not a shard, and so cannot take part in a move. */
   readonly move?: StoreMove | undefined
@@ -61,12 +61,13 @@ export interface PartsOptions {
 }
 
 export interface RecordStoreOptions extends PartsOptions {
+  /** Called with commits once the journal has them. */
   readonly committed: (commits: readonly Commit[]) => void
   /** Called once for each unreadable record, until it is repaired. */
   readonly corrupt: (key: SessionKey) => void
-  /** Data for the next process, which receives it if it finds the store unchanged. */
+  /** Returns data for the next process, which receives it only if the store is unchanged. See `handover.ts`. */
   readonly handover?: () => Uint8Array | undefined
-  /** Returns the replica's progress on other feeds, which the store journals. */
+  /** Returns how much of the other regions' writes the replica has. The store journals it. */
   readonly vector: () => readonly VectorEntry[]
 }
 
@@ -74,6 +75,7 @@ export interface RecordStoreOptions extends PartsOptions {
 export interface PartsOwner<C> {
   /** Returns undefined while the store is still opening. */
   readonly progress: () => StoreProgress | undefined
+  /** Returns the state to store once the rows contain everything through a journal entry. */
   readonly stateAt: (checkpoint: number) => StoreState
   readonly onAppended: (commits: readonly C[]) => void
   readonly onRefused: (commits: readonly C[], error: unknown) => void
@@ -84,7 +86,7 @@ export interface StoreParts<C extends JournalCommit> {
   readonly gate: WriteGate
   readonly index: SessionIndex
   readonly checkpoint: Checkpoint
-  readonly unverified: Unverified
+  readonly unverified: UnverifiedRecords
   readonly readers: JournalReaders
   readonly notes: JournalNotes<Annotator>
   readonly writeIds: WriteIds
@@ -93,14 +95,14 @@ export interface StoreParts<C extends JournalCommit> {
   readonly extraWrites: (checkpoint: number) => readonly RowWrite[]
   readonly erasure: Erasure
   readonly writer: JournalWriter<C>
-  readonly recovered: Recovered
+  readonly recovered: RecoveryResult
   readonly incarnation: Incarnation
   /** The data of the previous process: see {@link RecordStoreOptions.handover}. */
   readonly inherited: Uint8Array | undefined
 }
 
 /**
- * Opens the engine, recovers the store, and starts a new incarnation.
+ * Opens the engine, recovers the store, and starts a new *incarnation* (a run of the store; see `state.ts`).
  * @throws STORE_LOCKED, STORE_FOREIGN, STORE_CORRUPT, STORE_FORMAT, STORE_FAILED
  */
 export const openParts = async <C extends JournalCommit>(
@@ -128,8 +130,9 @@ const assembleParts = async <C extends JournalCommit>(
   const { storage } = gate
   const { journal, rows } = storage
   rows.limitBuffer?.(limits.maxWriteBufferBytes)
-  const stored = await withoutMoveMarker(storage, options.move)
-  const state = decodeStoredState(stored.stateRow, journal)
+  // Load the small rows that recovery builds on.
+  const unmarked = await checkAndHideMoveMarker(storage, options.move)
+  const state = decodeStoredState(unmarked.stateRow, journal)
   const format = await StoreFormat.open(rows)
   format.raise(state?.format ?? 0)
   const writeIds = new WriteIds(clock)
@@ -138,7 +141,8 @@ const assembleParts = async <C extends JournalCommit>(
     ...formatWrites(format),
     ...(isShard ? [writeIds.checkpointWrite(through)] : []),
   ]
-  const index = stored.index ?? new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
+  // Create the parts. The callbacks that refer to `writer` and `recovered` run only after those are assigned.
+  const index = unmarked.index ?? new SessionIndex(Buffer.from(random.bytes(4)).readUInt32LE())
   const notes = new JournalNotes<Annotator>({ journal, clock, maxBytes: limits.maxRecentBytes, writer: () => writer })
   const writer: JournalWriter<C> = new JournalWriter<C>({
     journal,
@@ -157,17 +161,18 @@ const assembleParts = async <C extends JournalCommit>(
   })
   const head = () => writer.head
   const readers = await JournalReaders.open({ storage, clock, head, maxBytes: limits.maxHeldJournalBytes })
-  const unverified = await Unverified.open(rows)
+  const unverified = await UnverifiedRecords.open(rows)
   const checkpoint = new Checkpoint(
     { journal, rows, clock, limits, writer, readers, unverified, state: owner.stateAt, extraWrites, onError: failed },
     state?.checkpoint ?? 0,
   )
   const now = clock.now()
   const corruptDueAt = now + longestLifeMs(maxLifetimeMs)
-  const input = { storage: stored.storage, index, isIndexed: index === stored.index, state, now, corruptDueAt }
+  const input = { storage: unmarked.storage, index, isIndexed: index === unmarked.index, state, now, corruptDueAt }
   const recovered = await recover({ ...input, checkpoint, unverified, writeIds, format })
-  if (stored.hadMarker) await removeMoveMarker(rows)
+  if (unmarked.hadMarker) await removeMoveMarker(rows)
   const inherited = await consumeHandover(storage, index, recovered)
+  // Start a new feed under a new id: sequences that a crash has lost may already have reached peers.
   const actor = Buffer.from(random.bytes(16)).toString('hex')
   const incarnation = nextIncarnation(recovered.incarnation, recovered.heldThrough, actor)
   await writer.beginIncarnation(incarnation)
@@ -185,11 +190,7 @@ const assembleParts = async <C extends JournalCommit>(
   return { ...parts, writer, gate, recovered, incarnation, inherited }
 }
 
-/**
- * Writes pending commits, makes a checkpoint with a copy of the index, and closes the storage.
- * @param stateAt the state to store when the rows contain everything up to an entry
- * @param handover data for the next process
- */
+/** Writes pending commits, makes a checkpoint, saves the index and the handover data, and closes the storage. */
 export const closeParts = async <C extends JournalCommit>(
   { storage, index, writer, checkpoint, unverified, extraWrites, erasure, incarnation }: StoreParts<C>,
   stateAt: (checkpoint: number, indexRows: number) => StoreState,
@@ -200,7 +201,7 @@ export const closeParts = async <C extends JournalCommit>(
     await writer.close()
     await checkpoint.close()
     await unverified.save()
-    const state = stateAt(writer.head, await writeIndexCopy(storage.rows, index))
+    const state = stateAt(writer.head, await saveIndex(storage.rows, index))
     const handoverRows = handoverWrites(storage, index, incarnation.actor, writer.head, handover?.())
     await storage.rows.write(
       [{ type: 'put', key: STATE_KEY, value: encodeState(state) }, ...extraWrites(writer.head), ...handoverRows],

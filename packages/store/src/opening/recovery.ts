@@ -1,6 +1,7 @@
 /**
  * Recovers a store when it opens: builds the index from the rows, and replays the journal since the last checkpoint.
- * Damage does not prevent the opening. It is reported instead, so that the peers resend what was lost.
+ * Damage does not prevent the opening. It is reported instead, so that the peers resend what was lost. `state.ts`
+ * explains the terms *incarnation*, *feed* and *lineage*.
  */
 import type { JournalEntry, SessionKey, SessionRecord, Storage } from '@sojourn/core/internal'
 import {
@@ -12,7 +13,7 @@ import {
   isSojournError,
   NO_RECORD_LIMITS,
 } from '@sojourn/core/internal'
-import { indexCopyDeletions, readIndexCopy } from '../index/index-copy.js'
+import { loadSavedIndex, savedIndexDeletions } from '../index/index-copy.js'
 import type { SessionIndex } from '../index/session-index.js'
 import type { Checkpoint } from '../journal/checkpoint.js'
 import { decodeEntry, type EntryContent, type JournalCommit } from '../journal/entry.js'
@@ -28,28 +29,25 @@ import {
   rowOf,
   STATE_KEY,
 } from '../records/row.js'
-import type { Unverified } from '../records/unverified.js'
+import type { UnverifiedRecords } from '../records/unverified.js'
 import type { StoreFormat } from './format.js'
 import { decodeState, encodeState, type Incarnation, type StoreProgress, type StoreState } from './state.js'
 
-/** The result of a recovery. */
-export interface Recovered {
+export interface RecoveryResult {
   /** The last incarnation (run) of the store, or undefined for a new store. */
   readonly incarnation: Incarnation | undefined
   readonly progress: StoreProgress
   /** The last assigned sequence, as far as it is known. */
   readonly head: number
-  /** The store has its own feed through this sequence. It is below `head` if a part of the journal was lost. */
+  /** The store has all of its own commits through this sequence. It is below `head` if journal entries were lost. */
   readonly heldThrough: number
   /** The unreadable records, which a peer must supply. */
   readonly corrupt: readonly SessionKey[]
   /** The number of lost or corrupt journal entries. */
   readonly lostEntries: number
-  /**
-   * True if the store's state is lost or corrupt: its lineage and its progress on other feeds. Peers then send
-   * everything.
-   */
+  /** True if the state row is lost or corrupt, and with it the replication progress. Peers then resend everything. */
   readonly isStateLost: boolean
+  /** The number of replayed commits. */
   readonly replayed: number
 }
 
@@ -67,7 +65,7 @@ export const decodeStoredState = (
   if (row === undefined) return undefined
   try {
     const state = decodeState(row)
-    // A journal that has lost its tail reuses those numbers for new entries, which the rows do not contain.
+    // A journal that has lost its tail reuses those numbers. Move the checkpoint back, so that they get replayed.
     const checkpoint = Math.min(state.checkpoint, journal.head)
     return { ...state, checkpoint, lostTailEntries: state.checkpoint - checkpoint }
   } catch (error) {
@@ -89,11 +87,11 @@ const BATCH_BYTES = 64 * 1024
 const batchesOf = function* (entries: readonly JournalEntry[]): Iterable<readonly JournalEntry[]> {
   let start = 0
   let bytes = 0
-  for (const [at, entry] of entries.entries()) {
+  for (const [index, entry] of entries.entries()) {
     bytes += entry.bytes?.length ?? 0
-    if (bytes < BATCH_BYTES && at < entries.length - 1) continue
-    yield entries.slice(start, at + 1)
-    start = at + 1
+    if (bytes < BATCH_BYTES && index < entries.length - 1) continue
+    yield entries.slice(start, index + 1)
+    start = index + 1
     bytes = 0
   }
 }
@@ -106,7 +104,7 @@ interface RecoveryOptions {
   readonly checkpoint: Checkpoint
   readonly writeIds: WriteIds
   readonly format: StoreFormat
-  readonly unverified: Pick<Unverified, 'add'>
+  readonly unverified: Pick<UnverifiedRecords, 'add'>
   readonly state: RecoveredState | undefined
   readonly now: number
   /** When to give up on the repair of an unreadable record, in milliseconds since the epoch. */
@@ -117,7 +115,7 @@ interface RecoveryOptions {
  * Fills the index, and queues the replayed records for the next checkpoint.
  * @throws STORE_FORMAT, STORE_CORRUPT, STORE_FAILED
  */
-export const recover = async (options: RecoveryOptions): Promise<Recovered> => {
+export const recover = async (options: RecoveryOptions): Promise<RecoveryResult> => {
   const recovery = new Recovery(options)
   await recovery.checkState()
   await recovery.buildIndex()
@@ -136,8 +134,8 @@ class Recovery {
   #head: number
   /** The highest sequence in the state and the journal. Rows do not count: one may be from a lost journal entry. */
   #replayedThrough: number
-  /** The sequence at the first loss. Later progress entries are ignored, because they cover lost commits. */
-  #lostFrom: number | undefined
+  /** The last sequence before the first loss. Later progress entries are ignored, because they count lost commits. */
+  #intactThrough: number | undefined
   readonly #corrupt = new Set<SessionKey>()
   #lostEntries = 0
   #isStateLost = false
@@ -153,8 +151,8 @@ class Recovery {
     this.#head = this.#replayedThrough = state?.head ?? 0
   }
 
-  get result(): Recovered {
-    const heldThrough = this.#lostFrom ?? this.#replayedThrough
+  get result(): RecoveryResult {
+    const heldThrough = this.#intactThrough ?? this.#replayedThrough
     const lineage = (this.#incarnation?.lineage ?? []).map(({ feed, through }) => ({
       feed,
       through: Math.min(through, heldThrough),
@@ -171,22 +169,23 @@ class Recovery {
     }
   }
 
+  /** Detects a lost state: its row is corrupt, or the files of an earlier store are gone. */
   async checkState(): Promise<void> {
     const { storage, state } = this.#options
     const isCorrupt = state === undefined && (await storage.rows.get(STATE_KEY)) !== undefined
     if (isCorrupt || storage.isEmptied) this.#recordLostState()
   }
 
-  /** Loads the index from its copy if the last close was clean, and otherwise scans the records. */
+  /** Loads the saved index if the last close was clean, and otherwise scans the records. */
   async buildIndex(): Promise<void> {
     const { storage, index, isIndexed, state } = this.#options
-    const isIndexCopyCurrent = state?.isIndexCurrent && state.indexRows > 0 && storage.journal.head === state.checkpoint
-    if (!isIndexCopyCurrent && !isIndexed) {
-      // The journal has lost its tail, so any entries after the checkpoint, which the rows lack, are gone too.
+    const canLoadIndex = state?.isIndexCurrent && state.indexRows > 0 && storage.journal.head === state.checkpoint
+    if (!canLoadIndex && !isIndexed) {
+      // Entries that the state covers are missing from the journal, so later ones, which no row has, may be lost too.
       this.#recordLostEntries(state?.lostTailEntries ?? 0)
       return this.#scan()
     }
-    if (isIndexed || (await readIndexCopy(storage.rows, index, state!.indexRows))) {
+    if (isIndexed || (await loadSavedIndex(storage.rows, index, state!.indexRows))) {
       for (const key of index.corruptKeys()) {
         this.#corrupt.add(key)
         this.#options.unverified.add(key)
@@ -224,27 +223,29 @@ class Recovery {
     if (checkpoint.has(key)) checkpoint.put(key, undefined)
   }
 
+  /** Applies the entries after the checkpoint. Corrupt entries and gaps in the numbering count as lost. */
   async replay(): Promise<void> {
     const { journal } = this.#options.storage
     const after = this.#options.state?.checkpoint
-    let expected = after === undefined ? undefined : after + 1
+    let expectedNumber = after === undefined ? undefined : after + 1
     for await (const entries of journal.read(after ?? 0))
       for (const batch of batchesOf(entries)) {
         const contents = batch.map(({ bytes }) => bytes && this.#tryDecode(bytes))
         this.#readAhead(contents.flatMap((content) => content?.commits ?? []))
-        for (const [at, { number, bytes }] of batch.entries()) {
+        for (const [index, { number, bytes }] of batch.entries()) {
           this.#options.checkpoint.countReplayed(bytes?.length ?? 0)
-          // Without a state, it is unknown which entries were dropped.
-          if (expected === undefined && number > 1) this.#recordLostState()
-          this.#recordLostEntries(number - (expected ?? number))
-          expected = number + 1
-          const content = contents[at]
+          // The journal's beginning was dropped, so there was a checkpoint, and its state row is missing.
+          if (expectedNumber === undefined && number > 1) this.#recordLostState()
+          this.#recordLostEntries(number - (expectedNumber ?? number))
+          expectedNumber = number + 1
+          const content = contents[index]
           if (content) await this.#replayEntry(content)
           else this.#recordLostEntries(1)
         }
       }
-    if (expected === undefined && journal.head > 0) this.#recordLostState()
-    this.#recordLostEntries(journal.head + 1 - (expected ?? journal.head + 1))
+    if (expectedNumber === undefined && journal.head > 0) this.#recordLostState()
+    // Count the entries that are missing between the last one read and the head.
+    this.#recordLostEntries(journal.head + 1 - (expectedNumber ?? journal.head + 1))
   }
 
   /** Prefetches the rows that these commits build on. */
@@ -259,12 +260,12 @@ class Recovery {
   #recordLostEntries(count: number): void {
     if (count <= 0) return
     this.#lostEntries += count
-    this.#lostFrom ??= this.#replayedThrough
+    this.#intactThrough ??= this.#replayedThrough
   }
 
   #recordLostState(): void {
     this.#isStateLost = true
-    this.#lostFrom ??= 0
+    this.#intactThrough ??= 0
   }
 
   #tryDecode(bytes: Uint8Array): EntryContent | undefined {
@@ -277,15 +278,15 @@ class Recovery {
   }
 
   /**
-   * Corrects a state that is ahead of the journal, and deletes the copy of the index, which is valid only after a clean
-   * close. Call it before anything is appended.
+   * Corrects a state that is ahead of the journal, and deletes the saved index, which the first commit would outdate.
+   * Call it before anything is appended.
    */
   async correctState(): Promise<void> {
     const { storage, state } = this.#options
     if (!state?.lostTailEntries && !state?.indexRows) return
     const correctedState = encodeState({ ...state, indexRows: 0 })
     const writes = [
-      ...indexCopyDeletions(state.indexRows),
+      ...savedIndexDeletions(state.indexRows),
       { type: 'put', key: STATE_KEY, value: correctedState } as const,
     ]
     await storage.rows.write(writes, state.lostTailEntries > 0)
@@ -295,7 +296,7 @@ class Recovery {
     this.#options.format.raise(format)
     for (const id of writeIds) this.#options.writeIds.add(id, true)
     this.#incarnation = incarnation ?? this.#incarnation
-    if (this.#lostFrom === undefined) this.#progress = progress ?? this.#progress
+    if (this.#intactThrough === undefined) this.#progress = progress ?? this.#progress
     for (const commit of commits) {
       this.#replayedCommits++
       this.#replayedThrough = Math.max(this.#replayedThrough, commit.sequence)
@@ -330,13 +331,13 @@ class Recovery {
     checkpoint.put(key, row)
   }
 
-  /** Applies an item, and returns the new row. Returns undefined if the item builds on a lost or unreadable state. */
+  /** Applies an *item* (a delta or whole record), and returns the new row. Undefined if its base is unreadable. */
   async #rowAfter({ key, sequence, base, origin }: JournalCommit, bytes: Uint8Array): Promise<RecordRow | undefined> {
     const { index } = this.#options
     try {
       const item = decodeItem(bytes)
-      const current = base === index.sequenceOf(key) ? await this.#read(key) : undefined
-      // An end needs no earlier state. Any other item would create a record that never existed.
+      const current = base === index.sequenceOf(key) ? await this.#readRecord(key) : undefined
+      // The end of a session needs no base. Any other delta would produce a state that never existed.
       if (base !== 0 && current === undefined && item.type !== 'end') return undefined
       const { next, encoded, isMissing } = applyItem(current, item, { limits: NO_RECORD_LIMITS, now: TRUSTED_NOW })
       const record = next ?? current
@@ -348,7 +349,7 @@ class Recovery {
     }
   }
 
-  async #read(key: SessionKey): Promise<SessionRecord | undefined> {
+  async #readRecord(key: SessionKey): Promise<SessionRecord | undefined> {
     const { storage, checkpoint, index } = this.#options
     if (!index.has(key) || this.#corrupt.has(key)) return undefined
     const rowKey = recordRowKey(key)

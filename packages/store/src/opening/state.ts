@@ -1,9 +1,9 @@
 /**
- * The state that a store keeps besides its records, and its encoding.
+ * The *state row*, which a store keeps besides its records, and its encoding.
  *
- * Each run of a store is an *incarnation* with its own *feed*, the numbered sequence of its writes. The *lineage* lists
- * the earlier incarnations, so that peers can resume where they stopped. The *vector* records how much of the other
- * regions' feeds the store has.
+ * Each run of a store is an *incarnation* with its own *feed*: its commits, each with a *sequence* number. The
+ * *lineage* lists the earlier incarnations and where their feeds ended, so that peers can resume where they stopped.
+ * The *vector* records how much of the other regions' feeds the store has.
  */
 import type { ActorId, Ancestor, FeedId, VectorEntry } from '@sojourn/core/internal'
 import { ByteReader, ByteWriter, FORMATS, SojournError } from '@sojourn/core/internal'
@@ -15,7 +15,7 @@ const MAX_ANCESTORS = 32
 
 /** The current incarnation of a store, and the earlier ones. */
 export interface Incarnation {
-  /** The id of its feed, which is also the actor of its stamps. */
+  /** The id of its feed. It also names the author in the timestamps of its writes. */
   readonly actor: ActorId
   /** Earlier incarnations, the latest first. */
   readonly lineage: readonly Ancestor[]
@@ -37,58 +37,58 @@ export interface StoreState extends Incarnation, StoreProgress {
   readonly head: number
   /** Only journal entries after this one are needed. */
   readonly checkpoint: number
-  /** The number of rows in the index's copy, if it is current at {@link checkpoint}; otherwise 0. */
+  /** The number of rows of the saved index, if that is current at {@link checkpoint}; otherwise 0. */
   readonly indexRows: number
-  /** True if the copy has the current slot format. */
+  /** True if the saved index has the layout that this version reads. */
   readonly isIndexCurrent: boolean
 }
 
-const writeFeedPositions = (out: ByteWriter, list: readonly VectorEntry[]): void => {
-  out.uint(list.length)
-  for (const { feed, through } of list) out.hex(feed).uint(through)
+const writeFeedPositions = (writer: ByteWriter, list: readonly VectorEntry[]): void => {
+  writer.uint(list.length)
+  for (const { feed, through } of list) writer.hex(feed).uint(through)
 }
 
-export const readFeedPositions = (from: ByteReader): VectorEntry[] => {
-  const out: VectorEntry[] = []
-  for (let count = from.uint(from.left); count > 0; count--) out.push({ feed: from.hex(16), through: from.uint() })
-  return out
+export const readFeedPositions = (reader: ByteReader): VectorEntry[] => {
+  const positions: VectorEntry[] = []
+  for (let count = reader.uint(reader.left); count > 0; count--)
+    positions.push({ feed: reader.hex(16), through: reader.uint() })
+  return positions
 }
 
-export const writeIncarnation = (out: ByteWriter, { actor, lineage }: Incarnation): void =>
-  writeFeedPositions(out.hex(actor), lineage)
-export const readIncarnation = (from: ByteReader): Incarnation => ({
-  actor: from.hex(16),
-  lineage: readFeedPositions(from),
+export const writeIncarnation = (writer: ByteWriter, { actor, lineage }: Incarnation): void =>
+  writeFeedPositions(writer.hex(actor), lineage)
+export const readIncarnation = (reader: ByteReader): Incarnation => ({
+  actor: reader.hex(16),
+  lineage: readFeedPositions(reader),
 })
 
-export const writeProgress = (out: ByteWriter, { vector, expiredThrough }: StoreProgress): void =>
-  writeFeedPositions(out.uint(expiredThrough), vector)
-export const readProgress = (from: ByteReader): StoreProgress => ({
-  expiredThrough: from.uint(),
-  vector: readFeedPositions(from),
+export const writeProgress = (writer: ByteWriter, { vector, expiredThrough }: StoreProgress): void =>
+  writeFeedPositions(writer.uint(expiredThrough), vector)
+export const readProgress = (reader: ByteReader): StoreProgress => ({
+  expiredThrough: reader.uint(),
+  vector: readFeedPositions(reader),
 })
 
-/** Encodes the value of the state's row. */
 export const encodeState = (state: StoreState): Uint8Array => {
   const { format = FORMATS.first } = state
-  const out = new ByteWriter()
+  const writer = new ByteWriter()
     .uint(Math.max(format, FORMATS.first))
     .uint(state.head)
     .uint(state.checkpoint)
     .uint(state.indexRows)
-  writeIncarnation(out, state)
-  writeProgress(out, state)
-  return withChecksum(STATE_KEY, out.finish())
+  writeIncarnation(writer, state)
+  writeProgress(writer, state)
+  return withChecksum(STATE_KEY, writer.finish())
 }
 
 /** @throws STORE_CORRUPT, STORE_FORMAT */
 export const decodeState = (row: Uint8Array): StoreState => {
   const body = verifyChecksum(STATE_KEY, row)
   if (body === undefined) throw new SojournError('STORE_CORRUPT', 'the state of the store fails its checksum')
-  const from = new ByteReader(body, 'STORE_CORRUPT')
-  const format = checkFormat(from.uint(), 'the directory')
-  const header = { format, head: from.uint(), checkpoint: from.uint(), indexRows: from.uint() }
-  return { ...header, isIndexCurrent: format >= FORMATS.first, ...readIncarnation(from), ...readProgress(from) }
+  const reader = new ByteReader(body, 'STORE_CORRUPT')
+  const format = checkFormat(reader.uint(), 'the directory')
+  const header = { format, head: reader.uint(), checkpoint: reader.uint(), indexRows: reader.uint() }
+  return { ...header, isIndexCurrent: format >= FORMATS.first, ...readIncarnation(reader), ...readProgress(reader) }
 }
 
 /** Creates the next incarnation, whose feed continues after `head`. */

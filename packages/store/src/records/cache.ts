@@ -1,4 +1,10 @@
-/** The cache of decoded records: an approximate LRU map that is bounded by both count and size. */
+/**
+ * The cache of decoded records: an approximate LRU map that is bounded by both count and size.
+ *
+ * It has two generations. Used entries go to the young one. When that takes half of the allowed space, it becomes the
+ * old one, and the previous old one is dropped. (A single `Map` in order of use costs 50 µs per entry when full,
+ * because each search for the oldest entry passes all deleted ones.)
+ */
 
 /** The box for a key's value. It is never reused for another key, and is emptied when the value is evicted. */
 export interface CacheSlot<V> {
@@ -8,8 +14,8 @@ export interface CacheSlot<V> {
 }
 
 /**
- * Lets a caller that uses one key repeatedly skip the lookup. In a large map, a lookup misses the CPU cache several
- * times, which costs more than the rest of a read. Only the cache sets it.
+ * Remembers a key's slot, so that a caller that uses the key repeatedly can skip the lookup. In a large map, a lookup
+ * misses the CPU cache several times, which costs more than the rest of a read. Only the cache sets it.
  */
 export interface Bookmark<V> {
   slot: CacheSlot<V> | undefined
@@ -20,11 +26,6 @@ const NONE = -1
 export class Cache<V extends { readonly size: number }> {
   readonly #maxEntries: number
   readonly #maxBytes: number
-  /**
-   * Recently used entries. When they take half of the allowed space, they become the old generation, and the previous
-   * old one is dropped. (A single map in order of use costs 50 µs per entry when full, because each search for the
-   * oldest one passes all deleted ones.)
-   */
   #young = new Map<string, CacheSlot<V>>()
   #old = new Map<string, CacheSlot<V>>()
   /** The number of the young generation. */
@@ -51,11 +52,11 @@ export class Cache<V extends { readonly size: number }> {
 
   /** @param bookmark must always be used with the same key and cache */
   get(key: string, bookmark?: Bookmark<V>): V | undefined {
-    const young = this.#youngSlot(key, bookmark)
-    if (young !== undefined) return young.value
-    const old = this.#old.get(key)?.value
-    if (old !== undefined) this.set(key, old)
-    return old
+    const youngSlot = this.#youngSlot(key, bookmark)
+    if (youngSlot !== undefined) return youngSlot.value
+    const oldValue = this.#old.get(key)?.value
+    if (oldValue !== undefined) this.set(key, oldValue)
+    return oldValue
   }
 
   #youngSlot(key: string, bookmark: Bookmark<V> | undefined): CacheSlot<V> | undefined {
@@ -65,15 +66,15 @@ export class Cache<V extends { readonly size: number }> {
   }
 
   set(key: string, value: V, bookmark?: Bookmark<V>): void {
-    const young = this.#youngSlot(key, bookmark)
+    const youngSlot = this.#youngSlot(key, bookmark)
     // Replace the value in place if it fits, because deletions make V8 rebuild the map from time to time.
-    if (young !== undefined && 2 * (this.#youngBytes - young.value!.size + value.size) <= this.#maxBytes) {
-      this.#youngBytes -= young.value!.size
-      young.value = value
+    if (youngSlot !== undefined && 2 * (this.#youngBytes - youngSlot.value!.size + value.size) <= this.#maxBytes) {
+      this.#youngBytes -= youngSlot.value!.size
+      youngSlot.value = value
     } else {
       this.delete(key)
       if (2 * (this.#young.size + 1) > this.#maxEntries || 2 * (this.#youngBytes + value.size) > this.#maxBytes)
-        this.#rotate()
+        this.#startGeneration()
       this.#young.set(key, { value, generation: this.#generation })
     }
     this.#youngBytes += value.size
@@ -100,7 +101,7 @@ export class Cache<V extends { readonly size: number }> {
     return this.count > this.#maxEntries || this.bytes > this.#maxBytes
   }
 
-  #rotate(): void {
+  #startGeneration(): void {
     this.#evictOld()
     this.#old = this.#young
     this.#oldBytes = this.#youngBytes

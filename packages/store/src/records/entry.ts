@@ -2,10 +2,10 @@
 import { expiresAt, type SessionRecord, type View } from '@sojourn/core/internal'
 
 export interface Entry {
-  /** Distinguishes an existing record from the read results `absent` and `corrupt`. */
+  /** `held` means that the record exists. The other results of a read are `absent` and `corrupt`. */
   readonly state: 'held'
   readonly record: SessionRecord
-  /** Its latest sequence in this store's feed. */
+  /** The sequence number of its latest commit. */
   readonly sequence: number
   /** The size of the encoded record in bytes. */
   readonly size: number
@@ -19,7 +19,7 @@ export interface Entry {
   readonly hasSubject: boolean
   /** The session's data as callers see it, built on first use. */
   view: View | undefined
-  /** The last id that was verified against the record's credentials. It is kept while they stay the same. */
+  /** The last session id whose secret matched the record, so that the next request need not hash it again. */
   verifiedId: object | undefined
 }
 

@@ -32,8 +32,7 @@ export class Erasure {
   readonly #options: ErasureOptions
   #timer: Timer | undefined
   #isRunning = false
-  /** True if the files may contain replaced data. */
-  #isDue = false
+  #hasReplacedData = false
   /** The end of the journal at the start of the last erasure. */
   #lastErasureHead = 0
   #isClosed = false
@@ -42,11 +41,11 @@ export class Erasure {
     this.#options = options
   }
 
-  /** Continues the interval of the previous process; otherwise, frequent restarts would postpone it forever. */
+  /** Continues the previous process's interval. Otherwise, frequent restarts would postpone the erasure forever. */
   async start(): Promise<void> {
     const { at: erasedAt, through } = decodeLastErasure(await this.#options.rows.get(ERASED_KEY))
     this.#lastErasureHead = through
-    this.#isDue = true
+    this.#hasReplacedData = true
     this.#schedule(this.#delayAfter(erasedAt))
   }
 
@@ -58,8 +57,8 @@ export class Erasure {
 
   /** Called when a record was deleted or overwritten. */
   onDataReplaced(): void {
-    if (this.#isDue) return
-    this.#isDue = true
+    if (this.#hasReplacedData) return
+    this.#hasReplacedData = true
     if (!this.#isRunning) this.#schedule(this.#options.intervalMs)
   }
 
@@ -67,9 +66,9 @@ export class Erasure {
     if (this.#isClosed) return
     this.#timer = this.#options.clock.after(delayMs, () => {
       this.#isRunning = true
-      this.#run().then((nextMs) => {
+      this.#run().then((nextDelayMs) => {
         this.#isRunning = false
-        if (this.#isDue) this.#schedule(nextMs)
+        if (this.#hasReplacedData) this.#schedule(nextDelayMs)
       })
     })
   }
@@ -79,7 +78,7 @@ export class Erasure {
     const { rows, clock, intervalMs, checkpoint, readers, head, onError } = this.#options
     const startedAt = clock.now()
     const through = head()
-    this.#isDue = false
+    this.#hasReplacedData = false
     try {
       // Release the entries from before the last erasure. Readers have had a whole interval to read them.
       await readers.release(this.#lastErasureHead)
@@ -91,10 +90,10 @@ export class Erasure {
       const value = withChecksum(ERASED_KEY, new ByteWriter().uint(startedAt).uint(through).finish())
       await rows.write([{ type: 'put', key: ERASED_KEY, value }], false)
       this.#lastErasureHead = through
-      this.#isDue ||= readers.isRetaining
+      this.#hasReplacedData ||= readers.isRetaining
       return this.#delayAfter(startedAt)
     } catch (error) {
-      this.#isDue = true
+      this.#hasReplacedData = true
       if (!this.#isClosed && !isSojournError(error, 'REPLICA_CLOSED')) onError(error)
       return Math.min(RETRY_MS, intervalMs)
     }
@@ -109,7 +108,7 @@ export class Erasure {
 
 /** Decodes when the last erasure started, and the journal's head at that time. Both are 0 if unknown. */
 const decodeLastErasure = (row: Uint8Array | undefined): { readonly at: number; readonly through: number } => {
-  const from = new ByteReader((row && verifyChecksum(ERASED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
-  const next = () => (from.left > 0 ? from.uint() : 0)
-  return { at: next(), through: next() }
+  const reader = new ByteReader((row && verifyChecksum(ERASED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
+  const readNumber = () => (reader.left > 0 ? reader.uint() : 0)
+  return { at: readNumber(), through: readNumber() }
 }

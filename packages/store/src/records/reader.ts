@@ -1,6 +1,9 @@
 /**
- * The read path of a store. It looks for the latest state of a record in the pending commits, then in the cache, then
- * among the records that wait for a checkpoint, and finally in the rows.
+ * The read path of a store. It looks for the latest state of a record in this order:
+ * 1. the *pending* commits, which are not in the journal yet;
+ * 2. the cache;
+ * 3. the records that are in the journal, and wait in memory for a checkpoint;
+ * 4. the engine's rows, which a remote database returns asynchronously.
  */
 import type { Limits, MaybePromise, Rows, SessionKey, SessionRecord } from '@sojourn/core/internal'
 import {
@@ -24,29 +27,31 @@ import { decodeRecordRow, type RecordRow, recordRowKey } from './row.js'
 export type RecordBookmark = Bookmark<Entry>
 
 /** A record that cannot be returned. `corrupt` means that it exists but cannot be read here. */
-type Missing = { readonly state: 'absent' } | { readonly state: 'corrupt' }
+type MissingRecord = { readonly state: 'absent' } | { readonly state: 'corrupt' }
 
-/** The latest state of a record. */
-export type Reading = Entry | Missing
+/** The result of a read: the latest state of a record, or the reason why there is none. */
+export type Reading = Entry | MissingRecord
 
-/** The state of a record in the journal. */
-export type Journaled = JournaledRecord | Missing
+/** Like {@link Reading}, for a read that ignores pending commits. */
+export type Journaled = JournaledRecord | MissingRecord
 
 /**
- * The purpose of a read. A `call` counts as a cache hit or miss, and a `decision` does not. A `scan` over many records
- * leaves the cache unchanged. With `memory`, a record that would have to be loaded counts as absent.
+ * The purpose of a read decides how it uses the cache:
+ * - `call`: an app's call, which counts as a hit or a miss. `decision`: an internal read, which does not.
+ * - `scan`: one of many reads, whose result is not cached.
+ * - `memory`: a record that is neither pending nor cached counts as absent.
  */
 export type ReadPurpose = 'call' | 'decision' | 'scan' | 'memory'
 
-const ABSENT: Missing = { state: 'absent' }
-const CORRUPT: Missing = { state: 'corrupt' }
+const ABSENT: MissingRecord = { state: 'absent' }
+const CORRUPT: MissingRecord = { state: 'corrupt' }
 
 /** A state that is not in the journal yet. */
 export interface PendingRecord {
   readonly key: SessionKey
   /** Undefined for a purge. */
   readonly entry: Entry | undefined
-  /** True for a commit of a catch-up, which must not displace cached records. */
+  /** True for a commit that a peer sends while this region catches up. It must not displace cached records. */
   readonly isCatchUp: boolean
   readonly bookmark: RecordBookmark | undefined
 }
@@ -92,33 +97,31 @@ export class RecordReader<P extends QueuedRecord> {
   read(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<Reading> {
     const reading = this.#find(key, purpose, bookmark)
     // A commit may have arrived during the read.
-    return reading instanceof Promise ? reading.then((loaded) => this.#inMemory(key) ?? loaded) : reading
+    return reading instanceof Promise ? reading.then((loaded) => this.#findInMemory(key) ?? loaded) : reading
   }
 
   #find(key: SessionKey, purpose: ReadPurpose, bookmark: RecordBookmark | undefined): MaybePromise<Reading> {
     this.#checkOwner()
-    const inMemory = this.#inMemory(key, bookmark)
+    const inMemory = this.#findInMemory(key, bookmark)
     if (purpose === 'call') {
       if (inMemory) this.#hits++
       else if (this.#options.index.has(key)) this.#misses++
     }
     if (inMemory || purpose === 'memory') return inMemory ?? ABSENT
-    return this.#load(key, purpose === 'scan' ? entryOf : this.#cacheEntry)
+    return this.#readRow(key, purpose === 'scan' ? entryOf : this.#buildAndCacheEntry)
   }
 
   /**
-   * Prefetches for a scan. Call it before each read: at intervals, it requests the next rows together from a remote
-   * engine.
-   * @param source the keys of the scan, or its cursor
-   * @param at the number of reads so far
+   * Prefetches for a scan of a remote engine. Call it before each read, with the number of reads so far: at intervals,
+   * it requests the next rows together. `source` has the keys of the scan, or is its cursor.
    */
-  readAhead(source: readonly SessionKey[] | FeedCursor, at: number): void {
+  readAhead(source: readonly SessionKey[] | FeedCursor, readCount: number): void {
     const { writer, index, checkpoint } = this.#options
-    if (!writer.isRemote || at % ROWS_AHEAD > 0) return
-    for (const key of 'slot' in source ? keysAfter(index, source) : source.slice(at, at + ROWS_AHEAD)) {
+    if (!writer.isRemote || readCount % ROWS_AHEAD > 0) return
+    for (const key of 'slot' in source ? keysAfter(index, source) : source.slice(readCount, readCount + ROWS_AHEAD)) {
       const sequence = index.sequenceOf(key)
-      const isStored = sequence !== undefined && !index.isCorrupt(key) && !checkpoint.has(key)
-      if (isStored && !this.#inMemory(key)) this.#prefetcher.request(key, sequence)
+      const isOnlyInRows = sequence !== undefined && !index.isCorrupt(key) && !checkpoint.has(key)
+      if (isOnlyInRows && !this.#findInMemory(key)) this.#prefetcher.request(key, sequence)
     }
   }
 
@@ -131,7 +134,9 @@ export class RecordReader<P extends QueuedRecord> {
     if (settled === undefined) return this.#find(key, purpose, bookmark)
     if (purpose === 'call') this.#hits++
     // Wait only for the current commit. Waiting for later ones too could take forever.
-    return settled.then(() => this.#cache.get(key) ?? this.#load(key, purpose === 'scan' ? entryOf : this.#cacheEntry))
+    return settled.then(
+      () => this.#cache.get(key) ?? this.#readRow(key, purpose === 'scan' ? entryOf : this.#buildAndCacheEntry),
+    )
   }
 
   /** Resolves when the journal has accepted or refused a record's pending commit. Undefined if there is none. */
@@ -142,7 +147,7 @@ export class RecordReader<P extends QueuedRecord> {
     )
   }
 
-  /** Refuses reads after a fence, because the next owner may have changed any record. @throws STORE_FENCED */
+  /** Refuses reads once another owner has taken the store, and may have changed any record. @throws STORE_FENCED */
   #checkOwner(): void {
     const { fenceError } = this.#options.writer
     if (fenceError) throw fenceError
@@ -157,7 +162,7 @@ export class RecordReader<P extends QueuedRecord> {
     const row = this.#options.checkpoint.row(key)
     if (entry || (row && !this.#options.index.isCorrupt(key)))
       return new JournaledRecord((entry ?? row!).sequence, entry?.record, row?.encoded)
-    return this.#load(key, journaledRecordOf)
+    return this.#readRow(key, journaledRecordOf)
   }
 
   /**
@@ -188,8 +193,8 @@ export class RecordReader<P extends QueuedRecord> {
     purpose: ReadPurpose,
   ): Promise<T> {
     const loaded = await Promise.all(readings)
-    const current = keys.map((key, at) =>
-      this.#isLatest(key, loaded[at]!) ? loaded[at]! : this.#startRead(key, purpose),
+    const current = keys.map((key, index) =>
+      this.#isLatest(key, loaded[index]!) ? loaded[index]! : this.#startRead(key, purpose),
     )
     return current.some((reading) => reading instanceof Promise)
       ? this.finishLoad(keys, current, run, purpose)
@@ -209,12 +214,13 @@ export class RecordReader<P extends QueuedRecord> {
     return isSame && !this.#pending.has(key) && !index.isCorrupt(key)
   }
 
-  #inMemory(key: SessionKey, bookmark?: RecordBookmark): Reading | undefined {
+  #findInMemory(key: SessionKey, bookmark?: RecordBookmark): Reading | undefined {
     const pending = this.pending(key)
     return pending ? (pending.entry ?? ABSENT) : this.#cache.get(key, bookmark)
   }
 
-  #load<H>(key: SessionKey, fromRow: FromRow<H>): MaybePromise<H | Missing> {
+  /** Reads a record's journaled state, from the rows that await a checkpoint or from the engine. */
+  #readRow<Result>(key: SessionKey, fromRow: FromRow<Result>): MaybePromise<Result | MissingRecord> {
     const { index, checkpoint, rows } = this.#options
     const sequence = index.sequenceOf(key)
     if (sequence === undefined) return ABSENT
@@ -230,8 +236,8 @@ export class RecordReader<P extends QueuedRecord> {
         return index.sequenceOf(key) !== sequence
       }
       return value.then(
-        (loaded) => (isOutdated() ? this.#load(key, fromRow) : this.#verifyAndBuild(key, loaded, fromRow)),
-        (error: unknown) => (isOutdated() ? this.#load(key, fromRow) : this.#handleReadError(key, error)),
+        (loaded) => (isOutdated() ? this.#readRow(key, fromRow) : this.#verifyAndBuild(key, loaded, fromRow)),
+        (error: unknown) => (isOutdated() ? this.#readRow(key, fromRow) : this.#handleReadError(key, error)),
       )
     } catch (error) {
       return this.#handleReadError(key, error)
@@ -239,26 +245,30 @@ export class RecordReader<P extends QueuedRecord> {
   }
 
   /** A row that the engine reports as corrupt is treated like one with a wrong checksum. */
-  #handleReadError(key: SessionKey, error: unknown): Missing {
+  #handleReadError(key: SessionKey, error: unknown): MissingRecord {
     if (isSojournError(error, 'STORE_CORRUPT')) return this.#reportCorrupt(key)
     throw error
   }
 
   /** Verifies a row against the index. An older version, which a damaged engine may return, is treated as corrupt. */
-  #verifyAndBuild<H>(key: SessionKey, value: Uint8Array | undefined, fromRow: FromRow<H>): H | Missing {
+  #verifyAndBuild<Result>(
+    key: SessionKey,
+    value: Uint8Array | undefined,
+    fromRow: FromRow<Result>,
+  ): Result | MissingRecord {
     const row = value && decodeRecordRow(recordRowKey(key), value)
     if (row && row.sequence === this.#options.index.sequenceOf(key)) return this.#build(key, row, fromRow)
     return this.#reportCorrupt(key)
   }
 
-  #reportCorrupt(key: SessionKey): Missing {
+  #reportCorrupt(key: SessionKey): MissingRecord {
     const { index, onCorrupt } = this.#options
     if (!index.has(key)) return ABSENT
     if (!index.isCorrupt(key)) onCorrupt(key)
     return CORRUPT
   }
 
-  #build<H>(key: SessionKey, row: RecordRow, fromRow: FromRow<H>): H | Missing {
+  #build<Result>(key: SessionKey, row: RecordRow, fromRow: FromRow<Result>): Result | MissingRecord {
     try {
       return fromRow(row, key)
     } catch (error) {
@@ -266,13 +276,12 @@ export class RecordReader<P extends QueuedRecord> {
     }
   }
 
-  readonly #cacheEntry: FromRow<Entry> = (row, key) => {
+  readonly #buildAndCacheEntry: FromRow<Entry> = (row, key) => {
     const entry = entryOf(row)
     this.#cache.set(key, entry)
     return entry
   }
 
-  /** Returns the pending state of a key. */
   pending(key: SessionKey): P | undefined {
     return this.#pending.size > 0 ? this.#pending.get(key) : undefined
   }
@@ -298,16 +307,16 @@ export class RecordReader<P extends QueuedRecord> {
 
 /** Yields the next keys of the feed without moving the cursor. */
 const keysAfter = function* (index: SessionIndex, cursor: FeedCursor): Iterable<SessionKey> {
-  const ahead = { ...cursor }
+  const lookahead = { ...cursor }
   for (let count = 0; count < ROWS_AHEAD; count++) {
-    const next = index.nextInFeed(ahead)
+    const next = index.nextInFeed(lookahead)
     if (next === undefined) return
     yield next.key
   }
 }
 
 /** Builds the result of a read from a row. @throws STORE_CORRUPT */
-type FromRow<H> = (row: RecordRow, key: SessionKey) => H
+type FromRow<Result> = (row: RecordRow, key: SessionKey) => Result
 
 const entryOf = ({ encoded, sequence }: RecordRow): Entry => {
   const record = compactRecordOf(decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT'), encoded)
@@ -325,7 +334,6 @@ export const documentOf = (record: SessionRecord): Uint8Array | undefined =>
 /** A record as an object, as bytes, or both. The missing form is computed on first use. */
 class JournaledRecord {
   readonly state = 'held'
-  /** Its latest sequence in this store's feed. */
   readonly sequence: number
   #record: SessionRecord | undefined
   #encoded: Uint8Array | undefined

@@ -22,22 +22,22 @@ import type { VersionSum } from '../index/version-sums.js'
  * keys that its rows are encrypted with.
  */
 const KEY_PREFIX = {
-  dataKeys: 0x64,
-  erased: 0x65,
-  format: 0x66,
-  handover: 0x68,
-  index: 0x69,
-  readers: 0x6a,
-  record: 0x72,
-  state: 0x73,
-  unverified: 0x75,
-  writeIds: 0x77,
+  dataKeys: 0x64, // 'd': encryption/data-key-row.ts
+  erased: 0x65, // 'e': records/erasure.ts
+  format: 0x66, // 'f': opening/format.ts
+  handover: 0x68, // 'h': opening/handover.ts
+  index: 0x69, // 'i': index/index-copy.ts
+  readers: 0x6a, // 'j': journal/readers.ts
+  record: 0x72, // 'r': this file
+  state: 0x73, // 's': opening/state.ts
+  unverified: 0x75, // 'u': records/unverified.ts
+  writeIds: 0x77, // 'w': journal/write-ids.ts
 } as const
 
 /** The data keys are stored twice, so that one corrupt row does not destroy the store. */
 export const DATA_KEY_ROWS: readonly Uint8Array[] = [0, 1].map((copy) => Uint8Array.of(KEY_PREFIX.dataKeys, copy))
 
-export const isDataKeyRow = (row: Uint8Array): boolean => row[0] === KEY_PREFIX.dataKeys && row.length === 2
+export const isDataKeyRow = (rowKey: Uint8Array): boolean => rowKey[0] === KEY_PREFIX.dataKeys && rowKey.length === 2
 
 export const STATE_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.state)
 
@@ -52,29 +52,30 @@ export const UNVERIFIED_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.unverified)
 
 export const HANDOVER_KEY: Uint8Array = Uint8Array.of(KEY_PREFIX.handover)
 
-/** Returns the key of one part of the stored index. */
+/** Returns the key of one part of the saved index. */
 export const indexRowKey = (part: number): Uint8Array => {
-  const out = Buffer.alloc(5)
-  out[0] = KEY_PREFIX.index
-  out.writeUInt32BE(part, 1)
-  return out
+  const rowKey = Buffer.alloc(5)
+  rowKey[0] = KEY_PREFIX.index
+  rowKey.writeUInt32BE(part, 1)
+  return rowKey
 }
 
 export const recordRowKey = (key: SessionKey): Uint8Array => {
-  const out = Buffer.allocUnsafe(1 + KEY_BYTES)
-  out[0] = KEY_PREFIX.record
-  out.write(key, 1, KEY_BYTES, 'hex')
-  return out
+  const rowKey = Buffer.allocUnsafe(1 + KEY_BYTES)
+  rowKey[0] = KEY_PREFIX.record
+  rowKey.write(key, 1, KEY_BYTES, 'hex')
+  return rowKey
 }
 
-export const keyOfRecordRow = (row: Uint8Array): SessionKey =>
-  Buffer.from(row.buffer, row.byteOffset + 1, KEY_BYTES).toString('hex')
+export const keyOfRecordRow = (rowKey: Uint8Array): SessionKey =>
+  Buffer.from(rowKey.buffer, rowKey.byteOffset + 1, KEY_BYTES).toString('hex')
 
-export const isRecordRow = (row: Uint8Array): boolean => row[0] === KEY_PREFIX.record && row.length === 1 + KEY_BYTES
+export const isRecordRow = (rowKey: Uint8Array): boolean =>
+  rowKey[0] === KEY_PREFIX.record && rowKey.length === 1 + KEY_BYTES
 
 /** Returns true if a key belongs to a row that a backup may contain. */
-export const isBackupRowKey = (row: Uint8Array): boolean =>
-  isRecordRow(row) || (row.length === 1 && (row[0] === KEY_PREFIX.state || row[0] === KEY_PREFIX.format))
+export const isBackupRowKey = (rowKey: Uint8Array): boolean =>
+  isRecordRow(rowKey) || (rowKey.length === 1 && (rowKey[0] === KEY_PREFIX.state || rowKey[0] === KEY_PREFIX.format))
 
 /** Every value starts with a little-endian checksum, because LevelDB does not detect flipped bits. */
 const CHECKSUM_BYTES = 4
@@ -89,13 +90,10 @@ export const withChecksum = (key: Uint8Array, body: Uint8Array): Uint8Array => {
   return fillChecksum(key, row)
 }
 
-/**
- * Writes the checksum into the first bytes of `row`, which are reserved for it.
- * @param row begins with four unused bytes
- */
+/** Writes the checksum into the first bytes of `row`, which the caller has left free. */
 const fillChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array => {
   let checksum = crc32(row.subarray(CHECKSUM_BYTES), crc32(key))
-  for (let at = 0; at < CHECKSUM_BYTES; at++, checksum >>>= 8) row[at] = checksum
+  for (let index = 0; index < CHECKSUM_BYTES; index++, checksum >>>= 8) row[index] = checksum
   return row
 }
 
@@ -109,16 +107,16 @@ export const verifyChecksum = (key: Uint8Array, row: Uint8Array): Uint8Array | u
 
 /** A record's row. Its times and version can be derived, but are stored so that opening need not decode records. */
 export interface RecordRow {
+  /** The sequence number of the record's latest commit. */
   readonly sequence: number
   readonly origin: Origin | undefined
   readonly version: VersionSum
-  /**
-   * When the record expires, and when no region can show it any more (see {@link invisibleEverywhereAt}), in epoch
-   * milliseconds.
-   */
+  /** When the session expires, milliseconds since the epoch; 0 for a tombstone. */
   readonly expiresAt: number
+  /** When the session is over in every region, so that the record only awaits its purge. */
   readonly dueAt: number
   readonly isEnded: boolean
+  /** True for a record that holds no session but *cutoffs*, each of which ends a user's earlier sessions. */
   readonly isCutoff: boolean
   readonly subject: SubjectHash | undefined
   readonly encoded: Uint8Array
@@ -143,8 +141,8 @@ export const rowOf = (
 })
 
 /**
- * Returns the index data of a row.
- * @param expiredThrough expiries through this time have been reported. The reaper reports later ones
+ * Returns the index data of a row. A record counts as expired only through `expiredThrough`, the time up to which
+ * expiries have been reported, so that later ones still get their event.
  */
 export const indexChangeOf = (row: RecordRow, now: number, expiredThrough = Number.NEGATIVE_INFINITY): IndexChange => {
   const { sequence, origin, version, isEnded, isCutoff, subject, expiresAt } = row
@@ -154,8 +152,7 @@ export const indexChangeOf = (row: RecordRow, now: number, expiredThrough = Numb
   return { sequence, origin, version, isEnded, isExpired, isDue: row.dueAt <= now, isCutoff, subject, dueAt }
 }
 
-/** Flags for optional parts of a row. */
-const HAS = { origin: 1, subject: 2, cutoff: 4 } as const
+const ROW_FLAG = { origin: 1, subject: 2, cutoff: 4 } as const
 
 const writer = new ByteWriter(4096)
 const NO_CHECKSUM = new Uint8Array(CHECKSUM_BYTES)
@@ -168,7 +165,9 @@ export const encodeRecordRow = (rowKey: Uint8Array, row: RecordRow): Uint8Array 
     .uint(row.dueAt)
     .uint(row.version.high)
     .uint(row.version.low)
-  writer.u8((row.origin ? HAS.origin : 0) | (row.subject ? HAS.subject : 0) | (row.isCutoff ? HAS.cutoff : 0))
+  writer.u8(
+    (row.origin ? ROW_FLAG.origin : 0) | (row.subject ? ROW_FLAG.subject : 0) | (row.isCutoff ? ROW_FLAG.cutoff : 0),
+  )
   if (row.origin) writer.hex(row.origin.feed).uint(row.origin.sequence)
   if (row.subject) writer.hex(row.subject)
   return fillChecksum(rowKey, writer.raw(row.encoded).toPooledBytes())
@@ -178,14 +177,14 @@ export const encodeRecordRow = (rowKey: Uint8Array, row: RecordRow): Uint8Array 
 export const decodeRecordRow = (rowKey: Uint8Array, row: Uint8Array): RecordRow | undefined => {
   const body = verifyChecksum(rowKey, row)
   if (body === undefined) return undefined
-  const from = new ByteReader(body, 'STORE_CORRUPT')
-  const sequence = from.uint()
-  const times = { expiresAt: from.uint(), dueAt: from.uint() }
-  const version = { high: from.uint(), low: from.uint() }
-  const flags = from.u8()
-  const origin = flags & HAS.origin ? { feed: from.hex(16), sequence: from.uint() } : undefined
-  const subject = flags & HAS.subject ? from.hex(KEY_BYTES) : undefined
-  const encoded = body.subarray(from.offset)
-  const isCutoff = (flags & HAS.cutoff) !== 0
+  const reader = new ByteReader(body, 'STORE_CORRUPT')
+  const sequence = reader.uint()
+  const times = { expiresAt: reader.uint(), dueAt: reader.uint() }
+  const version = { high: reader.uint(), low: reader.uint() }
+  const flags = reader.u8()
+  const origin = flags & ROW_FLAG.origin ? { feed: reader.hex(16), sequence: reader.uint() } : undefined
+  const subject = flags & ROW_FLAG.subject ? reader.hex(KEY_BYTES) : undefined
+  const encoded = body.subarray(reader.offset)
+  const isCutoff = (flags & ROW_FLAG.cutoff) !== 0
   return { sequence, origin, version, ...times, isEnded: isEndedRecord(encoded), isCutoff, subject, encoded }
 }

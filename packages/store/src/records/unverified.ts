@@ -1,7 +1,7 @@
 /**
- * Tracks *unverified* records: they were corrupt, and although a peer may have repaired them, they may still lack
- * acknowledged writes until all peers have been asked. Their keys are stored before a checkpoint replaces the corrupt
- * rows; until then, a recovery would find those rows again.
+ * Tracks *unverified* records: they were corrupt, and the peer that repaired them may itself have lacked acknowledged
+ * writes. So they count for no quorum until all peers have been asked. Their keys are stored before a checkpoint
+ * replaces the corrupt rows; until then, a recovery would find those rows again.
  */
 import { ByteReader, ByteWriter, KEY_BYTES, type Rows, type SessionKey } from '@sojourn/core/internal'
 import { UNVERIFIED_KEY, verifyChecksum, withChecksum } from './row.js'
@@ -9,27 +9,25 @@ import { UNVERIFIED_KEY, verifyChecksum, withChecksum } from './row.js'
 /** The maximum number of keys that are stored. Further ones are forgotten when the store closes. */
 const MAX_STORED_KEYS = 16_384
 
-export class Unverified {
+export class UnverifiedRecords {
   readonly #rows: Rows
-  /**
-   * Each detected corruption (a finding) has a number, so that responses to an earlier one cannot clear a later one.
-   */
+  /** Each *finding* (a detected corruption) has a number, so that answers about an earlier one cannot clear it. */
   readonly #findings = new Map<SessionKey, number>()
   /** Counts additions and removals, to number findings and to detect unsaved changes. */
-  #changes = 0
-  #savedChanges = 0
+  #changeCount = 0
+  #savedChangeCount = 0
 
   private constructor(rows: Rows) {
     this.#rows = rows
   }
 
   /** Loads the stored keys. @throws STORE_FAILED */
-  static async open(rows: Rows): Promise<Unverified> {
-    const unverified = new Unverified(rows)
+  static async open(rows: Rows): Promise<UnverifiedRecords> {
+    const unverified = new UnverifiedRecords(rows)
     const row = await rows.get(UNVERIFIED_KEY)
-    const from = new ByteReader((row && verifyChecksum(UNVERIFIED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
-    while (from.left > 0) unverified.add(from.hex(KEY_BYTES))
-    unverified.#savedChanges = unverified.#changes
+    const reader = new ByteReader((row && verifyChecksum(UNVERIFIED_KEY, row)) ?? new Uint8Array(0), 'STORE_CORRUPT')
+    while (reader.left > 0) unverified.add(reader.hex(KEY_BYTES))
+    unverified.#savedChangeCount = unverified.#changeCount
     return unverified
   }
 
@@ -47,7 +45,7 @@ export class Unverified {
   }
 
   add(key: SessionKey): void {
-    this.#findings.set(key, ++this.#changes)
+    this.#findings.set(key, ++this.#changeCount)
   }
 
   /**
@@ -55,23 +53,23 @@ export class Unverified {
    * @param finding defaults to the latest one
    */
   remove(key: SessionKey, finding = this.#findings.get(key)): void {
-    if (finding === this.#findings.get(key) && this.#findings.delete(key)) this.#changes++
+    if (finding === this.#findings.get(key) && this.#findings.delete(key)) this.#changeCount++
   }
 
   /** Stores the keys. Returns undefined if nothing has changed. @throws STORE_FAILED, STORE_FENCED */
   save(): Promise<void> | undefined {
-    return this.#savedChanges === this.#changes ? undefined : this.#write()
+    return this.#savedChangeCount === this.#changeCount ? undefined : this.#write()
   }
 
   async #write(): Promise<void> {
-    const changes = this.#changes
-    const out = new ByteWriter()
-    for (const key of [...this.keys()].slice(0, MAX_STORED_KEYS)) out.hex(key)
-    const value = withChecksum(UNVERIFIED_KEY, out.finish())
+    const changeCount = this.#changeCount
+    const writer = new ByteWriter()
+    for (const key of [...this.keys()].slice(0, MAX_STORED_KEYS)) writer.hex(key)
+    const value = withChecksum(UNVERIFIED_KEY, writer.finish())
     await this.#rows.write(
       [this.size > 0 ? { type: 'put', key: UNVERIFIED_KEY, value } : { type: 'del', key: UNVERIFIED_KEY }],
       true,
     )
-    this.#savedChanges = changes
+    this.#savedChangeCount = changeCount
   }
 }
