@@ -1,6 +1,6 @@
 /**
- * Guards a WebSocket until the other side has authenticated: limits how many bytes it may send, and lets the listener
- * evict it in favor of newer connections.
+ * Guards a WebSocket until the other side has authenticated: it limits how many bytes that side may send, and lets the
+ * listener evict the connection in favor of newer ones.
  */
 import type { Duplex } from 'node:stream'
 import { type Clock, SojournError } from '@sojourn/core/internal'
@@ -20,16 +20,15 @@ export class Admission {
   #onRefused: ((error: SojournError) => void) | undefined
   #onAuthenticated: (() => void) | undefined
   #receivedBytes = 0
-  #hasEnded = false
+  #isGuardOver = false
 
-  /** @param raw the TCP or TLS socket under the WebSocket */
-  constructor(socket: WebSocket, raw: Duplex, clock: Clock) {
+  /** @param rawSocket the TCP or TLS socket under the WebSocket */
+  constructor(socket: WebSocket, rawSocket: Duplex, clock: Clock) {
     this.#socket = socket
-    this.#rawSocket = raw
+    this.#rawSocket = rawSocket
     this.#clock = clock
-    // Registered after ws's own listener, so that an authenticating frame is handled before the following bytes are
-    // counted.
-    raw.on('data', this.#countBytes)
+    // Added after ws's own listener, so that a chunk with the authenticating frame ends the guard before it is counted.
+    rawSocket.on('data', this.#countBytes)
   }
 
   /** Called once if the connection is refused; the WebSocket closes afterwards. */
@@ -41,15 +40,16 @@ export class Admission {
     this.#onAuthenticated = listener
   }
 
+  /** Lifts the limit. Call it once the other side has proved its identity. */
   authenticated(): void {
-    if (this.#hasEnded) return
+    if (this.#isGuardOver) return
     this.#stopGuarding()
     this.#onAuthenticated?.()
   }
 
   /** Closes the connection, with a reason if it can be sent at once. */
   refuse(error: SojournError): void {
-    if (this.#hasEnded) return
+    if (this.#isGuardOver) return
     this.#stopGuarding()
     this.#onRefused?.(error)
     closeWebSocket(this.#socket, this.#clock, error.message)
@@ -58,13 +58,13 @@ export class Admission {
   }
 
   #stopGuarding(): void {
-    this.#hasEnded = true
+    this.#isGuardOver = true
     this.#rawSocket.off('data', this.#countBytes)
   }
 
   readonly #countBytes = (chunk: Buffer): void => {
     this.#receivedBytes += chunk.length
-    if (this.#hasEnded || this.#receivedBytes <= MAX_UNAUTHENTICATED_BYTES) return
+    if (this.#isGuardOver || this.#receivedBytes <= MAX_UNAUTHENTICATED_BYTES) return
     this.refuse(
       new SojournError('FRAME_TOO_LARGE', `more than ${MAX_UNAUTHENTICATED_BYTES} bytes before authentication`, {
         limit: MAX_UNAUTHENTICATED_BYTES,

@@ -1,6 +1,6 @@
 /**
- * Limits the authenticated keep-alive connections of an HTTP listener. `ConnectionBudget` limits them until they
- * present a valid token, and this file from then on.
+ * Limits the authenticated keep-alive connections of an HTTP listener. A connection counts against `ConnectionBudget`
+ * until it presents a valid token, and against `AdmittedConnections` from then on.
  */
 import type { Socket } from 'node:net'
 import { SojournError } from '@sojourn/core/internal'
@@ -14,16 +14,16 @@ import type { ConnectionBudget } from './connection-budget.js'
  */
 export class AdmittedConnections {
   readonly #budget: ConnectionBudget
-  readonly #max: number
-  readonly #option: string
+  readonly #maxConnections: number
+  readonly #optionName: string
   readonly #isIdle: (socket: Socket) => boolean
   /** The least recently used comes first. */
   readonly #sockets = new Set<Socket>()
 
   constructor(budget: ConnectionBudget, max: number, option: string, isIdle: (socket: Socket) => boolean) {
     this.#budget = budget
-    this.#max = max
-    this.#option = option
+    this.#maxConnections = max
+    this.#optionName = option
     this.#isIdle = isIdle
   }
 
@@ -33,7 +33,7 @@ export class AdmittedConnections {
       this.#sockets.add(socket)
       return
     }
-    if (this.#sockets.size >= this.#max) this.#evictIdle()
+    if (this.#sockets.size >= this.#maxConnections) this.#evictIdle()
     this.#sockets.add(socket)
     socket.once('close', () => this.#sockets.delete(socket))
     this.#budget.authenticated(socket)
@@ -45,8 +45,8 @@ export class AdmittedConnections {
     if (idle === undefined)
       throw new SojournError(
         'OVERLOADED',
-        `${this.#max} connections with a valid token are in use (${this.#option}). Close some, or raise the limit`,
-        { limit: this.#max },
+        `${this.#maxConnections} connections with a valid token are in use (${this.#optionName}). Close some, or raise the limit`,
+        { limit: this.#maxConnections },
       )
     this.#sockets.delete(idle)
     idle.destroy()

@@ -3,13 +3,12 @@ import type { Random } from '@sojourn/core/internal'
 
 /**
  * Returns a random delay, so that processes which lost a connection together do not reconnect together.
- * @example clock.after(jittered(5_000, systemRandom, 0.5), look) // in 2.5 s to 5 s
- * @param ms the longest delay, milliseconds
- * @param leastShare the shortest delay as a share of the longest, 0 to 1. Default 0
+ * @example clock.after(jitteredDelay(5_000, systemRandom, 0.5), reconnect) // in 2.5 s to 5 s
+ * @param leastShare the shortest delay as a share of `maxMs`, 0 to 1. Default: 0
  */
-export const jitteredDelay = (ms: number, random: Random, leastShare = 0): number => {
+export const jitteredDelay = (maxMs: number, random: Random, leastShare = 0): number => {
   const [byte = 0] = random.bytes(1)
-  return ms * leastShare + (ms * (1 - leastShare) * byte) / 255
+  return maxMs * leastShare + (maxMs * (1 - leastShare) * byte) / 255
 }
 
 export interface BackoffOptions {
@@ -24,7 +23,7 @@ export interface BackoffOptions {
 
 /**
  * Produces the delays between the attempts of one retry loop.
- * @example
+ * @example while (!(await tryToConnect())) await sleep(clock, backoff.next())
  */
 export class Backoff {
   readonly #options: BackoffOptions
@@ -44,9 +43,9 @@ export class Backoff {
   /** Returns the delay before the next attempt in milliseconds, and doubles the limit for the one after. */
   next(): number {
     const { random, leastShare } = this.#options
-    const ms = jitteredDelay(this.#limitMs, random, leastShare)
+    const delayMs = jitteredDelay(this.#limitMs, random, leastShare)
     this.skip()
-    return ms
+    return delayMs
   }
 
   /** Counts an attempt that is made without a delay. */

@@ -1,6 +1,4 @@
-/**
- * Checks on TLS certificates. With mutual TLS, a region proves its name by a certificate for that region's host name.
- */
+/** Checks TLS certificates. With mutual TLS, a region proves its name with a certificate for its host name. */
 import type { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { checkServerIdentity, type TLSSocket } from 'node:tls'
@@ -30,7 +28,7 @@ export const isCertificateFor = (certificate: X509Certificate, host: string): bo
 export const firstHostOf = ({ subjectAltName = '' }: X509Certificate): string | undefined =>
   /\bDNS:([^*,\s"]+)/.exec(subjectAltName)?.[1]
 
-/** The host name that a region's certificate must have, or undefined if none is valid. */
+/** Returns the host name that a region's certificate must have, or undefined if no certificate is valid for it. */
 export type HostOf = (region: string) => string | undefined
 
 /**

@@ -13,7 +13,7 @@ export interface ConnectionBudgetOptions {
 }
 
 export interface UnauthenticatedStatus {
-  /** The number that are open now. */
+  /** The number of unauthenticated connections that are open. */
   readonly connections: number
   /** The number that were evicted in favor of newer ones, since the listener started. */
   readonly evicted: number
@@ -35,21 +35,20 @@ const addressOf = ({ remoteAddress = '' }: Socket): string => {
   const mapped = /^::ffff:([\d.]+)$/i.exec(remoteAddress)?.[1]
   if (mapped !== undefined) return mapped
   if (!isIPv6(remoteAddress)) return remoteAddress
+  // Expand `::` to its groups of zeros, and keep the first four of the eight groups.
   const [head = '', tail] = remoteAddress.split('::')
-  const groups = head === '' ? [] : head.split(':')
-  const after = tail === undefined || tail === '' ? [] : tail.split(':')
-  const zeros = tail === undefined ? 0 : 8 - groups.length - after.length
-  return [...groups, ...Array.from({ length: zeros }, () => '0'), ...after].slice(0, 4).join(':')
+  const headGroups = head === '' ? [] : head.split(':')
+  const tailGroups = tail === undefined || tail === '' ? [] : tail.split(':')
+  const zeros = tail === undefined ? 0 : 8 - headGroups.length - tailGroups.length
+  return [...headGroups, ...Array.from({ length: zeros }, () => '0'), ...tailGroups].slice(0, 4).join(':')
 }
 
 const endpointOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteAddress} ${remotePort}`
 
 /**
- * Limits the unauthenticated connections of one listener. A new connection is always accepted, and the least recently
- * active one is closed: from the same address if that exceeds its limit, and otherwise from the address with the most
- * connections. Only complete requests and upgrades count as activity, so trickling bytes does not keep a connection
- * open.
- *
+ * A new connection is always accepted. If its address then exceeds `maxPerAddress`, that address loses its least
+ * recently active connection. If the listener exceeds `max`, the address with the most connections does. Only complete
+ * requests, and optionally upgrades, count as activity, so trickling bytes does not keep a connection open.
  * @example
  * const budget = new ConnectionBudget({ max: 256, maxPerAddress: 64 })
  * budget.watch(server)
@@ -88,7 +87,7 @@ export class ConnectionBudget {
     this.#connections.delete(this.#plainSockets.get(socket) ?? socket)
   }
 
-  /** Sets how a connection is closed; by default, its socket is destroyed. */
+  /** Sets how a connection is closed if it is evicted. By default, its socket is destroyed. */
   refuseWith(socket: Socket, refuse: () => void): void {
     const connection = this.#connections.get(this.#plainSockets.get(socket) ?? socket)
     if (connection) connection.refuse = refuse
@@ -121,9 +120,9 @@ export class ConnectionBudget {
   }
 
   #evictOldestOf(address: string): void {
-    for (const [key, connection] of this.#connections) {
+    for (const [plainSocket, connection] of this.#connections) {
       if (connection.address !== address) continue
-      this.#connections.delete(key)
+      this.#connections.delete(plainSocket)
       this.#evictedCount++
       if (connection.refuse) connection.refuse()
       else connection.socket.destroy()
@@ -132,21 +131,21 @@ export class ConnectionBudget {
   }
 
   /** Links a TLS socket to its plain socket. Node.js does not expose that, so it is found by the remote endpoint. */
-  #attachTlsSocket(secure: Socket): void {
-    const endpoint = endpointOf(secure)
+  #attachTlsSocket(tlsSocket: Socket): void {
+    const endpoint = endpointOf(tlsSocket)
     for (const [socket, connection] of this.#connections)
       if (connection.socket === socket && endpointOf(socket) === endpoint) {
-        connection.socket = secure
-        this.#plainSockets.set(secure, socket)
+        connection.socket = tlsSocket
+        this.#plainSockets.set(tlsSocket, socket)
         return
       }
   }
 
   #markActive(socket: Socket): void {
-    const key = this.#plainSockets.get(socket) ?? socket
-    const connection = this.#connections.get(key)
+    const plainSocket = this.#plainSockets.get(socket) ?? socket
+    const connection = this.#connections.get(plainSocket)
     if (connection === undefined) return
-    this.#connections.delete(key)
-    this.#connections.set(key, connection)
+    this.#connections.delete(plainSocket)
+    this.#connections.set(plainSocket, connection)
   }
 }

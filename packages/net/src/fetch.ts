@@ -1,6 +1,4 @@
-/**
- * The runtime's `fetch`, as a function that can be injected. It also exists in edge runtimes, which have no sockets.
- */
+/** The runtime's `fetch`, as a function that can be injected. It also works in edge runtimes, which lack sockets. */
 
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>
 

@@ -16,7 +16,7 @@ export interface FrameBatchOptions {
 
 /**
  * A buffer to which callers append messages, and which is flushed when it is full or the tick ends.
- * @example
+ * @example batch.out.raw(message); batch.scheduleFlush()
  */
 export class FrameBatch {
   readonly out: ByteWriter
@@ -28,10 +28,7 @@ export class FrameBatch {
     this.out = new ByteWriter(options.initialBytes)
   }
 
-  /**
-   * Notifies the batch that a message was written to `out`. It flushes a full batch now, and schedules any other for
-   * the end of the tick.
-   */
+  /** Call it after writing a message to `out`. A full batch is flushed at once, any other at the end of the tick. */
   scheduleFlush(): void {
     const { later, targetBytes, flush, onTickEnd } = this.#options
     if (this.out.length >= targetBytes) {

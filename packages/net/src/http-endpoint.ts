@@ -29,17 +29,18 @@ export interface HttpEndpoint {
 const IDLE_MS = 4_000
 
 /**
- * Opens an endpoint. It checks the host's addresses now and again for each connection, because DNS answers can change.
+ * Opens an endpoint. It checks the host's addresses at once, and again for each connection, because DNS can change.
  * @example const endpoint = await openEndpoint(url, { clock, timeoutMs: 10_000, allowPrivate: false })
  * @throws INVALID_OPTION for a private address; the system's error if the name is unknown
  */
 export const openEndpoint = async (url: URL, options: EndpointOptions): Promise<HttpEndpoint> => {
   const { clock, timeoutMs, allowPrivate, tls, resolve = (host) => lookup(host, { all: true }) } = options
   const addressesOf: Resolver = allowPrivate ? resolve : (host) => publicAddresses(host, resolve)
+  // A URL has brackets around an IPv6 address.
   await addressesOf(url.hostname.replace(/^\[(.*)\]$/, '$1'))
   const checkedLookup: LookupFunction = (host, { all }, done) =>
     addressesOf(host).then(
-      (found) => (all ? done(null, found) : done(null, found[0]!.address, found[0]!.family)),
+      (addresses) => (all ? done(null, addresses) : done(null, addresses[0]!.address, addresses[0]!.family)),
       (error) => done(error, []),
     )
   const { Agent, request } = url.protocol === 'https:' ? https : http
@@ -52,7 +53,7 @@ export const openEndpoint = async (url: URL, options: EndpointOptions): Promise<
         const response = await new Promise<IncomingMessage>((onResponse, onError) =>
           outgoing.on('response', onResponse).on('error', onError).end(body),
         )
-        // The status counts even if the body is too long or incomplete. That only costs the connection.
+        // Drain the body, so that the connection can be reused. If that fails, the status still counts.
         await readBody(response).catch(() => {})
         return response
       } finally {

@@ -39,18 +39,18 @@ export interface HttpRequest {
  */
 export const sendHttpRequest = (url: URL, request: HttpRequest): Promise<IncomingMessage> => {
   const { method, path, headers, body, timeoutMs, tls } = request
-  const secure = url.protocol === 'https:' || url.protocol === 'wss:'
+  const isSecure = url.protocol === 'https:' || url.protocol === 'wss:'
   const options: RequestOptions = {
     method,
     host: url.hostname.replace(/^\[(.*)\]$/, '$1'),
-    port: url.port || (secure ? 443 : 80),
+    port: url.port || (isSecure ? 443 : 80),
     path: `${url.pathname.replace(/\/$/, '')}${path}`,
     headers: { ...(body !== undefined && { 'content-type': 'application/json' }), ...headers },
     timeout: timeoutMs,
     agent: false,
   }
   return new Promise((resolve, reject) => {
-    const outgoing = secure
+    const outgoing = isSecure
       ? requestSecure({ ...options, ...(tls as RequestOptions) }, resolve)
       : requestPlain(options, resolve)
     outgoing.on('timeout', () => outgoing.destroy(new Error(`silent for ${timeoutMs / 1_000} s`)))
@@ -85,23 +85,24 @@ export const readBody = async (message: AsyncIterable<Buffer>, maxBytes = MAX_RE
 /**
  * Yields the non-empty lines of a response as they arrive.
  * @example for await (const line of readLines(answer)) console.log(parseJson(line, 'a line of the answer'))
- * @throws FRAME_TOO_LARGE for a line of more than `maxBytes`, by default 64 KB; FRAME_INVALID if the answer is incomplete
+ * @throws FRAME_TOO_LARGE for a line above `maxBytes`, by default 64 KB; FRAME_INVALID if the response is incomplete
  */
 export const readLines = async function* (
   message: AsyncIterable<Buffer>,
   maxBytes = MAX_LINE_BYTES,
 ): AsyncGenerator<string> {
-  let rest: Buffer = Buffer.alloc(0)
+  let unread: Buffer = Buffer.alloc(0)
   try {
     for await (const chunk of message) {
-      rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk])
-      let from = 0
-      for (let end = rest.indexOf(10); end >= 0; end = rest.indexOf(10, from)) {
-        if (end > from) yield rest.toString('utf8', from, end)
-        from = end + 1
+      unread = unread.length === 0 ? chunk : Buffer.concat([unread, chunk])
+      let lineStart = 0
+      // 10 is the byte of a line feed.
+      for (let lineEnd = unread.indexOf(10); lineEnd >= 0; lineEnd = unread.indexOf(10, lineStart)) {
+        if (lineEnd > lineStart) yield unread.toString('utf8', lineStart, lineEnd)
+        lineStart = lineEnd + 1
       }
-      rest = rest.subarray(from)
-      if (rest.length > maxBytes)
+      unread = unread.subarray(lineStart)
+      if (unread.length > maxBytes)
         throw new SojournError('FRAME_TOO_LARGE', `a line of more than ${maxBytes} bytes`, {
           limit: maxBytes,
         })
@@ -110,7 +111,7 @@ export const readLines = async function* (
     if (cause instanceof SojournError) throw cause
     throw new SojournError('FRAME_INVALID', 'the answer is truncated', { cause })
   }
-  if (rest.length > 0) throw new SojournError('FRAME_INVALID', 'the last line of the answer is truncated')
+  if (unread.length > 0) throw new SojournError('FRAME_INVALID', 'the last line of the answer is truncated')
 }
 
 /**
@@ -137,7 +138,7 @@ export const parseJson = (text: string, name: string): unknown => {
   return value
 }
 
-/** A response to send. The default status is 200. Its headers are added to the usual ones, or replace them. */
+/** A response to send. The default status is 200. Its headers may override the default `cache-control: no-store`. */
 export type HttpAnswer = { readonly headers?: { readonly [name: string]: string } } & (
   | { readonly json: unknown; readonly status?: number }
   | { readonly text: string; readonly type?: string; readonly status?: number }
@@ -163,7 +164,7 @@ export const bodyOf = async function* (answer: HttpAnswer): AsyncGenerator<Buffe
 /**
  * Sends a response. It forbids caching unless its headers say otherwise.
  * @example await sendHttpResponse(response, { status: 404, json: { error: 'nothing here' } })
- * @param headOnly the request was `HEAD`. Default: no
+ * @param headOnly true for a `HEAD` request, which gets no body
  * @throws if the caller is gone or a stream fails; destroy the response then, because it is incomplete
  */
 export const sendHttpResponse = async (
@@ -175,7 +176,6 @@ export const sendHttpResponse = async (
   for (const [name, value] of Object.entries(answer.headers ?? {})) response.setHeader(name, value)
   if ('stream' in answer) {
     response.writeHead(200, { 'content-type': answer.type ?? 'application/octet-stream' })
-    // A `HEAD` request does not need the stream.
     if (headOnly) response.end()
     else await pipeline(Readable.from(answer.stream), response)
     return

@@ -40,21 +40,18 @@ export const listenError = (
 }
 
 /**
- * Starts to listen.
- *
- * @example
- * const { port } = await listenOn(server, { name: 'admin', option: 'admin.port', host: '127.0.0.1', port: 0 })
- * @returns the actual address; for port 0, with the port that was chosen
+ * Starts to listen, and returns the actual address: for port 0, with the port that the system chose.
+ * @example const { port } = await listenOn(server, { name: 'admin', option: 'admin.port', host: '127.0.0.1', port: 0 })
  * @throws INVALID_OPTION if the process cannot listen there
  */
 export const listenOn = async (
   server: Server,
-  at: ListeningAddress,
+  target: ListeningAddress,
 ): Promise<{ readonly host: string; readonly port: number }> => {
   await new Promise<void>((resolve, reject) => {
-    server.once('error', (cause: NodeJS.ErrnoException) => reject(listenError(at, cause)))
+    server.once('error', (cause: NodeJS.ErrnoException) => reject(listenError(target, cause)))
     // Otherwise, workers of node:cluster would share the port, and a connection could reach any of them.
-    server.listen({ port: at.port, host: at.host, exclusive: true }, resolve)
+    server.listen({ port: target.port, host: target.host, exclusive: true }, resolve)
   })
   const { address, port } = server.address() as AddressInfo
   return { host: address, port }

@@ -12,9 +12,9 @@ import { SojournError, systemRandom } from '@sojourn/core/internal'
 
 /** Systems limit the path of a Unix socket: macOS to 103 bytes, Linux to 107. */
 const MAX_PATH_BYTES = 103
-const PIPE = /^(\w{32}) (\w{32}) (\w{32})$/
+const PIPE_FILE_CONTENT = /^(\w{32}) (\w{32}) (\w{32})$/
 
-/** Each side sends its password first. The listener sends its own only after it has verified the dialer's. */
+/** The passwords of both sides. The dialer sends its own first, and the listener answers only if that matches. */
 export interface Passwords {
   readonly own: string
   readonly other: string
@@ -42,7 +42,7 @@ export const addressToListen = (path: string): LocalAddress => {
 /** Returns the address to dial. On Windows, it reads the file. @throws the file's error, STORE_FAILED */
 export const addressToDial = (path: string): LocalAddress => {
   if (process.platform !== 'win32') return shortenPath(path)
-  const [, name, other, own] = PIPE.exec(readFileSync(path, 'utf8')) ?? []
+  const [, name, other, own] = PIPE_FILE_CONTENT.exec(readFileSync(path, 'utf8')) ?? []
   if (name && own && other) return { path: pipePath(name), passwords: { own, other } }
   throw Object.assign(new Error(`${path} names no pipe`), { code: 'ENOTSOCK' })
 }
@@ -58,10 +58,11 @@ const shortenPath = (path: string): LocalAddress => {
   }
   try {
     linkDirectory = mkdtempSync(join(tmpdir(), 'sj-'))
-    const short = join(linkDirectory, 'd', basename(path))
-    if (Buffer.byteLength(short) > MAX_PATH_BYTES) throw new SojournError('STORE_FAILED', 'its path is too long, too')
-    symlinkSync(dirname(path), dirname(short))
-    return { path: short, removeLink }
+    const shortPath = join(linkDirectory, 'd', basename(path))
+    if (Buffer.byteLength(shortPath) > MAX_PATH_BYTES)
+      throw new SojournError('STORE_FAILED', 'its path is too long, too')
+    symlinkSync(dirname(path), dirname(shortPath))
+    return { path: shortPath, removeLink }
   } catch (cause) {
     removeLink()
     throw new SojournError(

@@ -10,13 +10,13 @@ import { addressToDial, addressToListen, type Passwords } from './local-address.
 import type { SocketConnection, SocketHandler } from './websocket.js'
 import { errorText, faultOf } from './websocket-faults.js'
 
-/** Each frame begins with its length. The highest bit flags the final frame, which holds the reason for closing. */
+/** A frame begins with its length. The highest bit flags the closing frame, whose body is the reason for closing. */
 const HEADER_BYTES = 4
 const CLOSING_FLAG = 0x8000_0000
 const MAX_REASON_BYTES = 1_024
 const MAX_COPIED_BYTES = 16 * 1_024
 /** The most connections to a named pipe that have not sent the password yet. Beyond it, the oldest is closed. */
-const MAX_UNVERIFIED = 256
+const MAX_UNVERIFIED_SOCKETS = 256
 
 class LocalConnection implements SocketConnection {
   readonly #socket: Socket
@@ -38,14 +38,14 @@ class LocalConnection implements SocketConnection {
   attach(handler: SocketHandler, password?: string): void {
     this.#handler = handler
     this.#awaitsPassword = password !== undefined
-    const open = () => {
+    const startReading = () => {
       this.#awaitsPassword = false
       this.#socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     }
-    if (password === undefined) open()
+    if (password === undefined) startReading()
     else
       expectPassword(this.#socket, password, () => {
-        open()
+        startReading()
         handler.opened?.()
       })
     this.#socket
@@ -64,6 +64,7 @@ class LocalConnection implements SocketConnection {
     handler?.closed(why, undefined, this.#closeReason === undefined ? (error && faultOf(error)) || 'reset' : undefined)
   }
 
+  /** Buffers a chunk, and passes on each complete frame. Chunks are joined only if a header or frame spans several. */
   #onData(chunk: Buffer): void {
     this.#chunks.push(chunk)
     this.#receivedBytes += chunk.length
@@ -105,15 +106,15 @@ class LocalConnection implements SocketConnection {
     if (this.#awaitsPassword || !this.#socket.writable) return
     // Copying a short frame into one buffer with its header costs less than writing two buffers.
     const isShort = body.length <= MAX_COPIED_BYTES
-    const start = Buffer.allocUnsafe(isShort ? HEADER_BYTES + body.length : HEADER_BYTES)
-    start.writeUInt32LE(header, 0)
+    const prefix = Buffer.allocUnsafe(isShort ? HEADER_BYTES + body.length : HEADER_BYTES)
+    prefix.writeUInt32LE(header, 0)
     if (isShort) {
-      start.set(body, HEADER_BYTES)
-      this.#socket.write(start)
+      prefix.set(body, HEADER_BYTES)
+      this.#socket.write(prefix)
       return
     }
     this.#socket.cork()
-    this.#socket.write(start)
+    this.#socket.write(prefix)
     this.#socket.write(body)
     this.#socket.uncork()
   }
@@ -129,6 +130,7 @@ class LocalConnection implements SocketConnection {
     this.#socket.destroySoon()
   }
 
+  /** Does nothing, because the directory's permissions or the password have already authenticated the other side. */
   authenticated(): void {}
 
   pause(): void {
@@ -144,14 +146,14 @@ class LocalConnection implements SocketConnection {
   }
 }
 
-/** Calls `verified` once the password has arrived, and destroys the socket if it begins with anything else. */
+/** Calls `onVerified` if the first chunk begins with the password, and otherwise destroys the socket. */
 const expectPassword = (socket: Socket, password: string, onVerified: () => void): void => {
   const expected = Buffer.from(password)
   socket.once('data', (chunk: Buffer) => {
-    const start = chunk.subarray(0, expected.length)
-    if (start.length < expected.length || !timingSafeEqual(start, expected)) return void socket.destroy()
+    const received = chunk.subarray(0, expected.length)
+    if (received.length < expected.length || !timingSafeEqual(received, expected)) return void socket.destroy()
     onVerified()
-    if (chunk.length > start.length) socket.emit('data', chunk.subarray(start.length))
+    if (chunk.length > received.length) socket.emit('data', chunk.subarray(received.length))
   })
 }
 
@@ -167,35 +169,35 @@ export interface LocalListener {
 class Listener implements LocalListener {
   readonly #path: string
   #server: Server | undefined
-  readonly #serve: (socket: Socket) => void
+  readonly #onConnection: (socket: Socket) => void
   readonly #sockets = new Set<Socket>()
-  readonly #unverified = new Set<Socket>()
+  readonly #unverifiedSockets = new Set<Socket>()
   #passwords: Passwords | undefined
   #isStopped = false
 
-  constructor(path: string, serve: (socket: Socket) => void) {
+  constructor(path: string, onConnection: (socket: Socket) => void) {
     this.#path = path
-    this.#serve = serve
+    this.#onConnection = onConnection
   }
 
   #admit(socket: Socket): void {
     this.#sockets.add(socket)
     socket.once('close', () => {
       this.#sockets.delete(socket)
-      this.#unverified.delete(socket)
+      this.#unverifiedSockets.delete(socket)
     })
     const passwords = this.#passwords
-    if (passwords === undefined) this.#serve(socket)
+    if (passwords === undefined) this.#onConnection(socket)
     else this.#verify(socket, passwords)
   }
 
   #verify(socket: Socket, passwords: Passwords): void {
-    this.#unverified.add(socket.unref().on('error', () => {}))
-    if (this.#unverified.size > MAX_UNVERIFIED) this.#unverified.values().next().value?.destroy()
+    this.#unverifiedSockets.add(socket.unref().on('error', () => {}))
+    if (this.#unverifiedSockets.size > MAX_UNVERIFIED_SOCKETS) this.#unverifiedSockets.values().next().value?.destroy()
     expectPassword(socket, passwords.other, () => {
-      this.#unverified.delete(socket)
+      this.#unverifiedSockets.delete(socket)
       socket.write(passwords.own)
-      this.#serve(socket)
+      this.#onConnection(socket)
     })
   }
 
@@ -283,7 +285,7 @@ export const dialLocally = (path: string, handler: ConnectionHandler, maxFrameBy
   return connection
 }
 
-const NOBODY_LISTENS = ['ECONNREFUSED', 'ENOENT', 'ENOTSOCK']
+const NO_LISTENER_CODES = ['ECONNREFUSED', 'ENOENT', 'ENOTSOCK']
 
 /**
  * Resolves to false only if it is certain that no process listens at this path. A paused process with a full backlog is
@@ -297,5 +299,5 @@ export const isListening = (path: string): Promise<boolean> =>
       socket.destroy()
       resolve(true)
     })
-    socket.once('error', ({ code = '' }: NodeJS.ErrnoException) => resolve(!NOBODY_LISTENS.includes(code)))
+    socket.once('error', ({ code = '' }: NodeJS.ErrnoException) => resolve(!NO_LISTENER_CODES.includes(code)))
   })

@@ -1,4 +1,4 @@
-/** Distinguishes public internet addresses from those of this machine and of private networks. */
+/** Tells public internet addresses from local and private ones, so that a webhook cannot reach internal services. */
 import type { LookupAddress } from 'node:dns'
 import { BlockList, isIP } from 'node:net'
 import { SojournError } from '@sojourn/core/internal'

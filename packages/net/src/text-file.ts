@@ -12,23 +12,23 @@ const MAX_SHOWN_CHARS = 200
 
 /**
  * Reads a text file that an option names.
- * @param maxBytes a longer file is refused
- * @param limit the name of the setting behind `maxBytes`, for the error
+ * @param limit the name of the setting behind `maxBytes`, for the error about a longer file
  * @example const pem = readText('/etc/sojourn/ca.crt', 'links.tls.caFile')
  * @throws INVALID_OPTION with the option, the path and the system's code
  */
 export const readText = (path: string, option: string, maxBytes = MAX_BYTES, limit?: string): string => {
-  const refuse = (what: string, cause?: unknown) => {
-    const shown = JSON.stringify(path).slice(0, MAX_SHOWN_CHARS)
-    return new SojournError('INVALID_OPTION', `${option} is ${shown}, which ${what}`, { option, cause })
+  const invalidFileError = (problem: string, cause?: unknown) => {
+    const quotedPath = JSON.stringify(path).slice(0, MAX_SHOWN_CHARS)
+    return new SojournError('INVALID_OPTION', `${option} is ${quotedPath}, which ${problem}`, { option, cause })
   }
   let bytes: Buffer | undefined
   try {
     bytes = readUpTo(path, maxBytes)
   } catch (cause) {
-    throw refuse(`cannot be read (${(cause as NodeJS.ErrnoException).code})`, cause)
+    throw invalidFileError(`cannot be read (${(cause as NodeJS.ErrnoException).code})`, cause)
   }
-  if (bytes === undefined) throw refuse(`holds more than ${maxBytes} bytes${limit === undefined ? '' : ` (${limit})`}`)
+  if (bytes === undefined)
+    throw invalidFileError(`holds more than ${maxBytes} bytes${limit === undefined ? '' : ` (${limit})`}`)
   return decodeText(bytes)
 }
 
@@ -54,18 +54,18 @@ const readUpTo = (path: string, maxBytes: number): Buffer | undefined => {
 const decodeText = (bytes: Uint8Array): string => new TextDecoder(encodingOf(bytes)).decode(bytes)
 
 /**
- * Guesses the encoding. In UTF-16, every other byte of most text is 0. UTF-8 text has no zero bytes, and a secret of
- * random bytes has few.
+ * Guesses the encoding from the positions of zero bytes. In UTF-16, every other byte of ASCII text is 0: the odd ones
+ * in little endian, the even ones in big endian. UTF-8 text has no zero bytes, and a secret of random bytes has few.
  * @example new TextDecoder(encodingOf(firstBytes))
  */
 export const encodingOf = (bytes: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' => {
   const beginning = bytes.subarray(0, 512)
-  const zeros = [0, 0]
-  for (const [index, byte] of beginning.entries()) if (byte === 0) zeros[index % 2]!++
-  const [even, odd] = zeros as [number, number]
+  const zeroCounts = [0, 0]
+  for (const [index, byte] of beginning.entries()) if (byte === 0) zeroCounts[index % 2]!++
+  const [evenZeros, oddZeros] = zeroCounts as [number, number]
   const hasByteOrderMark = (first: number, second: number) =>
-    bytes[0] === first && bytes[1] === second && even + odd > 0
-  if (hasByteOrderMark(0xff, 0xfe) || (even === 0 && odd > beginning.length / 4)) return 'utf-16le'
-  if (hasByteOrderMark(0xfe, 0xff) || (odd === 0 && even > beginning.length / 4)) return 'utf-16be'
+    bytes[0] === first && bytes[1] === second && evenZeros + oddZeros > 0
+  if (hasByteOrderMark(0xff, 0xfe) || (evenZeros === 0 && oddZeros > beginning.length / 4)) return 'utf-16le'
+  if (hasByteOrderMark(0xfe, 0xff) || (oddZeros === 0 && evenZeros > beginning.length / 4)) return 'utf-16be'
   return 'utf-8'
 }

@@ -14,7 +14,7 @@ import { readText } from './text-file.js'
 /** Creates a plain or TLS server, with the signature of `http.createServer`. */
 export type CreateServer = (options: ServerOptions, handler: RequestListener) => Server
 
-/** Paths of the PEM files of a listener, or of links, which also dial. */
+/** The paths of the PEM files of a listener. Links between regions also use them to dial. */
 export interface TlsSettings {
   readonly certFile?: string | undefined
   readonly keyFile?: string | undefined
@@ -82,9 +82,7 @@ export class TlsFiles {
     return cert === undefined ? undefined : Date.parse(new X509Certificate(cert).validTo)
   }
 
-  /**
-   * The TLS options for dialing another process that has the same certificate, at any address. Undefined without one.
-   */
+  /** The options for dialing another process of this region, which has the same certificate. Undefined without one. */
   get siblingDialOptions(): TlsOptions | undefined {
     const { cert } = this.#credentials
     if (cert === undefined) return undefined
@@ -97,7 +95,7 @@ export class TlsFiles {
     return this.#usageFault(this.#credentials)
   }
 
-  /** Checks for the clientAuth usage. Public authorities no longer include it, so a renewal could break all links. */
+  /** Checks for the usage clientAuth. Public authorities have dropped it, so a renewal could break all links. */
   #usageFault({ cert }: PemContents): string | undefined {
     if (!this.#isDialing || !this.#settings.requireClientCertificate || cert === undefined) return undefined
     if (isForClients(new X509Certificate(cert))) return undefined
@@ -141,9 +139,9 @@ export class TlsFiles {
     this.#servers.add(server)
     server.on('tlsClientError', (error: Error & { readonly code?: string }, socket: TLSSocket) => {
       // The reason for a refused certificate is only on the socket; the error itself says "connection reset".
-      const refused = socket.authorizationError as unknown as string | null | undefined
+      const refusalReason = socket.authorizationError as unknown as string | null | undefined
       this.#onHandshakeFailed(
-        refused ? `the certificate of the other side was refused: ${refused}` : handshakeFault(error),
+        refusalReason ? `the certificate of the other side was refused: ${refusalReason}` : handshakeFault(error),
       )
     })
     server.once('close', () => this.#servers.delete(server))
@@ -158,6 +156,7 @@ export class TlsFiles {
     const credentials = this.#read()
     const fingerprint = fingerprintOf(credentials)
     if (fingerprint === this.#fingerprint) return false
+    // Refuse a renewal that loses clientAuth. If the current certificate lacks it too, nothing gets worse.
     const fault = this.#usageFault(credentials)
     if (fault !== undefined && this.warning === undefined)
       throw new SojournError('INVALID_OPTION', fault, { option: `${this.#option}.certFile` })
@@ -169,11 +168,11 @@ export class TlsFiles {
 
   #read(): PemContents {
     const option = this.#option
-    const file = (name: 'certFile' | 'keyFile' | 'caFile') => {
+    const readPem = (name: 'certFile' | 'keyFile' | 'caFile') => {
       const path = this.#settings[name]
       return path === undefined ? undefined : readText(path, `${option}.${name}`)
     }
-    const [cert, key, ca] = [file('certFile'), file('keyFile'), file('caFile')]
+    const [cert, key, ca] = [readPem('certFile'), readPem('keyFile'), readPem('caFile')]
     const credentials = {
       ...(cert !== undefined && { cert }),
       ...(key !== undefined && { key }),
@@ -183,6 +182,7 @@ export class TlsFiles {
       // Node.js ignores an empty string, so the listener would run without a key.
       for (const [name, pem] of Object.entries(credentials))
         if (!pem.includes('-----BEGIN')) throw new SojournError('INVALID_OPTION', `${name} is not PEM`)
+      // These two calls throw if the files are invalid or do not match.
       createSecureContext(credentials)
       if (cert !== undefined) new X509Certificate(cert)
     } catch (cause) {

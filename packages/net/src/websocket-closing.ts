@@ -9,13 +9,14 @@ const CLOSE_CODE = 4_000
 /** Longest reason that RFC 6455 allows. */
 const MAX_REASON_BYTES = 123
 
-const closing = new WeakSet<WebSocket>()
+const closingSockets = new WeakSet<WebSocket>()
 
 /** Closes with a reason, and destroys the socket if the other side does not answer in time. Later calls do nothing. */
 export const closeWebSocket = (socket: WebSocket, clock: Clock, why: string, timeoutMs = CLOSE_TIMEOUT_MS): void => {
   // One timer is enough, however many invalid frames arrive.
-  if (closing.has(socket)) return
-  closing.add(socket)
+  if (closingSockets.has(socket)) return
+  closingSockets.add(socket)
+  // Truncating may split a character, which would decode to U+FFFD and exceed the limit again.
   const reason = Buffer.from(why)
     .subarray(0, MAX_REASON_BYTES)
     .toString()

@@ -50,12 +50,12 @@ export const faultOf = (error: Error & { readonly code?: string }): ConnectionFa
 export const tlsFault = (error: Error): string | undefined => (faultOf(error) === 'tls' ? errorText(error) : undefined)
 
 /**
- * Returns a one-line message. If a name has several addresses, Node.js wraps their errors in one without a message.
- * OpenSSL's messages have several lines of numbers.
+ * Returns a one-line message. It unwraps the AggregateError that Node.js throws for a host with several addresses,
+ * which has no message, and replaces OpenSSL's message for EPROTO, which has several lines of numbers.
  */
 export const errorText = (error: Error): string => {
   const { errors, code = '' } = error as AggregateError & { readonly code?: string }
   if (code === 'EPROTO') return 'the other side does not speak TLS as this one does (EPROTO)'
-  const texts = Array.isArray(errors) ? errors.map((one: Error) => one.message) : [error.message || code]
+  const texts = Array.isArray(errors) ? errors.map((cause: Error) => cause.message) : [error.message || code]
   return [...new Set(texts)].join('; ')
 }

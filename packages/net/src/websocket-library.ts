@@ -19,4 +19,4 @@ const loadByPath = (): Library | undefined => {
   }
 }
 
-export const ws = (): Library => (process.versions.bun && loadByPath()) || { WebSocket, WebSocketServer }
+export const loadWs = (): Library => (process.versions.bun && loadByPath()) || { WebSocket, WebSocketServer }

@@ -11,8 +11,8 @@ import { AdmittedConnections } from './admitted-connections.js'
 import { ConnectionBudget, type ConnectionBudgetOptions, type UnauthenticatedStatus } from './connection-budget.js'
 import { type ListeningAddress, listenOn } from './listening.js'
 import type { CreateServer } from './tls.js'
-import { AttachedSocket, type SocketConnection, type SocketHandler } from './websocket.js'
-import { ws } from './websocket-library.js'
+import { type SocketConnection, type SocketHandler, WebSocketConnection } from './websocket.js'
+import { loadWs } from './websocket-library.js'
 
 /** Handles the plain HTTP requests to a WebSocket listener. */
 export interface RequestHandler {
@@ -40,7 +40,7 @@ export interface WebSocketListenerOptions extends ListeningAddress {
   readonly unauthenticated: ConnectionBudgetOptions
   /** Origins of web pages that may connect, such as `https://app.example.net`. Only browsers send an origin. */
   readonly allowedOrigins: readonly string[]
-  /** The listener and its connections do not keep the process alive. Default: they do. */
+  /** If true, the listener and its connections do not keep the process alive. Default: false. */
   readonly isBackground?: boolean
   readonly clock: Clock
   /** Default: the plain `createServer` of `node:http`. */
@@ -56,16 +56,11 @@ export interface WebSocketListener {
   close(): Promise<void>
 }
 
-const TOO_MANY = 'too many unauthenticated connections (maxHandshakes, maxHandshakesPerAddress)'
+const EVICTION_MESSAGE = 'too many unauthenticated connections (maxHandshakes, maxHandshakesPerAddress)'
 
 /**
- * Listens for WebSockets. Messages are not compressed: they are small, and compression takes memory for each
- * connection.
- *
- * @example
- * const listener = await listenForWebSockets(options, (connection) => new EchoHandler(connection))
- * console.log(listener.address.port)
- * await listener.close()
+ * Listens for WebSockets. Messages are not compressed: they are small, and compression takes memory per connection.
+ * @example const listener = await listenForWebSockets(options, (connection) => new EchoHandler(connection))
  * @param accept returns the handler of a new, open connection. The handler calls `authenticated` once it has verified
  * the other side
  * @throws INVALID_OPTION if the process cannot listen on the address
@@ -76,23 +71,23 @@ export const listenForWebSockets = async (
 ): Promise<WebSocketListener> => {
   const { clock } = options
   const budget = new ConnectionBudget(options.unauthenticated)
-  const http = httpServer(options, budget)
-  // These connections are for upgrades only, so a load balancer must not reuse one that is about to close.
+  const http = createHttpServer(options, budget)
+  // Close the connection after a plain request, so that no load balancer reuses it. A valid token keeps it open.
   http.prependListener('request', (_request, response) => response.setHeader('connection', 'close'))
   budget.watch(http)
-  const server = webSocketServer(http, options)
-  server.on('connection', (socket, { socket: raw, url }) => {
-    const admission = new Admission(socket, raw, clock)
-    admission.onAuthenticated(() => budget.authenticated(raw))
-    budget.refuseWith(raw, () => admission.refuse(new SojournError('OVERLOADED', TOO_MANY)))
-    const connection = new AttachedSocket(socket, clock, undefined, url)
+  const server = createWebSocketServer(http, options)
+  server.on('connection', (socket, { socket: rawSocket, url }) => {
+    const admission = new Admission(socket, rawSocket, clock)
+    admission.onAuthenticated(() => budget.authenticated(rawSocket))
+    budget.refuseWith(rawSocket, () => admission.refuse(new SojournError('OVERLOADED', EVICTION_MESSAGE)))
+    const connection = new WebSocketConnection(socket, clock, undefined, url)
     connection.guard(admission)
-    connection.attach(accept(connection), raw)
+    connection.attach(accept(connection), rawSocket)
   })
   const address = await listenOn(http, options)
   if (options.isBackground) {
     http.unref()
-    http.on('connection', (raw) => raw.unref())
+    http.on('connection', (rawSocket) => rawSocket.unref())
   }
   const closed = new Promise<void>((resolve) => http.once('close', resolve))
   const stop = () => {
@@ -119,12 +114,12 @@ export const listenForWebSockets = async (
 /** Load balancers and `fetch` keep idle connections for up to ten minutes, and fail if the server closes one first. */
 const IDLE_TIMEOUT_MS = 620_000
 
-const httpServer = (
+const createHttpServer = (
   { notice, upgradeTimeoutMs, requests, createServer = createPlainServer }: WebSocketListenerOptions,
   budget: ConnectionBudget,
 ): Server => {
-  const busy = new Set<Socket>()
-  const isIdle = (socket: Socket) => !busy.has(socket)
+  const busySockets = new Set<Socket>()
+  const isIdle = (socket: Socket) => !busySockets.has(socket)
   const admitted = requests && new AdmittedConnections(budget, requests.maxConnections, 'maxConnections', isIdle)
   return createServer(
     {
@@ -135,28 +130,28 @@ const httpServer = (
     },
     (request, response) => {
       const { socket } = request
-      busy.add(socket)
-      response.once('close', () => busy.delete(socket))
-      const authenticated = () => {
+      busySockets.add(socket)
+      response.once('close', () => busySockets.delete(socket))
+      const onAuthenticated = () => {
         admitted!.add(socket)
         response.removeHeader('connection')
         response.setHeader('keep-alive', `timeout=${IDLE_TIMEOUT_MS / 1_000}`)
       }
-      if (requests?.answer(request, response, authenticated)) return
+      if (requests?.answer(request, response, onAuthenticated)) return
       response.writeHead(426, { 'content-type': 'text/plain', upgrade: 'websocket' })
       response.end(notice)
     },
   )
 }
 
-const webSocketServer = (
+const createWebSocketServer = (
   http: Server,
   { protocol, maxFrameBytes, allowedOrigins }: WebSocketListenerOptions,
 ): WebSocketServer => {
-  const server = new (ws().WebSocketServer)({
+  const server = new (loadWs().WebSocketServer)({
     server: http,
     perMessageDeflate: false,
-    // ws would queue a pong for every ping without limit; `AttachedSocket` answers them.
+    // ws would queue a pong for every ping without limit; `WebSocketConnection` answers them.
     autoPong: false,
     maxPayload: maxFrameBytes,
     handleProtocols: (protocols) => (protocols.has(protocol) ? protocol : false),

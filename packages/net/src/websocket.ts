@@ -11,13 +11,14 @@ import { verifiedCertificate } from './certificate.js'
 import type { TlsOptions } from './tls.js'
 import { CLOSE_TIMEOUT_MS, closeWebSocket, frameFault } from './websocket-closing.js'
 import { errorText, faultOf } from './websocket-faults.js'
-import { ws } from './websocket-library.js'
+import { loadWs } from './websocket-library.js'
 
 /** The code of a connection that ended without a close frame (RFC 6455, 7.1.5). */
 const ABNORMAL_CLOSE = 1006
 
 /** A connection with flow control. */
 export interface SocketConnection extends Connection {
+  /** Lifts the limits for unauthenticated connections. Call it once the other side has proved its identity. */
   authenticated(): void
   /** The verified certificate of the other side, while the connection is open. */
   readonly certificate?: X509Certificate | undefined
@@ -31,7 +32,7 @@ export interface SocketConnection extends Connection {
 export interface SocketHandler extends Omit<ConnectionHandler, 'opened'> {
   /** Called when a dialed connection is open. Accepted ones are open from the start. */
   opened?(): void
-  /** Called with the number of bytes received of an incomplete frame; on accepted connections only. */
+  /** Called with the buffered size of an incomplete frame, so that it can be limited. On accepted connections only. */
   receiving?(bytes: number): void
 }
 
@@ -41,7 +42,7 @@ interface Failure {
   readonly fault?: ConnectionFault
 }
 
-export class AttachedSocket implements SocketConnection {
+export class WebSocketConnection implements SocketConnection {
   readonly #socket: WebSocket
   readonly #clock: Clock
   readonly #closeTimeoutMs: number
@@ -57,7 +58,7 @@ export class AttachedSocket implements SocketConnection {
   #unansweredPing: Buffer | undefined
   #isPonging = false
 
-  /** @param url of an accepted connection: its path and query */
+  /** @param url the path and query that the other side dialed, for an accepted connection */
   constructor(socket: WebSocket, clock: Clock, closeTimeoutMs = CLOSE_TIMEOUT_MS, url?: string) {
     this.#socket = socket
     this.url = url
@@ -94,9 +95,8 @@ export class AttachedSocket implements SocketConnection {
     return verifiedCertificate(this.#rawSocket)
   }
 
-  /** Records the TCP or TLS socket under the WebSocket. */
-  setRawSocket(raw: Socket): void {
-    this.#rawSocket = raw
+  setRawSocket(rawSocket: Socket): void {
+    this.#rawSocket = rawSocket
   }
 
   pause(): void {
@@ -128,15 +128,18 @@ export class AttachedSocket implements SocketConnection {
     })
   }
 
-  /** Starts to pass events to the handler. @param raw the socket under the WebSocket, if it is already known */
-  attach(handler: SocketHandler, raw?: Socket): void {
+  /** Starts to pass events to the handler. `rawSocket` is the socket under the WebSocket, if it is already known. */
+  attach(handler: SocketHandler, rawSocket?: Socket): void {
     const socket = this.#socket
-    if (raw) this.setRawSocket(raw)
-    const partial = raw && handler.receiving && new PartialFrame(socket, raw, (bytes) => handler.receiving?.(bytes))
+    if (rawSocket) this.setRawSocket(rawSocket)
+    const partialFrame =
+      rawSocket &&
+      handler.receiving &&
+      new PartialFrameCounter(socket, rawSocket, (bytes) => handler.receiving?.(bytes))
     this.#handler = handler
     socket.on('open', () => handler.opened?.())
     socket.on('message', (data: Buffer, isBinary: boolean) => {
-      partial?.subtractFrame(data.length)
+      partialFrame?.subtractFrame(data.length)
       if (isBinary) handler.received(data)
       else {
         this.#failure ??= { why: 'a text frame', code: 'FRAME_INVALID' }
@@ -160,11 +163,11 @@ export interface WebSocketDialOptions {
   readonly connectTimeoutMs: number
   /** Time for the other side to answer a close, milliseconds; 0 destroys the socket at once. Default 1,000. */
   readonly closeTimeoutMs?: number
-  /** Limits the other side until `authenticated`; see `Admission`. Default: no. */
+  /** If true, limits what the other side may send until `authenticated` is called; see `Admission`. Default: false. */
   readonly isGuarded?: boolean
   /** For `wss://`. Default: the authorities that Node.js trusts, and no client certificate. */
   readonly tls?: TlsOptions | undefined
-  /** The connection does not keep the process alive. Default: it does. */
+  /** If true, the connection does not keep the process alive. Default: false. */
   readonly isBackground?: boolean
   readonly clock: Clock
 }
@@ -193,23 +196,23 @@ export const dialWebSocket = (
     tls = {},
     clock,
   } = options
-  const { ca, ...rest } = tls
-  const socket = new (ws().WebSocket)(url, protocol, {
-    ...rest,
+  const { ca, ...otherTlsOptions } = tls
+  const socket = new (loadWs().WebSocket)(url, protocol, {
+    ...otherTlsOptions,
     ...(ca !== undefined && { ca: Array.isArray(ca) ? [...ca] : (ca as string | Buffer) }),
     perMessageDeflate: false,
-    // ws would queue a pong for every ping without limit; `AttachedSocket` answers them.
+    // ws would queue a pong for every ping without limit; `WebSocketConnection` answers them.
     autoPong: false,
     maxPayload: maxFrameBytes,
     handshakeTimeout: connectTimeoutMs,
     followRedirects: false,
   })
-  const connection = new AttachedSocket(socket, clock, closeTimeoutMs)
-  socket.once('upgrade', ({ socket: raw }) => {
-    connection.setRawSocket(raw)
-    if (isBackground) raw.unref()
+  const connection = new WebSocketConnection(socket, clock, closeTimeoutMs)
+  socket.once('upgrade', ({ socket: rawSocket }) => {
+    connection.setRawSocket(rawSocket)
+    if (isBackground) rawSocket.unref()
     // Wait for `open`, so that ws registers its data listener first and handles a frame before it is counted.
-    if (isGuarded) socket.once('open', () => connection.guard(new Admission(socket, raw, clock)))
+    if (isGuarded) socket.once('open', () => connection.guard(new Admission(socket, rawSocket, clock)))
   })
   connection.attach(handler)
   return connection
@@ -219,15 +222,15 @@ export const dialWebSocket = (
 const headerBytes = (length: number): number => (length < 126 ? 6 : length < 65_536 ? 8 : 14)
 
 /** Counts the received bytes that do not form a complete frame yet, which ws buffers internally. */
-class PartialFrame {
+class PartialFrameCounter {
   readonly #onChange: (bytes: number) => void
   #bytes = 0
 
-  /** @param raw the TCP or TLS socket under the WebSocket */
-  constructor(socket: WebSocket, raw: Socket, onChange: (bytes: number) => void) {
+  /** @param rawSocket the TCP or TLS socket under the WebSocket */
+  constructor(socket: WebSocket, rawSocket: Socket, onChange: (bytes: number) => void) {
     this.#onChange = onChange
     // Counted before ws handles the bytes, so that the limit applies in time.
-    raw.prependListener('data', (chunk: Buffer) => this.#count(chunk.length))
+    rawSocket.prependListener('data', (chunk: Buffer) => this.#count(chunk.length))
     socket.on('ping', (data: Buffer) => this.subtractFrame(data.length))
     socket.on('pong', (data: Buffer) => this.subtractFrame(data.length))
   }
