@@ -5,7 +5,7 @@ import { describe, expect, it } from 'vitest'
 import { openRegions } from '../../../../test/support/regions/region.js'
 
 describe('exportDocument', () => {
-  it("[API-1] returns a loadable Automerge document with the session's data, and the same bytes in both regions", async () => {
+  it("[API-1] exportDocument returns the session's data as a loadable document, with the same bytes in every region", async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { eu, us } = regions
     const { id } = await eu.create({ user: 'ada', n: 1, cart: { items: ['x', { y: 1 }] }, at: new Date(5) })
@@ -21,7 +21,7 @@ describe('exportDocument', () => {
     expect(await exportDocument(eu, 'unknown')).toBeUndefined()
   })
 
-  it('[API-1] keeps every number, in fields, objects and arrays', async () => {
+  it('[API-1] exportDocument preserves every number, in fields, nested objects and arrays', async () => {
     await using regions = await openRegions(['eu'])
     const sizes = [0.1, 42, 2 ** 31, 2 ** 53 - 2, 2 ** 53 - 1, 2 ** 53, 2 ** 63, 1e19, 1e21, Number.MAX_VALUE]
     for (const n of sizes.flatMap((size) => [size, -size])) {

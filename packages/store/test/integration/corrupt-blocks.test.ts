@@ -56,8 +56,8 @@ const damage = async (location: string): Promise<void> => {
 
 const links = { heartbeat: 50, timeout: '1s', maxReconnectDelay: 100, digestInterval: 200 } as const
 
-describe('[ROT-1] a block that LevelDB cannot read', () => {
-  it('is repaired from a peer, and its sessions can then be read, replicated, ended and purged', async () => {
+describe('[ROT-1] unreadable LevelDB blocks', () => {
+  it('a peer repairs the sessions in a block that LevelDB cannot read', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'], {
       disk: true,
       pairs: [
@@ -86,8 +86,8 @@ describe('[ROT-1] a block that LevelDB cannot read', () => {
   })
 })
 
-describe('[QUO-5] a scan of the feed that cannot read a record', () => {
-  it('resumes after the last record that it sent, so that nothing unsent is acknowledged', async () => {
+describe('[QUO-5] read errors during a catch-up', () => {
+  it('a catch-up that fails to read a record resumes after the last one sent, so nothing unsent is acknowledged', async () => {
     let isFailing = false
     let reads = 0
     const engine: typeof levelEngine = {
@@ -132,8 +132,8 @@ describe('[QUO-5] a scan of the feed that cannot read a record', () => {
   })
 })
 
-describe('[QUO-3] a majority read', () => {
-  it('does not count a region whose own record is corrupt', async () => {
+describe('[QUO-3] quorums with corrupt records', () => {
+  it('a majority read does not count a region whose own record is corrupt', async () => {
     await using regions = await openRegions(THREE, { disk: true })
     const { id } = await regions.eu.create({ balance: 'old' })
     await regions.settled()
@@ -161,8 +161,8 @@ describe('[QUO-3] a majority read', () => {
   })
 })
 
-describe('[ROT-2] a region that lost most of its rows', () => {
-  it("requests them in frames that fit the link's size limit", async () => {
+describe('[ROT-2] loss of most rows', () => {
+  it("a region that lost most of its rows requests them in frames that fit the link's size limit", async () => {
     const limits = {
       maxFrameBytes: 32 * 1024,
       targetFrameBytes: 24 * 1024,

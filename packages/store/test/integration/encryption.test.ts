@@ -19,8 +19,8 @@ const open = async (location: string, encryption?: Encryption): Promise<Replica>
 
 const only = (ring: ReturnType<typeof ringOf>, id: string) => ({ keys: { [id]: ring.keys[id]! }, active: id })
 
-describe('[CRYPT-4] an encrypted region', () => {
-  test('[CRYPT-4] has all rows encrypted with one new data key after a rekey', async () => {
+describe('[CRYPT-4] key rotation', () => {
+  test('[CRYPT-4] a rekey re-encrypts all rows with one new data key', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     const replica = await open(location, only(ring, 'old'))
@@ -32,7 +32,7 @@ describe('[CRYPT-4] an encrypted region', () => {
     expect(numbers.length).toBeGreaterThan(300)
   })
 
-  test('[CRYPT-4] keeps the data key of an append that timed out but was stored anyway', async () => {
+  test('[CRYPT-4] a rekey keeps the data key of a journal append that timed out but was stored anyway', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     let timesOut = false
@@ -58,7 +58,7 @@ describe('[CRYPT-4] an encrypted region', () => {
     expect([reopened.status().losses, await reopened.get(id)]).toEqual([undefined, undefined])
   })
 
-  test('[CRYPT-4] ends with the last requested key ring after concurrent rekeys', async () => {
+  test('[CRYPT-4] after concurrent rekeys, the region uses the key ring that was requested last', async () => {
     const ring = ringOf('a', 'b', 'c')
     await using replica = await openReplica({ region: 'a', location: ':memory:', encryption: only(ring, 'a') })
     const { id } = await replica.create({ n: 1 })
@@ -71,7 +71,7 @@ describe('[CRYPT-4] an encrypted region', () => {
     expect((await replica.get(id))!.data).toEqual({ n: 1 })
   })
 
-  test('[CRYPT-4] leaves no previous row and no previous data key in any file after a rekey', async () => {
+  test('[CRYPT-4] a rekey leaves no previous row and no previous data key in any file', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     const filled = await open(location, only(ring, 'old'))
@@ -86,7 +86,7 @@ describe('[CRYPT-4] an encrypted region', () => {
     expect(replica.status()).toMatchObject({ sessions: 300 })
   })
 
-  test('[CRYPT-4] refuses a rekey without encryption, with an invalid ring or with a missing key, and changes nothing', async () => {
+  test('[CRYPT-4] a rekey fails and changes nothing if the region is unencrypted or the key ring is unusable', async () => {
     await using clear = await openReplica({ region: 'a', location: ':memory:' })
     await refuses(clear.rekey(), 'INVALID_OPTION', { option: 'encryption' })
     const ring = ringOf('a')
@@ -109,7 +109,7 @@ describe('[CRYPT-4] an encrypted region', () => {
   })
 })
 
-describe('[CRYPT-5] the directory of an encrypted region', () => {
+describe('[CRYPT-5] files of an encrypted region', () => {
   const MARKER = `marker-${randomBytes(12).toString('hex')}`
 
   /** Files that contain the data, one of its keys, or a session id: while a region is open, and after it is closed. */
@@ -129,15 +129,15 @@ describe('[CRYPT-5] the directory of an encrypted region', () => {
     return [...(await filesWith(location, MARKER, ...ids)), ...(await filesWith(copy, MARKER, ...ids))]
   }
 
-  test('[CRYPT-5] has no data and no id in any file, neither while it is open nor afterwards', async () => {
+  test('[CRYPT-5] no file of an encrypted region contains session data or an id, while it is open or afterwards', async () => {
     expect(await shown(ringOf('a'))).toEqual([])
     // This shows that the search works.
     expect((await shown(undefined)).length).toBeGreaterThan(2)
   })
 })
 
-describe('[CRYPT-1] an encrypted region with peers', () => {
-  test('[CRYPT-1] repairs a row that was swapped with another one', async () => {
+describe('[CRYPT-1] repair of encrypted rows', () => {
+  test('[CRYPT-1] a peer repairs an encrypted row that was swapped with another one', async () => {
     const ring = ringOf('a')
     await using regions = await openRegions(['a', 'b'], { disk: true, encryption: ring })
     const ids = await Promise.all(Array.from({ length: 20 }, async (_, n) => (await regions.a.create({ n })).id))
@@ -158,8 +158,8 @@ describe('[CRYPT-1] an encrypted region with peers', () => {
   })
 })
 
-describe('[CRYPT-2] openReplica', () => {
-  test('[CRYPT-2] refuses an invalid key ring without showing it', async () => {
+describe('[CRYPT-2] key ring validation', () => {
+  test('[CRYPT-2] openReplica refuses an invalid key ring without showing its keys in the error', async () => {
     const secret = 'a'.repeat(64)
     const rings: [ring: unknown, option: string, says?: RegExp][] = [
       [{}, 'encryption.active', /is not set/],

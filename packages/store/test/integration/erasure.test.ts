@@ -77,8 +77,8 @@ const place = async () => {
   return { ...time, count, open, shown: () => filesWith(location, ...ADDRESSES) }
 }
 
-describe('[ERASE-1] deleted data is erased from the files of a running region within a day', () => {
-  test('for ended and for live sessions, in the journal and in the tables', async () => {
+describe('[ERASE-1] erasure of deleted data', () => {
+  test('a running region erases deleted and overwritten data from its files within a day', async () => {
     const { pass, count, open, shown } = await place()
     await using replica = await open()
     const [ended = '', changed = '', late = ''] = await Promise.all(
@@ -99,7 +99,7 @@ describe('[ERASE-1] deleted data is erased from the files of a running region wi
     expect((await replica.get(changed))!.data).toEqual({ address: 'elsewhere' })
   })
 
-  test('even if the process restarts every few hours', async () => {
+  test('deleted data is erased from the files within a day even if the process restarts every few hours', async () => {
     const { pass, open, shown } = await place()
     const first = await open()
     const { id } = await first.create({ address: ADDRESSES[0] })
@@ -114,7 +114,7 @@ describe('[ERASE-1] deleted data is erased from the files of a running region wi
     await until(async () => (await shown()).length === 0, 'files without the address')
   })
 
-  test('but a store without deletions or overwrites is not compacted again', async () => {
+  test('a store is not compacted again while nothing is deleted or overwritten', async () => {
     const { pass, count, open } = await place()
     await using replica = await open()
     await pass(1)

@@ -12,8 +12,8 @@ const temporary = async (): Promise<string> => {
   return directory
 }
 
-describe('a region whose directory was deleted', () => {
-  test('[FAULT-2] recovers all sessions and tombstones from its peers', async () => {
+describe('loss of a directory', () => {
+  test('[FAULT-2] a region whose directory was deleted recovers all sessions and tombstones from its peers', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids: string[] = []
     for (const replica of regions.all)
@@ -45,7 +45,7 @@ describe('a region whose directory was deleted', () => {
     expect(await regions.a.get(ids[0]!)).toBeUndefined()
   })
 
-  test('[FAULT-2] recovers in the middle of a chain of regions', async () => {
+  test('[FAULT-2] a region in the middle of a chain of regions recovers after its directory was deleted', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], {
       disk: true,
       pairs: [
@@ -68,7 +68,7 @@ describe('a region whose directory was deleted', () => {
     expect((await contents(regions.b)).sessions).toHaveLength(100)
   })
 
-  test('[FAULT-2] recovers under load', async () => {
+  test('[FAULT-2] a region whose directory was deleted recovers under load', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids = await Promise.all(Array.from({ length: 50 }, async () => (await regions.b.create({ n: 0 })).id))
     await regions.settled()
@@ -91,7 +91,7 @@ describe('a region whose directory was deleted', () => {
   })
 })
 
-describe('a region that was restored from an old backup', () => {
+describe('restore from an old backup', () => {
   /** Closes `a` and moves its directory away, or back. */
   const copyOf = async (regions: { shut(name: 'a'): Promise<void>; location(name: 'a'): string }) => {
     const copy = await temporary()
@@ -104,7 +104,7 @@ describe('a region that was restored from an old backup', () => {
     }
   }
 
-  test('[FAULT-3] revives no session, misses no write, and replicates its new writes', async () => {
+  test('[FAULT-3] a region restored from an old backup converges with its peers without reviving a session', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const make = async (count: number) =>
       Promise.all(Array.from({ length: count }, async (_, index) => (await regions.a.create({ n: 0, old: index })).id))
@@ -148,7 +148,7 @@ describe('a region that was restored from an old backup', () => {
     expect(regions.faults).toEqual([])
   })
 
-  test('[FAULT-3] stays consistent if the same backup is restored repeatedly', async () => {
+  test('[FAULT-3] a region stays consistent if the same backup is restored repeatedly', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const { id } = await regions.a.create({ n: 0 })
     await regions.settled()
@@ -167,7 +167,7 @@ describe('a region that was restored from an old backup', () => {
     }
   })
 
-  test('[FAULT-3] does not revive a session of which its peers have only the tombstone', async () => {
+  test('[FAULT-3] restoring an old backup does not revive a session of which the peers have only the tombstone', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const { id } = await regions.a.create({ n: 0 })
     await regions.settled()
@@ -187,7 +187,7 @@ describe('a region that was restored from an old backup', () => {
     }
   })
 
-  test('[FAULT-3] does not revive sessions whose tombstones its peers have purged', async () => {
+  test('[FAULT-3] restoring an old backup does not revive sessions whose tombstones the peers have purged', async () => {
     const clock = steppedClock()
     await using regions = await openRegions(['a', 'b', 'c'], {
       disk: true,
@@ -228,7 +228,7 @@ describe('a region that was restored from an old backup', () => {
       for (const id of [ended, idle, kept]) expect(await replica.get(id)).toBeUndefined()
   })
 
-  test('[FAULT-3] catches up if the copy was made while the region was open', async () => {
+  test('[FAULT-3] a region catches up after it is restored from a copy that was made while it was open', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids = await Promise.all(Array.from({ length: 100 }, async () => (await regions.a.create({ n: 0 })).id))
     await regions.settled()

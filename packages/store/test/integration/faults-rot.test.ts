@@ -54,8 +54,8 @@ const expectWhole = async (regions: { all: readonly Replica[] }) => {
     expect(replica.status()).toMatchObject({ sessions: first!.sessions.length, tombstones: first!.tombstones })
 }
 
-describe('a corrupt record', () => {
-  test('[QUO-3] that a lagging region has repaired counts for no majority until all peers have answered, even after a restart', async () => {
+describe('corrupt records', () => {
+  test('[QUO-3] a record repaired by a lagging peer counts for no majority until all peers have answered', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const [updated, ended] = (await make(regions.a, 2)) as [string, string]
     await regions.settled()
@@ -89,7 +89,7 @@ describe('a corrupt record', () => {
     expect(await read('a', ended)).toBeUndefined()
   })
 
-  test('[ROT-1] is detected, reported and repaired by a peer, whichever byte is damaged', async () => {
+  test('[ROT-1] a corrupt record is reported and repaired from a peer, whichever byte is damaged', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     // One session for each byte of a record.
     const ids = await make(regions.a, 400)
@@ -115,7 +115,7 @@ describe('a corrupt record', () => {
     expect(corrupt(regions)).toHaveLength(ids.length)
   })
 
-  test('[ROT-1] leaves correct session counts after its repair, and no rows once the sessions are gone', async () => {
+  test('[ROT-1] the repair of corrupt records leaves correct session counts, and no rows once the sessions are gone', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     const ids = await make(regions.a, 20)
     await regions.settled()
@@ -127,7 +127,7 @@ describe('a corrupt record', () => {
     await expectWhole(regions)
   })
 
-  test('[ROT-1] fails with STORE_CORRUPT if there are no peers, but can be ended', async () => {
+  test('[ROT-1] without peers, a corrupt session fails with STORE_CORRUPT, but can still be ended', async () => {
     await using regions = await openRegions(['a'], { disk: true })
     const [bad, good] = (await make(regions.a, 2)) as [string, string]
     await regions.shut('a')
@@ -150,7 +150,7 @@ describe('a corrupt record', () => {
     expect(await regions.a.get(bad)).toBeUndefined()
   })
 
-  test('[ROT-1] is repaired by the remaining peer if the other one is down', async () => {
+  test('[ROT-1] a corrupt record is repaired by the remaining peer if the other one is down', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const [id] = (await make(regions.a, 1)) as [string]
     await regions.settled()
@@ -164,7 +164,7 @@ describe('a corrupt record', () => {
     expect(regions.a.status().totals).toMatchObject({ corrupt: 1, repaired: { corrupt: 1 } })
   })
 
-  test('[ROT-1] in two regions is repaired in both by the third', async () => {
+  test('[ROT-1] a record that is corrupt in two regions is repaired in both by the third', async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const ids = await make(regions.a, 20)
     await regions.settled()
@@ -183,7 +183,7 @@ describe('a corrupt record', () => {
     await regions.settled()
   })
 
-  test("[ROT-1] is repaired if a local or a peer's write reaches it before any read", async () => {
+  test("[ROT-1] a corrupt record is repaired if a local or a peer's write reaches it before any read", async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     const [here, there, ended, touched] = (await make(regions.a, 4)) as [string, string, string, string]
     await regions.settled()
@@ -203,7 +203,7 @@ describe('a corrupt record', () => {
     await expectWhole(regions)
   })
 
-  test("[ROT-1] is detected when a peer's quorum read asks for it", async () => {
+  test("[ROT-1] a corrupt record is detected when a peer's quorum read asks for it", async () => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true })
     const [id] = (await make(regions.a, 1)) as [string]
     await regions.settled()
@@ -216,7 +216,7 @@ describe('a corrupt record', () => {
     expect((await regions.a.get(id))!.data.n).toBe(0)
   })
 
-  test('[ROT-2] that nobody reads is found by a round of digests', async () => {
+  test('[ROT-2] comparing digests finds a corrupt record that nobody reads', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     await make(regions.a, 100)
     const [ended] = (await make(regions.a, 1)) as [string]
@@ -235,7 +235,7 @@ describe('a corrupt record', () => {
     await expectWhole(regions)
   })
 
-  test('[ROT-2] that is missing altogether is found by the digests of either side', async () => {
+  test('[ROT-2] comparing digests finds a missing row, whichever region starts the comparison', async () => {
     for (const who of ['a', 'b'] as const) {
       await using regions = await openRegions(['a', 'b'], { disk: true })
       await make(regions.a, 100)
@@ -253,7 +253,7 @@ describe('a corrupt record', () => {
 })
 
 describe('widespread corruption', () => {
-  test('[ROT-2] digests repair more lost records than a link may buffer', async () => {
+  test('[ROT-2] comparing digests repairs more lost records than a link may buffer', async () => {
     const limits = { maxBufferedBytes: 64 * 1024, maxFrameBytes: 256 * 1024, maxRecordBytes: 128 * 1024 }
     await using regions = await openRegions(['a', 'b'], { disk: true, limits, links: { timeout: '10s' } })
     const pad = 'x'.repeat(4_000)
@@ -272,7 +272,7 @@ describe('widespread corruption', () => {
 const segmentsOf = async (location: string): Promise<string[]> =>
   (await readdir(journalAt(location))).map((name) => join(journalAt(location), name))
 
-describe('a corrupt journal or store state', () => {
+describe('corrupt journal or state row', () => {
   const random = seeded(20_261_126)
   const damages = {
     'the state is corrupt': (location: string) => rewrite(location, 's', (value, index) => flip(value, 5 + index, 3)),
@@ -293,7 +293,7 @@ describe('a corrupt journal or store state', () => {
     },
   }
 
-  test.each(Object.entries(damages))('[ROT-3] no session is lost, whatever the damage: %s', async (_, damage) => {
+  test.each(Object.entries(damages))('[ROT-3] a region with a peer loses no session when %s', async (_, damage) => {
     await using regions = await openRegions(['a', 'b', 'c'], { disk: true, pairs: [['a', 'b']] })
     const ids = await make(regions.a, 60)
     await regions.settled('a', 'b')
@@ -314,7 +314,7 @@ describe('a corrupt journal or store state', () => {
     expect(sessions).toEqual((await contents(regions.b)).sessions)
   })
 
-  test('[ROT-3] the store opens, reports the fault and serves all sessions, whichever byte of its state is corrupt', async () => {
+  test('[ROT-3] a store whose state row is corrupt in any byte reports the fault and still serves all sessions', async () => {
     await using regions = await openRegions(['a'], { disk: true })
     const [ended, ...ids] = (await make(regions.a, 20)) as [string, ...string[]]
     await regions.a.end(ended)
@@ -337,7 +337,7 @@ describe('a corrupt journal or store state', () => {
     }
   })
 
-  test('[ROT-3] a corrupt state does not revive sessions that ended in the meantime', async () => {
+  test('[ROT-3] a corrupt state row does not revive sessions that ended in the meantime', async () => {
     await using regions = await openRegions(['a', 'b'], { disk: true })
     const ids = await make(regions.a, 20)
     await regions.settled()

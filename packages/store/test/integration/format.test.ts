@@ -19,7 +19,7 @@ const { now, sessions, gone } = JSON.parse(readFileSync(`${FIXTURE}.json`, 'utf8
   gone: readonly string[]
 }
 
-describe('the format of a store', () => {
+describe('earlier storage formats', () => {
   test.each([
     ['a directory left by a crash', (location: string) => cp(FIXTURE, location, { recursive: true })],
     [
@@ -29,7 +29,7 @@ describe('the format of a store', () => {
         await fillStore(levelEngine, location, rows)
       },
     ],
-  ])('[STORE-1] format 3 opens with all its sessions and tombstones from %s', async (_, fill) => {
+  ])('[STORE-1] a store of format 3 opens with all its sessions and tombstones from %s', async (_, fill) => {
     const location = await temporary()
     await fill(location)
     // Uses the time at which the store was written.
@@ -68,13 +68,13 @@ describe('the format of a store', () => {
       await replica.close()
     }
 
-    test('opens from a directory left by a crash', async () => {
+    test('a store of format 4 opens from a directory left by a crash', async () => {
       const location = await temporary()
       await cp(join(fixture, name), location, { recursive: true })
       await expectAll(location)
     })
 
-    test('opens from a backup', async () => {
+    test('a store of format 4 opens from a backup', async () => {
       const location = join(await temporary(), 'copy')
       const { rows } = await decodeBackup(createReadStream(join(fixture, `${name}.backup`)), encryption)
       await fillStore(new EncryptedEngine(levelEngine, { encryption, random: systemRandom }), location, rows)
@@ -91,14 +91,14 @@ describe('storage format 5', () => {
     return replica.status().format!.current
   }
 
-  test('[FORMAT-1] is adopted at once without peers, unless maxFormat prevents it', async () => {
+  test('[FORMAT-1] a store without peers adopts format 5 at once, unless maxFormat prevents it', async () => {
     const location = await temporary()
     await (await open({ location, maxFormat: 4 })).close()
     expect(await formatAt(location)).toBe(4)
     expect((await open({ location })).status().format).toEqual({ current: 5, reasons: [] })
   })
 
-  test('[FORMAT-3] is kept after a crash, a close and a rekey, and in every copy', async () => {
+  test('[FORMAT-3] a store keeps format 5 after a crash, a close and a rekey, and so do its copies', async () => {
     const keys = { first: Buffer.alloc(32, 1), second: Buffer.alloc(32, 2) }
     const encryption = { keys: { second: keys.second }, active: 'second' }
     const [location, crashed] = [await temporary(), await temporary()]
@@ -117,7 +117,7 @@ describe('storage format 5', () => {
   })
 
   test.each([4, 5])(
-    '[FORMAT-3] is derived from the records when a store is filled from a topic (format %i)',
+    '[FORMAT-3] a store that is restored from plain records derives format %i from them',
     async (maxFormat) => {
       const replica = await open({ maxFormat })
       await replica.update((await replica.create({})).id, { step: 'a' })
@@ -129,7 +129,7 @@ describe('storage format 5', () => {
     },
   )
 
-  test('[FORMAT-1] [FORMAT-2] is adopted only when every process of the region allows it, and never by a CLI command', async () => {
+  test('[FORMAT-1] [FORMAT-2] a region adopts format 5 only when all its processes allow it, never for a CLI command', async () => {
     const place = { region: 'eu', location: join(await temporary(), 'eu'), shards: 2 }
     await (await openRegion({ ...place, maxFormat: 4 })).close()
     await (await visitRegion(place)).close()

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { openRegions } from '../../../../test/support/regions/region.js'
 import { lateEngine } from '../../../../test/support/stores/late-engine.js'
 
-it('[STORE-1] a region with asynchronous rows applies changes from peers to records that are not cached', async () => {
+it("[STORE-1] a region that reads its rows asynchronously applies peers' changes to records that are not cached", async () => {
   await using regions = await openRegions(['eu', 'us'], {
     disk: true,
     limits: { maxCacheEntries: 1 },

@@ -54,8 +54,8 @@ const EVERYTHING = {
   list: [1, { two: new Date(2), $odd: Uint8Array.of(3) }, []],
 }
 
-describe('[STORE-7] a store of version 0.1.0', () => {
-  test('opens with all sessions, deadlines, tombstones and counters, and its old files are deleted', async () => {
+describe('[STORE-7] conversion from version 0.1.0', () => {
+  test('a store of version 0.1.0 is converted with all its data when it is opened, and its old files are deleted', async () => {
     reports.length = 0
     const location = await copyOfOldStore('eu')
     const eu = await reopen({ location })
@@ -86,7 +86,7 @@ describe('[STORE-7] a store of version 0.1.0', () => {
   test.each([
     ['one region after the other', true],
     ['all regions at once', false],
-  ])('converges with a region that had diverged before the upgrade: %s', async (_, isRolling) => {
+  ])('regions that diverged under version 0.1.0 converge after upgrading %s', async (_, isRolling) => {
     const secret = 'only-for-these-tests'
     const eu = await reopen({
       location: await copyOfOldStore('eu'),
@@ -115,7 +115,7 @@ describe('[STORE-7] a store of version 0.1.0', () => {
     expect(eu.status().links.us?.lastError).toBeUndefined()
   })
 
-  test('loses nothing if the conversion crashes at any of its three stages', async () => {
+  test('the conversion from version 0.1.0 loses nothing if it crashes at any of its three stages', async () => {
     const whole = await copyOfOldStore('eu')
     await (await reopen({ location: whole })).close()
     const rows = join(whole, 'rows')
@@ -140,7 +140,7 @@ describe('[STORE-7] a store of version 0.1.0', () => {
     }
   })
 
-  test('reports a damaged record as corrupt, and keeps the other records', async () => {
+  test('the conversion from version 0.1.0 reports a damaged record as corrupt, and keeps the other records', async () => {
     const location = join(await temporary(), 'store')
     const { rows } = await decodeBackup(createReadStream(join(FIXTURE, 'eu.backup')))
     const damaged = async function* () {
@@ -156,7 +156,7 @@ describe('[STORE-7] a store of version 0.1.0', () => {
     expect((await eu.get(followed))?.data.counts.pages).toBe(7)
   })
 
-  test('is refused and left unchanged if version 0.1.0 ran in it again after the conversion', async () => {
+  test('a converted directory is refused and left unchanged if version 0.1.0 has run in it again', async () => {
     const location = await copyOfOldStore('eu')
     await (await reopen({ location })).close()
     cpSync(join(FIXTURE, 'eu'), location, { recursive: true })

@@ -13,8 +13,8 @@ const FAST = { heartbeat: 50, timeout: '1s', maxReconnectDelay: 100, digestInter
 const linked = (more: Partial<ReplicaOptions>): Promise<Replica> => open({ secret: SECRET, links: FAST, ...more })
 const urlOf = ({ address }: Replica): string => `ws://127.0.0.1:${address!.port}`
 
-describe('[REGION-1] a directory that belongs to a region', () => {
-  it('cannot be opened as another region, and the error explains how to restore it there', async () => {
+describe('[REGION-1] the region of a directory', () => {
+  it('a directory cannot be opened as another region, and the error explains how to restore it there', async () => {
     const location = await temporary()
     const eu = await open({ location })
     const { id } = await eu.create({ kept: 1 })
@@ -27,7 +27,7 @@ describe('[REGION-1] a directory that belongs to a region', () => {
     expect((await again.get(id))?.data).toEqual({ kept: 1 })
   })
 
-  it('can be restored into another region, which then starts its own feed', async () => {
+  it('a backup of one region can be restored into another, and both then replicate their own writes', async () => {
     const locations = [await temporary(), await temporary()] as const
     const ap = await linked({ region: 'ap', listen: { port: 0 }, peers: { eu: null, us: null } })
     const peers = (others: readonly string[]) =>
@@ -54,7 +54,7 @@ describe('[REGION-1] a directory that belongs to a region', () => {
   })
 })
 
-describe('[REGION-2] two processes that run as one region', () => {
+describe('[REGION-2] duplicate region names', () => {
   const twins = async () => {
     const us = await linked({ region: 'us', listen: { port: 0 }, peers: { eu: null } })
     const emitted = listen(us, 'link')
@@ -65,7 +65,7 @@ describe('[REGION-2] two processes that run as one region', () => {
     return { us, first, second, emitted }
   }
 
-  it('are detected: the first keeps its links, and the second is refused with the reason', async () => {
+  it('if two processes claim one region name, the first keeps its links, and the second is told why it is refused', async () => {
     const { us, first, second, emitted } = await twins()
     await until(() => first.status().links.us?.state === 'live' && us.status().links.eu?.state === 'live', 'the link')
     expect(emitted).toContainEqual([
@@ -82,7 +82,7 @@ describe('[REGION-2] two processes that run as one region', () => {
     expect(us.status().vector[first.status().replica]).toBe(first.status().head)
   })
 
-  it('resolve their conflict when the first one closes: peers then accept the second', async () => {
+  it('peers accept a second process with the same region name once the first one has closed', async () => {
     const { us, first, second } = await twins()
     await first.close()
     await until(() => second.status().links.us?.state === 'live', 'the second one')
@@ -91,7 +91,7 @@ describe('[REGION-2] two processes that run as one region', () => {
     await until(() => second.status().takenAt.length === 0, 'it to know')
   })
 
-  it('are not reported when one process merely restarts repeatedly', async () => {
+  it('a process that restarts repeatedly is not reported as a duplicate of its region', async () => {
     const us = await linked({ region: 'us', listen: { port: 0 }, peers: { eu: null } })
     const emitted = listen(us, 'link')
     const location = await temporary()

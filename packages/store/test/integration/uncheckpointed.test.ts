@@ -5,7 +5,7 @@ import { until } from '../../../../test/support/until.js'
 
 const MAX_BYTES = 64 * 1024
 
-test('[BOUND-2] [KEEP-1] a region at maxUncheckpointedBytes checkpoints and accepts writes again, while its peers wait and stay linked', async () => {
+test('[BOUND-2] [KEEP-1] a region at maxUncheckpointedBytes accepts writes again after a checkpoint, and keeps its links', async () => {
   const limits = { maxUncheckpointedBytes: MAX_BYTES, checkpointBytes: 1 << 30 }
   await using regions = await openRegions(['a', 'b'], { disk: true, each: { b: { limits } } })
   const { a, b } = regions

@@ -26,12 +26,9 @@ test.each([
   { current: 64, rows: 40, max: 160, next: 16 },
   { current: 64, rows: 400, max: 40, next: 40 },
   { current: 8, rows: 0, max: 1, next: 1 },
-])(
-  '[BOUND-5] the write buffer is resized with the rows, up to its limit: $current MB with $rows MB of rows and a limit of $max MB becomes $next MB',
-  (sizes) => {
-    expect(nextBufferBytes(sizes.current * MB, sizes.rows * MB, sizes.max * MB)).toBe(sizes.next * MB)
-  },
-)
+])('[BOUND-5] a write buffer of $current MB becomes $next MB with $rows MB of rows and a limit of $max MB', (sizes) => {
+  expect(nextBufferBytes(sizes.current * MB, sizes.rows * MB, sizes.max * MB)).toBe(sizes.next * MB)
+})
 
 test('[BOUND-5] [STORE-4] the write buffer grows with the rows while reads continue, and a crash loses no buffered row', async () => {
   const [location, crashed] = [await emptyPlace(), await emptyPlace()]

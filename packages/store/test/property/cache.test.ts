@@ -12,7 +12,7 @@ const step = fc.oneof(
 )
 
 describe('the record cache', () => {
-  test('[BOUND-2] stays within its limits, returns the latest value, and counts its entries and bytes', () => {
+  test('[BOUND-2] the cache returns the latest value of a key, and stays within its limits of entries and bytes', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 8 }),
@@ -45,7 +45,7 @@ describe('the record cache', () => {
     )
   })
 
-  test('[REC-2] behaves the same with bookmarks, which do not retain evicted values', () => {
+  test("[REC-2] bookmarks (lookup shortcuts) do not change the cache's results, or keep evicted values in memory", () => {
     type Value = { size: number }
     const steps = fc.array(fc.tuple(step, fc.boolean()), { maxLength: 60, size: 'max' })
     fc.assert(
@@ -68,7 +68,7 @@ describe('the record cache', () => {
     )
   })
 
-  test('[BOUND-2] keeps frequently used entries and evicts unused ones', () => {
+  test('[BOUND-2] the cache keeps frequently used entries and evicts unused ones', () => {
     const cache = new Cache<{ size: number }>(100, 1_000_000)
     for (let n = 0; n < 10; n++) cache.set(`hot${n}`, { size: 1 })
     for (let n = 0; n < 1_000; n++) {

@@ -111,8 +111,8 @@ const damage = fc.oneof(
   { weight: 1, arbitrary: fc.constant('corruptState' as const) },
 )
 
-describe('[STORE-4] a reopened store', () => {
-  test('has every record in a state that it once had, and none older than its last durable one', async () => {
+describe('[STORE-4] recovery', () => {
+  test('a reopened store has every record in a state that it once had, and none older than its last durable one', async () => {
     await fc.assert(
       fc.asyncProperty(options, fc.array(step, { minLength: 1, maxLength: 60, size: 'max' }), async (given, steps) => {
         const world = new StoreWorld(given)
@@ -128,7 +128,7 @@ describe('[STORE-4] a reopened store', () => {
     )
   })
 
-  test('keeps acknowledged writes that were never synced if it was fenced before it closed', async () => {
+  test('a store that is fenced before it closes still keeps the acknowledged writes that it had not synced', async () => {
     const limits = { checkpointBytes: 200, checkpointRows: 1, maxRecentCommits: 3, maxCacheEntries: 1 }
     const world = new StoreWorld({ seed: 0, fsync: 'never', limits, appendMs: 0, isRemote: false })
     await world.open()
@@ -142,7 +142,7 @@ describe('[STORE-4] a reopened store', () => {
     ['after its purge', 10],
     ['while its purge was on the way to the journal', 0],
   ])(
-    '[UNIQ-1] reuses no change number when a peer restores a record without its last change, %s',
+    '[UNIQ-1] no change number is reused when a peer restores a record without its last change, %s',
     async (_when, purgeMs) => {
       const world = new StoreWorld({ seed: 1, fsync: 'everysec', limits: {}, appendMs: 2, isRemote: false })
       const set = (value: string): Edit[] => [{ kind: 'set', path: '/a', value }]
@@ -162,7 +162,7 @@ describe('[STORE-4] a reopened store', () => {
     },
   )
 
-  test('has no rows that are ahead of the journal after a power loss during a checkpoint', async () => {
+  test('a power loss during a checkpoint leaves no row that is ahead of the journal', async () => {
     const few = fc.constantFrom(keyOf(0), keyOf(1))
     const busy = fc.oneof(
       fc.record({ do: fc.constant('create' as const), key: few, size: fc.constant(40) }),
@@ -189,7 +189,7 @@ describe('[STORE-4] a reopened store', () => {
     )
   })
 
-  test('reports damage, and returns neither an invented state nor one that the journal has superseded', async () => {
+  test('a damaged store reports the damage, and never returns an invented or superseded state', async () => {
     const calls = fc.array(fc.oneof({ weight: 2, arbitrary: call }, { weight: 1, arbitrary: wait }), {
       minLength: 5,
       maxLength: 40,
@@ -228,7 +228,7 @@ describe('[STORE-4] a reopened store', () => {
     )
   })
 
-  test('loses nothing if the tail of its journal is torn after a clean close', async () => {
+  test('a store loses nothing if the tail of its journal is torn after a clean close', async () => {
     await fc.assert(
       fc.asyncProperty(
         options,
@@ -254,7 +254,7 @@ describe('[STORE-4] a reopened store', () => {
     )
   })
 
-  test('that was filled from a copy acknowledges only the commits made before the copy began', async () => {
+  test('a store that was restored from a backup claims to have only the commits made before the backup began', async () => {
     const given = { fsync: 'everysec', limits: {}, appendMs: 0, isRemote: false } as const
     const world = new StoreWorld({ ...given, seed: 1 })
     await world.open()
@@ -279,7 +279,7 @@ describe('[STORE-4] a reopened store', () => {
     expect(copy.store.counts.sessions).toBe(300)
   })
 
-  test('treats a row that is older than its index entry as corrupt', async () => {
+  test('a store treats a row that is older than its index entry as corrupt', async () => {
     const given = {
       fsync: 'never',
       limits: { checkpointBytes: 200, maxCacheEntries: 1 },
@@ -313,8 +313,8 @@ describe('[STORE-4] a reopened store', () => {
   })
 })
 
-describe('[CRYPT-4] an encrypted store that is rekeyed repeatedly', () => {
-  test('recovers like an unencrypted one, and needs no key older than its last completed rekey', async () => {
+describe('[CRYPT-4] recovery with key rotation', () => {
+  test('a repeatedly rekeyed store recovers like an unencrypted one, with no key older than its last completed rekey', async () => {
     const rekeys = { begun: 0, done: 0 }
     // Another owner of the journal has no keys, so its entries cannot be read.
     const sealedStep = fc.oneof(

@@ -112,8 +112,8 @@ const flips = fc.array(fc.record({ entry: fc.nat(), bit: fc.nat(), mayBeHeader: 
   maxLength: 4,
 })
 
-describe('[STORE-2] a torn journal', () => {
-  test('ends at its last complete entry wherever it is torn, and accepts further appends', async () => {
+describe('[STORE-2] torn writes', () => {
+  test('a torn journal ends at its last complete entry wherever it is torn, and accepts further appends', async () => {
     await fc.assert(
       fc.asyncProperty(entries, async (list) => {
         const bytes = await written(list)
@@ -138,7 +138,7 @@ describe('[STORE-2] a torn journal', () => {
     )
   })
 
-  test('ignores zeros or stale bytes that a power loss left after its last entry', async () => {
+  test('the journal ignores zeros or stale bytes that a power loss left after its last entry', async () => {
     await fc.assert(
       fc.asyncProperty(entries, fc.uint8Array({ maxLength: 100 }), fc.nat(100), async (list, rubbish, zeros) => {
         const bytes = await written(list)
@@ -160,7 +160,7 @@ describe('[STORE-2] a torn journal', () => {
 })
 
 describe('[STORE-2] damaged entries', () => {
-  test('are reported by number, and no other entry is lost or altered', async () => {
+  test('the journal reports damaged entries by number, and no other entry is lost or altered', async () => {
     await fc.assert(
       fc.asyncProperty(entries, flips, async (list, places) => {
         const bytes = await written(list)
@@ -197,7 +197,7 @@ describe('[STORE-2] damaged entries', () => {
     )
   })
 
-  test('are detected whichever single bit is flipped', async () => {
+  test('the journal detects a damaged entry whichever single bit is flipped', async () => {
     const list = [Buffer.from('first'), Buffer.alloc(0), Buffer.from('third'), new Uint8Array(30)]
     const bytes = await written(list)
     const bounds = boundsOf(list)
@@ -218,7 +218,7 @@ describe('[STORE-2] damaged entries', () => {
     }
   })
 
-  test('are detected at the end of a segment if later segments exist', async () => {
+  test('the journal detects damaged entries at the end of a segment if later segments exist', async () => {
     const directory = newDirectory()
     const list = Array.from({ length: 9 }, (_, index) => Buffer.alloc(30, index))
     await using(directory, (journal) => append(journal, list), { segmentBytes: 3 * (30 + FRAME_HEADER_BYTES) })
@@ -249,7 +249,7 @@ describe('[STORE-2] journal segments', () => {
     { weight: 1, arbitrary: fc.constant({ do: 'fenced' } as const) },
   )
 
-  test('keep every entry that was appended and not dropped, across syncs and reopens', async () => {
+  test('the journal keeps every entry that was appended and not dropped, across syncs and reopens', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(step, { minLength: 1, maxLength: 60, size: 'max' }),
@@ -299,7 +299,7 @@ describe('[STORE-2] journal segments', () => {
     )
   })
 
-  test('complete a sync that is in progress when the journal closes', async () => {
+  test('closing the journal lets a running sync complete', async () => {
     const directory = newDirectory()
     const journal = SegmentJournal.open(directory, { segmentBytes: 50 })
     // libuv has no free thread for the sync until later.
@@ -314,7 +314,7 @@ describe('[STORE-2] journal segments', () => {
     await using(directory, (again) => expect(again.head).toBe(3))
   })
 
-  test('in a foreign or newer format are refused with STORE_FORMAT and left unchanged', async () => {
+  test('a segment in a foreign or newer format is refused with STORE_FORMAT and left unchanged', async () => {
     const refused = { code: 'STORE_FORMAT' }
     const bytes = await written([Buffer.from('entry')])
     const newer = Buffer.from(bytes)
@@ -340,7 +340,7 @@ describe('[STORE-2] journal segments', () => {
     })
   })
 
-  test('are still read if their header has a flipped bit', async () => {
+  test('a segment is still read if its header has a flipped bit', async () => {
     const list = [Buffer.from('one'), Buffer.from('two')]
     const bytes = await written(list)
     for (let bit = 0; bit < HEADER_BYTES * 8; bit++) {
@@ -370,7 +370,7 @@ describe('[STORE-2] journal segments', () => {
     }
   })
 
-  test('can share their directory with unrelated files', async () => {
+  test('the journal ignores unrelated files in its directory', async () => {
     const directory = newDirectory()
     for (const name of ['x.journal', '1.journal', 'notes.txt', '0000000000000001.journal.bak'])
       writeFileSync(join(directory, name), 'x')
@@ -383,7 +383,7 @@ const small = mountSmall(256 * 1024)
 
 describe('[STORE-2] a journal on a full disk', () => {
   test.skipIf(small === undefined)(
-    'rejects appends without leaving a partial entry, and accepts them again when there is space',
+    'a journal on a full disk rejects appends without leaving a partial entry, and recovers once there is space',
     async () => {
       const { directory, fill, free } = small!
       const place = join(directory, 'journal')

@@ -303,7 +303,7 @@ class Pair {
 }
 
 describe('[STORE-3] the session index', () => {
-  test('answers every query like a plain map of the records, after any sequence of operations', () => {
+  test('the index answers every query like a plain map of the records, after any sequence of operations', () => {
     fc.assert(
       fc.property(
         fc.array(step, { minLength: 1, maxLength: 120, size: 'max' }),
@@ -322,7 +322,7 @@ describe('[STORE-3] the session index', () => {
     )
   })
 
-  test('sorts records that were loaded in any order into feed order', () => {
+  test('the index sorts records that were loaded in any order into the order of their commits', () => {
     const sequences = fc.uniqueArray(
       fc.oneof(
         fc.nat(100),
@@ -359,7 +359,7 @@ describe('[STORE-3] the session index', () => {
     )
   })
 
-  test('lists a snapshot of its keys, for one slice or all, while records are added and removed', () => {
+  test('the index lists a snapshot of its keys while records are added and removed', () => {
     fc.assert(
       fc.property(fc.array(step, { minLength: 20, maxLength: 60, size: 'max' }), fc.nat(255), (steps, random) => {
         const pair = new Pair(random)
@@ -383,7 +383,7 @@ describe('[STORE-3] the session index', () => {
     )
   })
 
-  test('stores the origins of 65,535 feeds, and none for further feeds', () => {
+  test('the index remembers which peer feed a record came from for 65,535 feeds, and not for further ones', () => {
     const index = new SessionIndex(1)
     const none = { isEnded: false, isExpired: false, isDue: false, isCutoff: false, subject: undefined }
     const known = { version: { high: 1, low: 1 }, ...none, dueAt: 1 }

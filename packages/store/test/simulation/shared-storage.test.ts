@@ -174,8 +174,8 @@ const append = async ({ journal }: Storage, text: string) => journal.append(jour
 
 const FENCED = { code: 'STORE_FENCED' }
 
-describe('a simulated database', () => {
-  test('[SIM-8] stores each entry once and in order, despite connection resets and lost responses', async () => {
+describe('the simulated database', () => {
+  test('[SIM-8] the simulated database stores each entry once and in order, despite resets and lost responses', async () => {
     const site = new Site('resets').pass()
     const storage = await site.open('database')
     const expected = Array.from({ length: 300 }, (_, n) => `entry ${n}`)
@@ -195,7 +195,7 @@ describe('a simulated database', () => {
     await site.stop()
   })
 
-  test('[SIM-8] fences a process that was paused for longer than its lease', async () => {
+  test('[SIM-8] the simulated database fences a process that was paused for longer than its lease', async () => {
     const site = new Site('pause').pass()
     const host = site.start()
     const former = await site.open('database', host)
@@ -212,7 +212,7 @@ describe('a simulated database', () => {
     await site.stop()
   })
 
-  test('[SIM-8] after a lossy failover, fences previous owners and admits new ones only after a lease period', async () => {
+  test('[SIM-8] after a lossy failover, the simulated database fences old owners and delays new ones by a lease period', async () => {
     const site = new Site('failover', 50).pass()
     const former = await site.open('database')
     for (let n = 0; n < 100; n++) await append(former, `entry ${n}`)
@@ -229,7 +229,7 @@ describe('a simulated database', () => {
     await site.stop()
   })
 
-  test('[SIM-8] that hangs delays a write, which fails with an unknown result after a lease period', async () => {
+  test('[SIM-8] a write fails with an unknown result if the simulated database hangs for longer than a lease period', async () => {
     const site = new Site('hanging').pass()
     const storage = await site.open('database')
     site.database.hang(LEASE_MS / 2)
@@ -239,7 +239,7 @@ describe('a simulated database', () => {
     await site.stop()
   })
 
-  test('[SIM-8] lets an owner read its shard again after the response to a write was lost', async () => {
+  test('[SIM-8] the owner of a simulated shard can read it again after the response to a write was lost', async () => {
     const site = new Site('answers lost').pass()
     const storage = await site.open('database')
     await append(storage, 'first')

@@ -63,7 +63,7 @@ it('[KEEP-1] no automatic checkpoint starts while a requested checkpoint is runn
   expect(checkpoint.count).toBe(0)
 })
 
-it('[BOUND-2] changes made during a requested checkpoint are written afterwards, even though new writes are blocked', async () => {
+it('[BOUND-2] changes made during a requested checkpoint get their own checkpoint, even while writes are blocked', async () => {
   const { time, checkpoint, change } = slow()
   const asked = checkpoint.runNow()
   for (let key = 0; checkpoint.whenWritable() === undefined; key++) change(key)
@@ -84,7 +84,7 @@ it('[PROC-2] a checkpoint starts early when many commits change few records, to 
   expect(checkpoint.running).toBeDefined()
 })
 
-it('[PROC-2] commits from before a crash count toward the next checkpoint, so repeated crashes do not lengthen the replay', async () => {
+it('[PROC-2] replayed commits count toward the next checkpoint, so repeated crashes do not lengthen the replay', async () => {
   const world = new RegionWorld({ ...calmPlan(['eu'], {}), options: { eu: { limits: { checkpointBytes: 30_000 } } } })
   onTestFinished(() => world.kill())
   world.start()

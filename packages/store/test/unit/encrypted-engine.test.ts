@@ -57,8 +57,8 @@ const refusal = async (opening: Promise<unknown>): Promise<string> => {
   return (error as Error).message
 }
 
-describe('[CRYPT-1] an encrypted store', () => {
-  test('[CRYPT-1] encrypts rows and journal entries in the specified format', async () => {
+describe('[CRYPT-1] encryption at rest', () => {
+  test('[CRYPT-1] an encrypted store writes its rows and journal entries in the specified format', async () => {
     const location = await emptyPlace()
     const ring = ringOf('2026-11')
     await within(sealedEngine(ring), location, async (storage) => {
@@ -91,7 +91,7 @@ describe('[CRYPT-1] an encrypted store', () => {
     })
   })
 
-  test('[CRYPT-1] returns no row that was swapped, altered, truncated or forged', async () => {
+  test('[CRYPT-1] an encrypted store returns no row that was swapped, altered, truncated or forged', async () => {
     const location = await emptyPlace()
     const ring = ringOf('a')
     const names = ['first', 'second', 'flipped', 'short', 'tiny', 'made up', 'whole']
@@ -121,7 +121,7 @@ describe('[CRYPT-1] an encrypted store', () => {
     })
   })
 
-  test('[CRYPT-1] detects every flipped bit and every truncation of a row', async () => {
+  test('[CRYPT-1] an encrypted store detects every flipped bit and every truncation of a row', async () => {
     let inner: Storage | undefined
     const engine = new EncryptedEngine(
       {
@@ -150,7 +150,7 @@ describe('[CRYPT-1] an encrypted store', () => {
     })
   })
 
-  test('[CRYPT-1] rejects journal entries that were moved or altered, and returns the others', async () => {
+  test('[CRYPT-1] an encrypted store rejects journal entries that were moved or altered, and returns the others', async () => {
     const [location, other] = [await emptyPlace(), await emptyPlace()]
     const ring = ringOf('a')
     await within(sealedEngine(ring), location, (storage) => append(storage, 'one', 'two', 'three', 'four'))
@@ -174,7 +174,7 @@ describe('[CRYPT-1] an encrypted store', () => {
     )
   })
 
-  test('[CRYPT-1] never encrypts the same value to the same bytes twice', async () => {
+  test('[CRYPT-1] an encrypted store never encrypts the same value to the same bytes twice', async () => {
     const location = await emptyPlace()
     const ring = ringOf('a')
     const seen = new Set<string>()
@@ -187,7 +187,7 @@ describe('[CRYPT-1] an encrypted store', () => {
 })
 
 describe('[CRYPT-2] opening a store', () => {
-  test('[CRYPT-2] fails if it is encrypted and the key ring is absent, lacks its key or has a wrong key', async () => {
+  test('[CRYPT-2] an encrypted store does not open if the key ring is absent, lacks its key or has a wrong key', async () => {
     const location = await emptyPlace()
     const ring = ringOf('old', 'new')
     await within(sealedEngine({ ...ring, active: 'old' }), location, (storage) => put(storage, { row: 'value' }))
@@ -216,14 +216,14 @@ describe('[CRYPT-2] opening a store', () => {
     )
   })
 
-  test('[CRYPT-2] fails if the active key is unavailable, even for a new store', async () => {
+  test('[CRYPT-2] even a new store does not open if the active key is unavailable', async () => {
     const location = await emptyPlace()
     const provider = { active: 'gone', key: async () => Promise.reject(new Error('unreachable')) }
     expect(await refusal(sealedEngine(provider).open(location))).toContain('"gone"')
   })
 
   test.each(['rows', 'journal'] as const)(
-    '[CRYPT-2] fails with a key ring if it has unencrypted data in its %s',
+    '[CRYPT-2] a store with unencrypted data in its %s does not open with a key ring',
     async (part) => {
       const location = await emptyPlace()
       await raw(location, (storage) => (part === 'rows' ? put(storage, { row: 'value' }) : append(storage, 'entry')))
@@ -234,7 +234,7 @@ describe('[CRYPT-2] opening a store', () => {
     },
   )
 
-  test('[CRYPT-2] works without a key ring if it is unencrypted, and tolerates one corrupt copy of the data keys', async () => {
+  test('[CRYPT-2] an unencrypted store opens without a key ring, and an encrypted one with one corrupt copy of its keys', async () => {
     const location = await emptyPlace()
     await within(sealedEngine(undefined), location, (storage) => put(storage, { row: 'value' }))
     await within(sealedEngine(undefined), location, async ({ rows }) =>
@@ -257,7 +257,7 @@ describe('[CRYPT-2] opening a store', () => {
     await expect(sealedEngine(ring).open(sealed)).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
   })
 
-  test('[CRYPT-2] asks the key provider once for each key that it needs', async () => {
+  test('[CRYPT-2] opening a store asks the key provider once for each key that it needs', async () => {
     const location = await emptyPlace()
     const { keys } = ringOf('first', 'second')
     const asked: string[] = []
@@ -284,7 +284,7 @@ describe('[CRYPT-3] data keys', () => {
     return [...rows].filter(([key]) => !key.startsWith('d')).map(([, value]) => value.readUInt32BE())
   }
 
-  test('[CRYPT-3] are replaced when they reach their limit of encryptions', async () => {
+  test('[CRYPT-3] a data key is replaced when it reaches its limit of encryptions', async () => {
     const location = await emptyPlace()
     const engine = sealedEngine(ringOf('a'), { maxUses: 10, reservedUses: 4 })
     await within(engine, location, async (storage) => {
@@ -298,7 +298,7 @@ describe('[CRYPT-3] data keys', () => {
     await within(engine, location, async (storage) => expect((await rowsOf(storage)).size).toBe(40))
   })
 
-  test('[CRYPT-3] reserve their uses in advance, so that a crash can only overcount', async () => {
+  test('[CRYPT-3] the encryptions of a data key are counted in advance, so that a crash can only overcount', async () => {
     const location = await emptyPlace()
     const engine = sealedEngine(ringOf('a'), { maxUses: 100, reservedUses: 40 })
     for (let opening = 0; opening < 5; opening++)
@@ -307,7 +307,7 @@ describe('[CRYPT-3] data keys', () => {
     expect(await numbersOf(location)).toEqual([1, 1, 2, 2, 3])
   })
 
-  test('[CRYPT-3] are replaced before the first write after the active key changes', async () => {
+  test('[CRYPT-3] the data key is replaced before the first write after the active ring key changes', async () => {
     const location = await emptyPlace()
     const ring = ringOf('a', 'b')
     for (const active of ['a', 'b', 'b'])
@@ -319,8 +319,8 @@ describe('[CRYPT-3] data keys', () => {
   })
 })
 
-describe('[CRYPT-4] re-encrypting a row', () => {
-  test('[CRYPT-4] never overwrites a concurrent write or delete', async () => {
+describe('[CRYPT-4] re-encryption', () => {
+  test('[CRYPT-4] re-encrypting a row never overwrites a concurrent write or delete', async () => {
     const engine = sealedEngine(ringOf('a'))
     await within(engine, await emptyPlace(), async (storage) => {
       const { keys, rows } = engine.encryption!

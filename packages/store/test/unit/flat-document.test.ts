@@ -39,7 +39,7 @@ const recordOf = (fold: Fold): LiveRecord => {
   return decodeRecord(encodeRecord(record), NO_RECORD_LIMITS) as LiveRecord
 }
 
-describe('a flat document', () => {
+describe('conversion of the flat documents of version 0.1.0', () => {
   test.each<[what: string, registers: Record<string, readonly LiveOp[]>, data: object]>([
     [
       'a counter that is older than the object that it is in',
@@ -70,11 +70,11 @@ describe('a flat document', () => {
       { '/a': [op(2, ADA, OBJECT), op(2, BOB, OBJECT)], '/a/b': [op(3, ADA, 1)], '/a/c': [op(3, BOB, 2)] },
       { a: { b: 1, c: 2 } },
     ],
-  ])('has the same data after its conversion to a nested document: %s', (_, registers, data) => {
+  ])('converting a flat document to nested maps preserves %s', (_, registers, data) => {
     expect(materialize(recordOf(flat(registers)).document).data).toEqual(data)
   })
 
-  test('sums concurrent first increments of a field when regions convert independently', () => {
+  test('concurrent first increments of a field still add up when regions convert their documents independently', () => {
     const cart = { '/cart': [op(1, ADA, OBJECT)] }
     const counted = (actor: string, by: number): Fold => {
       const fold = flat({ ...cart, '/cart/tea': [op(1, counterOf('/cart/tea'), 0, new Map([[actor, by]]))] })
@@ -90,7 +90,7 @@ describe('a flat document', () => {
     ['a field name that is not a JSON pointer', { cart: [op(1, ADA, 1)] }],
     ['a stored array that is malformed', { '/a': [op(1, ADA, Uint8Array.of(1, 0x7b))] }],
     ['a field nested too deep', { [`/${Array(129).fill('a').join('/')}`]: [op(1, ADA, 1)] }],
-  ])('is refused with STORE_CORRUPT if it has %s', (_, registers) => {
+  ])('a flat document is refused with STORE_CORRUPT if it has %s', (_, registers) => {
     expect(() => nestedDocument(flat(registers))).toThrow(expect.objectContaining({ code: 'STORE_CORRUPT' }))
   })
 })

@@ -41,9 +41,9 @@ const keysOf = (parts: readonly JournalPart[]): SessionKey[] =>
 const follow = async (world: StoreWorld, name = 'events'): Promise<JournalReader> =>
   (await world.settled(world.store.readers.follow(name)))!
 
-describe('[STORE-8] a named journal reader', () => {
+describe('[STORE-8] named journal readers', () => {
   it.each(['close', 'kill', 'power'] as const)(
-    'gets every commit once, in order, across checkpoints and a %s',
+    'a journal reader gets every commit once and in order, across checkpoints and a restart (%s)',
     async (how) => {
       const world = await newWorld()
       await create(world, 0, 3)
@@ -65,7 +65,7 @@ describe('[STORE-8] a named journal reader', () => {
     },
   )
 
-  it('reads new entries that reuse the numbers of entries lost in a crash', async () => {
+  it('a journal reader gets new entries that reuse the numbers of entries lost in a crash', async () => {
     const world = await newWorld()
     const reader = await follow(world)
     await create(world, 0, 5)
@@ -81,7 +81,7 @@ describe('[STORE-8] a named journal reader', () => {
     expect(keysOf(await read(world, await follow(world)))).toEqual(created)
   })
 
-  it('retains a bounded part of the journal, and is notified of the entries that it missed', async () => {
+  it('a lagging reader retains only a bounded part of the journal, and is told which entries it missed', async () => {
     const world = await newWorld({ limits: { maxHeldJournalBytes: 4_000, checkpointBytes: 1_000 } })
     const [slow, quick] = [await follow(world, 'slow'), await follow(world, 'quick')]
     for (let from = 0; from < 100; from += 10) {
@@ -103,7 +103,7 @@ describe('[STORE-8] a named journal reader', () => {
     expect(keysOf(await read(world, slow))).toEqual(created)
   })
 
-  it('blocks neither a rekey nor the erasure of deleted data', async () => {
+  it('a lagging reader blocks neither a rekey nor the erasure of deleted data', async () => {
     const world = await newWorld({ isSealed: true })
     const reader = await follow(world)
     await create(world, 0, 5)
@@ -119,7 +119,7 @@ describe('[STORE-8] a named journal reader', () => {
     expect(world.failures).toEqual([])
   })
 
-  it('is limited in number and name length, and frees its slot when removed', async () => {
+  it('the number of readers and the length of their names are limited, and removing a reader frees its slot', async () => {
     const world = await newWorld()
     for (let count = 0; count < 16; count++) await follow(world, `reader ${count}`)
     await expect(follow(world)).rejects.toMatchObject({ code: 'OVERLOADED' })
@@ -128,7 +128,7 @@ describe('[STORE-8] a named journal reader', () => {
     await expect(follow(world, 'x'.repeat(65))).rejects.toMatchObject({ code: 'INVALID_OPTION' })
   })
 
-  it('with a corrupt position reads all remaining entries, and is notified of a possible gap', async () => {
+  it('a reader whose stored position is corrupt gets all remaining entries, and is told of a possible gap', async () => {
     const storage = completeStorage(await levelEngine.open(IN_MEMORY))
     await storage.rows.write([{ type: 'put', key: READERS_KEY, value: Buffer.from('no checksum') }], true)
     const entry = encodeEntry({ incarnation: undefined, commits: [], progress: undefined })

@@ -19,7 +19,7 @@ const next = (ids: WriteIds, notedAt: number, checkpoint = notedAt): WriteIds =>
 }
 
 describe('[PROC-6] write ids', () => {
-  it('survive a checkpoint only if the journal has them', () => {
+  it('a checkpoint saves only the ids of writes that are in the journal', () => {
     const ids = new WriteIds(clock)
     for (const number of [1, 2, 3]) ids.add(idOf(number), number === 1)
     ids.removeRefused(idOf(3))
@@ -27,14 +27,14 @@ describe('[PROC-6] write ids', () => {
     expect([1, 2, 3].map((number) => next(ids, 7).has(idOf(number)))).toEqual([true, false, false])
   })
 
-  it('are dropped once their caller has the responses, and a late retry is refused', () => {
+  it('a write id is forgotten once its caller has the response, and a late retry is refused', () => {
     const ids = new WriteIds(clock)
     for (let number = 1; number <= 1_000; number++) ids.add(idOf(number, number), true)
     expect(ids.checkpointWrite(1)).toMatchObject({ value: { length: 19 } })
     expect(() => ids.has(idOf(999))).toThrow('CONNECTION_LOST')
   })
 
-  it('that a checkpoint omitted make unknown retries fail for a minute, even at the next shard owner', () => {
+  it('if a checkpoint omitted the write ids, retries with an unknown id fail for a minute, even at the next owner', () => {
     const ids = new WriteIds(clock)
     ids.add(idOf(1), true)
     const doubting = next(next(ids, 7, 9), 12)
@@ -44,7 +44,7 @@ describe('[PROC-6] write ids', () => {
     expect(doubting.has(idOf(2))).toBe(false)
   })
 
-  it('are encoded in the journal like a purge, so that earlier versions can read the entry', () => {
+  it('a write id is encoded in the journal like a purge, so that earlier versions can read the entry', () => {
     const writeIds = [{ caller, number: 0x0102, settled: 0x0100 }]
     const entry = encodeEntry({ incarnation: undefined, commits: [], writeIds, progress: undefined })
     expect(Buffer.from(entry).toString('hex')).toBe(`040400${caller}0000000001020002`)
