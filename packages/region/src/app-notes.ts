@@ -26,19 +26,20 @@ const KEY_CHANGED_WARNING =
   'subjectKey has changed since the last start, so sessionsOf and endSubject miss the sessions from before. ' +
   'If that is a mistake, set subjectKey to the previous key. Its default is the secret'
 
-/** Also warns if `subjectKey` has changed. That is no error, because apps in development generate it at each start. */
+/** Stores the settings. A changed `subjectKey` only warns, because apps in development generate it at each start. */
 export const writeAppNotes = async (notes: Notes, settings: RegionSettings): Promise<void> => {
   const { shared, replica, eventData } = settings
   const { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth } = settings.limits
-  const stored = await readAppNotes(notes)
-  const previous = stored.app?.subjectKey
-  const { subjectKey = previous } = fingerprintsOf(shared, false)
-  if (previous !== undefined && subjectKey !== previous) warnOnce('SOJOURN_SUBJECT_KEY_CHANGED', KEY_CHANGED_WARNING)
+  const storedNotes = await readAppNotes(notes)
+  const previousKey = storedNotes.app?.subjectKey
+  const { subjectKey = previousKey } = fingerprintsOf(shared, false)
+  if (previousKey !== undefined && subjectKey !== previousKey)
+    warnOnce('SOJOURN_SUBJECT_KEY_CHANGED', KEY_CHANGED_WARNING)
   const limits = { maxSessionBytes, maxRecordBytes, maxFrameBytes, maxKeyBytes, maxDepth }
   const app = { peers: Object.keys(replica.peers ?? {}), subjectKey, eventData, limits }
   for (const [name, note] of Object.entries({ session: nonDefaultOptions(shared.session), app })) {
     const text = JSON.stringify(note)
-    if (text !== JSON.stringify(stored[name as keyof AppNotes])) await notes?.write(name, text)
+    if (text !== JSON.stringify(storedNotes[name as keyof AppNotes])) await notes?.write(name, text)
   }
 }
 

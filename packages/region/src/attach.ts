@@ -19,10 +19,10 @@ type Location = RegionOptions['location']
 const MAY_HAVE_PASSWORD = /:.*@|password=/i
 
 const PORTS = { clock: systemClock, random: systemRandom }
-/** The options of a connection that only reads notes. */
+/** The options of a connection that only reads *notes*, the small named texts in a region's storage. */
 const READ_NOTES_OPTIONS = { ...PORTS, member: { id: 'command', address: '' }, shards: undefined, leaseMs: 60_000 }
 
-/** These two keep a command from erasing files and shortening the journal, which the app's sinks may still need. */
+/** An endless interval and size, so that a command erases no files and drops no journal that the app's sinks need. */
 const NEVER_MS = 1e12
 const ALL_BYTES = 2 ** 46
 /** Longer than the time that a command gives an app to restart. */
@@ -38,11 +38,11 @@ export const regionAt = async (location: Location): Promise<string | undefined> 
   return database ? database.regionAt?.(String(location), PORTS) : regionInDirectory(String(location))
 }
 
-/** Follows the region's splits, and returns the app's notes from the latest location that has any. */
+/** Returns the app's stored settings. A split moves a region to a new location, so the latest one with any counts. */
 const latestAppNotes = async (root: Location, region: string | undefined): Promise<AppNotes> => {
   const database = await databaseEngine(root)
   if (database && region === undefined) return {}
-  const split = database ? database.splitLocation : splitDirectory
+  const splitLocationOf = database ? database.splitLocation : splitDirectory
   const read = async (storage: Pick<SharedStorage, 'notes'>) => ({
     notes: await readAppNotes(storage.notes),
     departure: await readDeparture(storage),
@@ -50,9 +50,9 @@ const latestAppNotes = async (root: Location, region: string | undefined): Promi
   const followSplits = async (location: string, shards: number): Promise<AppNotes> => {
     const storage = await database?.connect(location, { ...READ_NOTES_OPTIONS, region: region! })
     const { notes, departure } = await read(storage ?? { notes: notesIn(location) }).finally(() => storage?.close())
-    if (!split || !departure?.isSplit || departure.shards <= shards) return notes
-    const later = await followSplits(split(String(root), departure.shards), departure.shards)
-    return later.session ? later : notes
+    if (!splitLocationOf || !departure?.isSplit || departure.shards <= shards) return notes
+    const laterNotes = await followSplits(splitLocationOf(String(root), departure.shards), departure.shards)
+    return laterNotes.session ? laterNotes : notes
   }
   return followSplits(String(root), 0)
 }
@@ -71,9 +71,7 @@ export const notedOptions = async (location: Location): Promise<AppNotes> =>
  */
 export const notedSession = async (location: Location) => (await notedOptions(location)).session
 
-/**
- * Returns options that make the shards behave like the app's, as far as its notes (its stored settings) describe them.
- */
+/** Returns options that make the shards behave like the app's, as far as its stored settings describe them. */
 const optionsFromNotes = ({ session, app }: AppNotes, secret: string | undefined): Partial<RegionOptions> => ({
   session,
   erasureInterval: NEVER_MS,
@@ -109,10 +107,10 @@ export const visitRegion = async (
   const storedFingerprint = notes.app?.subjectKey
   const knowsSubjects =
     subjectKey !== undefined && (storedFingerprint === undefined || storedFingerprint === fingerprintOf(subjectKey))
-  const given = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
+  const definedOptions = Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined))
   const processes = { timeout: CALL_TIMEOUT_MS, ...options.processes }
   return hostRegion(
-    { ...optionsFromNotes(notes, secret), ...given, location, region, processes },
+    { ...optionsFromNotes(notes, secret), ...definedOptions, location, region, processes },
     { ...host, isCommand: true, visit: { knowsSubjects } },
   )
 }

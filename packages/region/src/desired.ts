@@ -13,7 +13,7 @@ export class DesiredSettings {
   /** The replica options for the next shard that opens. */
   replicaOptions: RegionSettings['replica']
   readonly #settings: RegionSettings
-  /** The rekey of each shard since the last call of `Region.rekey`. Undefined before the first call. */
+  /** Each shard's re-encryption (*rekey*) since the last call of `Region.rekey`. Undefined before the first call. */
   #rekeys: WeakMap<OwnShard, Promise<boolean>> | undefined
 
   constructor(settings: RegionSettings) {
@@ -57,10 +57,7 @@ export class DesiredSettings {
     this.#rekeys = new WeakMap()
   }
 
-  /**
-   * Resolves to false if the shard stopped taking calls meanwhile. This process or the next owner then repeats the
-   * rekey.
-   */
+  /** Rekeys a shard once. Resolves to false if the shard stopped taking calls, so that the rekey must be repeated. */
   #rekey(ownShard: OwnShard): Promise<boolean> {
     const rekeys = this.#rekeys!
     const onInterrupted = (error: unknown) => {
@@ -90,6 +87,7 @@ export class DesiredSettings {
       const statuses = await collectShardStatuses(membership, timeoutMs).catch((error: unknown) => {
         if (!isSojournError(error, 'SHARD_MOVED')) throw incompleteRekeyError(error)
       })
+      // Start over if the region has moved, or this process has gained a shard meanwhile.
       if (
         !statuses ||
         membership !== currentMembership() ||

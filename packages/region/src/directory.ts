@@ -40,12 +40,12 @@ import {
 import { RESTORED_NOTE } from './restored-region.js'
 import { STAMP_FILE, stampFilesIn } from './stamp-files.js'
 
-/** This folder has each process's socket, address and version stamps, and a file that names each shard's owner. */
+/** Holds `<id>.sock`, `<id>.address` and `<id>.marks` (`stamp-files.ts`) for each process, and `owner-of-<shard>`. */
 const PROCESSES_FOLDER = 'processes'
-const ADDRESS = /^([0-9a-f]+)\.address$/
-const SOCKET = /^([0-9a-f]+)\.sock$/
+const ADDRESS_FILE = /^([0-9a-f]+)\.address$/
+const SOCKET_FILE = /^([0-9a-f]+)\.sock$/
 
-/** Opening or closing a shard takes less time. If a lock is held longer, its holder is no process of the region. */
+/** Opening or closing a shard takes less than this. A lock that is held longer belongs to another program. */
 const MAX_LOCKED_MS = 10_000
 /** A new socket refuses connections until its process listens, so only older sockets are removed. */
 const NEW_SOCKET_MS = 10_000
@@ -147,7 +147,6 @@ class SharedDirectory implements SharedStorage {
   readonly #lockedSince = new Map<number, number>()
   /** Caches the addresses of other processes, because a closing process removes its address before its socket. */
   readonly #knownMembers = new Map<string, Member>()
-  /** The shards that this process has open. */
   readonly #openShards = new Set<number>()
 
   constructor(location: string, shards: number, options: DirectoryOptions) {
@@ -180,8 +179,8 @@ class SharedDirectory implements SharedStorage {
     return identityOf(this.#location) !== this.#identity
   }
 
-  /** Keeps this process out of a new directory of the same name. @throws STORE_FAILED */
-  #checkPresent(): void {
+  /** Keeps this process from using a new directory of the same name. @throws STORE_FAILED */
+  #checkDirectoryExists(): void {
     if (!this.#isDirectoryGone) return
     const text = `${this.#location} was deleted or replaced while this process had it open. Its sessions are lost when the process ends, and processes that start now do not share them. Restart all processes of the region`
     warnOnce('SOJOURN_DIRECTORY_GONE', text)
@@ -193,7 +192,7 @@ class SharedDirectory implements SharedStorage {
   }
 
   async renew(): Promise<Roster> {
-    this.#checkPresent()
+    this.#checkDirectoryExists()
     try {
       return await this.#readRoster()
     } catch (cause) {
@@ -207,29 +206,29 @@ class SharedDirectory implements SharedStorage {
     await this.#options.restoreSocket?.(this.#member.id)
     this.#restoreOwnFiles()
     const files = readdirSync(folder)
-    const names = files.flatMap((name) => SOCKET.exec(name)?.[1] ?? [])
-    for (const id of this.#knownMembers.keys()) if (!names.includes(id)) this.#knownMembers.delete(id)
-    const members = await Promise.all(names.sort().map((name) => this.#memberIfAlive(name)))
+    const socketIds = files.flatMap((name) => SOCKET_FILE.exec(name)?.[1] ?? [])
+    for (const id of this.#knownMembers.keys()) if (!socketIds.includes(id)) this.#knownMembers.delete(id)
+    const members = await Promise.all(socketIds.sort().map((id) => this.#memberIfAlive(id)))
     const byId = new Map(members.flatMap((member) => (member ? [[member.id, member] as const] : [])))
     const ownerIds = Array.from({ length: this.shards }, (_, shard) => readIfExists(this.#ownerFile(shard)) ?? '')
     const owners = ownerIds.map((id) => byId.get(id))
-    // From another machine, every socket looks dead. A process there never gets a shard, so it removes nothing.
-    if (this.#openShards.size > 0) this.#removeDead(files, byId, ownerIds)
+    // Seen from another machine, every socket looks dead. A process there never gets a shard, so it removes nothing.
+    if (this.#openShards.size > 0) this.#removeStaleFiles(files, byId, ownerIds)
     for (const [shard, owner] of owners.entries()) if (owner) this.#lockedSince.delete(shard)
-    return { members: [...byId.values()].filter((each) => owners.includes(each) || !this.#isStarting(each)), owners }
+    return { members: [...byId.values()].filter((other) => owners.includes(other) || !this.#isStarting(other)), owners }
   }
 
-  /** @param owners the ids in the owner files. Their version stamps stay, because the next owner needs them */
-  #removeDead(files: readonly string[], live: ReadonlyMap<string, Member>, owners: readonly string[]): void {
+  /** @param owners the ids in the owner files. Their version stamps stay, for the next owner to invalidate caches */
+  #removeStaleFiles(files: readonly string[], byId: ReadonlyMap<string, Member>, owners: readonly string[]): void {
     const idsOf = (pattern: RegExp) => files.flatMap((name) => pattern.exec(name)?.[1] ?? [])
     const isGone = (id: string) => !existsSync(this.#fileOf(id, 'sock'))
-    for (const id of idsOf(SOCKET))
-      if (!live.has(id) && this.#ageOfSocket(id) > NEW_SOCKET_MS) rmSync(this.#fileOf(id, 'sock'), { force: true })
-    for (const id of idsOf(ADDRESS)) if (isGone(id)) rmSync(this.#fileOf(id, 'address'), { force: true })
+    for (const id of idsOf(SOCKET_FILE))
+      if (!byId.has(id) && this.#ageOfSocket(id) > NEW_SOCKET_MS) rmSync(this.#fileOf(id, 'sock'), { force: true })
+    for (const id of idsOf(ADDRESS_FILE)) if (isGone(id)) rmSync(this.#fileOf(id, 'address'), { force: true })
     for (const id of idsOf(STAMP_FILE)) if (isGone(id) && !owners.includes(id)) this.marks.remove(id)
   }
 
-  /** True until a new process has published its settings. It may be a non-owner, for which no shard should move. */
+  /** True until a new process has published its settings. They may bar it from running shards, so none moves to it. */
   #isStarting({ id }: Member): boolean {
     return id !== this.#member.id && !this.#knownMembers.has(id) && this.#ageOfSocket(id) < STARTING_MS
   }
@@ -263,15 +262,15 @@ class SharedDirectory implements SharedStorage {
   }
 
   async open(shard: number): Promise<OpenedStorage | undefined> {
-    this.#checkPresent()
+    this.#checkDirectoryExists()
     let storage: Storage
     try {
       storage = await this.#options.engine.open(this.#directoryOf(shard), this.#options.region)
     } catch (error) {
       const now = this.#options.clock.monotonic()
-      const since = this.#lockedSince.get(shard) ?? now
-      if (!isSojournError(error, 'STORE_LOCKED') || now - since > MAX_LOCKED_MS) throw error
-      this.#lockedSince.set(shard, since)
+      const lockedSince = this.#lockedSince.get(shard) ?? now
+      if (!isSojournError(error, 'STORE_LOCKED') || now - lockedSince > MAX_LOCKED_MS) throw error
+      this.#lockedSince.set(shard, lockedSince)
       return undefined
     }
     this.#lockedSince.delete(shard)
@@ -306,15 +305,15 @@ class SharedDirectory implements SharedStorage {
   }
 }
 
-/** Returns a value that differs between a directory and its copies. */
+/** Returns a value that tells a directory from its copies: the inode and modification time of one of its files. */
 export const identityOf = (location: string): string | undefined => {
   const stats = statSync(shardsFileOf(location), { bigint: true, throwIfNoEntry: false })
   return stats && `${stats.ino} ${stats.mtimeNs}`
 }
 
 /** Returns the number of shards of a directory, and records it at the first opening. */
-const ensureShardCount = (location: string, { shards: given, member }: SharedStorageOptions): number => {
+const ensureShardCount = (location: string, { shards: requestedShards, member }: SharedStorageOptions): number => {
   const file = shardsFileOf(location)
-  if (!existsSync(file)) writeIfAbsent(file, String(shardsAt(location) ?? given ?? 1), member.id)
+  if (!existsSync(file)) writeIfAbsent(file, String(shardsAt(location) ?? requestedShards ?? 1), member.id)
   return shardsAt(location)!
 }

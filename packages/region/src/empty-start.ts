@@ -1,8 +1,8 @@
 /**
- * Warns the operator if a region starts empty, in case its location was changed by mistake.
+ * Warns the operator if a region starts empty and users then arrive with unknown cookies: its location may be wrong.
  *
- * Until its first session expires, a region has a record of every id that it has issued. A note in the storage marks
- * that period. During it, a cookie without a record must come from another store.
+ * Until its first session expires, a region has a record of every id that it has issued. A *note*, a small text in the
+ * storage, marks that period for all processes. During it, a cookie without a record must come from another store.
  */
 import { quoted, type SharedStorage, sessionKey, sleep } from '@sojourn/core/internal'
 import { NOTE } from './moving/move-notes.js'
@@ -13,7 +13,7 @@ import type { Region } from './region.js'
 const DAY_MS = 86_400_000
 /** Another process writes the note, so it may be missing for this long after a start. */
 const NOTE_DELAY_MS = 5_000
-/** An app that adopts an id, or reads before it creates a session, has created the session after this time. */
+/** An app may read an id and then create the session under it. It gets this much time to do so. */
 const CREATE_DELAY_MS = 1_000
 
 /** Matches the ids that Sojourn generates. */
@@ -61,7 +61,7 @@ export class EmptyStart {
 
   readonly #onExpired = (): void => void this.#stopWatching().catch(() => {})
 
-  /** Stops the watch in all processes. Returns false if another process was faster. */
+  /** Stops watching in all processes, by deleting the note. Returns false if another process was faster. */
   async #stopWatching(): Promise<boolean> {
     const notes = this.#region?.off('expired', this.#onExpired).storage.notes
     this.#region = undefined
@@ -85,19 +85,19 @@ export class EmptyStart {
       })
   }
 
-  /** @param handle set for a foreign id, under which the app may be about to create a session */
+  /** Warns if the region is young and has no peers. @param handle set for a foreign id, which the app may yet create */
   async #check(region: Region, handle: string | undefined): Promise<void> {
     const { clock, lifetimes } = this.#settings
-    const note = await region.storage.notes?.read(NOTE.createdEmpty)
-    if (note === undefined && clock.monotonic() < this.#openedAt + NOTE_DELAY_MS) return
-    const isYoung = clock.now() - Number(note) < Math.min(lifetimes.idleTimeoutMs, DAY_MS)
+    const createdAtNote = await region.storage.notes?.read(NOTE.createdEmpty)
+    if (createdAtNote === undefined && clock.monotonic() < this.#openedAt + NOTE_DELAY_MS) return
+    const isRegionYoung = clock.now() - Number(createdAtNote) < Math.min(lifetimes.idleTimeoutMs, DAY_MS)
     const hasNoPeers = Object.keys(region.peers).length === 0
-    if (isYoung && hasNoPeers && handle !== undefined) {
+    if (isRegionYoung && hasNoPeers && handle !== undefined) {
       await sleep(clock, CREATE_DELAY_MS)
       this.#appCreatesMissingIds = await region.isLive(handle)
       if (this.#appCreatesMissingIds) return
     }
-    if (!(await this.#stopWatching()) || !isYoung || !hasNoPeers) return
+    if (!(await this.#stopWatching()) || !isRegionYoung || !hasNoPeers) return
     const text = `users arrive with cookies that the new region ${quoted(region.region)} does not know, and are logged out`
     process.emitWarning(`${text}. ${ADVICE}`, { type: 'SojournWarning', code: 'SOJOURN_UNKNOWN_COOKIES' })
   }

@@ -26,7 +26,9 @@ export interface FillRegionOptions extends FillOptions {
   readonly newShards?: number | undefined
   /** Wraps the storage of each shard, for example to encrypt it. */
   readonly around: (engine: StorageEngine) => StorageEngine
-  /** The time of the backup, in milliseconds since the epoch. It is stored in the note `restored`. */
+  /**
+   * The time of the backup, in milliseconds since the epoch. A note in the storage flags the restore with it.
+   */
   readonly takenAt: number
   /** True to write that note in a directory, too. A database always gets it. */
   readonly isNoted?: boolean | undefined
@@ -40,7 +42,7 @@ const LEASE_MS = 60_000
 /** Checks the rows, too: a store that was restored and never opened has no journal. */
 const hasData = async ({ journal, rows }: Storage): Promise<boolean> => {
   if (journal.head > 0) return true
-  for await (const found of rows.scan()) if (found.length > 0) return true
+  for await (const batch of rows.scan()) if (batch.length > 0) return true
   return false
 }
 
@@ -72,7 +74,7 @@ const fillShards = async (
 }
 
 /**
- * Like `fillStore`, for a region of several shards, or in a database. A database gets a note that it was restored.
+ * Like `fillStore`, for a region of several shards, or in a database. A database is always flagged as restored.
  * @example await fillRegion('./data/eu', rows, { region: 'eu', shards: 4, takenAt, around: (engine) => engine })
  * @param rows the copies of all shards, in the order of their numbers
  * @returns the number of rows
@@ -85,8 +87,8 @@ export const fillRegion = async (
 ): Promise<number> => {
   const database = await databaseEngine(location)
   if (database === undefined) refuseMistypedAddress(`${location}`)
-  const hasNote = database !== undefined || isNoted === true
-  if (!hasNote && shards === 1 && newShards === 1) return fillStore(around(levelEngine), `${location}`, rows, options)
+  const isFlagged = database !== undefined || isNoted === true
+  if (!isFlagged && shards === 1 && newShards === 1) return fillStore(around(levelEngine), `${location}`, rows, options)
   // A database's address is not printed, because it contains a password.
   const name = database ? 'the database' : `${location}`
   const storage = await (database ?? directoryEngine()).connect(`${location}`, {
@@ -99,7 +101,7 @@ export const fillRegion = async (
   })
   const renewal = keepLeases(storage, { clock: systemClock })
   try {
-    if (hasNote) {
+    if (isFlagged) {
       await refuseUsedLocation(storage)
       await noteRestored(storage)
     }
@@ -117,7 +119,7 @@ export const fillRegion = async (
             shardOf: (key) => shardOf(key, newShards),
             open: async (shard) => (await engineOf(shard)).open(name, options.region),
           })
-    if (hasNote) await (servesAtOnce ? forgetRestored(storage) : noteRestored(storage, takenAt))
+    if (isFlagged) await (servesAtOnce ? forgetRestored(storage) : noteRestored(storage, takenAt))
     return rowCount
   } finally {
     await renewal.close()

@@ -13,7 +13,7 @@ export interface RegionHost {
   readonly currentLocation?: () => string
   /** Wraps the storage of each shard that this process runs, for example to measure it. */
   readonly around?: (engine: StorageEngine) => StorageEngine
-  /** True if the host serves nobody while the region `isRestored`. Default: opening such a region fails. */
+  /** True if the host itself serves nobody while the region `isRestored`. Default: opening such a region fails. */
   readonly awaitsRestored?: boolean
   /** True for a command, which runs shards only while no app does. */
   readonly isCommand?: boolean
@@ -27,7 +27,7 @@ export interface RegionHost {
   readonly reportsMoves?: boolean
   /** Called when this process begins to hand a shard over. It then misses the changes of that shard's sessions. */
   readonly leaving?: () => void
-  /** Called after each read of the roster, at least every few seconds. */
+  /** Called after each read of the roster, the list of processes and shard owners: at least every few seconds. */
   readonly changed?: () => void
   /** Answers the requests of other processes that are not session calls. Default: the answers of an app. */
   readonly answer?: AnswerRequest

@@ -1,6 +1,6 @@
 /**
- * Connects a process as a member of a region in one storage location: its listener for the other processes, its shards,
- * its links to other regions, and the router for its calls. During a move, a process has two memberships.
+ * A process's membership of a region in one storage location. It wires up the process's shards, its connections to the
+ * other processes, its links to other regions, and the router for its calls. During a move, a process has two.
  */
 import {
   type Call,
@@ -35,16 +35,15 @@ import { Shards } from './shards/shards.js'
 import { limitsOfShard, successorsOf } from './shards/shares.js'
 
 export interface MemberHooks extends LinkHooks, Pick<MoveHost, 'isSplitting' | 'heard' | 'checkFilled'> {
-  /** Returns the current options for a shard that opens. */
   readonly replicaOptions: () => RegionSettings['replica']
-  readonly onShardOpened: (own: OwnShard) => void
-  /** Called when the roster (the list of live processes and shard owners) was read, or a shard was opened or closed. */
+  readonly onShardOpened: (shard: OwnShard) => void
+  /** Called when the roster (the list of live processes and shard owners) was read, or a shard opened or closed. */
   readonly onChange: () => void
   /** True while a move needs frequent calls of `onChange`. */
   readonly isMoving: () => boolean
   /** Answers requests of the other processes that are not session calls. */
   readonly answer: AnswerRequest
-  /** Called if a shard's move marker shows that the region has moved. */
+  /** Called if a shard turns out, as it opens, to be frozen by a move that has succeeded. */
   readonly onDeparture: (departure: Departure) => void
   readonly failed: (error: unknown) => void
 }
@@ -61,11 +60,11 @@ export class Membership {
   links!: RegionLinks
   #grants!: Grants
   readonly nonOwners: NonOwners
+  /** The session API that the other processes call. */
   readonly served: ServedShards
   readonly #settings: RegionSettings
   readonly #host: RegionHost
   readonly #hooks: MemberHooks
-  /** Undefined for a region of one shard. */
   #allShards: AllShards | undefined
   /** Undefined without `session.maxPerSubject`, or if the only replica enforces it. */
   #subjectLimit: SubjectLimit | undefined
@@ -87,6 +86,7 @@ export class Membership {
     const { failed } = hooks
     // The id is the host name of a local socket's URL, where digits alone would be parsed as an IP address.
     const id = randomId(settings.random).replace(/^\d(?=\d*$)/, 'a')
+    // The old and the new location of a move may share a port, so the new one gets a URL path.
     const path = (location.sockets?.hasPaths && arrival?.id) || ''
     const memberSettings = {
       ...settings,
@@ -108,12 +108,12 @@ export class Membership {
     })
     this.#grants = new Grants(id, settings.clock, settings.processes.maxGrants, (key) => served.runs(key))
     const { watches, versionStamps } = this.#grants
-    // A shard's next owner does not know which copies were granted, so they must expire before the lease does.
+    // A shard's next owner does not know which sessions others have cached, so copies must expire before the lease.
     const mayGrant = () =>
       this.shards?.areLeasesValid(GRANT_MS) === true && this.shards.all.every(({ isOpen }) => isOpen)
-    const listening = await this.processes.listen(served, { watches, versionStamps, mayGrant })
-    const member = { id, address: advertisedUrl(listening, location.advertise) + (path && `/${path}`) }
-    // A region of one process has one shard, whatever its options say.
+    const listenerUrl = await this.processes.listen(served, { watches, versionStamps, mayGrant })
+    const member = { id, address: advertisedUrl(listenerUrl, location.advertise) + (path && `/${path}`) }
+    // Commands start no move, and a region without sockets (one process, one shard) cannot move.
     const mayMove = !this.#host.isCommand && location.sockets !== undefined
     const layout = { shards: (mayMove && settings.shards) || 0, isLeaving: mayMove && target !== undefined }
     const publishedMember = withFingerprints(member, this.nonOwners.fingerprints, settings.maxFormat, layout)
@@ -139,11 +139,11 @@ export class Membership {
       isMoving: hooks.isMoving,
       rolesIn: (roster) => this.nonOwners.rolesIn(roster),
       openReplica: (...shardStorage) => this.#openReplica(...shardStorage),
-      onOpened: (own) => {
-        own.replica.on('committed', (keys) => this.served.emitChange('committed', keys))
-        own.replica.on('refused', (keys) => this.served.emitChange('refused', keys))
-        hooks.onShardOpened(own)
-        this.#subjectLimit?.watch(own.replica)
+      onOpened: (ownShard) => {
+        ownShard.replica.on('committed', (keys) => this.served.emitChange('committed', keys))
+        ownShard.replica.on('refused', (keys) => this.served.emitChange('refused', keys))
+        hooks.onShardOpened(ownShard)
+        this.#subjectLimit?.watch(ownShard.replica)
       },
       onLeaving: () => this.router.isForwarding || this.#host.leaving?.(),
       onChange: ({ members }) => {
@@ -159,6 +159,7 @@ export class Membership {
     const { located, links, nonOwners } = this
     const { around = (engine) => engine } = host
     const { count, fairShare, storage } = this.shards
+    // Called for a shard that was frozen for a move. Aborts that attempt if it is undecided, and throws if it won.
     const checkStayed = async (attempt: string) => {
       const departure = await decideOutcome(storage, attempt)
       if (departure === undefined) return
@@ -167,7 +168,7 @@ export class Membership {
       throw movedAwayError(departure)
     }
     const { isSplitting, heard, checkFilled } = hooks
-    const others = this.shards.all.filter(({ isOpen }) => isOpen)
+    const otherShards = this.shards.all.filter(({ isOpen }) => isOpen)
     return openShard(
       {
         ...hooks.replicaOptions(),
@@ -183,7 +184,7 @@ export class Membership {
       },
       {
         ...{ shard, shards: count, isOwner, archive: settings.archive, formatHost: nonOwners },
-        isCutOff: others.length > 0 && others.every(({ replica }) => replica.states.catchUp.isCutOff),
+        isCutOff: otherShards.length > 0 && otherShards.every(({ replica }) => replica.states.catchUp.isCutOff),
         copiesEnded: () => this.#grants.allRevoked(),
         newId: (entropy) => idOfShard(shard, count, entropy),
         host: host.shardHost?.(shard, storage, hooks.failed),
@@ -193,29 +194,27 @@ export class Membership {
   }
 
   /** Resolves when all shards have owners. @throws INVALID_OPTION if the settings conflict with a live process */
-  async waitUntilReady(untilMs: number): Promise<void> {
+  async waitUntilReady(deadline: number): Promise<void> {
     const { shards, nonOwners } = this
     const { clock } = this.#settings
-    const waitMs = CRASH_LISTED_LEASES * (shards.storage.leaseMs ?? 0)
-    const refuseAt = clock.monotonic() + waitMs
-    await shards.waitUntilServed(untilMs)
+    const crashExpiryMs = CRASH_LISTED_LEASES * (shards.storage.leaseMs ?? 0)
+    const refuseAt = clock.monotonic() + crashExpiryMs
+    await shards.waitUntilServed(deadline)
     if (!nonOwners.refusal) return
+    // The conflicting process may have crashed, so wait until the roster would have dropped it.
     while (nonOwners.refusal) {
       if (clock.monotonic() >= refuseAt) throw nonOwners.refusal
       await shards.nextChange()
     }
-    await shards.waitUntilServed(untilMs + waitMs)
+    await shards.waitUntilServed(deadline + crashExpiryMs)
   }
 
-  /** May return a value or throw synchronously. */
+  /** Routes a call to its shard, or to all shards. May return or throw synchronously. */
   perform(call: Call): unknown {
     return this.#allShards ? this.#allShards.perform(call) : this.router.perform(0, call)
   }
 
-  /**
-   * Forwards all waiting and later calls after a move.
-   * @param next an error if this process cannot follow the region
-   */
+  /** Forwards waiting and later calls after the region has moved. @param next an error if it cannot be followed */
   forwardTo(next: Membership | SojournError): void {
     const { count } = this.shards
     this.router.forward((shard, call) => {
@@ -228,7 +227,6 @@ export class Membership {
     this.shards.notify()
   }
 
-  /** True while calls wait for earlier ones. */
   get hasWaitingCalls(): boolean {
     return this.router.hasWaitingCalls || this.#allShards?.hasWaitingLogins === true
   }

@@ -1,4 +1,4 @@
-/** Opens a region, and adds the duties of an app's process: it stores its settings, and answers operators. */
+/** Opens a region, and adds the duties of an app's process: to store its settings, and to answer operators. */
 import { SojournError } from '@sojourn/core/internal'
 import { WholeRegion } from './admin/whole-region.js'
 import { writeAppNotes } from './app-notes.js'
@@ -15,14 +15,14 @@ import { Region } from './region.js'
  */
 export const hostRegion = async (options: RegionOptions, host: RegionHost): Promise<Region> => {
   const settings = await resolveRegion(options, host)
-  const hasOwnPorts = options.ports?.storage !== undefined || options.ports?.processes !== undefined
+  const hasCustomPorts = options.ports?.storage !== undefined || options.ports?.processes !== undefined
   // Commands need the stored settings only where they can attach: not in memory, and not behind custom ports.
-  const storesSettings = !host.isCommand && !hasOwnPorts && settings.location.sockets !== undefined
+  const storesSettings = !host.isCommand && !hasCustomPorts && settings.location.sockets !== undefined
   const emptyStart =
     storesSettings && !isEmptyStartExpected(options) ? new EmptyStart(settings, host.notice) : undefined
   let region: Region | undefined
   region = await Region.open(settings, {
-    around: (engine) => (hasOwnPorts ? engine : timedEngine(engine, settings.clock, () => region?.probes.onWrite)),
+    around: (engine) => (hasCustomPorts ? engine : timedEngine(engine, settings.clock, () => region?.probes.onWrite)),
     async *answer(request) {
       if (region === undefined) throw new SojournError('SHARD_MOVED', 'the process is starting')
       if (!('server' in (request as object))) return yield* new WholeRegion(region, {}).answer(request)

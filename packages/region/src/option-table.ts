@@ -31,7 +31,7 @@ const LOCATION_RULE: OptionRule<string | readonly string[], string | readonly st
   type: 'string | readonly string[]',
   takes: (value, at, owner) =>
     Array.isArray(value)
-      ? value.length > 0 && value.every((each) => ADDRESS_RULE.takes(each, at, owner))
+      ? value.length > 0 && value.every((address) => ADDRESS_RULE.takes(address, at, owner))
       : ADDRESS_RULE.takes(value, at, owner),
 }
 

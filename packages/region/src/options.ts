@@ -34,7 +34,7 @@ import type { SharedSettings } from './shards/fingerprints.js'
 import { shareListeners } from './shared-listener.js'
 import { absolutePath, rethrowForMovedFrom, type StorageLocation, storageLocationOf } from './storage-location.js'
 
-type Options = ReturnType<typeof readRegionOptions>
+type ParsedOptions = ReturnType<typeof readRegionOptions>
 
 export interface RegionSettings {
   readonly region: string
@@ -42,11 +42,11 @@ export interface RegionSettings {
   readonly location: StorageLocation
   /** Resolved on demand, because the old location may be gone. */
   readonly movedFrom: (() => Promise<StorageLocation>) | undefined
-  /** How long the old location keeps its sessions after a switch to a database. */
+  /** How long the old location is kept as a fallback after a move to a database. */
   readonly keepMs: number
   /** Undefined if the region keeps its number of shards, or gets the default of its storage. */
   readonly shards: number | undefined
-  readonly processes: Options['processes']
+  readonly processes: ParsedOptions['processes']
   readonly leaseMs: number
   readonly timeoutMs: number
   readonly links: LinkSettings
@@ -73,17 +73,17 @@ const MAX_KEEP_MS = 3_600_000
 const readRegionOptions = settingsReader(REGION_OPTIONS, 'openRegion')
 
 /** @throws INVALID_OPTION, which names the option */
-export const resolveRegion = async (given: RegionOptions, host: RegionHost = {}): Promise<RegionSettings> => {
-  const settings = readRegionOptions(given)
+export const resolveRegion = async (givenOptions: RegionOptions, host: RegionHost = {}): Promise<RegionSettings> => {
+  const settings = readRegionOptions(givenOptions)
   const { to, keep, data } = settings.archive ?? {}
   const archive = to === undefined ? undefined : archiveSink({ to, keep, data })
   // A replica checks these, too, but this process may get its first shard much later.
   const events = eventSettings(settings, archive, 1)
   const { region, shards, processes, ports, consistency, limits } = settings
   const { clock = systemClock, random = systemRandom } = ports
-  const session = withinLifetime(settings.session, given.session?.idleTimeout !== undefined)
-  const ownPorts = omit(given.ports ?? {}, 'shared', 'movedFrom', 'processes', 'storage') as Partial<Ports>
-  const replica = omit(given, 'location', 'movedFrom', 'region', 'shards', 'processes', 'expectEmpty')
+  const session = withinLifetime(settings.session, givenOptions.session?.idleTimeout !== undefined)
+  const replicaPorts = omit(givenOptions.ports ?? {}, 'shared', 'movedFrom', 'processes', 'storage') as Partial<Ports>
+  const replica = omit(givenOptions, 'location', 'movedFrom', 'region', 'shards', 'processes', 'expectEmpty')
   const links = linkSettings(settings, clock)
   const sockets = ports.processes ?? networkSockets(clock, host.tls ?? links.certificates?.files)
   return {
@@ -110,21 +110,21 @@ export const resolveRegion = async (given: RegionOptions, host: RegionHost = {})
     limits,
     clock,
     random,
-    replica: { ...replica, ports: ownPorts },
+    replica: { ...replica, ports: replicaPorts },
   }
 }
 
 const omit = <T extends object, K extends keyof T>(options: T, ...names: K[]) =>
   Object.fromEntries(Object.entries(options).filter(([name]) => !names.includes(name as K))) as Omit<T, K>
 
-const combinedEventData = (readers: readonly Pick<EventSink, 'data'>[]): 'all' | string[] =>
-  readers.some(({ data }) => data === 'all')
+const combinedEventData = (sinks: readonly Pick<EventSink, 'data'>[]): 'all' | string[] =>
+  sinks.some(({ data }) => data === 'all')
     ? 'all'
-    : [...new Set(readers.flatMap(({ data }) => (Array.isArray(data) ? data : [])))]
+    : [...new Set(sinks.flatMap(({ data }) => (Array.isArray(data) ? data : [])))]
 
 /** @throws INVALID_OPTION */
 const locationsOf = async (
-  settings: Options,
+  settings: ParsedOptions,
   sockets: SharedSockets,
   { engine, currentLocation }: RegionHost,
 ): Promise<Pick<RegionSettings, 'location' | 'movedFrom'>> => {
@@ -157,7 +157,7 @@ interface LinkSettings {
 }
 
 /** @throws INVALID_OPTION */
-const linkSettings = (options: Options, clock: Clock): LinkSettings => {
+const linkSettings = (options: ParsedOptions, clock: Clock): LinkSettings => {
   const { region, listen, peers, secret, tls, ports, links, limits } = options
   if (tls && ports.transport) refuseOption('tls', 'the transport in ports.transport does not use it. Give one of them')
   if (listen && secret === undefined)

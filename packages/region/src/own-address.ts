@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os'
 import { reportUnsafe } from '@sojourn/core/internal'
 import { isLocalAddress, isPublicAddress } from '@sojourn/net'
 
-const ADVERTISED = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i
+const HOST_AND_PORT = /^(\[[\da-f:.]+\]|[\w.-]+)(?::(\d{1,5}))?$/i
 
 /**
  * Returns the address at which other machines most likely reach this one.
@@ -19,26 +19,20 @@ export const ownAddress = (source?: string, interfaces = networkInterfaces()): s
 
 /** True for `host`, `host:port` and `[IPv6 address]:port`. */
 export const isValidAdvertise = (text: string): boolean => {
-  const [, host, port] = ADVERTISED.exec(text) ?? []
+  const [, host, port] = HOST_AND_PORT.exec(text) ?? []
   return host !== undefined && (port === undefined || (Number(port) >= 1 && Number(port) <= 65_535))
 }
 
-/**
- * @param listening the URL of the listener
- * @param advertise replaces its host, and its port if it has one
- */
-export const advertisedUrl = (listening: string, advertise: string | undefined): string => {
-  if (advertise === undefined) return listening
-  const port = listening.slice(listening.lastIndexOf(':') + 1)
+/** Returns the URL that other processes dial. @param advertise replaces the host, and the port if it has one */
+export const advertisedUrl = (listenerUrl: string, advertise: string | undefined): string => {
+  if (advertise === undefined) return listenerUrl
+  const port = listenerUrl.slice(listenerUrl.lastIndexOf(':') + 1)
   // Only an IPv6 address without brackets does not match.
-  const [, host = `[${advertise}]`, ownPort = port] = ADVERTISED.exec(advertise) ?? []
-  return `ws://${host}:${ownPort}`
+  const [, host = `[${advertise}]`, advertisedPort = port] = HOST_AND_PORT.exec(advertise) ?? []
+  return `ws://${host}:${advertisedPort}`
 }
 
-/**
- * Warns of unencrypted calls at a public address. On a private network, the load balancer's requests expose the same
- * ids anyway.
- */
+/** Warns of unencrypted calls at a public address. In a private network, HTTP requests expose the same ids anyway. */
 export const reportPublicCalls = (url: string): void => {
   const [, ipv6, host = ipv6 ?? ''] = /^ws:\/\/(?:\[(.*)\]|([^:/]*))/.exec(url) ?? []
   if (isPublicAddress(host))

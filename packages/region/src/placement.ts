@@ -1,6 +1,6 @@
 /**
- * Keeps a process in its region, wherever the region is stored (ADR 52). It finds the current location at the start,
- * joins it, replaces its `Membership` when the region switches to a new location, and then has the old one erased.
+ * Keeps a process in its region, wherever the region is stored (ADR 52). At the start it finds the current location,
+ * and joins it as a `Membership`. When a move *switches* to a new location, it replaces that, and erases the old one.
  */
 import {
   backoffMs,
@@ -26,9 +26,8 @@ import type { ReservedShard } from './shards/shard-state.js'
 
 /** How long the shards may take to open at the start, and how long closing keeps the process alive. */
 export const OPEN_TIMEOUT_MS = 60_000
-/** A lone process moves a region up to this size before `openRegion` resolves. That takes about a second. */
+/** A lone process finishes the move of a region up to this size before `openRegion` resolves, in about a second. */
 const SMALL_REGION_RECORDS = 10_000
-/** A start fails if the region moves this often meanwhile. */
 const MAX_START_ATTEMPTS = 4
 /** For this long after a split, linked regions may still have the previous number of shards. */
 const SPLIT_MS = 10_000
@@ -42,9 +41,9 @@ export interface PlacementHooks extends Pick<MemberHooks, 'replicaOptions' | 'on
 
 export class Placement {
   readonly linkPort: LinkPort
-  /** Set by {@link open}. */
+  /** The membership in the region's current location. Set by {@link open}. */
   current!: Membership
-  /** Set if the region has moved to a location that this process cannot follow it to. */
+  /** Set if the region has moved to a location that this process cannot reach. */
   movedAwayError: SojournError | undefined
   /** The move away from the current location, which is idle while no process wants one. */
   outgoingMove: Move | undefined
@@ -54,9 +53,9 @@ export class Placement {
   #previousMembership: Membership | undefined
   #oldLocation: OldLocation | undefined
   #switchedAt = Number.NEGATIVE_INFINITY
-  readonly #retiring = new WorkCounter()
-  /** Erases the old location. A start that waits for a move also sleeps in this task. */
-  readonly #task: Task
+  readonly #closingMemberships = new WorkCounter()
+  /** A start that waits for a move also sleeps in this task, and is woken when the move's status changes. */
+  readonly #erasureTask: Task
   /** The number of attempts to erase the old location, and the monotonic time of the next one. */
   #erasure = { count: 0, at: Number.POSITIVE_INFINITY }
 
@@ -64,11 +63,11 @@ export class Placement {
     this.#settings = settings
     this.#host = host
     this.#hooks = hooks
-    this.#task = new Task(settings.clock)
+    this.#erasureTask = new Task(settings.clock)
     this.linkPort = new LinkPort(settings, (connection) => this.current.links.acceptLink(connection), hooks.failed)
   }
 
-  /** Call {@link close} even if this fails. @throws the errors of `openRegion` */
+  /** Joins the region wherever it is now. Call {@link close} even if this fails. @throws the errors of `openRegion` */
   async open(): Promise<void> {
     const settings = this.#settings
     let located: FoundLocation = settings.movedFrom ? await locate(settings) : { location: settings.location }
@@ -88,12 +87,12 @@ export class Placement {
       return
     const deadline = settings.clock.monotonic() + OPEN_TIMEOUT_MS
     while (this.#isMoveProgressing && settings.clock.monotonic() < deadline)
-      await this.#task.sleep(deadline - settings.clock.monotonic(), true)
+      await this.#erasureTask.sleep(deadline - settings.clock.monotonic(), true)
   }
 
   /** Joins a location, and waits for its shards. Returns false if the region turns out to be elsewhere. */
   async #tryStartIn(located: FoundLocation): Promise<boolean> {
-    const { shards: wanted, clock } = this.#settings
+    const { shards: wantedShards, clock } = this.#settings
     // The switch may have happened just before this start.
     if (located.arrival) this.#switchedAt = clock.monotonic()
     const membership = await this.#connectMembership(located)
@@ -103,10 +102,10 @@ export class Placement {
     const [departure, arrival] = await Promise.all([readDeparture(storage), readArrival(storage)])
     if (departure || (arrival && !located.arrival)) return false
     await checkRestored(storage, String(located.location.pathOrUrl), this.#host.awaitsRestored)
-    if (wanted !== undefined && wanted < count && !this.#host.isCommand)
+    if (wantedShards !== undefined && wantedShards < count && !this.#host.isCommand)
       refuseOption(
         'shards',
-        `is ${wanted}, but the region has ${count}, and shards can only be split. Set ${count}, or take a backup and run \`sojourn restore --shards ${wanted}\` in every region, for an app with --location`,
+        `is ${wantedShards}, but the region has ${count}, and shards can only be split. Set ${count}, or take a backup and run \`sojourn restore --shards ${wantedShards}\` in every region, for an app with --location`,
       )
     this.outgoingMove = this.#createMove(membership)
     await this.outgoingMove.prepare()
@@ -123,8 +122,9 @@ export class Placement {
   async #connectMembership(located: FoundLocation): Promise<Membership> {
     const { clock } = this.#settings
     const host = this.#host
-    const currentMove = () => (joined === this.current ? this.outgoingMove : undefined)
-    const joined: Membership = new Membership(this.#settings, located, host, {
+    // A process also joins the target of a move. Only the membership in the current location drives the move.
+    const currentMove = () => (membership === this.current ? this.outgoingMove : undefined)
+    const membership: Membership = new Membership(this.#settings, located, host, {
       ...this.#hooks,
       checkFilled: (marker) => this.#oldLocation!.checkFilled(marker),
       isMoving: () => currentMove()?.isActive === true || this.#isMoveProgressing,
@@ -138,8 +138,8 @@ export class Placement {
       async *answer(request) {
         if (currentMove() === undefined)
           throw new SojournError('SHARD_MOVED', 'the process is starting, or has moved on')
-        const isMove = typeof (request as Partial<MoveRequest> | undefined)?.move === 'string'
-        if (isMove) yield Buffer.from(JSON.stringify(await currentMove()!.answer(request as MoveRequest)))
+        const isMoveRequest = typeof (request as Partial<MoveRequest> | undefined)?.move === 'string'
+        if (isMoveRequest) yield Buffer.from(JSON.stringify(await currentMove()!.answer(request as MoveRequest)))
         else if (host.answer) yield* host.answer(request)
         else throw new SojournError('UNAVAILABLE', 'this process of the region answers no requests')
       },
@@ -148,19 +148,19 @@ export class Placement {
       heard: () => currentMove()?.requestStep(),
       isSplitting: () => this.outgoingMove?.isSplitting === true || clock.monotonic() < this.#switchedAt + SPLIT_MS,
     })
-    await joined.connect()
-    return joined
+    await membership.connect()
+    return membership
   }
 
-  #createMove(from: Membership): Move {
+  #createMove(membership: Membership): Move {
     return new Move({
       settings: this.#settings,
-      current: from,
+      current: membership,
       join: (located) => this.#connectMembership(located),
       host: this.#host,
       encryption: () => this.#hooks.replicaOptions().encryption,
       onStatusChange: () => this.#reportMove(),
-      onSwitched: (...result) => this.#switch(...result),
+      onSwitched: (...result) => this.#switchTo(...result),
       onError: this.#hooks.failed,
     })
   }
@@ -184,23 +184,23 @@ export class Placement {
 
   #reportMove(): void {
     this.#hooks.onMoveStatus(this.move)
-    this.#task.wake()
+    this.#erasureTask.wake()
   }
 
-  #switch(next: Membership | SojournError, reserved: Map<number, ReservedShard>, arrived: Departure): void {
-    const [old, move, lastStatus] = [this.current, this.outgoingMove, this.move]
-    old.forwardTo(next)
+  #switchTo(next: Membership | SojournError, reservedShards: Map<number, ReservedShard>, arrived: Departure): void {
+    const [previous, move, lastStatus] = [this.current, this.outgoingMove, this.move]
+    previous.forwardTo(next)
     this.#host.leaving?.()
     this.outgoingMove = undefined
-    const retiring = Promise.all([move?.close(), old.close()]).catch(this.#hooks.failed)
-    void this.#retiring.track(retiring).then(() => this.#eraseIfDue())
+    const closing = Promise.all([move?.close(), previous.close()]).catch(this.#hooks.failed)
+    void this.#closingMemberships.track(closing).then(() => this.#eraseIfDue())
     if (next instanceof SojournError) {
       this.movedAwayError = next
       this.#hooks.failed(next)
       this.#reportMove()
       return
     }
-    this.#previousMembership = old
+    this.#previousMembership = previous
     this.current = next
     this.#switchedAt = this.#settings.clock.monotonic()
     this.#oldLocation = new OldLocation(this.#settings, next, this.#host, {
@@ -208,8 +208,8 @@ export class Placement {
       mustErase: true,
       total: lastStatus?.total,
     })
-    next.shards.start(reserved)
-    if (this.#task.isClosed) return
+    next.shards.start(reservedShards)
+    if (this.#erasureTask.isClosed) return
     this.outgoingMove = this.#createMove(next)
     this.outgoingMove.start()
     this.#startErasure()
@@ -223,9 +223,9 @@ export class Placement {
 
   /** Tries to erase the old location, if an attempt is due and this process has closed its shards there. */
   #eraseIfDue(): void {
-    const [task, oldLocation, erasure] = [this.#task, this.#oldLocation!, this.#erasure]
+    const [task, oldLocation, erasure] = [this.#erasureTask, this.#oldLocation!, this.#erasure]
     const now = this.#settings.clock.monotonic()
-    const isBusy = task.isBusy || task.isClosed || this.#retiring.isBusy || this.movedAwayError
+    const isBusy = task.isBusy || task.isClosed || this.#closingMemberships.isBusy || this.movedAwayError
     if (!oldLocation.isPending || isBusy || now < erasure.at || this.current.shards.firstUnserved >= 0) return
     erasure.at = now + backoffMs(++erasure.count, MIN_ERASE_RETRY_MS, MAX_ERASE_RETRY_MS)
     void task
@@ -235,11 +235,11 @@ export class Placement {
 
   /** Answers the open calls, which may still follow a move, and leaves the region. */
   async close(): Promise<void> {
-    const joined = this.current as Membership | undefined
-    await joined?.answerOpenCalls()
-    const erasing = this.#task.close()
+    const membership = this.current as Membership | undefined
+    await membership?.answerOpenCalls()
+    const erasing = this.#erasureTask.close()
     await this.outgoingMove?.close()
     await (this.current as Membership | undefined)?.close(() => this.linkPort.close())
-    await Promise.all([this.linkPort.close(), erasing, this.#retiring.idle()])
+    await Promise.all([this.linkPort.close(), erasing, this.#closingMemberships.idle()])
   }
 }

@@ -21,10 +21,10 @@ export const timedEngine = (engine: StorageEngine, clock: Clock, probe: () => Pr
     const start = clock.monotonic()
     const reporter = (ok: boolean) => () => report(kind, (clock.monotonic() - start) / 1_000, ok)
     try {
-      const writing = write()
-      if (writing) writing.then(reporter(true), reporter(false))
+      const pendingWrite = write()
+      if (pendingWrite) pendingWrite.then(reporter(true), reporter(false))
       else reporter(true)()
-      return writing
+      return pendingWrite
     } catch (error) {
       reporter(false)()
       throw error

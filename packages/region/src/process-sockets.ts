@@ -27,7 +27,7 @@ export interface SharedSockets {
   at(path: string): ProcessSockets
 }
 
-/** The figures of a listener that has no unauthenticated connections. */
+/** The counters of a listener that has no unauthenticated connections. */
 export const NO_CONNECTIONS = { connections: 0, evicted: 0 }
 
 /** Avoids `URL`, which rejects an all-digit host, such as a process id of an earlier version. */
@@ -58,7 +58,7 @@ export const networkSockets = (clock: Clock, tls?: TlsFiles): ProcessSockets => 
     listenForWebSockets({ ...options, createServer: tls?.createServer, isBackground: true }, accept),
   dial(url, handler, options) {
     const secure = tls?.siblingDialOptions
-    const given = { ...options, ...(secure && { tls: secure }), protocol: CLIENT_PROTOCOL, isBackground: true, clock }
-    return dialWebSocket(secure ? url.replace(/^ws:/, 'wss:') : url, handler, given)
+    const merged = { ...options, ...(secure && { tls: secure }), protocol: CLIENT_PROTOCOL, isBackground: true, clock }
+    return dialWebSocket(secure ? url.replace(/^ws:/, 'wss:') : url, handler, merged)
   },
 })

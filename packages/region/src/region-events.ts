@@ -25,8 +25,8 @@ export class RegionEvents {
   readonly #listeners: Listener[] = []
   readonly #clock: Clock
   readonly #replicas: () => Iterable<Replica>
-  /** Summarizes the last `move` event, so that only changes are emitted. */
-  #lastMove = ''
+  /** Lets {@link emitMove} skip a status that says nothing new. */
+  #lastMoveSummary = ''
 
   /** @param replicas returns the replicas that run now. Call {@link watch} for each later one */
   constructor(clock: Clock, replicas: () => Iterable<Replica>) {
@@ -43,7 +43,7 @@ export class RegionEvents {
 
   off<K extends keyof RegionEventMap>(name: K, listener: (...event: RegionEventMap[K]) => void): void {
     checkOption(name, 'event', NAME_RULE)
-    const index = this.#listeners.findIndex(([eventName, each]) => eventName === name && each === listener)
+    const index = this.#listeners.findIndex(([eventName, registered]) => eventName === name && registered === listener)
     if (index >= 0) this.#listeners.splice(index, 1)
     if (name !== 'move') for (const replica of this.#replicas()) replica.off(name as never, listener as never)
   }
@@ -66,21 +66,21 @@ export class RegionEvents {
       })
     for (const listener of listeners)
       Promise.resolve(event)
-        .then((each) => void (listener as (event: unknown) => void)(each))
+        .then((payload) => void (listener as (event: unknown) => void)(payload))
         .catch(rethrow)
     return listeners.length > 0
   }
 
-  /** @param isPrinted true to print one line for each state, unless the app listens to `move` */
-  emitMove(region: string, status: MoveStatus | undefined, isPrinted: boolean): void {
+  /** Emits `move` if the status changed. @param mayPrint true to print the main states if the app has no listener */
+  emitMove(region: string, status: MoveStatus | undefined, mayPrint: boolean): void {
     if (status === undefined) return
     const { state, shards, copied, total, reasons } = status
     const summary = `${state} ${shards} ${reasons} ${state === 'copying' && Math.floor((TENTHS * copied) / (total || 1))}`
-    if (summary === this.#lastMove) return
-    this.#lastMove = summary
+    if (summary === this.#lastMoveSummary) return
+    this.#lastMoveSummary = summary
     const hasListeners = this.#emit('move', status)
     const isNotable = reasons.length > 0 || state === 'copying' || state === 'done' || status.keptUntil
-    if (isPrinted && isNotable && !hasListeners)
+    if (mayPrint && isNotable && !hasListeners)
       warnOnce(`SOJOURN_MOVE: ${state} ${shards}`, `region ${quoted(region)}: ${moveText(status)}`, 'SojournNotice')
   }
 }

@@ -49,9 +49,9 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     this.#events = new RegionEvents(settings.clock, () => this.replicas.values())
     this.#placement = new Placement(settings, host, {
       replicaOptions: () => this.#desired.replicaOptions,
-      onShardOpened: (own) => {
-        this.#events.watch(own.replica)
-        this.#desired.apply(own, this.#events.emitFault)
+      onShardOpened: (ownShard) => {
+        this.#events.watch(ownShard.replica)
+        this.#desired.apply(ownShard, this.#events.emitFault)
       },
       onMoveStatus: (status) => this.#events.emitMove(settings.region, status, !host.reportsMoves && !host.isCommand),
       failed: this.#events.emitFault,
@@ -74,7 +74,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#placement.current.shards
   }
 
-  /** Returns a cached session synchronously, because promises would cost more than the read. */
+  /** Every call starts here. A cached session is returned synchronously, because a promise costs more than the read. */
   #perform(call: Call): unknown {
     return hasTracer() ? traceCall(call.name, () => this.#measure(call)) : this.#measure(call)
   }
@@ -204,10 +204,7 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     return this.#settings.levels
   }
 
-  /**
-   * The keys for `session({ cookie: { keys } })`, derived from `secret` and `acceptedSecret`. Undefined without a
-   * secret.
-   */
+  /** The keys for `session({ cookie: { keys } })`, from `secret` and `acceptedSecret`. Undefined without a secret. */
   get cookieKeys(): Uint8Array[] | undefined {
     return cookieKeysOf(this.#settings.replica)
   }
@@ -286,16 +283,13 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
     for (const { replica } of this.#shards.all) replica.abandon(caller)
   }
 
-  /** Adds a region to this process, as `Replica.addPeer` does. Call it in every process. @throws INVALID_OPTION */
+  /** Adds a peer region, as `Replica.addPeer` does. Call it in every process. @throws INVALID_OPTION */
   addPeer(region: string, url: string | null): void {
     this.#desired.addPeer(region, url)
     this.#applyDesired()
   }
 
-  /**
-   * Removes a region from this process, as `Replica.removePeer` does. Call it in every process.
-   * @throws INVALID_OPTION
-   */
+  /** Removes a peer region, as `Replica.removePeer` does. Call it in every process. @throws INVALID_OPTION */
   removePeer(region: string): boolean {
     const wasKnown = this.#desired.removePeer(region)
     this.#applyDesired()
@@ -303,7 +297,8 @@ export class Region extends SessionCalls implements AtOnce, AsyncDisposable {
   }
 
   #applyDesired(): void {
-    for (const own of this.#shards.all) if (!own.isLeaving) this.#desired.apply(own, this.#events.emitFault)
+    for (const ownShard of this.#shards.all)
+      if (!ownShard.isLeaving) this.#desired.apply(ownShard, this.#events.emitFault)
   }
 
   /**

@@ -21,10 +21,10 @@ interface SharedListener {
   readonly endpoints: Map<string, Endpoint>
 }
 
-const PATH = /^\/?([^/?]*)/
+const URL_PATH = /^\/?([^/?]*)/
 
 const routeConnection = (endpoints: SharedListener['endpoints'], connection: SocketConnection): SocketHandler => {
-  const endpoint = endpoints.get(PATH.exec(connection.url ?? '')![1]!) ?? onlyEndpoint(endpoints, connection)
+  const endpoint = endpoints.get(URL_PATH.exec(connection.url ?? '')![1]!) ?? onlyEndpoint(endpoints, connection)
   if (endpoint === undefined || endpoint.isStopped) {
     connection.close('SHARD_MOVED: the region has moved')
     return NULL_HANDLER
@@ -46,26 +46,27 @@ const routeConnection = (endpoints: SharedListener['endpoints'], connection: Soc
 const onlyEndpoint = (endpoints: SharedListener['endpoints'], { url }: SocketConnection): Endpoint | undefined =>
   url === undefined && endpoints.size === 1 ? [...endpoints.values()][0] : undefined
 
+/** Wraps sockets so that calls of `listen` for one host and port share a listener, which closes with its last user. */
 export const shareListeners = (sockets: ProcessSockets): SharedSockets => {
   const listeners = new Map<string, SharedListener>()
   const listenAt =
     (path: string): ListenForSockets =>
     async (options, accept) => {
-      const name = `${options.host} ${options.port}`
-      const endpoints = listeners.get(name)?.endpoints ?? new Map<string, Endpoint>()
+      const address = `${options.host} ${options.port}`
+      const endpoints = listeners.get(address)?.endpoints ?? new Map<string, Endpoint>()
       const endpoint: Endpoint = { accept, connections: new Set(), isStopped: false }
       endpoints.set(path, endpoint)
       const listening =
-        listeners.get(name)?.listening ?? sockets.listen(options, (each) => routeConnection(endpoints, each))
-      listeners.set(name, { listening, endpoints })
+        listeners.get(address)?.listening ?? sockets.listen(options, (socket) => routeConnection(endpoints, socket))
+      listeners.set(address, { listening, endpoints })
       const listener = await listening.catch((error: unknown) => {
-        listeners.delete(name)
+        listeners.delete(address)
         throw error
       })
       const stop = () => {
         endpoint.isStopped = true
         if (![...endpoints.values()].every(({ isStopped }) => isStopped)) return
-        if (listeners.get(name)?.endpoints === endpoints) listeners.delete(name)
+        if (listeners.get(address)?.endpoints === endpoints) listeners.delete(address)
         listener.stop()
       }
       return {

@@ -14,10 +14,7 @@ const { O_RDWR, O_CREAT, O_TRUNC, O_NOATIME = 0 } = constants
 /** Matches the name of a stamp file, and captures the id of its process. */
 export const STAMP_FILE = /^([0-9a-f]+)\.marks$/
 
-/**
- * Implements the port `MarkFiles` (*mark* is its name for a version stamp). The files are never synced, because no
- * cached copy survives a reboot.
- */
+/** Implements `MarkFiles` (a *mark* is a version stamp). Nothing is synced, as no cached copy survives a reboot. */
 export const stampFilesIn = (directory: string): MarkFiles => {
   const pathOf = (member: string) => join(directory, `${member}.marks`)
   const open = (member: string, flags: number): OpenStampFile | undefined => {
@@ -59,7 +56,7 @@ class OpenStampFile implements MarkFile {
     return tryOrUndefined(() => Number(BigInt.asUintN(32, fstatSync(this.#fd, { bigint: true }).ino)))
   }
 
-  /** Appends the file's inode number to the stamps. Returns false if that fails. */
+  /** Appends the file's inode number to the stamps, for {@link isCopy}. Returns false if that fails. */
   writeInode(): boolean {
     const inode = Uint32Array.of(this.#inode ?? 0)
     return (

@@ -38,7 +38,7 @@ export interface StorageLocation {
   readonly secret: string
   /** True if a region was created here. The check creates nothing. */
   readonly exists: () => Promise<boolean>
-  /** Tells a location from its copies, which have the same notes: by a directory's inode, or a database's address. */
+  /** Tells a location from copies with the same content: by a directory's inode, or a database's address. */
   readonly identity: () => string
   /** Returns the location of the region after a split. Undefined if the engine cannot split in place. */
   readonly split?: ((shards: number) => StorageLocation) | undefined
@@ -59,11 +59,11 @@ export interface StorageLocationOptions
 export const absolutePath = (location: StorageLocation['pathOrUrl']): string => resolve(String(location))
 
 /** Matches a scheme, a login or a password: an address in quotes, say, or one that `path.join` has shortened. */
-const LIKE_ADDRESS = /:\/\/|[a-z]{2}:\/.*@|:[^/\\]*@|password\s*=/i
+const LOOKS_LIKE_ADDRESS = /:\/\/|[a-z]{2}:\/.*@|:[^/\\]*@|password\s*=/i
 
 /** Refuses a mistyped address, which would become a directory with the password in its name. @throws INVALID_OPTION */
 export const refuseMistypedAddress = (location: string): void => {
-  if (LIKE_ADDRESS.test(location) && shardsAt(location) === undefined)
+  if (LOOKS_LIKE_ADDRESS.test(location) && shardsAt(location) === undefined)
     refuseOption(
       'location',
       'looks like the address of a database, but does not begin like one. Remove quotes and any other text before postgres://, redis://, mongodb:// or ignite://',
@@ -121,7 +121,7 @@ const directoryLocation = (root: string, location: string, engine: StorageEngine
   }
 }
 
-/** Returns the hosts of an address, or any other text whole. Logins and parameters may change during a move. */
+/** Returns the hosts of an address, or the whole text if it is no URL. Credentials and parameters may change. */
 const hostsOf = (address: string): string[] =>
   (/:\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(address)?.[1]?.toLowerCase() ?? address).split(',')
 
@@ -148,7 +148,7 @@ const databaseLocation = async (
     currentLocation: currentLocation && (() => mapAddress(currentLocation())),
     exists: async () => (await engine.regionAt?.(location, { clock, random })) !== undefined,
     identity: () => fingerprintOf([placeName, ...[root].flat().flatMap(hostsOf).sort()].join()),
-    split: engine.splitLocation && ((shards) => locationAt((each) => engine.splitLocation!(each, shards))),
+    split: engine.splitLocation && ((shards) => locationAt((address) => engine.splitLocation!(address, shards))),
   })
   return { ...locationAt(String), pathOrUrl: root }
 }

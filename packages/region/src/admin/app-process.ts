@@ -10,7 +10,7 @@ import { WholeRegion } from './whole-region.js'
 
 type Role = NonNullable<AdminStatus['role']>
 
-const processes = new WeakMap<Region, AppProcess>()
+const appProcesses = new WeakMap<Region, AppProcess>()
 
 export class AppProcess {
   readonly wholeRegion: WholeRegion<ProcessCalls>
@@ -22,14 +22,14 @@ export class AppProcess {
     this.#region = region
     this.#role = role
     this.wholeRegion = new WholeRegion(region, {
-      report: () => reportOf(region, this.#status(this.#measurementsIfListed().meter)),
-      activity: (after) => this.#measurementsIfListed().recorder.activitySince(after),
+      report: () => reportOf(region, this.#status(this.#measurementsOrThrow().meter)),
+      activity: (after) => this.#measurementsOrThrow().recorder.activitySince(after),
     })
   }
 
   static of(region: Region, role: Role = 'app'): AppProcess {
-    const appProcess = processes.get(region) ?? new AppProcess(region, role)
-    processes.set(region, appProcess)
+    const appProcess = appProcesses.get(region) ?? new AppProcess(region, role)
+    appProcesses.set(region, appProcess)
     return appProcess
   }
 
@@ -55,15 +55,15 @@ export class AppProcess {
     return this.#measurements
   }
 
-  /** Returns the meter and the recorder. A command counts as a process of the region only while it runs shards. */
-  #measurementsIfListed() {
+  /** A command counts as a process of the region only while it runs shards. @throws UNAVAILABLE otherwise */
+  #measurementsOrThrow() {
     if (this.#role === 'app' || this.#region.replicas.size > 0) return this.#startMeasuring()
     throw new SojournError('UNAVAILABLE', 'this process may run no shard')
   }
 
   #status({ ownShards, totals }: Meter): AdminStatus {
     const { region, address, peers, isMember, move } = this.#region
-    const listener = this.#region.status()
+    const regionStatus = this.#region.status()
     const replica = ownShards.status()
     const reasons = [
       ...(this.#role === 'command' ? ['no app or server is running'] : []),
@@ -82,9 +82,9 @@ export class AppProcess {
       members: Object.entries(peers).map(([name, url]) => ({ region: name, url, from: 'settings' })),
       replica,
       move,
-      unauthenticated: address ? { links: listener.unauthenticated } : {},
+      unauthenticated: address ? { links: regionStatus.unauthenticated } : {},
       listeners: { links: address },
-      certificates: listener.certificateExpiresAt === undefined ? {} : { links: listener.certificateExpiresAt },
+      certificates: regionStatus.certificateExpiresAt === undefined ? {} : { links: regionStatus.certificateExpiresAt },
     }
   }
 }

@@ -45,23 +45,23 @@ const EMPTY_STATUS: Omit<ReplicaStatus, 'region'> = {
 }
 
 /** Adds all numbers, at any depth, and takes everything else from the first value. */
-export const addUp = <T>(all: readonly T[]): T => {
-  const values = all.filter((value) => value !== undefined)
+export const addUp = <T>(parts: readonly T[]): T => {
+  const values = parts.filter((value) => value !== undefined)
   const [first] = values
-  if (typeof first === 'number') return (values as number[]).reduce((sum, each) => sum + each, 0) as T
+  if (typeof first === 'number') return (values as number[]).reduce((sum, value) => sum + value, 0) as T
   if (typeof first !== 'object' || first === null || Array.isArray(first)) return first as T
   const objects = values as { readonly [name: string]: unknown }[]
-  const names = unique(objects.flatMap((each) => Object.keys(each)))
-  return Object.fromEntries(names.map((name) => [name, addUp(objects.map((each) => each[name]))])) as T
+  const names = unique(objects.flatMap((object) => Object.keys(object)))
+  return Object.fromEntries(names.map((name) => [name, addUp(objects.map((object) => object[name]))])) as T
 }
 
 const unique = <T>(values: readonly T[]): T[] => [...new Set(values)]
 
 /** Returns the number that is farthest from 0. */
 const largestMagnitude = (numbers: readonly number[]): number =>
-  numbers.reduce((far, each) => (Math.abs(each) > Math.abs(far) ? each : far), 0)
+  numbers.reduce((farthest, number) => (Math.abs(number) > Math.abs(farthest) ? number : farthest), 0)
 
-const definedOnly = (numbers: readonly (number | undefined)[]): number[] => numbers.filter((each) => each !== undefined)
+const definedOnly = (numbers: readonly (number | undefined)[]): number[] => numbers.filter((n) => n !== undefined)
 
 const STATES_WORST_FIRST = ['down', 'lagging', 'live'] as const
 
@@ -69,7 +69,7 @@ const STATES_WORST_FIRST = ['down', 'lagging', 'live'] as const
 const joinLinks = (links: readonly LinkStatus[]): LinkStatus => {
   const rtts = definedOnly(links.map(({ rtt }) => rtt))
   const areAllKnown = links.every(({ toReceive }) => toReceive !== undefined)
-  const latest = links.reduce((last, each) => ((each.lastError?.at ?? 0) > (last.lastError?.at ?? 0) ? each : last))
+  const newest = links.reduce((last, link) => ((link.lastError?.at ?? 0) > (last.lastError?.at ?? 0) ? link : last))
   const differing = links.flatMap(({ differingOptions }) => differingOptions ?? [])
   const sums = addUp(links)
   return {
@@ -82,88 +82,88 @@ const joinLinks = (links: readonly LinkStatus[]): LinkStatus => {
     held: areAllKnown ? sums.held : undefined,
     version: definedOnly(links.map(({ version }) => version))[0],
     differingOptions: differing.length > 0 ? unique(differing) : links[0]!.differingOptions,
-    lastError: latest.lastError,
-    nextTryAt: latest.nextTryAt,
+    lastError: newest.lastError,
+    nextTryAt: newest.nextTryAt,
   }
 }
 
 type Encryption = NonNullable<ReplicaStatus['encryption']>
 
-const joinEncryptions = (all: readonly Encryption[]): Encryption | undefined => {
-  const ringKeys = unique(all.flatMap(({ ringKeys }) => ringKeys))
-  return all[0] && { ...addUp(all), ringKeys, isRekeying: all.some(({ isRekeying }) => isRekeying) }
+const joinEncryptions = (parts: readonly Encryption[]): Encryption | undefined => {
+  const ringKeys = unique(parts.flatMap(({ ringKeys }) => ringKeys))
+  return parts[0] && { ...addUp(parts), ringKeys, isRekeying: parts.some(({ isRekeying }) => isRekeying) }
 }
 
 /** Reports the oldest data format of any shard. */
-const joinFormats = (all: readonly NonNullable<ReplicaStatus['format']>[]): ReplicaStatus['format'] => {
-  const reasons = unique(all.flatMap(({ reasons }) => reasons))
-  return all[0] && { current: Math.min(...all.map(({ current }) => current)), reasons }
+const joinFormats = (parts: readonly NonNullable<ReplicaStatus['format']>[]): ReplicaStatus['format'] => {
+  const reasons = unique(parts.flatMap(({ reasons }) => reasons))
+  return parts[0] && { current: Math.min(...parts.map(({ current }) => current)), reasons }
 }
 
 type Conflicts = NonNullable<ReplicaStatus['conflicts']>
 
 /** Keeps the JSON pointers with the most conflicts. */
-const joinConflicts = (all: readonly Conflicts[]): Conflicts =>
+const joinConflicts = (parts: readonly Conflicts[]): Conflicts =>
   Object.fromEntries(
-    Object.entries(addUp(all))
+    Object.entries(addUp(parts))
       .sort(([, a], [, b]) => b - a)
       .slice(0, DEFAULT_LIMITS.maxConflictPointers),
   )
 
 /** Adds up the counters, and takes the longest of the delays. */
-const joinEvents = (all: readonly EventsStatus[]): EventsStatus | undefined => {
-  if (all.length === 0) return undefined
-  const { sinks, archive } = addUp(all)
-  const longest = (timeIn: (status: EventsStatus) => number | undefined) => Math.max(...definedOnly(all.map(timeIn)))
+const joinEvents = (parts: readonly EventsStatus[]): EventsStatus | undefined => {
+  if (parts.length === 0) return undefined
+  const { sinks, archive } = addUp(parts)
+  const longest = (timeIn: (status: EventsStatus) => number | undefined) => Math.max(...definedOnly(parts.map(timeIn)))
   return {
     sinks: Object.fromEntries(
       Object.entries(sinks).map(([name, sink]) => [
         name,
-        { ...sink, lagMs: longest((each) => each.sinks[name]?.lagMs) },
+        { ...sink, lagMs: longest((status) => status.sinks[name]?.lagMs) },
       ]),
     ),
     archive: archive && {
       ...archive,
-      purgeDelayMs: longest((each) => each.archive?.purgeDelayMs),
-      maxPurgeDelayMs: longest((each) => each.archive?.maxPurgeDelayMs),
+      purgeDelayMs: longest((status) => status.archive?.purgeDelayMs),
+      maxPurgeDelayMs: longest((status) => status.archive?.maxPurgeDelayMs),
     },
   }
 }
 
-/** Counts the tombstones of sessions. The others hold a subject's cutoff, which every shard stores. */
+/** Counts the tombstones of sessions. The other tombstones are *cutoffs*, which end all earlier sessions of a user. */
 export const endedSessionsOf = ({ tombstones, cutoffs = 0 }: ReplicaStatus): number => Math.max(0, tombstones - cutoffs)
 
 /**
  * Merges the statuses of any number of shards.
  * @example joinStatuses('eu', [...region.replicas.values()].map((replica) => replica.status())).sessions
  */
-export const joinStatuses = (region: string, all: readonly ReplicaStatus[]): ReplicaStatus => {
-  if (all.length === 0) return { region, ...EMPTY_STATUS }
-  if (all.length === 1) return all[0]!
-  const peers = unique(all.flatMap(({ links }) => Object.keys(links)))
+export const joinStatuses = (region: string, parts: readonly ReplicaStatus[]): ReplicaStatus => {
+  if (parts.length === 0) return { region, ...EMPTY_STATUS }
+  if (parts.length === 1) return parts[0]!
+  const peers = unique(parts.flatMap(({ links }) => Object.keys(links)))
   // Every shard stores the same cutoffs, so they do not add up.
-  const cutoffs = Math.max(...all.map((status) => status.cutoffs ?? 0))
-  const losses = all.flatMap((status) => status.losses ?? [])
-  const expiries = definedOnly(all.map(({ certificateExpiresAt }) => certificateExpiresAt))
+  const cutoffs = Math.max(...parts.map((status) => status.cutoffs ?? 0))
+  const losses = parts.flatMap((status) => status.losses ?? [])
+  const expiries = definedOnly(parts.map(({ certificateExpiresAt }) => certificateExpiresAt))
   return {
-    ...addUp(all),
-    replica: all.map(({ replica }) => replica).join(' '),
-    isolated: all.some(({ isolated }) => isolated),
-    isCaughtUp: all.every(({ isCaughtUp }) => isCaughtUp !== false),
-    takenAt: unique(all.flatMap(({ takenAt }) => takenAt)),
+    ...addUp(parts),
+    replica: parts.map(({ replica }) => replica).join(' '),
+    isolated: parts.some(({ isolated }) => isolated),
+    isCaughtUp: parts.every(({ isCaughtUp }) => isCaughtUp !== false),
+    takenAt: unique(parts.flatMap(({ takenAt }) => takenAt)),
     cutoffs,
-    tombstones: all.reduce((sum, status) => sum + endedSessionsOf(status), cutoffs),
-    vector: Object.assign({}, ...all.map(({ vector }) => vector)),
-    links: Object.fromEntries(peers.map((peer) => [peer, joinLinks(all.flatMap(({ links }) => links[peer] ?? []))])),
+    tombstones: parts.reduce((sum, status) => sum + endedSessionsOf(status), cutoffs),
+    vector: Object.assign({}, ...parts.map(({ vector }) => vector)),
+    links: Object.fromEntries(peers.map((peer) => [peer, joinLinks(parts.flatMap(({ links }) => links[peer] ?? []))])),
     clock: {
-      isTrusted: all.every(({ clock }) => clock.isTrusted),
-      offBy: largestMagnitude(all.map(({ clock }) => clock.offBy)),
+      isTrusted: parts.every(({ clock }) => clock.isTrusted),
+      offBy: largestMagnitude(parts.map(({ clock }) => clock.offBy)),
     },
     losses: losses.length > 0 ? losses : undefined,
-    format: joinFormats(all.flatMap(({ format }) => format ?? [])),
-    conflicts: joinConflicts(all.map(({ conflicts }) => conflicts ?? {})),
-    events: joinEvents(all.flatMap(({ events }) => events ?? [])),
-    encryption: joinEncryptions(all.flatMap(({ encryption }) => encryption ?? [])),
+    format: joinFormats(parts.flatMap(({ format }) => format ?? [])),
+    conflicts: joinConflicts(parts.map(({ conflicts }) => conflicts ?? {})),
+    events: joinEvents(parts.flatMap(({ events }) => events ?? [])),
+    encryption: joinEncryptions(parts.flatMap(({ encryption }) => encryption ?? [])),
     certificateExpiresAt: expiries.length > 0 ? Math.min(...expiries) : undefined,
   }
 }

@@ -22,7 +22,7 @@ const DISK_BUCKETS = [0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.00
 
 export type ProcessState = Pick<AdminStatus, 'ready' | 'certificates' | 'unauthenticated'>
 
-/** Labels never contain ids, keys, or text chosen by callers. */
+/** The metrics of one process. Their labels never contain ids, keys, or text chosen by callers. */
 export class Meter {
   readonly region: Region
   readonly instruments = new Instruments()
@@ -64,40 +64,41 @@ export class Meter {
   /** Performs a call, and times it. A synchronous result stays synchronous. */
   time(call: Call, perform: (call: Call) => unknown): unknown {
     if (!isTimed(call.name)) return perform(call)
-    const start = this.region.settings.clock.monotonic()
+    const startedAt = this.region.settings.clock.monotonic()
     try {
       const result = perform(call)
-      if (!(result instanceof Promise)) return this.#recordSuccess(call, start, result)
+      if (!(result instanceof Promise)) return this.#recordSuccess(call, startedAt, result)
       return result.then(
-        (answer) => this.#recordSuccess(call, start, answer),
-        (error: unknown) => this.#recordFailure(call, start, error),
+        (answer) => this.#recordSuccess(call, startedAt, answer),
+        (error: unknown) => this.#recordFailure(call, startedAt, error),
       )
     } catch (error) {
-      return this.#recordFailure(call, start, error)
+      return this.#recordFailure(call, startedAt, error)
     }
   }
 
-  #recordSuccess(call: Call, start: number, answer: unknown): unknown {
-    this.#recordCall(call, start, answer === undefined || answer === false ? 'absent' : 'ok')
+  #recordSuccess(call: Call, startedAt: number, answer: unknown): unknown {
+    this.#recordCall(call, startedAt, answer === undefined || answer === false ? 'absent' : 'ok')
     return answer
   }
 
-  #recordFailure(call: Call, start: number, error: unknown): never {
+  #recordFailure(call: Call, startedAt: number, error: unknown): never {
     const code = isSojournError(error) ? error.code : 'BUG'
-    this.#recordCall(call, start, code)
+    this.#recordCall(call, startedAt, code)
     this.totals.errors++
     this.#errors.inc({ operation: call.name, code })
     if (code === 'QUORUM_UNMET') this.#quorumUnmet.inc({ kind: call.name === 'get' ? 'read' : 'write' })
     throw error
   }
 
-  #recordCall(call: Call, start: number, outcome: string): void {
-    const seconds = (this.region.settings.clock.monotonic() - start) / 1_000
+  #recordCall(call: Call, startedAt: number, outcome: string): void {
+    const seconds = (this.region.settings.clock.monotonic() - startedAt) / 1_000
     this.requests.observe({ operation: call.name, level: this.#levelOf(call), outcome }, seconds)
     this.totals.requests++
     this.totals.seconds += seconds
   }
 
+  /** Returns the label for a call's consistency level. Invalid levels share one label, which bounds the series. */
   #levelOf({ declaration: { waits }, options }: Call): string {
     if (waits === 'none') return 'local'
     const { levels } = this.region

@@ -4,7 +4,7 @@ import type { ReplicaStatus } from '@sojourn/wire'
 import type { Region } from '../region.js'
 import { addUp, joinStatuses } from './joined-status.js'
 
-/** Returns the part of a status that only increases. */
+/** Returns the counters of a status: the values that only increase. */
 const countersOf = ({ cache, store, unauthenticated, links, totals, events }: ReplicaStatus) => ({
   cache: { hits: cache.hits, misses: cache.misses },
   store: { checkpoints: store.checkpoints },

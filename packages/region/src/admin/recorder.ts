@@ -22,11 +22,10 @@ export class ActivityRecorder {
   readonly #meter: Meter
   readonly #options: ActivityRecorderOptions
   /** The previous value of each series. Callers cannot create series, so their number is bounded. */
-  readonly #previous = new Map<string, number>()
+  readonly #previousValues = new Map<string, number>()
   #samples: readonly ActivitySample[] = []
-  /** The number of samples since the last request. */
   #samplesSinceRequest = 0
-  #disk: { readonly until: number; readonly usage: ReturnType<typeof diskUsage> } | undefined
+  #diskUsageCache: { readonly until: number; readonly usage: ReturnType<typeof diskUsage> } | undefined
   #timer: Timer | undefined
 
   constructor(meter: Meter, options: ActivityRecorderOptions) {
@@ -35,7 +34,7 @@ export class ActivityRecorder {
   }
 
   start(): void {
-    // This first sample is dropped, so that earlier calls count in no sample.
+    // A sample holds the increase since the previous one. This one is dropped, and only sets the baseline.
     this.#sample(0)
     this.#scheduleSample()
   }
@@ -72,14 +71,14 @@ export class ActivityRecorder {
     const { settings } = this.#meter.region
     const directory = directoryOf(this.#meter.region)
     if (directory === undefined) return undefined
-    if (this.#disk === undefined || this.#disk.until <= settings.clock.monotonic())
-      this.#disk = { until: settings.clock.monotonic() + DISK_CACHE_MS, usage: diskUsage(directory) }
-    return this.#disk.usage
+    if (this.#diskUsageCache === undefined || this.#diskUsageCache.until <= settings.clock.monotonic())
+      this.#diskUsageCache = { until: settings.clock.monotonic() + DISK_CACHE_MS, usage: diskUsage(directory) }
+    return this.#diskUsageCache.usage
   }
 
   #sample(at: number): ActivitySample {
     const { ownShards, sessionCounters, requests } = this.#meter
-    const sessions = (kind: keyof typeof sessionCounters) =>
+    const increaseOfSessions = (kind: keyof typeof sessionCounters) =>
       this.#increase(kind, addUp([0, ...sessionCounters[kind].samples().map(({ value }) => value)]))
     const calls = requests.buckets().map(({ labels, bound, count: total }): ActivitySample['calls'] => {
       const count = this.#increase(`${Object.values(labels)} ${bound}`, total)
@@ -92,30 +91,30 @@ export class ActivityRecorder {
       lag: Object.fromEntries(
         Object.entries(ownShards.status().links).map(([peer, { lag }]) => [peer, Math.round(lag)]),
       ),
-      created: sessions('created'),
-      ended: sessions('ended'),
-      expired: sessions('expired'),
+      created: increaseOfSessions('created'),
+      ended: increaseOfSessions('ended'),
+      expired: increaseOfSessions('expired'),
     }
   }
 
   /** Returns the growth of a series since the previous sample. */
   #increase(key: string, value: number): number {
-    const previous = this.#previous.get(key) ?? 0
-    this.#previous.set(key, value)
+    const previous = this.#previousValues.get(key) ?? 0
+    this.#previousValues.set(key, value)
     return value - previous
   }
 }
 
 /** Adds up the samples of a region's processes, up to the last second that all have. The worst lag counts. */
-export const joinActivities = (all: readonly Activity[]): Activity => {
-  const lastCommonSecond = Math.min(...all.map(({ samples }) => samples.at(-1)?.at ?? 0))
+export const joinActivities = (parts: readonly Activity[]): Activity => {
+  const lastCommonSecond = Math.min(...parts.map(({ samples }) => samples.at(-1)?.at ?? 0))
   const joined = new Map<number, ActivitySample>()
-  for (const sample of all.flatMap(({ samples }) => samples)) {
+  for (const sample of parts.flatMap(({ samples }) => samples)) {
     const { at } = sample
-    const other = joined.get(at)
-    const lag = { ...other?.lag }
+    const sameSecond = joined.get(at)
+    const lag = { ...sameSecond?.lag }
     for (const [peer, ms] of Object.entries(sample.lag)) lag[peer] = Math.max(ms, lag[peer] ?? 0)
-    if (at <= lastCommonSecond) joined.set(at, other ? { ...addUp([other, sample]), at, lag } : sample)
+    if (at <= lastCommonSecond) joined.set(at, sameSecond ? { ...addUp([sameSecond, sample]), at, lag } : sample)
   }
-  return { samples: [...joined.values()].sort((a, b) => a.at - b.at), servers: all.flatMap(({ servers }) => servers) }
+  return { samples: [...joined.values()].sort((a, b) => a.at - b.at), servers: parts.flatMap(({ servers }) => servers) }
 }

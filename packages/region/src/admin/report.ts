@@ -25,11 +25,7 @@ export const reportOf = ({ replicas }: Region, status: AdminStatus): ProcessRepo
   shards: [...replicas.keys()],
 })
 
-/**
- * Extends the status of one process to the whole region.
- * @param reports the reports of all processes, by their ids
- * @param shardCount the number of shards
- */
+/** Extends the status of one process to the whole region. @param reports those of all processes, by their ids */
 export const regionStatus = (
   ownStatus: AdminStatus,
   reports: ReadonlyMap<string, ProcessReport>,
@@ -43,8 +39,8 @@ export const regionStatus = (
   )
   const servers = [...reports].map(([id, { status, host, shards }]) => {
     const { role, version, ready, reasons, uptimeSeconds, calls, replica } = status
-    const figures = { uptimeSeconds, calls, clients: connectionsOf(status), sessions: replica.sessions, shards }
-    return { id, host, role, version, ready, reasons, ...figures }
+    const statistics = { uptimeSeconds, calls, clients: connectionsOf(status), sessions: replica.sessions, shards }
+    return { id, host, role, version, ready, reasons, ...statistics }
   })
   // Prefer a process that has the new options, because only it knows the target.
   const moves = [ownStatus, ...[...reports.values()].map(({ status }) => status)].flatMap(({ move }) => move ?? [])

@@ -1,12 +1,10 @@
-/**
- * The operator calls that each shard answers, such as status and repair. `whole-region.ts` routes them to its owner.
- */
+/** The operator calls that each shard answers, such as status and repair. `whole-region.ts` routes them to it. */
 import type { EventKind } from '@sojourn/core/internal'
 import type { EventPage, Replica, ReplicaStatus } from '@sojourn/replica'
 import { DIGEST_SLICES, type EventPosition, type RecentSession } from '@sojourn/wire'
 
 /** A shard's number, and the total number of shards. */
-export interface ShardAt {
+export interface ShardIdentity {
   readonly shard: number
   readonly shards: number
 }
@@ -23,7 +21,7 @@ interface EventsRequest extends EventPosition {
   readonly sink: string | undefined
 }
 
-/** Returns the shard of a digest slice. Slices and shards both divide keys by their first bits. */
+/** Returns the shard of a *slice*, a key range with its own checksum. Both divide the keys by their first bits. */
 export const shardOfSlice = (slice: number, shards: number): number => Math.floor((slice * shards) / DIGEST_SLICES)
 
 export interface LatestSessions {
@@ -36,10 +34,10 @@ export interface LatestSessions {
 /** How many ended sessions a page may skip. The index still lists those that `endSubject` has ended. */
 const MAX_SKIPPED = 256
 
-/** Returns a page of the most recently written sessions. @param before a sequence number for each shard */
-const latest = async (
+/** Returns a page of the most recently written sessions. @param before for each shard, the previous page's `rest` */
+const latestSessions = async (
   replica: Replica,
-  { shard }: ShardAt,
+  { shard }: ShardIdentity,
   before: readonly number[],
   count: number,
 ): Promise<LatestSessions> => {
@@ -56,19 +54,19 @@ const latest = async (
 /** Arguments and results are sent as JSON. */
 export const SHARD_CALLS = {
   status: async (replica: Replica): Promise<ReplicaStatus> => replica.status(),
-  digests: async (replica: Replica, { shard, shards }: ShardAt, asOf: number): Promise<SliceDigest[]> => {
+  digests: async (replica: Replica, { shard, shards }: ShardIdentity, asOf: number): Promise<SliceDigest[]> => {
     const digests: SliceDigest[] = []
     for (let slice = 0; slice < DIGEST_SLICES; slice++)
       if (shardOfSlice(slice, shards) === shard) digests.push({ slice, ...(await replica.digest(slice, asOf)) })
     return digests
   },
-  versions: async (replica: Replica, _: ShardAt, slice: number, asOf: number) => replica.versions(slice, asOf),
-  inspect: (replica: Replica, _: ShardAt, handle: string, pointers: readonly string[]) =>
+  versions: async (replica: Replica, _: ShardIdentity, slice: number, asOf: number) => replica.versions(slice, asOf),
+  inspect: (replica: Replica, _: ShardIdentity, handle: string, pointers: readonly string[]) =>
     replica.inspect(handle, pointers),
-  latest,
+  latest: latestSessions,
   events: async (
     { runtime: { outbox } }: Replica,
-    { shard }: ShardAt,
+    { shard }: ShardIdentity,
     { time, places, kinds, sink }: EventsRequest,
   ): Promise<EventPage> => {
     const start = { time, position: places[shard] }

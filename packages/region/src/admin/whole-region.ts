@@ -21,7 +21,10 @@ interface Calls {
 type ArgumentsOf<F extends Calls[string]> = Parameters<F> extends [unknown, unknown?, ...infer A] ? A : never
 type ResultOf<F extends Calls[string]> = Awaited<ReturnType<F>>
 
-/** `of` is the number of shards that the caller expects. Earlier versions do not send it. */
+/**
+ * A request is for the process itself (`server` names the call), for some shards, or for one shard's rows. `of` is the
+ * number of shards that the caller expects. Earlier versions do not send it.
+ */
 type Request =
   | { readonly server: string; readonly args: readonly unknown[] }
   | ShardRequest
@@ -54,14 +57,14 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   readonly #processCalls: Calls
   readonly #shardCalls: Calls
 
-  /** @param process this process's calls. An app lacks those that only servers answer */
-  constructor(region: Region, process: Partial<P>, shard?: S) {
+  /** @param processCalls this process's calls. An app lacks those that only servers answer */
+  constructor(region: Region, processCalls: Partial<P>, shardCalls?: S) {
     this.#region = region
-    this.#processCalls = process as Calls
-    this.#shardCalls = shard ?? SHARD_CALLS
+    this.#processCalls = processCalls as Calls
+    this.#shardCalls = shardCalls ?? SHARD_CALLS
   }
 
-  /** The number of shards. It comes from the storage, because the roster is empty just after a move. */
+  /** Taken from the storage, because the list of shard owners is empty just after a move. */
   get shardCount(): number {
     return this.#region.storage.shards
   }
@@ -72,7 +75,6 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     return 'server' in received && !Object.hasOwn(this.#processCalls, received.server)
   }
 
-  /** Answers another process of the region. */
   async *answer(request: unknown): AsyncGenerator<Uint8Array> {
     const received = request as Request
     if ('server' in received) yield encodeJson(await findCall(this.#processCalls, received.server)(...received.args))
@@ -83,13 +85,13 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   /** Performs a call on those of the requested shards that run in this process. */
   async #callLocally({
     call: name,
-    shards: numbers,
+    shards: shardNumbers,
     of: shards = this.shardCount,
     args,
   }: ShardRequest): Promise<unknown> {
     const { replicas } = this.#region
     const call = findCall(this.#shardCalls, name)
-    const answers = numbers.map(async (shard) => {
+    const answers = shardNumbers.map(async (shard) => {
       const replica = shards === this.shardCount ? replicas.get(shard) : undefined
       return replica ? [[shard, await call(replica, { shard, shards }, ...args)]] : []
     })
@@ -104,17 +106,17 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
 
   /**
    * Performs a call on some shards, and waits for those that are changing their owner.
-   * @param numbers default: all shards
+   * @param shardNumbers default: all shards
    * @returns the results by shard number
    * @throws UNAVAILABLE if no process runs a shard; LINK_VERSION
    */
   async onShards<N extends keyof S & string>(
     call: N,
     args: ArgumentsOf<S[N]>,
-    numbers: readonly number[] = Array.from({ length: this.shardCount }, (_, shard) => shard),
+    shardNumbers: readonly number[] = Array.from({ length: this.shardCount }, (_, shard) => shard),
   ): Promise<ReadonlyMap<number, ResultOf<S[N]>>> {
     const shardCount = this.shardCount
-    return this.#askOwners(numbers, shardCount, async (owner, shards) => {
+    return this.#askOwners(shardNumbers, shardCount, async (owner, shards) => {
       const request = { call, shards, of: shardCount, args }
       const results = await (owner ? this.#askProcess(owner.id, request) : this.#callLocally(request))
       return results as Record<number, ResultOf<S[N]>>
@@ -123,7 +125,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
 
   /** Asks the owners, and retries in the new location after a move that keeps the number of shards. */
   async #askOwners<T>(
-    numbers: readonly number[],
+    shardNumbers: readonly number[],
     shardCount: number,
     ask: AskOwner<T>,
   ): Promise<ReadonlyMap<number, T>> {
@@ -132,10 +134,10 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     // A shard's number has another meaning after a split.
     if (shardCount !== this.shardCount) throw new SojournError('UNAVAILABLE', changedMessage)
     try {
-      return await membership.router.askOwners(numbers, ask, HANDOVER_WAIT_MS)
+      return await membership.router.askOwners(shardNumbers, ask, HANDOVER_WAIT_MS)
     } catch (error) {
       if (!isSojournError(error, 'SHARD_MOVED') || membership === this.#region.membership) throw error
-      return this.#askOwners(numbers, shardCount, ask)
+      return this.#askOwners(shardNumbers, shardCount, ask)
     }
   }
 
@@ -145,15 +147,15 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   }
 
   async *#send(id: string, request: Request): AsyncGenerator<Uint8Array> {
-    const member = this.#region.roster.members.find((each) => each.id === id)
+    const member = this.#region.roster.members.find((candidate) => candidate.id === id)
     if (member === undefined) throw new SojournError('CONNECTION_LOST', 'a process of the region has left')
     try {
       yield* this.#region.membership.processes.ask(member, request)
     } catch (error) {
       // Only earlier versions refuse a request about a shard with this code. A starting process uses SHARD_MOVED.
       if ('server' in request || !isSojournError(error, 'UNAVAILABLE')) throw error
-      const why = 'an app runs the region with an earlier version of Sojourn, which does not answer operators'
-      throw new SojournError('LINK_VERSION', `${why}. Upgrade the app, or stop it`)
+      const reason = 'an app runs the region with an earlier version of Sojourn, which does not answer operators'
+      throw new SojournError('LINK_VERSION', `${reason}. Upgrade the app, or stop it`)
     }
   }
 
@@ -163,9 +165,9 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     name: N,
     ...args: Parameters<P[N]>
   ): Promise<ResultOf<P[N]> | undefined> {
-    const isOwn = id === this.#region.member.id
+    const isSelf = id === this.#region.member.id
     try {
-      const answer = isOwn
+      const answer = isSelf
         ? this.#processCalls[name]?.(...(args as never))
         : this.#askProcess(id, { server: name, args })
       return (await answer) as ResultOf<P[N]>
@@ -175,9 +177,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     }
   }
 
-  /**
-   * Performs a call on every process, even one that has just started. This one comes first; silent ones are left out.
-   */
+  /** Performs a call on every process, even a new one. This process comes first, and silent ones are left out. */
   async onProcesses<N extends keyof P & string>(
     name: N,
     ...args: Parameters<P[N]>
@@ -190,8 +190,7 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
   }
 
   /**
-   * Yields the rows of all shards for a backup. Each shard ends with its state row. If a key repeats, its last row
-   * counts.
+   * Yields the rows of all shards for a backup. Each shard ends with its state row. A key's last row counts.
    * @param shardCount the number of shards that the caller expects
    * @throws UNAVAILABLE if that number changes, or a shard has no owner; STORE_CORRUPT if records are missing
    */
@@ -208,18 +207,18 @@ export class WholeRegion<P extends Calls, S extends Calls = typeof SHARD_CALLS> 
     })
     for (let attempt = 1; ; attempt++) {
       const copy = (await this.#askOwners([shard], shardCount, startCopy)).get(shard)!
-      let last: readonly Row[] = []
+      let heldBackRows: readonly Row[] = []
       try {
         for await (const rows of copy) {
-          yield last
-          last = rows
+          yield heldBackRows
+          heldBackRows = rows
         }
       } catch (error) {
         if (attempt < MAX_COPY_ATTEMPTS && (isOwnerGone(error) || isSojournError(error, 'STORE_FAILED'))) continue
-        if (!(skipsCorrupt && isSojournError(error, 'STORE_CORRUPT') && endsCopy(last))) throw error
+        if (!(skipsCorrupt && isSojournError(error, 'STORE_CORRUPT') && endsCopy(heldBackRows))) throw error
       }
-      // The last part has the state row, so it is held back until the copy is known to be complete.
-      return yield last
+      // The last batch has the state row, which marks a copy as complete. So it is held back until that is certain.
+      return yield heldBackRows
     }
   }
 
@@ -239,8 +238,8 @@ const encodeRows = (rows: readonly Row[]): Uint8Array => {
 
 /** Decodes rows that another process has sent. Backups use the same format. @throws STORE_CORRUPT */
 export const decodeRows = (chunk: Uint8Array): Row[] => {
-  const from = new ByteReader(chunk, 'STORE_CORRUPT')
+  const reader = new ByteReader(chunk, 'STORE_CORRUPT')
   const rows: Row[] = []
-  while (from.left > 0) rows.push([from.bytes(from.left), from.bytes(from.left)])
+  while (reader.left > 0) rows.push([reader.bytes(reader.left), reader.bytes(reader.left)])
   return rows
 }

@@ -14,7 +14,7 @@ import {
 import { decodeMessage } from '@sojourn/wire'
 import { encodeHeader } from './relayed-links.js'
 
-/** The access of a relay to this process's replicas, and to the other processes. */
+/** The relay's access to this process's replicas, and to the other processes. */
 export interface IncomingLinkHost {
   readonly clock: Clock
   /** How long the shard's owner may take to answer. */
@@ -27,13 +27,13 @@ export interface IncomingLinkHost {
   accept(shard: number, connection: Connection): ConnectionHandler | undefined
   /** Connects to the shard's owner. Returns undefined while there is none. */
   dial(shard: number, handler: ConnectionHandler): Connection | undefined
-  /** Refreshes the roster, and resolves after the next change of a shard or a process. */
+  /** Refreshes the list of shard owners, and resolves after the next change of a shard or a process. */
   nextRosterChange(): Promise<void>
 }
 
 export class IncomingLink implements ConnectionHandler {
   readonly #host: IncomingLinkHost
-  readonly #connection: Connection
+  readonly #peerConnection: Connection
   readonly #shard: number
   readonly #timeout: Timer
   /** The link's first frame. It is kept, so that it can be offered to one owner after another. */
@@ -46,7 +46,7 @@ export class IncomingLink implements ConnectionHandler {
 
   constructor(host: IncomingLinkHost, connection: Connection, shard: number) {
     this.#host = host
-    this.#connection = connection
+    this.#peerConnection = connection
     this.#shard = shard
     const { clock, timeoutMs } = host
     this.#timeout = clock.after(timeoutMs, () =>
@@ -85,15 +85,15 @@ export class IncomingLink implements ConnectionHandler {
     if (this.#isClosed) return
     this.closed(reason)
     // A paused connection would not read the reply to its close frame.
-    this.#connection.resume?.()
-    this.#connection.close(reason)
+    this.#peerConnection.resume?.()
+    this.#peerConnection.close(reason)
   }
 
-  /** Offers the greeting to the shard's current owner, until one answers. */
+  /** Offers the greeting to each owner of the shard in turn, until one answers. This process may become the owner. */
   async #connectToOwner(greeting: Uint8Array): Promise<void> {
     while (!this.#isClosed) {
       const rosterChange = this.#host.nextRosterChange()
-      const localHandler = this.#host.accept(this.#shard, this.#connection)
+      const localHandler = this.#host.accept(this.#shard, this.#peerConnection)
       if (localHandler) {
         this.#timeout.cancel()
         this.#receiver = localHandler
@@ -106,10 +106,10 @@ export class IncomingLink implements ConnectionHandler {
     }
   }
 
-  /** Resolves to true when the owner has answered, or to false if the connection closed first. */
+  /** Relays to another process. Resolves to true when it has answered, or to false if the connection closed first. */
   #relay(greeting: Uint8Array): Promise<boolean> {
     const host = this.#host
-    const peer = this.#connection
+    const peer = this.#peerConnection
     return new Promise((resolve) => {
       const owner = host.dial(this.#shard, {
         opened: () => {
@@ -118,17 +118,18 @@ export class IncomingLink implements ConnectionHandler {
           owner!.send(greeting)
         },
         received: (frame) => {
+          // An empty frame is the owner's signal that it has authenticated the other region.
           if (frame.length === 0) peer.authenticated?.()
           else this.#forward(frame, owner!, peer)
           if (this.#receiver) return
           this.#timeout.cancel()
           this.#receiver = {
-            received: (next) => this.#forward(next, peer, owner!),
-            drained: () => this.#resume(owner!, peer),
+            received: (peerFrame) => this.#forward(peerFrame, peer, owner!),
+            drained: () => this.#resumeIfDrained(owner!, peer),
           }
           resolve(true)
         },
-        drained: () => this.#resume(peer, owner!),
+        drained: () => this.#resumeIfDrained(peer, owner!),
         closed: (reason, _code, fault) => {
           this.#closeOwnerSide = undefined
           const isOwnerGone = fault !== undefined || reason.startsWith('SHARD_MOVED')
@@ -153,8 +154,7 @@ export class IncomingLink implements ConnectionHandler {
       this.#close('LINK_OVERLOADED: the other side of the link reads too slowly')
   }
 
-  /** Reads again once `to` has sent enough of its buffer. */
-  #resume(from: Connection, to: Connection): void {
+  #resumeIfDrained(from: Connection, to: Connection): void {
     if (to.bufferedBytes <= this.#host.maxBufferedBytes) from.resume?.()
   }
 }

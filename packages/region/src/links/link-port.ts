@@ -9,13 +9,13 @@ import type { RegionSettings } from '../options.js'
 import { NO_CONNECTIONS } from '../process-sockets.js'
 import type { Processes } from '../routing/processes.js'
 
-/** How often a process tries to bind the port. */
-const RETRY_MS = 200
+const BIND_RETRY_MS = 200
 /** How long another process may take to say whether it has the port. */
 const ANSWER_TIMEOUT_MS = 1_000
 /** Attempts to find the process that has the port, before we assume that another program has it. */
 const MAX_ATTEMPTS = 5
 
+/** Asks another process whether it has bound this port on this machine. */
 export interface PortRequest {
   readonly linkPort: number
   readonly machine: string
@@ -34,13 +34,13 @@ export class LinkPort {
   /** The error of the last attempt, while another process or program has the port. */
   #inUseError: unknown
 
-  constructor(settings: RegionSettings, accept: Accept, failed: (error: unknown) => void) {
+  constructor(settings: RegionSettings, accept: Accept, onError: (error: unknown) => void) {
     const { clock, links } = settings
     this.#settings = settings
     this.#accept = accept
-    this.#onError = failed
+    this.#onError = onError
     this.#task = new Task(clock)
-    this.#certificates = new CertificateWatch({ certificates: links.certificates, clock, onError: failed })
+    this.#certificates = new CertificateWatch({ certificates: links.certificates, clock, onError })
   }
 
   /** Undefined if this process accepts no links. */
@@ -68,7 +68,7 @@ export class LinkPort {
     } catch (error) {
       if (((error as Error | undefined)?.cause as NodeJS.ErrnoException | undefined)?.code !== 'EADDRINUSE') throw error
       this.#inUseError = error
-      this.#task.after(RETRY_MS, () => this.#task.track(this.#listen()).catch(this.#onError))
+      this.#task.after(BIND_RETRY_MS, () => this.#task.track(this.#listen()).catch(this.#onError))
     }
   }
 
@@ -77,17 +77,17 @@ export class LinkPort {
     return machine === hostname() && this.#listener?.address.port === linkPort
   }
 
-  /** Checks that a port in use belongs to one of the `others`. @throws INVALID_OPTION if another program has it */
-  async checkPortOwner(others: () => readonly Member[], processes: Processes): Promise<void> {
+  /** Checks that a port in use belongs to a process of the region. @throws INVALID_OPTION if another program has it */
+  async checkPortOwner(otherMembers: () => readonly Member[], processes: Processes): Promise<void> {
     // Retry, because no process has the port while one takes it over from another.
     for (let attempt = 1; this.#inUseError !== undefined; attempt++) {
       const request: PortRequest = { linkPort: this.address!.port, machine: hostname() }
-      const answers = others().map((other) => processes.askOnce(other, request).catch(() => undefined))
+      const answers = otherMembers().map((member) => processes.askOnce(member, request).catch(() => undefined))
       const timeout = this.#task.sleep(ANSWER_TIMEOUT_MS).then(() => [undefined])
       // A process that does not answer may have the port.
       if ((await Promise.race([Promise.all(answers), timeout])).some((answer) => answer !== false)) return
       if (answers.length === 0 || attempt === MAX_ATTEMPTS) throw this.#inUseError
-      await this.#task.sleep(RETRY_MS, true)
+      await this.#task.sleep(BIND_RETRY_MS, true)
     }
   }
 

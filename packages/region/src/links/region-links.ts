@@ -99,17 +99,17 @@ export class RegionLinks {
   transportOf(shard: number): Transport {
     const { transport } = this.#settings.links
     const acceptors = this.#acceptors
-    const listener = this.#hooks.port
+    const linkPort = this.#hooks.port
     return {
-      dial: (url, handler, options) => transport.dial(this.#urlOf(url, shard), this.#detectingSplit(handler), options),
-      listen: async (at, accept) => {
+      dial: (url, handler, options) => transport.dial(this.#urlOf(url, shard), this.#watchForSplit(handler), options),
+      listen: async (address, accept) => {
         acceptors.set(shard, accept)
-        const isFirst = () => acceptors.get(shard) === accept && shard === Math.min(...acceptors.keys())
+        const isLowestShard = () => acceptors.get(shard) === accept && shard === Math.min(...acceptors.keys())
         return {
-          address: listener.address ?? at,
+          address: linkPort.address ?? address,
           // The shards share the listener, so only one of them reports its figures.
           get unauthenticated() {
-            return isFirst() ? listener.unauthenticated : NO_CONNECTIONS
+            return isLowestShard() ? linkPort.unauthenticated : NO_CONNECTIONS
           },
           async close() {
             if (acceptors.get(shard) === accept) acceptors.delete(shard)
@@ -121,12 +121,12 @@ export class RegionLinks {
 
   #urlOf(url: string, shard: number): string {
     const { links, hasMoved } = this.#settings
-    const name = this.#linkShardOf(shard)
-    return shardUrl(url, name, hasMoved ? splitProofOf(links.secret!, name.shards) : undefined)
+    const linkShard = this.#linkShardOf(shard)
+    return shardUrl(url, linkShard, hasMoved ? splitProofOf(links.secret!, linkShard.shards) : undefined)
   }
 
   /** Wraps the handler of a dialed connection, to learn from a refusal that the other region was split. */
-  #detectingSplit(handler: ConnectionHandler): ConnectionHandler {
+  #watchForSplit(handler: ConnectionHandler): ConnectionHandler {
     return {
       opened: () => handler.opened(),
       received: (frame) => handler.received(frame),
@@ -139,14 +139,14 @@ export class RegionLinks {
     }
   }
 
-  /** True if the URL proves that the dialing region was split into `shards`. The caller is not authenticated yet. */
+  /** True if the URL has an HMAC for a split into `shards`. The dialer is not otherwise authenticated yet. */
   #provesSplit(url: string | undefined, shards: number): boolean {
     const proof = splitProofIn(url)
     const secrets = [this.#settings.links.secret, this.#settings.replica.acceptedSecret]
     return proof !== undefined && secrets.some((secret) => secret && sameProof(proof, splitProofOf(secret, shards)))
   }
 
-  /** Accepts a connection from another region. */
+  /** Accepts a connection from another region, and hands it to its shard's replica, here or in another process. */
   acceptLink(connection: Connection): ConnectionHandler {
     const { count } = this.#shards()
     const dialed = parseLinkShard(connection.url)

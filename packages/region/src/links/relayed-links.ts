@@ -1,4 +1,4 @@
-/** The owner's side of a relayed link (see `incoming-link.ts`). It arrives on the socket for calls, behind a header. */
+/** Receives a link from another region that a sibling process relays (`incoming-link.ts`). A header precedes it. */
 import type { Connection } from '@sojourn/core/internal'
 import { type SocketConnection, type SocketHandler, tryParseJson } from '@sojourn/net'
 import type { ProcessSockets } from '../process-sockets.js'

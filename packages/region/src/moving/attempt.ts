@@ -1,8 +1,8 @@
 /**
- * One attempt at the *switch* of a move, in a process that runs shards (ADR 52). The process pauses its shards, copies
- * their last changes, and freezes them. That is its vote in a two-phase commit, which the coordinator decides.
+ * One process's attempt at the *switch*: the moment at which a moving region changes to its new location (ADR 52). The
+ * process pauses its shards, copies their last changes, and freezes them. That is its vote in a two-phase commit.
  *
- *     freezing ──▶ frozen ──▶ over    a write-once note in the old location has the outcome: see `decideOutcome`
+ *     freezing ──▶ frozen ──▶ over    the outcome is stored once, in the old location: see `decideOutcome`
  *     freezing ──▶ over               without this process's vote, the attempt cannot succeed
  */
 import { deferred, isSojournError, pause, SojournError, sleep, Task } from '@sojourn/core/internal'
@@ -13,11 +13,10 @@ import { type Departure, decideOutcome } from './move-notes.js'
 /** An attempt is abandoned after this time, before the waiting calls reach their default timeout. */
 export const ATTEMPT_MS = 3_000
 /** How long open calls may wait for other regions. */
-const QUORUM_MS = 1_000
-/** Linked regions switch at about the same time. They stay linked this long, for the quorums of their last calls. */
+const QUORUM_WAIT_MS = 1_000
+/** Linked regions split at about the same time. Their links stay open this long, for the quorums of the last calls. */
 const LINGER_MS = 200
-/** The pause between attempts to reach the storage. */
-const RETRY_MS = 250
+const STORAGE_RETRY_MS = 250
 
 export class SwitchAttempt {
   readonly id: string
@@ -26,7 +25,7 @@ export class SwitchAttempt {
   readonly #copies: Copies
   readonly #onDeparture: (departure: Departure) => void
   readonly #timeout: Task
-  /** Resolved to let the copy loop continue. */
+  /** The attempt blocks the loop of `Copies` until this is resolved. */
   readonly #copyLoopReleased = deferred()
   #state: 'freezing' | 'frozen' | 'over' = 'freezing'
   #pausedCopies: readonly Copy[] = []
@@ -44,9 +43,9 @@ export class SwitchAttempt {
       void this.#abortOnTimeout()
     })
     this.#timeout.timer!.hold()
-    void copies.betweenRounds(async (running) => {
+    void copies.betweenRounds(async (runningCopies) => {
       try {
-        vote.resolve(await this.#freeze(running))
+        vote.resolve(await this.#freeze(runningCopies))
       } catch (error) {
         vote.reject(error)
         await this.rollBack()
@@ -66,17 +65,18 @@ export class SwitchAttempt {
     const { settings, current, host } = context
     // Waits for all steps even after a failure, so that none overlaps the next round of copying.
     const forEachCopy = async (step: (copy: Copy) => Promise<unknown>) => {
-      if (this.isOver) throw ATTEMPT_OVER
-      const failed = (await Promise.allSettled(copies.map(step))).find(({ status }) => status === 'rejected')
-      if (failed) throw (failed as PromiseRejectedResult).reason
-      if (this.isOver) throw ATTEMPT_OVER
+      if (this.isOver) throw ATTEMPT_OVER_ERROR
+      const rejection = (await Promise.allSettled(copies.map(step))).find(({ status }) => status === 'rejected')
+      if (rejection) throw (rejection as PromiseRejectedResult).reason
+      if (this.isOver) throw ATTEMPT_OVER_ERROR
     }
     await target.checkLeases(copies.flatMap(({ successors }) => [...successors.keys()]))
     await forEachCopy(({ copier }) => copier.step())
     if (!copies.every(({ source }) => source.isOpen))
       throw new SojournError('SHARD_MOVED', 'a shard has changed its owner')
     this.#pausedCopies = copies
-    const quorumWait = pause(settings.clock, QUORUM_MS)
+    // Pausing waits for the open calls. Those that wait for other regions are cut short, to keep the switch brief.
+    const quorumWait = pause(settings.clock, QUORUM_WAIT_MS)
     void quorumWait.over.then(
       () => this.#state === 'freezing' && copies.map(({ copier }) => copier.stopWaitingForPeers()),
     )
@@ -85,17 +85,17 @@ export class SwitchAttempt {
       host.leaving?.()
       return pausing
     }).finally(() => quorumWait.timer.cancel())
-    const isLinked = target.destination.shards > current.shards.count && copies.some(({ copier }) => copier.hasPeers)
-    await forEachCopy(({ copier }) => Promise.all([copier.drain(), isLinked && sleep(settings.clock, LINGER_MS, true)]))
+    const lingers = target.destination.shards > current.shards.count && copies.some(({ copier }) => copier.hasPeers)
+    await forEachCopy(({ copier }) => Promise.all([copier.drain(), lingers && sleep(settings.clock, LINGER_MS, true)]))
     await forEachCopy(({ copier }) => copier.freeze(this.id))
     this.#state = 'frozen'
     return copies.map(({ source }) => source.number)
   }
 
-  /** Aborts the attempt, unless it has succeeded. The shards must stay frozen until the storage answers. */
+  /** Aborts the attempt, unless it has succeeded. Frozen shards stay frozen until the storage has told the outcome. */
   async #abortOnTimeout(): Promise<void> {
     while (!this.isOver && !this.#timeout.isClosed)
-      await this.#resolveOutcome().catch(() => this.#timeout.sleep(RETRY_MS))
+      await this.#resolveOutcome().catch(() => this.#timeout.sleep(STORAGE_RETRY_MS))
   }
 
   async #resolveOutcome(): Promise<void> {
@@ -107,7 +107,7 @@ export class SwitchAttempt {
     } else await this.rollBack()
   }
 
-  /** Ends an attempt that has failed. The shards take calls again. */
+  /** Ends a failed attempt, and lets the shards take calls again. */
   async rollBack(): Promise<void> {
     if (this.#markOver()) return
     await Promise.all(
@@ -128,9 +128,9 @@ export class SwitchAttempt {
     const isFrozen = this.#state === 'frozen'
     if (this.#markOver()) return undefined
     for (const { copier } of this.#pausedCopies) copier.retire()
-    const reserved = isFrozen && departure?.attempt === this.id ? this.#copies.handOver() : undefined
+    const reservedShards = isFrozen && departure?.attempt === this.id ? this.#copies.handOver() : undefined
     this.#copyLoopReleased.resolve()
-    return reserved
+    return reservedShards
   }
 
   /** Returns true if the attempt was already over. */
@@ -147,4 +147,4 @@ export class SwitchAttempt {
   }
 }
 
-const ATTEMPT_OVER = new SojournError('SHARD_MOVED', 'the attempt to move is over')
+const ATTEMPT_OVER_ERROR = new SojournError('SHARD_MOVED', 'the attempt to move is over')

@@ -1,6 +1,7 @@
 /**
- * Coordinates a move, in the process that runs shard 0 (ADR 52). It polls the progress of all processes. When every
- * shard is copied, it asks the owners to freeze their shards, stores the decision to switch, and announces it.
+ * Coordinates a region's move to another location, or a split of its shards, in the process that runs shard 0 (ADR 52).
+ * Each step polls the progress of all processes. When every shard is copied, it runs the *switch*, a two-phase commit:
+ * it asks the owners to freeze their shards, stores the decision in the old location, and announces it.
  */
 import { type Member, pause, SojournError } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
@@ -13,7 +14,6 @@ import { errorMessage, RetryState } from './failures.js'
 import { type Departure, decideOutcome, randomId } from './move-notes.js'
 import type { MoveContext, MoveTarget } from './target.js'
 
-/** How long a process may take to report. */
 const REPORT_TIMEOUT_MS = 2_000
 
 const RESTORED_REASON =
@@ -55,6 +55,7 @@ export class Coordinator {
     const { shards } = current
     const { apps, commands } = readMoveIntents(current)
     const request = { move: 'report', summary: this.summary } as const
+    // Commands, such as `sojourn status`, copy nothing. They only receive the summary.
     for (const command of commands) this.#ask(command, request, REPORT_TIMEOUT_MS).catch(() => {})
     const answers = await Promise.allSettled(
       apps.map((app) => this.#ask(app, request, REPORT_TIMEOUT_MS) as Promise<ProgressReport>),
@@ -62,7 +63,7 @@ export class Coordinator {
     const reports = answers.map((answer) => (answer.status === 'fulfilled' ? answer.value : undefined))
     const progress = reports.flatMap((report) => report?.shards ?? [])
     const readyShards = new Set(progress.flatMap(({ shard, isReady }) => (isReady ? shard : [])))
-    const reasons = apps.flatMap((app, index) => obstaclesOf(app, reports[index], target))
+    const reasons = apps.flatMap((app, index) => reasonsToWaitFor(app, reports[index], target))
     if (await isRestored(shards.storage)) reasons.push(RESTORED_REASON)
     reasons.push(...readMoveIntents(current).disagreements)
     if (!firstShard.isOpen) return
@@ -73,12 +74,12 @@ export class Coordinator {
       if (!reports.some((report) => report?.isBehind)) reasons.push(...split.obstacles(target.destination.shards))
     }
     if (this.#failures.isBackingOff) reasons.push(this.#failures.lastMessage!)
-    const sumOf = (name: 'copied' | 'total') => progress.reduce((sum, each) => sum + each[name], 0)
-    const mayBegin = isReady && reasons.length === 0
-    const state = mayBegin ? 'switching' : readyShards.size < shards.count ? 'copying' : 'waiting'
+    const sumOf = (name: 'copied' | 'total') => progress.reduce((sum, shardProgress) => sum + shardProgress[name], 0)
+    const maySwitch = isReady && reasons.length === 0
+    const state = maySwitch ? 'switching' : readyShards.size < shards.count ? 'copying' : 'waiting'
     this.summary = { state, copied: sumOf('copied'), total: sumOf('total'), reasons }
     const owners = apps.filter((_, index) => reports[index]?.shards.length)
-    if (mayBegin) await this.#switch(target, owners)
+    if (maySwitch) await this.#switch(target, owners)
   }
 
   async #switch({ id: to, destination, storage }: MoveTarget, owners: readonly Member[]): Promise<void> {
@@ -99,61 +100,61 @@ export class Coordinator {
       if (!departure) this.#fail(new SojournError('TIMEOUT', 'a process gave up before all had frozen their shards'))
     } catch (error) {
       this.#fail(error)
-      // The proposal may have been stored, so each owner must read the outcome itself. Without one, the region stays.
+      // If the proposal may have been stored, the outcome is unknown here, and each owner must read it itself.
       if (isProposed) return
     }
     const { apps, commands } = readMoveIntents(current)
-    for (const process of [...apps, ...commands])
-      this.#ask(process, { move: 'decided', attempt, departure }, REPORT_TIMEOUT_MS).catch(() => {})
+    for (const member of [...apps, ...commands])
+      this.#ask(member, { move: 'decided', attempt, departure }, REPORT_TIMEOUT_MS).catch(() => {})
   }
 
   #fail(error: unknown): void {
-    const text = `the switch failed, and is tried again: ${errorMessage(error)}`
-    this.summary = this.summary && { ...this.summary, state: 'waiting', reasons: [text] }
-    this.#failures.recordFailure(new SojournError('STORE_FAILED', text, { cause: error }), text)
+    const message = `the switch failed, and is tried again: ${errorMessage(error)}`
+    this.summary = this.summary && { ...this.summary, state: 'waiting', reasons: [message] }
+    this.#failures.recordFailure(new SojournError('STORE_FAILED', message, { cause: error }), message)
   }
 
-  async #ask(process: Member, request: MoveRequest, timeoutMs: number): Promise<unknown> {
+  async #ask(member: Member, request: MoveRequest, timeoutMs: number): Promise<unknown> {
     const { settings, current } = this.#context
-    const isSelf = process.id === current.shards.member.id
+    const isSelf = member.id === current.shards.member.id
     const timeout = pause(settings.clock, timeoutMs)
-    const rejectAsSilent = () => Promise.reject(new SojournError('TIMEOUT', `process ${process.id} does not answer`))
-    const answer = isSelf ? this.#answerLocally(request) : current.processes.askOnce(process, request)
+    const rejectAsSilent = () => Promise.reject(new SojournError('TIMEOUT', `process ${member.id} does not answer`))
+    const answer = isSelf ? this.#answerLocally(request) : current.processes.askOnce(member, request)
     return Promise.race([answer, timeout.over.then(rejectAsSilent)]).finally(() => timeout.timer.cancel())
   }
 }
 
-const obstaclesOf = ({ id }: Member, report: ProgressReport | undefined, target: MoveTarget): string[] => {
+const reasonsToWaitFor = ({ id }: Member, report: ProgressReport | undefined, target: MoveTarget): string[] => {
   if (report === undefined) return [`process ${id} does not answer`]
   if (report.failure !== undefined) return [`process ${id} cannot copy: ${report.failure}`]
   if (report.target === undefined) return [`process ${id} has not reached the new place yet`]
   return report.target === target.id ? [] : [`process ${id} has another location`]
 }
 
-/** Reads from the roster which processes want the region to move. */
+/** Reads from the roster which processes want the region to move, and where they disagree. */
 export const readMoveIntents = ({ nonOwners: { members }, shards: { count } }: MoveContext['current']) => {
-  const all = members.map((member) => {
+  const intents = members.map((member) => {
     const layout = desiredLayoutOf(member)
     const shards = Math.max(count, layout?.shards ?? count)
     const isMoving = layout?.isLeaving === true || shards > count
     const isApp = fingerprintsIn(member)?.role !== 'command'
     return { member: withoutFingerprints(member), layout, shards, isMoving, isApp }
   })
-  const apps = all.filter(({ isApp }) => isApp)
+  const apps = intents.filter(({ isApp }) => isApp)
   const firstMover = apps.find(({ isMoving }) => isMoving)
   const disagreements = apps.flatMap(({ member: { id }, layout, shards, isMoving }) => {
     if (layout === undefined) return `process ${id} runs an earlier version`
     if (!isMoving) return `process ${id} has not been restarted with the new options`
-    const isSame = shards === firstMover!.shards && layout.isLeaving === firstMover!.layout!.isLeaving
-    return isSame ? [] : `processes ${firstMover!.member.id} and ${id} differ in shards or movedFrom`
+    const agreesWithFirst = shards === firstMover!.shards && layout.isLeaving === firstMover!.layout!.isLeaving
+    return agreesWithFirst ? [] : `processes ${firstMover!.member.id} and ${id} differ in shards or movedFrom`
   })
   return {
-    /** Commands count, too: a process that uses the location only for a move appears as one. */
-    isAnyoneMoving: all.some(({ isMoving }) => isMoving),
+    /** Commands count, too, because a process that connects only for a move (`withStorage`) is listed as a command. */
+    isAnyoneMoving: intents.some(({ isMoving }) => isMoving),
     shards: firstMover?.shards,
     disagreements,
     apps: apps.map(({ member }) => member),
     /** The commands that can follow a move. They never delay it. */
-    commands: all.flatMap(({ member, layout, isApp, isMoving }) => (layout && !isApp && !isMoving ? member : [])),
+    commands: intents.flatMap(({ member, layout, isApp, isMoving }) => (layout && !isApp && !isMoving ? member : [])),
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Copies this process's shards to a move's new location while they serve. Each shard has one *successor* there, or
- * several after a split. One loop fills the successors round-robin, and then keeps them up to date until the switch.
+ * several after a split. One loop fills the successors round-robin, and keeps them current until the region switches.
  */
 import { type OpenedStorage, type SharedStorage, SojournError, Task, yieldToLoop } from '@sojourn/core/internal'
 import { proveOwnership, ShardCopy } from '@sojourn/replica'
@@ -15,7 +15,7 @@ import { readMoveNotes } from './move-notes.js'
 import type { MoveContext, MoveTarget } from './target.js'
 
 /** The pause between rounds once all copies have caught up. The switch must copy the changes of one such pause. */
-const FOLLOW_PAUSE_MS = 100
+const CAUGHT_UP_PAUSE_MS = 100
 
 const MB = 1024 * 1024
 /** A copy leaves this much space free, because the region may run on the same disk. */
@@ -23,7 +23,7 @@ const SPARE_BYTES = 32 * MB
 /** Compactions need space, too. */
 const SPACE_FACTOR = 1.5
 
-/** Returns a function with which long work checks for cancellation. It throws once the task or the shard closes. */
+/** Returns a function that throws once the task or the shard closes. Long work calls it between its steps. */
 const cancellationCheck = (task: Task, source: OwnShard) => (): void => {
   if (task.isClosed || source.isLeaving) throw new SojournError('REPLICA_CLOSED', 'the replica was closed')
 }
@@ -31,7 +31,7 @@ const cancellationCheck = (task: Task, source: OwnShard) => (): void => {
 export interface Copy {
   readonly source: OwnShard
   readonly copier: ShardCopy
-  /** The successors, by their numbers. */
+  /** The storages of the shard's successors, by their shard numbers. */
   readonly successors: ReadonlyMap<number, OpenedStorage>
   hasCaughtUp: boolean
 }
@@ -70,9 +70,9 @@ export class Copies {
 
   /** Runs `work` between two rounds of the loop, which waits for it. */
   betweenRounds<T>(work: (copies: readonly Copy[]) => Promise<T>): Promise<T> {
-    const working = this.#queue.then(() => work([...this.#copies.values()]))
-    this.#queue = working.catch(() => {})
-    return working
+    const result = this.#queue.then(() => work([...this.#copies.values()]))
+    this.#queue = result.catch(() => {})
+    return result
   }
 
   /** Starts the next round now, unless the loop is backing off. */
@@ -90,7 +90,7 @@ export class Copies {
   /** Advances every copy by one step, and returns the pause until the next round. */
   async #round(): Promise<number> {
     for (const [source, copy] of this.#copies) if (source.isLeaving) await this.#drop(copy)
-    let pauseMs = FOLLOW_PAUSE_MS
+    let pauseMs = CAUGHT_UP_PAUSE_MS
     for (const source of this.context.current.shards.all)
       try {
         if (!this.#task.isClosed && !source.isLeaving && !(await this.#advanceCopy(source))) pauseMs = 0
@@ -127,7 +127,7 @@ export class Copies {
     const successors = await openAll(storage, numbers)
     if (successors === undefined) return undefined
     try {
-      // The modulo is for keys that are stored outside their hash range: those of cutoffs and of providers' sessions.
+      // The successor's index. Cutoffs and providers' sessions are stored outside their hash range, hence the modulo.
       const placeOf = (key: string) => shardOf(key, destination.shards) % numbers.length
       const throwIfCancelled = cancellationCheck(this.#task, source)
       const options = { storages: [...successors.values()], placeOf, encryption: encryption(), check: throwIfCancelled }
@@ -147,10 +147,11 @@ export class Copies {
   /** @throws STORE_FAILED */
   async #checkSpace(): Promise<void> {
     const { storage, destination } = this.target
-    const free = await storage.freeBytes?.()
+    const freeBytes = await storage.freeBytes?.()
     const bytesLeft = [...this.#copies.values()].reduce((sum, { copier }) => sum + copier.progress.bytesLeft, 0)
+    // Other processes copy to the same disk, so the average of this process's copies is scaled to all shards.
     const needed = SPARE_BYTES + (SPACE_FACTOR * bytesLeft * this.context.current.shards.count) / this.#copies.size
-    if (free === undefined || free >= needed) return
+    if (freeBytes === undefined || freeBytes >= needed) return
     throw new SojournError(
       'STORE_FAILED',
       `the copy needs about ${Math.ceil(needed / MB)} MB in ${destination.location.placeName}, more than is free`,
@@ -170,13 +171,13 @@ export class Copies {
 
   /** Stops copying, and returns the successors with their leases and indexes. Call it inside {@link betweenRounds}. */
   handOver(): Map<number, ReservedShard> {
-    const reserved = new Map<number, ReservedShard>()
+    const reservedShards = new Map<number, ReservedShard>()
     for (const { copier, successors } of this.#copies.values())
       for (const [index, [number, shardStorage]] of [...successors].entries())
-        reserved.set(number, { storage: withoutOpenFlags(shardStorage), index: copier.successors[index]!.index })
+        reservedShards.set(number, { storage: withoutOpenFlags(shardStorage), index: copier.successors[index]!.index })
     this.#copies.clear()
     void this.#task.close()
-    return reserved
+    return reservedShards
   }
 
   async close(): Promise<void> {
@@ -219,7 +220,7 @@ export const eraseShard = async (storage: OpenedStorage, throwIfCancelled: () =>
 }
 
 /**
- * Erases the copy of a shard that a cancelled split has left. The note `copy-N` records which split has a copy.
+ * Erases the copy of a shard that a cancelled split has left. The note `copy-<shard>` has that split's shard count.
  * @param newShardCount the number of shards of the split that begins now, if one does
  */
 export const eraseAbandonedSplit = async (
@@ -229,11 +230,11 @@ export const eraseAbandonedSplit = async (
   newShardCount?: number,
 ) => {
   const { shards, located } = context.current
-  const note = `copy-${source.number}`
-  const recordedCount = Number((await shards.storage.notes?.read(note)) ?? 0)
+  const noteName = `copy-${source.number}`
+  const recordedCount = Number((await shards.storage.notes?.read(noteName)) ?? 0)
   if (recordedCount === (newShardCount ?? 0)) return
   const location = recordedCount > shards.count ? located.location.split?.(recordedCount) : undefined
-  const discard = async (storage: SharedStorage): Promise<boolean> => {
+  const eraseSuccessors = async (storage: SharedStorage): Promise<boolean> => {
     const successors = await openAll(storage, successorsOf(source.number, shards.count, recordedCount))
     if (successors === undefined) return false
     try {
@@ -245,7 +246,7 @@ export const eraseAbandonedSplit = async (
       await closeAll(successors.values())
     }
   }
-  if (location && (await location.exists()) && !(await withStorage(context.settings, location, discard)))
+  if (location && (await location.exists()) && !(await withStorage(context.settings, location, eraseSuccessors)))
     throw new SojournError('STORE_LOCKED', `another process still has the copy for ${recordedCount} shards`)
-  await shards.storage.notes?.write(note, newShardCount?.toString())
+  await shards.storage.notes?.write(noteName, newShardCount?.toString())
 }

@@ -13,7 +13,7 @@ export class RetryState {
   /** The time to wait before the next attempt. */
   pauseMs = 0
   readonly #context: MoveContext
-  #count = 0
+  #failureCount = 0
   #failedAt = 0
 
   constructor(context: MoveContext) {
@@ -27,9 +27,9 @@ export class RetryState {
   /** Reports the error as a fault, unless it repeats the previous one. */
   recordFailure(error: unknown, message = errorMessage(error)): void {
     if (message !== this.lastMessage) this.#context.onError(error)
-    this.#count = this.lastMessage === undefined ? 1 : this.#count + 1
+    this.#failureCount = this.lastMessage === undefined ? 1 : this.#failureCount + 1
     this.lastMessage = message
-    this.pauseMs = backoffMs(this.#count, MIN_RETRY_MS, MAX_RETRY_MS)
+    this.pauseMs = backoffMs(this.#failureCount, MIN_RETRY_MS, MAX_RETRY_MS)
     this.#failedAt = this.#context.settings.clock.monotonic()
   }
 }

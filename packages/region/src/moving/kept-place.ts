@@ -1,6 +1,4 @@
-/**
- * Implements `sojourn move release` and `undo`, which erase a move's old location early, or return the region to it.
- */
+/** Implements `sojourn move release`, which erases a move's old location early, and `undo`, which returns to it. */
 import { isSojournError, refuseOption } from '@sojourn/core/internal'
 import { regionAt } from '../attach.js'
 import type { RegionOptions } from '../options.generated.js'
@@ -14,7 +12,7 @@ const PLACEHOLDER_SECRET = 'x'.repeat(32)
 
 type Location = RegionOptions['location']
 
-/** Like `readHistory`, but stops at a location that is lost instead of failing. */
+/** Returns a location and those of its splits. Unlike `readHistory`, it stops at a lost one instead of failing. */
 const readReachableHistory = async (
   settings: RegionSettings,
   root: StorageLocation | undefined,
@@ -59,6 +57,7 @@ export const settleMove = async (
     ) ?? refuseOption('movedFrom', 'give the location that the region has left')
   if (!departure!.isSplit && departure!.placeName !== settings.location.placeName) throw movedAwayError(departure!)
   const roster = last && !last.departure && (await withStorage(settings, last.location, (storage) => storage.renew()))
+  // This command is itself one of the members.
   if (roster && roster.members.length > 1)
     refuseOption(
       'location',

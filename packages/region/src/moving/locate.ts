@@ -1,6 +1,7 @@
 /**
- * Finds the location in which a region is stored now. Each move or split leaves notes (`move-notes.ts`) that point to
- * the next location. A starting process follows them, and refuses a location that holds an outdated copy.
+ * Finds the location in which a region is stored now. Each move or split leaves *notes*, small records in the storage
+ * (`move-notes.ts`): a *departure* in the old location, and an *arrival* in the new one. A starting process follows
+ * them, and refuses a location that holds an outdated copy. The *origin* is the location that `movedFrom` names.
  */
 import { isSojournError, pause, refuseOption, type SharedStorage, SojournError, Task } from '@sojourn/core/internal'
 import type { RegionSettings } from '../options.js'
@@ -25,7 +26,7 @@ export interface FoundLocation {
   readonly location: StorageLocation
   /** The reservation of this location. Set if the region has moved here. */
   readonly arrival?: Arrival | undefined
-  /** The decision of that move. Undefined once the old location is erased. */
+  /** The stored decision to move here. Undefined once the old location is erased. */
   readonly arrived?: Departure | undefined
   /** The option `location`, while the region is still at `movedFrom`. */
   readonly target?: StorageLocation | undefined
@@ -40,7 +41,6 @@ export interface UsedLocation extends MoveNotes {
 
 /** The address of a member that accepts no connections. */
 const NO_ADDRESS = 'ws://127.0.0.1:0'
-/** How long a starting process waits for the old location, after the region has left it. */
 const ORIGIN_TIMEOUT_MS = 5_000
 
 /** Renews a storage's leases until the returned task is closed. A lost lease makes the next write fail. */
@@ -52,7 +52,7 @@ export const keepLeases = (storage: SharedStorage, { clock }: Pick<RegionSetting
 }
 
 /**
- * Connects to a location without running its shards. The roster there lists it as a command that wants to move.
+ * Connects to a location while `use` runs, without running its shards. Others see a command that wants to move.
  * @param shards the number of shards, if the location is created
  */
 export const withStorage = async <T>(
@@ -66,11 +66,11 @@ export const withStorage = async <T>(
   const member = withFingerprints(temporaryMember, { role: 'command' }, maxFormat, { shards: 0, isLeaving: true })
   const { pathOrUrl, engine, currentLocation } = storageLocation
   const storage = await engine.connect(String(pathOrUrl), { ...settings, member, shards, currentLocation })
-  const renewing = keepLeases(storage, settings)
+  const renewal = keepLeases(storage, settings)
   try {
     return await use(storage)
   } finally {
-    await renewing.close()
+    await renewal.close()
     await storage.close()
   }
 }
@@ -92,7 +92,7 @@ export const readHistory = async (settings: RegionSettings, root: StorageLocatio
   return history
 }
 
-/** Records a decided move in the new location, if a crash has prevented that. Undefined for another location. */
+/** Records a decided move in the new location, if a crash prevented that. Undefined if the move went elsewhere. */
 const completeArrival = (settings: RegionSettings, location: StorageLocation, departure: Departure) =>
   withStorage(settings, location, async (storage): Promise<MoveNotes | undefined> => {
     const notes = await readMoveNotes(storage)
@@ -105,11 +105,11 @@ const completeArrival = (settings: RegionSettings, location: StorageLocation, de
 export const isOriginUnerased = (history: readonly UsedLocation[]): boolean =>
   history[0]!.arrived !== undefined && !history[0]!.isCleared && !history.some(({ isReleased }) => isReleased)
 
-/** @throws STORE_MOVED if the region has left the location */
-const currentLocationIn = (history: readonly UsedLocation[], includesOrigin: boolean): FoundLocation => {
+/** Returns the last location of a history. @throws STORE_MOVED if the region has left that one, too */
+const currentLocationIn = (history: readonly UsedLocation[], mayEraseOrigin: boolean): FoundLocation => {
   const { location, arrival, arrived, isCleared, departure } = history.at(-1)!
   if (departure) throw movedAwayError(departure)
-  const mustErase = history.some((entry, index) => entry.arrived && !entry.isCleared && (index > 0 || includesOrigin))
+  const mustErase = history.some((entry, index) => entry.arrived && !entry.isCleared && (index > 0 || mayEraseOrigin))
   return { location, arrival, arrived: isCleared ? undefined : arrived, mustErase }
 }
 
@@ -126,6 +126,7 @@ export const locate = async (settings: RegionSettings): Promise<FoundLocation> =
   return currentLocationIn(history, isOriginUnerased(history))
 }
 
+/** Like `locate`, with `movedFrom`: returns the target if the region has arrived there, and otherwise the origin. */
 const locateMoving = async (
   settings: RegionSettings,
   movedFrom: () => Promise<StorageLocation>,
@@ -164,6 +165,7 @@ const locateMoving = async (
   )
     refuseOption('movedFrom', 'is the same place as location. Remove it')
   if (departure === undefined) return { ...currentLocationIn(history, false), target }
+  // The origin has decided to move, but the target did not record that, as after a crash during the switch.
   if (!(await target.exists()) || !(await completeArrival(settings, target, departure)))
     refuseOption(
       'movedFrom',
@@ -173,17 +175,17 @@ const locateMoving = async (
 }
 
 /** True if two names lead to one location. A copy has the same notes, so this writes a new one and looks for it. */
-const isSameLocation = (settings: RegionSettings, one: StorageLocation, other: StorageLocation): Promise<boolean> =>
-  withStorage(settings, one, async ({ notes }) => {
+const isSameLocation = (settings: RegionSettings, first: StorageLocation, second: StorageLocation): Promise<boolean> =>
+  withStorage(settings, first, async ({ notes }) => {
     const name = `probe-${randomId(settings.random)}`
     await notes?.write(name, name)
-    const found = withStorage(settings, other, (storage) => hasNote(storage, name))
-    return found.finally(() => notes?.write(name, undefined))
+    const lookup = withStorage(settings, second, (storage) => hasNote(storage, name))
+    return lookup.finally(() => notes?.write(name, undefined))
   })
 
 /**
- * Refuses the location while `movedFrom` holds a region that has not left for it. An old location may be shut down
- * after a move, so it need not answer, but only if the location was filled from that very address.
+ * Refuses the location if `movedFrom` holds a region that never moved to it, as after a rehearsal with a copy. The
+ * origin may be shut down after a move, so it need not answer, provided that the location was filled from its address.
  * @throws INVALID_OPTION, STORE_FAILED
  */
 const checkOrigin = async (settings: RegionSettings, { arrived, arrival }: UsedLocation): Promise<void> => {
@@ -197,10 +199,10 @@ const checkOrigin = async (settings: RegionSettings, { arrived, arrival }: UsedL
     return !hasLeft && !(await isSameLocation(settings, origin, settings.location))
   }
   const timeout = pause(settings.clock, ORIGIN_TIMEOUT_MS)
-  const asking = originHasOtherCopy().catch((error: unknown) =>
+  const originAnswer = originHasOtherCopy().catch((error: unknown) =>
     isSojournError(error, 'STORE_FAILED') ? undefined : false,
   )
-  const hasOtherCopy = await Promise.race([asking, timeout.over]).finally(timeout.end)
+  const hasOtherCopy = await Promise.race([originAnswer, timeout.over]).finally(timeout.end)
   if (hasOtherCopy === undefined && arrival?.source !== undefined && arrival.source !== origin.identity())
     throw new SojournError(
       'STORE_FAILED',

@@ -1,13 +1,13 @@
 /**
- * The notes that record a move (ADR 52). A *note* is a small named text in a region's storage. These are written with
- * put-if-absent, so the first writer decides. They link the old and the new location to each other.
+ * The notes that record a region's move to another location (ADR 52). A *note* is a small named text in the storage,
+ * written here with put-if-absent, so the first writer decides. The *switch* is the moment at which the move commits.
  */
 import { type Random, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
 
 type Notes = Pick<SharedStorage, 'notes'>
 
-/** The decision to move, which is stored in the old location. */
+/** The decision to move, which is stored in the old location. `attempt` is the id of the switch that succeeded. */
 export interface Departure {
   readonly attempt: string
   /** The id of the new location. `placeName`, a stored key, is its name for messages. */
@@ -38,11 +38,11 @@ export const NOTE = {
   leaving: 'leaving',
   departure: 'moved',
   arrival: 'arrival',
-  /** In the new location: all shards have their move markers. */
+  /** In the new location: every shard has a marker that keeps it from being opened before the switch. */
   reserved: 'reserved',
   /** In the new location: a copy of the departure, written before the first call there. */
   arrived: 'arrived',
-  /** In the new location: an operator has released the old one early. */
+  /** In the new location: an operator allows the old one to be erased early. */
   released: 'released',
   /** In the new location: the old one is erased. */
   cleared: 'cleared',
@@ -51,7 +51,7 @@ export const NOTE = {
 } as const
 
 const STAYED = 'stayed'
-const outcomeNote = (attempt: string): string => `outcome-${attempt}`
+const outcomeNoteName = (attempt: string): string => `outcome-${attempt}`
 
 export const randomId = (random: Random): string => Buffer.from(random.bytes(8)).toString('hex')
 
@@ -115,11 +115,11 @@ export const decideOutcome = async (
   attempt: string,
   proposal?: Departure,
 ): Promise<Departure | undefined> =>
-  parseOutcome(await putIfAbsent(storage, outcomeNote(attempt), proposal ? JSON.stringify(proposal) : STAYED))
+  parseOutcome(await putIfAbsent(storage, outcomeNoteName(attempt), proposal ? JSON.stringify(proposal) : STAYED))
 
-/** True if that attempt has moved the region out of this very storage, and not out of a copy of it. */
+/** True if the departure was decided in this very storage, and not in a copy of it. */
 export const hasDepartedBy = async ({ notes }: Notes, { attempt }: Departure): Promise<boolean> =>
-  parseOutcome(await notes?.read(outcomeNote(attempt))) !== undefined
+  parseOutcome(await notes?.read(outcomeNoteName(attempt))) !== undefined
 
 /**
  * @internal Lets the processes erase the old location now. Pass the storage of the new location.
@@ -128,21 +128,21 @@ export const hasDepartedBy = async ({ notes }: Notes, { attempt }: Departure): P
 export const releaseOldLocation = async (storage: Notes): Promise<void> =>
   void (await putIfAbsent(storage, NOTE.released))
 
-/** Decides between erasing the old location and returning to it. Returns false if the other was decided first. */
+/** Chooses between erasing the old location and returning to it. Returns false if the opposite was chosen first. */
 export const decideEraseOrUndo = async (
   storage: Notes,
   { attempt }: Departure,
   fate: 'erased' | 'undone',
 ): Promise<boolean> => (await putIfAbsent(storage, `fate-${attempt}`, fate)) === fate
 
-/** Lets the region run in its old location again, as of the switch. Returns false if that is no longer kept. */
+/** Returns the region to its old location, in the state of the switch. False if that location is not kept. */
 export const undoMove = async (storage: Notes, departure: Departure): Promise<boolean> => {
   // Earlier versions erase without calling `decideEraseOrUndo`.
   if (departure.keptUntil === undefined || (await hasNote(storage, 'erased-0'))) return false
   if (!(await decideEraseOrUndo(storage, departure, 'undone'))) return false
   // Sessions that were created since the switch are unknown here, which is no sign of a wrong location.
   await storage.notes!.write(NOTE.createdEmpty, undefined)
-  await storage.notes!.write(outcomeNote(departure.attempt), STAYED)
+  await storage.notes!.write(outcomeNoteName(departure.attempt), STAYED)
   await storage.notes!.write(NOTE.departure, undefined)
   return true
 }

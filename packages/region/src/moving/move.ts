@@ -1,9 +1,10 @@
 /**
- * One process's part in moving the region to another location, or in splitting its shards (ADR 52).
+ * One process's part in moving the region to another location, or in splitting its shards (ADR 52). While any process
+ * wants to move, the loop of `Shards` calls `step` twice a second:
  *
- * While any process wants to move, the loop of `Shards` calls `step` twice a second. A step checks whether the region
- * has already left, joins the new location (the *target*), and lets the copies begin. The owner of shard 0 also
- * coordinates.
+ * 1. Join the new location (`target.ts`), and copy this process's shards to it (`copies.ts`).
+ * 2. The owner of shard 0 (`coordinator.ts`) starts the *switch*, which freezes all shards (`attempt.ts`).
+ * 3. Once the decision to move, the *departure*, is stored, follow the region to the new location.
  */
 import { isSojournError, refuseOption, SojournError, Task } from '@sojourn/core/internal'
 import type { MoveStatus } from '@sojourn/wire'
@@ -26,12 +27,11 @@ import {
 import { type MoveContext, type MoveDestination, MoveTarget } from './target.js'
 
 /** The pause between attempts to reach the new location after the switch, while calls wait. */
-const RETRY_MS = 100
+const FOLLOW_RETRY_MS = 100
 /** How often the shards are checked for copies that a cancelled split has left. */
 const SWEEP_MS = 60_000
 
 export interface MoveOptions extends MoveContext {
-  /** Called when the status may have changed. */
   readonly onStatusChange: () => void
   /** Called when the region has moved. @param next an error if this process cannot follow */
   readonly onSwitched: (
@@ -41,8 +41,8 @@ export interface MoveOptions extends MoveContext {
   ) => void
 }
 
-/** Returns the target that the options ask for. Undefined if they match the current location. @throws INVALID_OPTION */
-const desiredStateOf = ({ settings, current, host }: MoveOptions): MoveDestination | undefined => {
+/** Returns where the options ask the region to move. Undefined if it is already there. @throws INVALID_OPTION */
+const desiredDestinationOf = ({ settings, current, host }: MoveOptions): MoveDestination | undefined => {
   const { location, target } = current.located
   const { count } = current.shards
   const shards = Math.max(count, settings.shards ?? count)
@@ -56,7 +56,7 @@ const desiredStateOf = ({ settings, current, host }: MoveOptions): MoveDestinati
 
 export class Move {
   readonly #options: MoveOptions
-  readonly #desired: MoveDestination | undefined
+  readonly #destination: MoveDestination | undefined
   readonly #task: Task
   readonly #sweepTask: Task
   readonly #sweptShards = new WeakSet<OwnShard>()
@@ -70,15 +70,15 @@ export class Move {
   #summary: MoveSummary | undefined
   #followingMove: Promise<void> | undefined
   #isStarted = false
-  /** The monotonic time at which the next step is due. 0 if it is due at once. */
-  #dueAt = 0
+  /** On the monotonic clock. 0 if the next step is due at once. */
+  #nextStepAt = 0
   #hasSplitPeer = false
 
   /** @throws INVALID_OPTION */
   constructor(options: MoveOptions) {
     const { settings } = options
     this.#options = options
-    this.#desired = desiredStateOf(options)
+    this.#destination = desiredDestinationOf(options)
     this.#task = new Task(settings.clock)
     this.#sweepTask = new Task(settings.clock)
     this.#coordinator = new Coordinator(options, (request) => this.answer(request))
@@ -88,15 +88,15 @@ export class Move {
 
   /** True if this process wants more shards. */
   get isSplitting(): boolean {
-    return this.#desired !== undefined && this.#desired.shards > this.#options.current.shards.count
+    return this.#destination !== undefined && this.#destination.shards > this.#options.current.shards.count
   }
 
   /** Undefined while no process wants to move. */
   get status(): MoveStatus | undefined {
     const intents = readMoveIntents(this.#options.current)
-    const shards = this.#desired?.shards ?? intents.shards
+    const shards = this.#destination?.shards ?? intents.shards
     if (shards === undefined) return undefined
-    const to = this.#desired && !this.#desired.isSplit ? this.#desired.location.placeName : undefined
+    const to = this.#destination && !this.#destination.isSplit ? this.#destination.location.placeName : undefined
     const { state = 'copying', copied = 0, total = 0, reasons = [] } = this.#summary ?? {}
     const localReasons = [
       ...intents.disagreements,
@@ -108,10 +108,10 @@ export class Move {
 
   /** Joins the target at the start, so that a wrong location stops the first process. @throws INVALID_OPTION */
   async prepare(): Promise<void> {
-    if (this.#desired === undefined) return
+    if (this.#destination === undefined) return
     const { isLeaving } = await readMoveNotes(this.#options.current.shards.storage)
     try {
-      await this.#joinTarget(this.#desired)
+      await this.#joinTarget(this.#destination)
     } catch (error) {
       // Once a move has begun, the region keeps serving while its target is down.
       if (!isLeaving || !isSojournError(error, 'STORE_FAILED')) throw error
@@ -119,8 +119,8 @@ export class Move {
     }
   }
 
-  async #joinTarget(desired: MoveDestination): Promise<void> {
-    this.#target = await MoveTarget.join(this.#options, desired)
+  async #joinTarget(destination: MoveDestination): Promise<void> {
+    this.#target = await MoveTarget.join(this.#options, destination)
     this.#joinFailures.lastMessage = undefined
     this.#copies = new Copies(this.#options, this.#target, () => this.requestStep())
   }
@@ -128,7 +128,7 @@ export class Move {
   start(): void {
     const { current, host } = this.#options
     this.#isStarted = true
-    if (current.located.location.split && !host.isCommand && this.#desired === undefined)
+    if (current.located.location.split && !host.isCommand && this.#destination === undefined)
       this.#sweepTask.every(SWEEP_MS, () => this.#sweepTask.isBusy || void this.#sweepTask.track(this.#sweepCopies()))
     if (this.isActive) this.requestStep()
   }
@@ -138,29 +138,27 @@ export class Move {
     return (
       this.#isStarted &&
       this.#followingMove === undefined &&
-      (this.#desired !== undefined || readMoveIntents(this.#options.current).isAnyoneMoving)
+      (this.#destination !== undefined || readMoveIntents(this.#options.current).isAnyoneMoving)
     )
   }
 
-  /** Requests the next step soon. */
   requestStep(): void {
-    this.#dueAt = 0
+    this.#nextStepAt = 0
     if (this.isActive) this.#options.current.shards.requestStep()
   }
 
-  /** Called with a linked region's number of shards. If that region is already split, this one must follow. */
+  /** Called with a linked region's number of shards. If that region is already split, this one must not wait for it. */
   onOtherShardCount(shards: number): void {
-    if (this.#hasSplitPeer || shards !== this.#desired?.shards) return
+    if (this.#hasSplitPeer || shards !== this.#destination?.shards) return
     this.#hasSplitPeer = true
     this.requestStep()
   }
 
-  /** Runs a step, if one is due. */
   async step(): Promise<void> {
     const now = this.#options.settings.clock.monotonic()
-    if (!this.isActive || this.#task.isBusy || this.#task.isClosed || now < this.#dueAt) return
-    // The loop runs more often while calls wait, and its timer is not exact, so steps are limited to half its period.
-    this.#dueAt = now + MOVE_STEP_MS / 2
+    if (!this.isActive || this.#task.isBusy || this.#task.isClosed || now < this.#nextStepAt) return
+    // The loop runs more often while calls wait, so steps are throttled: to half its period, as timers are not exact.
+    this.#nextStepAt = now + MOVE_STEP_MS / 2
     try {
       await this.#task.track(this.#step())
       this.#stepFailures.lastMessage = undefined
@@ -168,19 +166,19 @@ export class Move {
       if (!this.#task.isClosed) this.#stepFailures.recordFailure(error)
     }
     this.#options.onStatusChange()
-    if (this.#dueAt === 0) this.requestStep()
+    if (this.#nextStepAt === 0) this.requestStep()
   }
 
   async #step(): Promise<void> {
     const { current } = this.#options
     const departure = await readDeparture(current.shards.storage)
     if (departure) return this.onDeparture(departure)
-    if (this.#desired === undefined || this.#task.isClosed || this.#followingMove) return
+    if (this.#destination === undefined || this.#task.isClosed || this.#followingMove) return
     const isEmptied = (await this.#target?.isReserved()) === false
     if (this.#task.isClosed || this.#followingMove) return
     if (isEmptied && this.#attempt?.isOver !== false) await this.#leaveTarget()
     if (this.#target === undefined && !this.#joinFailures.isBackingOff)
-      await this.#joinTarget(this.#desired).catch((error: unknown) => this.#joinFailures.recordFailure(error))
+      await this.#joinTarget(this.#destination).catch((error: unknown) => this.#joinFailures.recordFailure(error))
     if (this.#target === undefined) return
     const mayBegin = readMoveIntents(this.#options.current).disagreements.length === 0
     if (mayBegin && !this.#copies!.mayBegin) this.#copies!.wake()
@@ -219,10 +217,10 @@ export class Move {
     if (this.#isStarted) this.#followingMove ??= this.#follow(departure, this.#attempt?.commit(departure) ?? new Map())
   }
 
-  async #follow(departure: Departure, reserved: Map<number, ReservedShard>): Promise<void> {
+  async #follow(departure: Departure, reservedShards: Map<number, ReservedShard>): Promise<void> {
     const { current, onSwitched } = this.#options
     const recordDeparture = () => noteDeparture(current.shards.storage, departure)
-    // The old location may be gone, so this write is optional. Only a split cannot be found without the note.
+    // The old location may be gone, so this write may fail. A split is found only by it, so it is awaited below.
     if (!departure.isSplit) recordDeparture().catch(() => {})
     // A running step may be joining the target.
     if (this.#target === undefined) await this.#task.idle()
@@ -232,14 +230,14 @@ export class Move {
         await Promise.all([noteArrived(target.storage, departure), departure.isSplit && recordDeparture()])
         this.#target = undefined
         void target.renewal.close()
-        return onSwitched(target.membership, reserved, departure)
+        return onSwitched(target.membership, reservedShards, departure)
       } catch (error) {
         if (!isSojournError(error, 'STORE_FAILED') || this.#task.isClosed) {
-          await closeAll([...reserved.values()].map(({ storage }) => storage))
+          await closeAll([...reservedShards.values()].map(({ storage }) => storage))
           return onSwitched(movedAwayError(departure), new Map(), departure)
         }
         this.#joinFailures.recordFailure(error)
-        await this.#task.sleep(RETRY_MS)
+        await this.#task.sleep(FOLLOW_RETRY_MS)
       }
   }
 
@@ -250,6 +248,7 @@ export class Move {
     await this.#leaveTarget()
     const { located } = this.#options.current
     const location = isSplit ? located.location.split?.(shards) : located.target
+    // A split inside `movedFrom` leaves the move to the option `location` still to be done.
     const finalTarget = isSplit ? located.target : undefined
     if (location && (await location.exists()))
       this.#target = await MoveTarget.join(this.#options, { location, shards, isSplit }, finalTarget)
@@ -272,14 +271,14 @@ export class Move {
   }
 
   async #sweepCopies(): Promise<void> {
-    for (const own of this.#options.current.shards.all) {
-      if (this.#sweptShards.has(own) || readMoveIntents(this.#options.current).isAnyoneMoving) continue
+    for (const ownShard of this.#options.current.shards.all) {
+      if (this.#sweptShards.has(ownShard) || readMoveIntents(this.#options.current).isAnyoneMoving) continue
       try {
-        await eraseAbandonedSplit(this.#options, this.#task, own)
-        this.#sweptShards.add(own)
+        await eraseAbandonedSplit(this.#options, this.#task, ownShard)
+        this.#sweptShards.add(ownShard)
       } catch (error) {
         // The next sweep tries again.
-        if (!this.#task.isClosed && !own.isLeaving) this.#options.onError(error)
+        if (!this.#task.isClosed && !ownShard.isLeaving) this.#options.onError(error)
       }
     }
   }

@@ -1,6 +1,7 @@
 /**
- * Erases the location that a region has left (ADR 52). A database can lose its last writes in a failover, so after a
- * move to one, the old location is kept for a while. It is erased only while every shard of the new location runs.
+ * Erases the location that a region has moved out of (ADR 52). A database can lose its last writes in a failover, so
+ * after a move to one, the old location is kept as a fallback. It is *released* for erasure after some time, or by an
+ * operator. It is erased only while all shards run in the new location, and none of them has lost data.
  */
 import { refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import type { MoveMarker } from '@sojourn/store'
@@ -24,8 +25,8 @@ import {
   UNDO_ADVICE,
 } from './move-notes.js'
 
-/** The name of the note that says that a shard in the new location lacks the state of the switch. */
-const lossNote = ({ attempt }: Departure): string => `incomplete-${attempt}`
+/** Names the note (a small record in the storage) which says that a shard in the new location has lost data. */
+const lossNoteName = ({ attempt }: Departure): string => `incomplete-${attempt}`
 
 const LOSS_MESSAGE = `the new place of the region has lost the state of the switch, as in a failover. ${UNDO_ADVICE}`
 
@@ -35,7 +36,7 @@ export class OldLocation {
   readonly #settings: RegionSettings
   readonly #membership: Membership
   /** The decision of the move. Undefined once the old location is erased. */
-  #arrived: Departure | undefined
+  #departure: Departure | undefined
 
   /** @param total the number of records that were copied */
   constructor(
@@ -48,7 +49,7 @@ export class OldLocation {
     const hasMovedIn = settings.movedFrom !== undefined && located.target === undefined
     this.#settings = settings
     this.#membership = membership
-    this.#arrived = arrived
+    this.#departure = arrived
     if (!mustErase && !hasMovedIn) return
     const to = hasMovedIn ? located.location.placeName : undefined
     const state = mustErase && !isCommand ? 'erasing' : 'done'
@@ -64,36 +65,35 @@ export class OldLocation {
     }
   }
 
-  /** True while {@link step} has work. */
   get isPending(): boolean {
     return this.status?.state === 'erasing'
   }
 
   /** The time until which the old location is kept. Undefined once it has passed. */
   get #keptUntil(): number | undefined {
-    const { keptUntil = 0 } = this.#arrived ?? {}
+    const { keptUntil = 0 } = this.#departure ?? {}
     return this.#settings.clock.now() < keptUntil ? keptUntil : undefined
   }
 
-  /** Refuses to open a shard that lacks the state of the switch. @throws STORE_CORRUPT */
+  /** Refuses to open a shard that this move did not complete, and prevents the erasure. @throws STORE_CORRUPT */
   async checkFilled(marker: MoveMarker | undefined): Promise<void> {
-    const arrived = this.#arrived
+    const arrived = this.#departure
     // Once the old location is gone, an emptied database is just an empty region, which its peers refill.
     const mayBeEmpty = arrived?.keptUntil === undefined || (!this.isPending && this.#keptUntil === undefined)
     const isFromThisSwitch = !arrived || !marker?.filledFor || marker.filledFor === arrived.attempt
     if (marker ? marker.stateRow && isFromThisSwitch : mayBeEmpty) return
     if (this.status && this.isPending) this.status = { ...this.status, keptUntil: undefined, reasons: [LOSS_MESSAGE] }
-    if (arrived) await putIfAbsent(this.#membership.shards.storage, lossNote(arrived))
+    if (arrived) await putIfAbsent(this.#membership.shards.storage, lossNoteName(arrived))
     throw new SojournError('STORE_CORRUPT', LOSS_MESSAGE)
   }
 
-  /** Erases the old location if it is released. Call it while all shards run. @throws each new error once */
+  /** Erases the old location if it is released. Call it while all shards run. An error is thrown only if it is new. */
   async step(signal: AbortSignal): Promise<void> {
     const { keptUntil: _, ...previous } = this.status!
     try {
-      const keptUntil = await this.#releaseTime()
+      const keptUntil = await this.#pendingReleaseTime()
       const isDone = keptUntil === undefined && (await this.#erase(signal))
-      if (isDone) this.#arrived = undefined
+      if (isDone) this.#departure = undefined
       this.status = { ...previous, state: isDone ? 'done' : 'erasing', reasons: [], ...(keptUntil && { keptUntil }) }
     } catch (error) {
       if (signal.aborted) return
@@ -103,10 +103,10 @@ export class OldLocation {
     }
   }
 
-  /** Returns the time of the release, or undefined after it. @throws STORE_CORRUPT if the location is still needed */
-  async #releaseTime(): Promise<number | undefined> {
+  /** Returns the time of the release, or undefined after it. @throws STORE_CORRUPT if the new location lost data */
+  async #pendingReleaseTime(): Promise<number | undefined> {
     const { storage } = this.#membership.shards
-    if (this.#arrived && (await hasNote(storage, lossNote(this.#arrived))))
+    if (this.#departure && (await hasNote(storage, lossNoteName(this.#departure))))
       throw new SojournError('STORE_CORRUPT', LOSS_MESSAGE)
     return this.#keptUntil && !(await hasNote(storage, NOTE.released)) ? this.#keptUntil : undefined
   }
@@ -116,7 +116,7 @@ export class OldLocation {
     const settings = this.#settings
     const { shards, located } = this.#membership
     // A failover may have lost just this note.
-    if (this.#arrived) await noteArrived(shards.storage, this.#arrived)
+    if (this.#departure) await noteArrived(shards.storage, this.#departure)
     const throwIfCancelled = () => signal.throwIfAborted()
     // After a split inside `movedFrom`, the region is still there, so only that split is cleaned up.
     if (located.target)
@@ -129,13 +129,13 @@ export class OldLocation {
 const eraseShards = async (storage: SharedStorage, throwIfCancelled: () => void): Promise<boolean> => {
   let isDone = true
   for (let shard = 0; shard < storage.shards; shard++) {
-    const note = `erased-${shard}`
-    if (await hasNote(storage, note)) continue
+    const noteName = `erased-${shard}`
+    if (await hasNote(storage, noteName)) continue
     const shardStorage = await storage.open(shard)
     if (shardStorage === undefined) isDone = false
     else
       await eraseShard(shardStorage, throwIfCancelled)
-        .then(() => putIfAbsent(storage, note))
+        .then(() => putIfAbsent(storage, noteName))
         .finally(() => shardStorage.close())
   }
   return isDone

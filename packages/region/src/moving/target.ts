@@ -1,4 +1,4 @@
-/** The location to which a region moves. This file reserves it, joins it, and renews its leases until the switch. */
+/** Reserves and joins the *target*, the location to which a region moves, and renews its leases until the switch. */
 import { refuseOption, type SharedStorage, SojournError, sleep, type Task } from '@sojourn/core/internal'
 import { Successor } from '@sojourn/store'
 import type { RegionHost } from '../host.js'
@@ -33,7 +33,7 @@ export interface MoveDestination {
 /** The state and callbacks that all parts of a move share. */
 export interface MoveContext {
   readonly settings: RegionSettings
-  /** The membership in the current location. */
+  /** This process's shards and connections in the location that the region is leaving. */
   readonly current: Membership
   readonly host: RegionHost
   readonly encryption: () => RegionSettings['replica']['encryption']
@@ -41,7 +41,7 @@ export interface MoveContext {
   readonly onError: (error: unknown) => void
 }
 
-/** True if a region has run in this location, and no move has reserved it. */
+/** True if a region has run in this location, and no move has reserved it. Waits briefly if shard 0 is locked. */
 const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promise<boolean> => {
   if (await hasNote(storage, RESTORED_NOTE)) return true
   for (
@@ -57,7 +57,9 @@ const isUsed = async (storage: SharedStorage, { clock }: RegionSettings): Promis
   return false
 }
 
-/** Writes a move marker into each shard. If another process has a shard open, that process writes the marker. */
+/**
+ * Marks each shard as unfinished, so that nobody serves it. A shard that is open elsewhere is marked there.
+ */
 const reserveShards = async (storage: SharedStorage, { settings, encryption }: MoveContext): Promise<void> => {
   for (let shard = 0; shard < storage.shards; shard++) {
     const shardStorage = await storage.open(shard)
@@ -73,15 +75,15 @@ const reserveShards = async (storage: SharedStorage, { settings, encryption }: M
 const reserve = async (context: MoveContext, { location, shards, isSplit }: MoveDestination): Promise<Arrival> => {
   const { settings, current } = context
   const { random } = settings
-  // `source` tells the old location from its copies. A split needs none, because it is inside that location.
+  // `source` tells the old location from copies of it. A split needs none, because it stays inside that location.
   const source = isSplit ? undefined : current.located.location.identity()
   const fromId = await ensureId(current.shards.storage, random)
-  // Each doubling counts as a move, so that a split gets the same number by every route.
+  // Each doubling of the shards counts as one move, so that 1 → 4 → 16 gives the same count as 1 → 16.
   const moves = (current.located.arrival?.moves ?? 0) + (isSplit ? Math.log2(shards / current.shards.count) : 1)
   const validateAndReserve = async (storage: SharedStorage) => {
     const remedy = isSplit ? 'Give another number of shards' : 'Give an empty directory, or another ?prefix='
-    const refuse = (why: string, advice = '') =>
-      refuseOption('location', `${location.placeName} ${why}. ${remedy}${advice}`)
+    const refuse = (problem: string, advice = '') =>
+      refuseOption('location', `${location.placeName} ${problem}. ${remedy}${advice}`)
     const id = await ensureId(storage, random)
     const { departure, arrived } = await readMoveNotes(storage)
     if (arrived && !(await hasDepartedBy(current.shards.storage, arrived))) refuse('holds the result of another move')
@@ -107,7 +109,7 @@ const reserve = async (context: MoveContext, { location, shards, isSplit }: Move
 export class MoveTarget {
   readonly destination: MoveDestination
   readonly id: string
-  /** The membership in the new location. It runs no shard before the switch. */
+  /** This process's shards and connections in the new location. It runs no shard before the switch. */
   readonly membership: Membership
   readonly storage: SharedStorage
   /** Renews the leases. Close it when the membership starts or closes. */
@@ -121,7 +123,7 @@ export class MoveTarget {
     this.renewal = keepLeases(this.storage, settings)
   }
 
-  /** @param target see `FoundLocation.target` @throws INVALID_OPTION, and the errors of the storage */
+  /** Reserves the destination and connects to it. @param target see `FoundLocation.target` @throws INVALID_OPTION */
   static async join(context: MoveContext, destination: MoveDestination, target?: StorageLocation): Promise<MoveTarget> {
     const arrival = await reserve(context, destination)
     const membership = await context.join({ location: destination.location, arrival, target })
@@ -134,10 +136,10 @@ export class MoveTarget {
   }
 
   /** @throws STORE_FENCED unless this process holds the leases of these shards; STORE_FAILED */
-  async checkLeases(numbers: readonly number[]): Promise<void> {
+  async checkLeases(shardNumbers: readonly number[]): Promise<void> {
     const [{ owners }, isReserved] = await Promise.all([this.storage.renew(), this.isReserved()])
     if (!isReserved) throw new SojournError('STORE_FENCED', 'the new place has been emptied')
-    const lost = numbers.find((shard) => owners[shard]?.id !== this.membership.shards.member.id)
+    const lost = shardNumbers.find((shard) => owners[shard]?.id !== this.membership.shards.member.id)
     if (lost !== undefined) throw new SojournError('STORE_FENCED', `the lease of the new shard ${lost} has expired`)
   }
 }

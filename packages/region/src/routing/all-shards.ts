@@ -22,7 +22,7 @@ import type { SubjectLimit } from './subject-limit.js'
 
 export class AllShards {
   readonly #shards: Shards
-  /** Set if logins beyond the limit are refused. */
+  /** Set if logins beyond `session.maxPerSubject` are refused, so that each login must count the sessions first. */
   readonly #refusingLimit: SubjectLimit | undefined
   readonly #router: Router
   readonly #shardNumbers: readonly number[]
@@ -31,12 +31,12 @@ export class AllShards {
   /** Counts the sessions that this process has created, to spread them evenly. */
   #createdCount = 0
 
-  /** @param numbers the shards that calls about many sessions go to. Default: all */
-  constructor(shards: Shards, router: Router, limit?: SubjectLimit, numbers?: readonly number[]) {
+  /** @param shardNumbers the shards that calls about many sessions go to. Default: all */
+  constructor(shards: Shards, router: Router, subjectLimit?: SubjectLimit, shardNumbers?: readonly number[]) {
     this.#shards = shards
-    this.#refusingLimit = limit?.isRefusing ? limit : undefined
+    this.#refusingLimit = subjectLimit?.isRefusing ? subjectLimit : undefined
     this.#router = router
-    this.#shardNumbers = numbers ?? Array.from({ length: shards.count }, (_, shard) => shard)
+    this.#shardNumbers = shardNumbers ?? Array.from({ length: shards.count }, (_, shard) => shard)
   }
 
   get hasWaitingLogins(): boolean {
@@ -44,7 +44,7 @@ export class AllShards {
   }
 
   perform(call: Call): unknown {
-    if (call.declaration.about === 'one') return this.#performOnOne(call)
+    if (call.declaration.about === 'one') return this.#performByKey(call)
     switch (call.name) {
       case 'sessions':
         return this.#sessions(call)
@@ -64,16 +64,16 @@ export class AllShards {
     }
   }
 
-  #performOnOne(call: Call): unknown {
+  #performByKey(call: Call): unknown {
     const { key, subject } = call
     const shard = key === undefined ? this.#shardForNew() : shardOf(key, this.#shardNumbers.length)
     if (subject === undefined || !(this.#refusingLimit || this.#loginQueues.has(subject)))
       return this.#router.perform(shard, call)
-    const ready = Promise.resolve(this.#loginQueues.get(subject)).then(async () => {
+    const prepared = Promise.resolve(this.#loginQueues.get(subject)).then(async () => {
       await this.#refusingLimit?.check(call)
       return call
     })
-    return this.#delayLoginsUntil(subject, this.#router.calls.track(this.#router.performLater(shard, call, ready)))
+    return this.#delayLoginsUntil(subject, this.#router.calls.track(this.#router.performLater(shard, call, prepared)))
   }
 
   /** Prefers the shards that this process runs, so that a new session needs no other process. */
@@ -93,15 +93,15 @@ export class AllShards {
   }
 
   /**
-   * Asks all shards at once.
-   * @param isPartial given the successful results, says whether an error leaves a write partly applied
+   * Asks all shards at once. If several fail, an error with `mayHaveApplied` is preferred.
+   * @param isPartial given the results of the other shards, says whether a failure leaves a write partly applied
    */
   async #askAll<T>(ask: (shard: number) => unknown, isPartial = (_results: readonly T[]) => false): Promise<T[]> {
     const outcomes = await Promise.allSettled(this.#shardNumbers.map(async (shard) => ask(shard) as T))
-    const results = outcomes.flatMap((each) => (each.status === 'fulfilled' ? [each.value as T] : []))
-    const errors: unknown[] = outcomes.flatMap((each) => (each.status === 'rejected' ? [each.reason] : []))
+    const results = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value as T] : []))
+    const errors: unknown[] = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []))
     if (errors.length === 0) return results
-    const error = errors.find((each) => isSojournError(each) && each.mayHaveApplied) ?? errors[0]
+    const error = errors.find((candidate) => isSojournError(candidate) && candidate.mayHaveApplied) ?? errors[0]
     throw isSojournError(error) && isPartial(results) ? asUncertain(error) : error
   }
 
@@ -117,30 +117,30 @@ export class AllShards {
     for (const shard of this.#shardNumbers) yield* this.#router.perform(shard, call) as AsyncIterable<unknown>
   }
 
-  /** Yields the oldest login first. */
+  /** Merges the subject's sessions from all shards, the oldest login first. */
   async *#sessionsOf({ subject }: Call): AsyncGenerator<SubjectSession> {
     const call = new Call('sessionsOf', [subject])
-    const all: SubjectSession[] = []
+    const sessions: SubjectSession[] = []
     await this.#askAll(async (shard) => {
-      for await (const each of this.#router.perform(shard, call) as AsyncIterable<SubjectSession>) all.push(each)
+      for await (const item of this.#router.perform(shard, call) as AsyncIterable<SubjectSession>) sessions.push(item)
     })
-    yield* all.sort((a, b) => loginTimeOf(a) - loginTimeOf(b) || (a.handle < b.handle ? -1 : 1))
+    yield* sessions.sort((a, b) => loginTimeOf(a) - loginTimeOf(b) || (a.handle < b.handle ? -1 : 1))
   }
 
-  /** Reads the session's subject first. Meanwhile, later calls wait in every shard. */
+  /** Looks up the session's subject, and ends its other sessions in every shard. Later calls wait for the lookup. */
   async #endOthers(call: Call): Promise<EndReceipt> {
     const { options, args, key } = call
     checkCall('endOthers', options)
     const toEndSubjectCall = async () => {
-      const session = (await this.#performOnOne(new Call('get', [args[0], { read: 'local' }]))) as Session | undefined
+      const session = (await this.#performByKey(new Call('get', [args[0], { read: 'local' }]))) as Session | undefined
       if (session === undefined) throw notFound().refusal
       if (session.subject === undefined)
         refuseOption('id', 'the session has no subject. Log the user in with `elevate` first')
       return new Call('endSubject', [session.subject, { ...options, except: [key] }])
     }
-    const ready = toEndSubjectCall()
+    const prepared = toEndSubjectCall()
     return mergeReceipts(
-      await this.#askAll<EndReceipt>((shard) => this.#router.performLater(shard, call, ready), hasAny),
+      await this.#askAll<EndReceipt>((shard) => this.#router.performLater(shard, call, prepared), hasAny),
     )
   }
 
@@ -155,25 +155,26 @@ export class AllShards {
   }
 
   /**
-   * Ends the sessions that belong to one session of an identity provider. A shard that does not know it would end all
-   * sessions of the subject, which is right only if no shard knows it. So the shards that know it go first.
+   * Ends the sessions that belong to one session (`sid`) of an identity provider. A shard that does not know the `sid`
+   * would end all sessions of the subject, which is right only if no shard knows it. So step 1 asks only for a known
+   * `sid`. Step 2 then ends that `sid` in all shards, or the whole subject if no shard knew it.
    */
   async #endProviderSession(call: Call): Promise<EndReceipt> {
-    const ifKnown = call.with({ [IF_KNOWN]: true })
-    const endKnown = async (shard: number) => {
+    const callIfKnown = call.with({ [IF_KNOWN]: true })
+    const endIfKnown = async (shard: number) => {
       try {
-        return [((await this.#router.perform(shard, ifKnown)) as EndReceipt).ended]
+        return [((await this.#router.perform(shard, callIfKnown)) as EndReceipt).ended]
       } catch (error) {
         if (isSojournError(error, 'SESSION_NOT_FOUND')) return []
         throw error
       }
     }
-    const endedCounts = (await this.#askAll<number[]>(endKnown, (results) => results.some(hasAny))).flat()
+    const endedCounts = (await this.#askAll<number[]>(endIfKnown, (results) => results.some(hasAny))).flat()
     if (!hasAny(endedCounts) && requiresKnownSid(call.options!)) throw notFound().refusal
     const remainingCall = hasAny(endedCounts)
       ? new Call('endSubject', [undefined, call.options])
       : call.with({ sid: undefined })
-    // No ordering is needed: the first step came after all earlier calls, and later logins wait for this one.
+    // Step 2 needs no ordering: step 1 came after all earlier calls, and later logins wait for the whole call.
     const receipts = await this.#askAll<EndReceipt>(
       (shard) => this.#router.performUnordered(shard, remainingCall),
       (results) => hasAny(endedCounts) || hasAny(results),
@@ -184,11 +185,11 @@ export class AllShards {
 }
 
 const mergeReceipts = (receipts: readonly EndReceipt[]): EndReceipt => {
-  const isHeld = (region: string) => receipts.every((receipt) => receipt.regions[region] === 'held')
-  const regions = Object.keys(receipts[0]!.regions).map((region) => [region, isHeld(region) ? 'held' : 'pending'])
+  const isStoredIn = (region: string) => receipts.every((receipt) => receipt.regions[region] === 'held')
+  const regions = Object.keys(receipts[0]!.regions).map((region) => [region, isStoredIn(region) ? 'held' : 'pending'])
   return { ended: sumOf(receipts.map(({ ended }) => ended)), regions: Object.fromEntries(regions) }
 }
 
 const hasAny = (results: readonly unknown[]): boolean => results.length > 0
-const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, each) => sum + each, 0)
+const sumOf = (shardNumbers: readonly number[]): number => shardNumbers.reduce((sum, number) => sum + number, 0)
 const loginTimeOf = ({ loggedInAt, createdAt }: SubjectSession): number => loggedInAt ?? createdAt

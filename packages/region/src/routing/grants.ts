@@ -1,8 +1,11 @@
 /**
- * Keeps the sessions that other processes have cached consistent: each cached copy is invalidated before any caller
- * sees a newer state. On a directory, the owner changes the session's *version stamp* in a shared file, and nobody
- * waits. Otherwise the copy is a *grant*, and answers wait until its holder has dropped it, or for `GRANT_MS` after the
- * holder's last ping. No copy of either kind lasts longer.
+ * Other processes of the region cache this process's sessions. This file invalidates each cached copy before any caller
+ * sees a newer state (ADR 26). Every call on a local shard goes through {@link Grants.run}. There are two mechanisms:
+ *
+ * - In a directory, the owner changes the session's *version stamp* in a file that readers check, so nobody waits.
+ * - Otherwise each copy is a *grant*: the answer to a change waits until the caching process has dropped its copy.
+ *
+ * Either kind of copy expires `GRANT_MS` after the last ping of its process, which bounds every wait.
  */
 import { type Call, type Clock, deferred, type Session, type SessionKey } from '@sojourn/core/internal'
 import { VersionStamps, Watches } from '@sojourn/gateway'
@@ -12,23 +15,24 @@ import { GRANT_MS } from '@sojourn/wire'
 type Shard = Pick<Replica, 'on' | 'off' | 'states'>
 
 export class Grants {
+  /** Tracks which process has which granted copy, and the revocations that are not confirmed yet. */
   readonly watches: Watches
   readonly versionStamps: VersionStamps
   readonly #clock: Clock
-  /** Each resolves when a set of copies that this process does not know has expired. */
-  readonly #unknownCopies = new Set<Promise<void>>()
-  /** One of those promises, set after the stamp file has failed. All answers wait for it. */
+  /** Each resolves when some untracked copies have expired: a previous owner's, or those of a failed stamp file. */
+  readonly #untrackedExpiries = new Set<Promise<void>>()
+  /** Set after the stamp file has failed, until the copies that relied on it have expired. All answers wait for it. */
   #stampFailure: Promise<void> | undefined
 
   /**
    * @param maxGrants the number of sessions of which one process may hold granted copies
-   * @param runs true if this process runs the session's shard, and has caught up
+   * @param runsSession true if this process runs the session's shard, and has caught up
    */
-  constructor(member: string, clock: Clock, maxGrants: number, runs?: (key: SessionKey) => boolean) {
+  constructor(memberId: string, clock: Clock, maxGrants: number, runsSession?: (key: SessionKey) => boolean) {
     this.#clock = clock
-    this.watches = new Watches(maxGrants, runs)
-    this.versionStamps = new VersionStamps(member, () => {
-      this.#stampFailure = this.#awaitExpiry(() => {
+    this.watches = new Watches(maxGrants, runsSession)
+    this.versionStamps = new VersionStamps(memberId, () => {
+      this.#stampFailure = this.#waitForExpiry(() => {
         this.#stampFailure = undefined
       })
     })
@@ -36,7 +40,7 @@ export class Grants {
 
   /** Performs a call, and delays its result or error until no older copy is in use. */
   run(shard: Replica, call: Call): unknown {
-    const before = this.#stateIfFollowed(shard, call)
+    const before = this.#stateIfSubscribed(shard, call)
     let result: unknown
     try {
       result = call.atOnce(shard)
@@ -53,8 +57,8 @@ export class Grants {
       : this.#deliverResult(shard, call, result, undefined)
   }
 
-  /** Returns the session's state before a write, if other processes want to be sent its changes. */
-  #stateIfFollowed(shard: Shard, call: Call): HeldState | undefined {
+  /** Returns the session's state before a write, if the change will be pushed to other processes as a difference. */
+  #stateIfSubscribed(shard: Shard, call: Call): HeldState | undefined {
     const { changes, returns } = call.declaration
     const key =
       changes && this.versionStamps.hasGrants && (returns === 'session' || returns === 'session?')
@@ -81,20 +85,20 @@ export class Grants {
   #whenConsistent(shard: Shard, call: Call, value: unknown): Promise<unknown> | undefined {
     const { watches, versionStamps: stamps } = this
     const { revocations } = watches
-    if (watches.count === 0 && revocations.size === 0 && this.#unknownCopies.size === 0 && !stamps.hasGrants)
+    if (watches.count === 0 && revocations.size === 0 && this.#untrackedExpiries.size === 0 && !stamps.hasGrants)
       return undefined
     if (call.declaration.about === 'many') return this.#stampFailure?.then(() => revocations.all()) ?? revocations.all()
     const key = keyOf(call, value)
     if (key === undefined) return undefined
-    // Copies are invalidated only when the change is in the journal.
-    const hasCopies = stamps.isGranted(key) || watches.has(key) || this.#unknownCopies.size > 0
-    const written = hasCopies ? shard.states.written(key) : undefined
-    return written ? this.#whenWrittenAndRevoked(written, key) : this.#whenRevoked(key)
+    // Invalidation begins only when the change is in the journal, so wait for that first.
+    const hasCopies = stamps.isGranted(key) || watches.has(key) || this.#untrackedExpiries.size > 0
+    const journalWrite = hasCopies ? shard.states.written(key) : undefined
+    return journalWrite ? this.#whenWrittenAndRevoked(journalWrite, key) : this.#whenRevoked(key)
   }
 
-  #whenWrittenAndRevoked(written: Promise<void>, key: SessionKey): Promise<unknown> {
-    const revoked = () => this.#whenRevoked(key)
-    return written.then(revoked, revoked)
+  #whenWrittenAndRevoked(journalWrite: Promise<void>, key: SessionKey): Promise<unknown> {
+    const whenRevoked = () => this.#whenRevoked(key)
+    return journalWrite.then(whenRevoked, whenRevoked)
   }
 
   /** Resolves when no copy of a session's earlier commits is in use. Undefined if that is already so. */
@@ -111,38 +115,37 @@ export class Grants {
   }
 
   /**
-   * Called when this process has opened a shard.
-   * @param hasCopies true if the previous owner's copies may be in use. They are unknown here, so until they expire,
-   * every change waits as if its session were granted
+   * Called when this process has opened a shard. Tells the stamp file once no copy from the previous owner is left.
+   * @param hasCopies true if such copies may be in use. They are untracked, so changes wait until all have expired
    */
   onShardOpened(shardNumber: number, shard: Shard, hasCopies: boolean): void {
     if (!hasCopies) {
       this.versionStamps.settle(shardNumber, true)
       return
     }
-    const created = new Set<SessionKey>()
+    const createdKeys = new Set<SessionKey>()
     const onCommitted = (keys: readonly SessionKey[]) => {
-      for (const key of keys) if (!created.has(key)) this.watches.revocations.add(key, expired)
+      for (const key of keys) if (!createdKeys.has(key)) this.watches.revocations.add(key, expired)
     }
     // A new session has no copies. `created` is emitted after `committed`, and before the call is answered.
     const onCreated = ({ key }: { readonly key: SessionKey }) => {
-      created.add(key)
+      createdKeys.add(key)
       this.watches.revocations.delete(key)
     }
     shard.on('committed', onCommitted).on('created', onCreated)
-    const expired = this.#awaitExpiry(() => {
+    const expired = this.#waitForExpiry(() => {
       shard.off('committed', onCommitted).off('created', onCreated)
       this.versionStamps.settle(shardNumber, true)
     })
   }
 
   /** Resolves when all copies that exist now have expired. @param onExpired called just before */
-  #awaitExpiry(onExpired: () => void): Promise<void> {
+  #waitForExpiry(onExpired: () => void): Promise<void> {
     const { promise: expired, resolve } = deferred()
-    this.#unknownCopies.add(expired)
+    this.#untrackedExpiries.add(expired)
     const timer = this.#clock.after(GRANT_MS, () => {
       onExpired()
-      this.#unknownCopies.delete(expired)
+      this.#untrackedExpiries.delete(expired)
       resolve()
     })
     // The timer keeps the process alive, because answers wait for it.
@@ -153,7 +156,7 @@ export class Grants {
   /** Resolves when no process can show a state from before the latest commits. Undefined if that is already so. */
   allRevoked(): Promise<unknown> | undefined {
     const revoked = this.watches.revocations.all()
-    return this.#unknownCopies.size === 0 ? revoked : Promise.all([revoked, ...this.#unknownCopies])
+    return this.#untrackedExpiries.size === 0 ? revoked : Promise.all([revoked, ...this.#untrackedExpiries])
   }
 
   /** Invalidates all copies before a handover. Resolves when none is in use. */
@@ -167,7 +170,7 @@ export class Grants {
 
 type ListedSession = { readonly key: SessionKey } | { readonly handle: SessionKey }
 
-/** Returns the key of an answer's session, from the answer if that saves a hash. Undefined for a new session. */
+/** Returns the key of a call's session. It is taken from the answer if possible, which saves a hash. */
 const keyOf = (call: Call, value: unknown): SessionKey | undefined => {
   const { returns } = call.declaration
   return value !== undefined && (returns === 'session' || returns === 'session?') ? (value as Session).handle : call.key

@@ -1,4 +1,4 @@
-/** Makes retries safe: each write sent to a shard's owner gets an id, by which the next owner recognizes a repeat. */
+/** Makes retries safe: each write sent to a shard's owner gets an id, by which the next owner recognizes a retry. */
 import {
   type Call,
   newSessionId,
@@ -12,10 +12,10 @@ import {
 import { shardOf } from '@sojourn/wire'
 
 /** Draws random ids until one hashes to the given shard. */
-export const idOfShard = (shard: number, shards: number, random: Random): string => {
+export const idOfShard = (shard: number, shardCount: number, random: Random): string => {
   for (;;) {
     const id = newSessionId(random)
-    if (shards === 1 || shardOf(sessionKey(id), shards) === shard) return id
+    if (shardCount === 1 || shardOf(sessionKey(id), shardCount) === shard) return id
   }
 }
 
@@ -32,16 +32,14 @@ export class OpenWrites {
     this.#newId = newId
   }
 
-  /**
-   * Adds a write id to a call that must not be applied twice. Pass the result to {@link markAnswered} when it is over.
-   */
+  /** Adds a write id to a call that must not be applied twice. Pass the result to {@link markAnswered} at the end. */
   assignWriteId(call: Call): Call {
     const { name, declaration, options } = call
     if (declaration.repeat !== 'same server' || declaration.about === 'many' || writeIdOf(options)) return call
     const number = ++this.#lastNumber
     // `settled` is the wire name for the lowest number that is still unanswered.
     const [settled = number] = this.#unanswered
-    // An answer with a new session id may be lost, so the caller chooses that id.
+    // The caller chooses any new session id: if the answer is lost, no store could tell it, because none keeps ids.
     const newId = name !== 'create' && declaration.returns === 'new session' ? this.#newId() : undefined
     const writeId: WriteId = { caller: this.#caller, number, settled, newId, draft: name === 'update' ? {} : undefined }
     const needsId = name === 'create' && options?.id === undefined
@@ -64,15 +62,14 @@ export const markAsRetry = (call: Call): Call => {
 }
 
 /**
- * Adapts a call to a region that was split meanwhile: the id that was chosen for a login must stay in the login's
- * shard.
+ * Adapts a login to a split that happened while it waited: its new session id must hash to the session's new shard.
  * @throws CONNECTION_LOST if the login may have been applied with an id that now belongs to another shard
  */
-export const adaptToSplit = (call: Call, shards: number, random: Random): Call => {
+export const adaptToSplit = (call: Call, shardCount: number, random: Random): Call => {
   const writeId = writeIdOf(call.options)
   if (writeId?.newId === undefined || call.key === undefined) return call
-  const shard = shardOf(call.key, shards)
-  if (shardOf(sessionKey(writeId.newId), shards) === shard) return call
-  if (!writeId.isRepeated) return call.with({ [WRITE_ID]: { ...writeId, newId: idOfShard(shard, shards, random) } })
+  const shard = shardOf(call.key, shardCount)
+  if (shardOf(sessionKey(writeId.newId), shardCount) === shard) return call
+  if (!writeId.isRepeated) return call.with({ [WRITE_ID]: { ...writeId, newId: idOfShard(shard, shardCount, random) } })
   throw new SojournError('CONNECTION_LOST', 'the answer was lost while the region was split', { mayHaveApplied: true })
 }

@@ -1,7 +1,7 @@
 /**
  * The protocol for requests between a region's processes that are not session calls, such as those of operators. Each
- * request has its own connection, on the port of session calls. Its first frame is JSON, unlike that of a client. Every
- * further frame asks for the next part of the answer, so nothing is read ahead.
+ * request opens its own connection to the port for session calls. Its first frame is JSON, which tells it from a
+ * session client. The answer comes in parts, and the caller asks for each next part with an empty frame (backpressure).
  */
 import {
   type Clock,
@@ -14,13 +14,13 @@ import {
 } from '@sojourn/core/internal'
 import { type SocketConnection, type SocketHandler, tryParseJson } from '@sojourn/net'
 
-const JSON_START = 0x7b
+const OPENING_BRACE = 0x7b
 const EMPTY_FRAME = new Uint8Array()
 
 /** The first byte of each frame of an answer. A long part is sent as MORE frames and a final PART. */
 const [MORE, PART, FAILED, END] = [0, 1, 2, 3]
 
-const MAX_PIECE_BYTES = 512 * 1024
+const MAX_CHUNK_BYTES = 512 * 1024
 /** A request fails if the other process is silent for this long. */
 const SILENCE_TIMEOUT_MS = 30_000
 
@@ -44,30 +44,30 @@ const encodeFrame = (kind: number, bytes: Uint8Array): Uint8Array => {
 
 const sendPart = (connection: Connection, part: Uint8Array): void => {
   let offset = 0
-  for (; part.length - offset > MAX_PIECE_BYTES; offset += MAX_PIECE_BYTES)
-    connection.send(encodeFrame(MORE, part.subarray(offset, offset + MAX_PIECE_BYTES)))
+  for (; part.length - offset > MAX_CHUNK_BYTES; offset += MAX_CHUNK_BYTES)
+    connection.send(encodeFrame(MORE, part.subarray(offset, offset + MAX_CHUNK_BYTES)))
   connection.send(encodeFrame(PART, part.subarray(offset)))
 }
 
 /**
- * Hands a connection to `client`, unless its first frame belongs to another protocol.
- * @param selectHandler returns the handler for the further frames, or undefined for a client's frame
+ * Lets several protocols share a port. A connection goes to `clientHandler`, unless its first frame selects another.
+ * @param selectHandler returns the handler for the further frames, or undefined for the frame of a session client
  */
 export const dispatchByFirstFrame = (
-  client: SocketHandler,
+  clientHandler: SocketHandler,
   selectHandler: (frame: Uint8Array) => SocketHandler | undefined,
 ) => {
   let handler: SocketHandler | undefined
   return {
     received(frame) {
       if (handler) return handler.received(frame)
-      handler = selectHandler(frame) ?? client
-      if (handler === client) client.received(frame)
-      else client.closed('not a client')
+      handler = selectHandler(frame) ?? clientHandler
+      if (handler === clientHandler) clientHandler.received(frame)
+      else clientHandler.closed('not a client')
     },
-    receiving: (bytes) => (handler ?? client).receiving?.(bytes),
-    drained: () => (handler ?? client).drained(),
-    closed: (...why) => (handler ?? client).closed(...why),
+    receiving: (bytes) => (handler ?? clientHandler).receiving?.(bytes),
+    drained: () => (handler ?? clientHandler).drained(),
+    closed: (...reason) => (handler ?? clientHandler).closed(...reason),
   } satisfies SocketHandler
 }
 
@@ -82,7 +82,7 @@ export const serveRequest = (
   answer: AnswerRequest,
   onError: (error: unknown) => void,
 ) => {
-  if (frame[0] !== JSON_START) return undefined
+  if (frame[0] !== OPENING_BRACE) return undefined
   const { token, request } = (tryParseJson(Buffer.from(frame).toString()) ?? {}) as Partial<RequestFrame>
   if (typeof token !== 'string' || !isMember(token)) {
     socket.close('TOKEN_REFUSED: the process does not belong to the region')
@@ -90,13 +90,13 @@ export const serveRequest = (
   }
   socket.authenticated()
   const parts = answer(request)[Symbol.asyncIterator]()
-  let isBusy = false
+  let isProducingPart = false
   const sendNext = async () => {
-    if (isBusy) return socket.destroy()
-    isBusy = true
+    if (isProducingPart) return socket.destroy()
+    isProducingPart = true
     try {
       const { done, value } = await parts.next()
-      isBusy = false
+      isProducingPart = false
       if (done) socket.send(encodeFrame(END, EMPTY_FRAME))
       else sendPart(socket, value)
     } catch (error) {
@@ -109,7 +109,7 @@ export const serveRequest = (
   return { ...NULL_HANDLER, received: () => void sendNext(), closed: () => void parts.return?.().catch(onError) }
 }
 
-const errorOf = (reason: string): Error =>
+const errorFromReason = (reason: string): Error =>
   parseError(reason) ?? new SojournError('CONNECTION_LOST', `a process of the region left: ${reason}`)
 
 /**
@@ -129,8 +129,8 @@ export const askProcess = async function* (
     wake()
   }
   const opened = () => connection.send(Buffer.from(JSON.stringify(requestFrame)))
-  const connection = dial({ ...NULL_HANDLER, opened, received: receive, closed: receive }, MAX_PIECE_BYTES + 1)
-  const pieces: Uint8Array[] = []
+  const connection = dial({ ...NULL_HANDLER, opened, received: receive, closed: receive }, MAX_CHUNK_BYTES + 1)
+  const chunks: Uint8Array[] = []
   try {
     for (;;) {
       if (inbox.length === 0) {
@@ -140,12 +140,12 @@ export const askProcess = async function* (
         await silence.over
       }
       const frame = inbox.shift() ?? `silent for ${SILENCE_TIMEOUT_MS} ms`
-      if (typeof frame === 'string') throw errorOf(frame)
-      if (frame[0] === FAILED) throw errorOf(Buffer.from(frame.subarray(1)).toString())
+      if (typeof frame === 'string') throw errorFromReason(frame)
+      if (frame[0] === FAILED) throw errorFromReason(Buffer.from(frame.subarray(1)).toString())
       if (frame[0] === END) return
-      pieces.push(frame.subarray(1))
+      chunks.push(frame.subarray(1))
       if (frame[0] === MORE) continue
-      yield Buffer.concat(pieces.splice(0))
+      yield Buffer.concat(chunks.splice(0))
       connection.send(EMPTY_FRAME)
     }
   } finally {

@@ -20,17 +20,17 @@ import type { ServedShards } from './served-shards.js'
 /** The limits are high, because each `sessionsOf` counts as a scan, and every request of an app may make one. */
 const SCAN_LIMITS = { maxScans: 4_096, maxScansInAll: 32_768 }
 
-/** A connection's token: the token of the processes, and optionally the shard that the connection is for. */
+/** Matches a connection's token: the shared token of all processes, then optionally the shard that it is bound to. */
 const TOKEN = /^([^ ]*)(?: (\d{1,3}))?$/
-const tokenFor = (secret: string, shard: number | undefined): string =>
-  shard === undefined ? secret : `${secret} ${shard}`
+const tokenFor = (token: string, shard: number | undefined): string =>
+  shard === undefined ? token : `${token} ${shard}`
 
 /** How long a process that has left the roster may take to answer open calls. */
-const LAST_ANSWERS_MS = 500
-/** The number of pings within a grant's lifetime, so that one late ping does not end the grants. */
-const HEARTBEATS = 4
+const ANSWER_GRACE_MS = 500
+/** Pings per `GRANT_MS`, after which cached copies expire. There are several, so that one late ping does no harm. */
+const PINGS_PER_GRANT = 4
 
-/** The settings of a region, completed for one location. */
+/** The settings of a region, plus the sockets and the secret of one storage location. */
 export interface MemberSettings extends RegionSettings {
   /** Undefined for a region of one process. */
   readonly sockets: ProcessSockets | undefined
@@ -44,13 +44,10 @@ export interface ProcessToken {
   accepts(presented: string): boolean
 }
 
-/**
- * Derives the token with which processes authenticate each other.
- * @param purpose keeps the two kinds of tokens apart
- */
+/** Derives the token with which processes authenticate each other. Calls and relayed links have different tokens. */
 export const processToken = (purpose: 'processes' | 'links', { secret, replica }: MemberSettings): ProcessToken => {
-  const tokenOf = (each: string) => (secret === '' ? '' : hash('sha256', `${purpose} ${each}`, 'base64url'))
-  const accepted = [secret, replica.acceptedSecret ?? secret].map((each) => Buffer.from(tokenOf(each)))
+  const tokenOf = (oneSecret: string) => (secret === '' ? '' : hash('sha256', `${purpose} ${oneSecret}`, 'base64url'))
+  const accepted = [secret, replica.acceptedSecret ?? secret].map((oneSecret) => Buffer.from(tokenOf(oneSecret)))
   return {
     own: tokenOf(secret),
     accepts(presented) {
@@ -82,7 +79,7 @@ export class Processes {
   }
 
   /** Serves this process's shards to the others, and returns its address. @throws INVALID_OPTION */
-  async listen(served: ServedShards, grants: Granting): Promise<string> {
+  async listen(servedShards: ServedShards, grants: Granting): Promise<string> {
     const { sockets, host, processes, clock, random, answer, failed } = this.#options
     if (sockets === undefined) return ''
     this.#versionStamps = grants.versionStamps
@@ -94,8 +91,8 @@ export class Processes {
     }
     const isMember = (token: string) => tokens.check(token) !== undefined
     this.#listener = await listenForClients({
-      replica: served,
-      sessionsFor: ({ name }) => (name === '' ? served : served.shard(Number(name))),
+      replica: servedShards,
+      sessionsFor: ({ name }) => (name === '' ? servedShards : servedShards.shard(Number(name))),
       grants,
       tokens,
       listen: { host, port: processes.port },
@@ -112,10 +109,10 @@ export class Processes {
     return `ws://${address.host.includes(':') ? `[${address.host}]` : address.host}:${address.port}`
   }
 
-  /** Returns the client for another process. @param shard set for calls that do not name a session */
+  /** Returns the client for another process. @param shard binds the connection to a shard, for calls without a key */
   clientFor({ id, address }: Member, shard?: number): Client {
-    const name = shard === undefined ? id : `${id} ${shard}`
-    const existing = this.#clients.get(name)
+    const clientKey = shard === undefined ? id : `${id} ${shard}`
+    const existing = this.#clients.get(clientKey)
     if (existing) return existing
     const { sockets, timeoutMs, processes, clock, random, changed } = this.#options
     const files = this.#versionStamps?.files
@@ -126,12 +123,12 @@ export class Processes {
       // Another process may have taken the shard over, so the router decides where to wait.
       whenUnavailable: 'fail',
       nearCache: { maxEntries: processes.maxGrants, maxBytes: processes.maxGrantBytes, maxStale: GRANT_MS },
-      connection: { heartbeat: GRANT_MS / HEARTBEATS },
+      connection: { heartbeat: GRANT_MS / PINGS_PER_GRANT },
       linkChanged: changed,
       ports: { clock, random, dial: sockets!.dial },
     }
     const client = openProcessClient(options, files && (() => files.open(id)))
-    this.#clients.set(name, client)
+    this.#clients.set(clientKey, client)
     return client
   }
 
@@ -152,13 +149,13 @@ export class Processes {
   /** Closes the clients of processes that are not in `members`. Their open calls fail after a short delay. */
   retainClients(members: readonly Member[]): void {
     const { clock, failed } = this.#options
-    const live = new Set(members.map(({ id }) => id))
-    for (const [name, client] of this.#clients)
-      if (!live.has(name.split(' ')[0]!)) {
-        this.#clients.delete(name)
+    const liveIds = new Set(members.map(({ id }) => id))
+    for (const [clientKey, client] of this.#clients)
+      if (!liveIds.has(clientKey.split(' ')[0]!)) {
+        this.#clients.delete(clientKey)
         const close = () => client.close().catch(failed)
         // A closing process still answers the calls that it has received.
-        if (client.status().inFlight > 0) clock.after(LAST_ANSWERS_MS, close)
+        if (client.status().inFlight > 0) clock.after(ANSWER_GRACE_MS, close)
         else close()
       }
   }

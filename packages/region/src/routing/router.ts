@@ -1,9 +1,10 @@
 /**
- * Sends each call to the *owner* of its shard: the process that runs it.
+ * Sends each call to the *owner* of its shard: the process that runs it. A call to a local shard is performed at once,
+ * and a read may be answered from the cache. Any other call goes through the loop in `#route`:
  *
- * A call to a local shard is performed at once. Any other call loops: it waits for earlier calls (`shard-order.ts`),
- * asks the owner, and after a refusal or a lost answer waits for the roster to change. A write whose answer was lost is
- * retried under the same id (`open-writes.ts`), so it is applied once.
+ * 1. Wait for earlier calls about the same session (`shard-order.ts`), and send the call to the current owner.
+ * 2. If that process is gone or has lost the shard, wait until the *roster* (the list of owners) changes, and retry.
+ *    A write is retried under the same id (`open-writes.ts`), so it is applied only once.
  */
 import type { Client } from '@sojourn/client'
 import {
@@ -33,12 +34,12 @@ import { type CallPosition, isBarrier, ShardOrder } from './shard-order.js'
  */
 export type AskOwner<T> = (owner: Member | undefined, shards: readonly number[]) => Promise<Record<number, T>>
 
-/** Performs a call for a former shard in the region's new location. */
+/** After the region has moved: performs a call in the new location. `shard` is the shard's number in the old one. */
 type Forwarder = (shard: number, call: Call) => unknown
 
-type Owner = OwnShard | Client | Forwarder | undefined
+/** A shard in this process, the client of another process, or the region's new location. Undefined without an owner. */
+type CallTarget = OwnShard | Client | Forwarder | undefined
 
-/** A call that could not be answered synchronously. */
 interface RoutedCall {
   readonly shard: number
   call: Call
@@ -62,13 +63,13 @@ export const isOwnerGone = (error: unknown): error is SojournError =>
   isSojournError(error) && OWNER_GONE_CODES.includes(error.code)
 
 export class Router {
-  /** Unanswered calls that may still need another process. Calls with several steps are tracked as a whole. */
+  /** Counts the unanswered calls, so that `close` can wait for them. A call with several steps counts as a whole. */
   readonly calls = new WorkCounter()
   readonly #settings: RegionSettings
   readonly #shards: Shards
   readonly #processes: Processes
-  readonly #orders: readonly ShardOrder[]
-  readonly #writes: readonly OpenWrites[]
+  readonly #orderByShard: readonly ShardOrder[]
+  readonly #writesByShard: readonly OpenWrites[]
   /** Set when the region has moved. All calls then go there, in their order. */
   #forwarder: Forwarder | undefined
   #isClosed = false
@@ -77,8 +78,8 @@ export class Router {
     this.#settings = settings
     this.#shards = shards
     this.#processes = processes
-    this.#orders = Array.from({ length: shards.count }, () => new ShardOrder())
-    this.#writes = this.#orders.map(
+    this.#orderByShard = Array.from({ length: shards.count }, () => new ShardOrder())
+    this.#writesByShard = this.#orderByShard.map(
       (_, shard) => new OpenWrites(shards.member.id, () => idOfShard(shard, shards.count, settings.random)),
     )
   }
@@ -89,24 +90,25 @@ export class Router {
     // A call that waits for a session's lock (`turn`) must not delay the write of the lock's holder.
     if (call.name === 'count' || call.name === 'turn') return this.performUnordered(shard, call)
     const owner = this.#ownerOf(shard)
-    if (owner === undefined || typeof owner === 'function' || !this.#orders[shard]!.canSendNow(owner, call))
-      return this.#route(orderedCall(shard, call))
+    if (owner === undefined || typeof owner === 'function' || !this.#orderByShard[shard]!.canSendNow(owner, call))
+      return this.#route(toOrderedCall(shard, call))
     if (!(owner instanceof OwnShard)) {
-      const copy = call.name === 'get' ? owner.kept(call.args[0] as string, call.options) : undefined
-      return copy ?? this.#route(orderedCall(shard, call))
+      const cachedSession = call.name === 'get' ? owner.kept(call.args[0] as string, call.options) : undefined
+      return cachedSession ?? this.#route(toOrderedCall(shard, call))
     }
     const result = owner.perform(call)
-    const mayBeRefused = result instanceof Promise && this.#shards.hasExpiringLeases
-    return mayBeRefused ? this.#route(orderedCall(shard, call), result) : result
+    // A lease can expire during an asynchronous call, which must then be retried at the next owner.
+    const mayLoseLease = result instanceof Promise && this.#shards.hasExpiringLeases
+    return mayLoseLease ? this.#route(toOrderedCall(shard, call), result) : result
   }
 
-  /** Reserves a position for a call that needs a preparing step. @param ready resolves to the call to perform */
-  async performLater(shard: number, call: Call, ready: Promise<Call>): Promise<unknown> {
-    const routed = orderedCall(shard, call)
-    const order = this.#orders[shard]!
+  /** Holds a call's place in the order while it is being prepared. @param prepared resolves to the call to perform */
+  async performLater(shard: number, call: Call, prepared: Promise<Call>): Promise<unknown> {
+    const routed = toOrderedCall(shard, call)
+    const order = this.#orderByShard[shard]!
     order.reserve(routed.position!)
     try {
-      routed.call = await ready
+      routed.call = await prepared
     } catch (error) {
       order.leave(routed.position!)
       throw error
@@ -122,7 +124,7 @@ export class Router {
   /** Sends all calls to the new location. Call `Shards.notify` afterwards, to wake the waiting calls. */
   forward(forwarder: Forwarder): void {
     this.#forwarder = forwarder
-    for (const order of this.#orders) order.confirm(forwarder)
+    for (const order of this.#orderByShard) order.confirm(forwarder)
   }
 
   get isForwarding(): boolean {
@@ -130,7 +132,7 @@ export class Router {
   }
 
   get hasWaitingCalls(): boolean {
-    return this.#orders.some(({ hasWaiting }) => hasWaiting)
+    return this.#orderByShard.some(({ hasWaiting }) => hasWaiting)
   }
 
   /**
@@ -140,7 +142,7 @@ export class Router {
   async askOwners<T>(numbers: readonly number[], ask: AskOwner<T>, timeoutMs: number): Promise<ReadonlyMap<number, T>> {
     const deadline = this.#settings.clock.monotonic() + timeoutMs
     const results = new Map<number, T>()
-    const askOne = async (group: readonly number[]) => {
+    const askOwnerOf = async (group: readonly number[]) => {
       try {
         const answer = await ask(this.#shards.own(group[0]!) ? undefined : this.#shards.otherOwner(group[0]!), group)
         for (const shard of group) if (shard in answer) results.set(shard, answer[shard]!)
@@ -152,7 +154,7 @@ export class Router {
       if (this.#forwarder)
         throw new SojournError('SHARD_MOVED', 'the region has moved meanwhile. Try again, at its present location')
       const { changeCount } = this.#shards
-      await Promise.all(this.#byOwner(numbers.filter((shard) => !results.has(shard))).map(askOne))
+      await Promise.all(this.#byOwner(numbers.filter((shard) => !results.has(shard))).map(askOwnerOf))
       const unanswered = numbers.find((shard) => !results.has(shard))
       if (unanswered === undefined) return results
       await this.#waitForNextOwner(unanswered, changeCount, deadline, timeoutMs)
@@ -175,9 +177,9 @@ export class Router {
     this.#isClosed = true
   }
 
-  #ownerOf(shard: number): Owner {
+  #ownerOf(shard: number): CallTarget {
     if (this.#forwarder) {
-      this.#orders[shard]!.confirm(this.#forwarder)
+      this.#orderByShard[shard]!.confirm(this.#forwarder)
       return this.#forwarder
     }
     const own = this.#shards.own(shard)
@@ -186,7 +188,7 @@ export class Router {
       return other && this.#processes.clientFor(other)
     }
     if (!own.isOpen) return undefined
-    this.#orders[shard]!.confirm(own)
+    this.#orderByShard[shard]!.confirm(own)
     return own
   }
 
@@ -199,7 +201,7 @@ export class Router {
     const { shard, position } = routed
     const { timeoutMs } = this.#settings
     const deadline = this.#settings.clock.monotonic() + timeoutMs
-    const order = this.#orders[shard]!
+    const order = this.#orderByShard[shard]!
     this.calls.enter()
     try {
       for (let attempt = firstAttempt; ; attempt = undefined) {
@@ -207,10 +209,11 @@ export class Router {
         const { changeCount } = this.#shards
         const owner = this.#ownerOf(shard)
         if (position && !order.admit(position, owner) && attempt === undefined) {
-          await this.#awaitPosition(shard, position, deadline)
+          await this.#waitForEarlierCalls(shard, position, deadline)
           continue
         }
-        // Later calls wait behind a barrier until its owner is confirmed. A cheap read confirms the owner sooner.
+        // A call that ends many sessions (a barrier) blocks all later calls until the owner is confirmed by an answer.
+        // Such a call is slow, so a cheap read goes first as a probe.
         const isProbe = !attempt && position !== undefined && isBarrier(position.call) && !order.hasConfirmedOwner
         try {
           if (attempt || owner) {
@@ -221,7 +224,7 @@ export class Router {
             return result
           }
         } catch (error) {
-          this.#prepareRepeat(routed, owner, error)
+          this.#prepareRetry(routed, owner, error)
         }
         order.expectRetries()
         await this.#waitForNextOwner(shard, changeCount, deadline, timeoutMs)
@@ -230,15 +233,15 @@ export class Router {
       throw routed.mayHaveApplied ? markUncertain(error) : error
     } finally {
       if (position) order.leave(position)
-      this.#writes[shard]!.markAnswered(routed.call)
+      this.#writesByShard[shard]!.markAnswered(routed.call)
       this.calls.leave()
     }
   }
 
-  /** Waits for an earlier call. Calls about the same session have their own timeouts. @throws UNAVAILABLE */
-  async #awaitPosition(shard: number, position: CallPosition, deadline: number): Promise<void> {
+  /** Past the deadline, a call waits only behind calls to a confirmed owner, which have their own timeouts. */
+  async #waitForEarlierCalls(shard: number, position: CallPosition, deadline: number): Promise<void> {
     const { timeoutMs } = this.#settings
-    const order = this.#orders[shard]!
+    const order = this.#orderByShard[shard]!
     const remainingMs = deadline - this.#settings.clock.monotonic()
     if (remainingMs <= 0 && (!order.hasConfirmedOwner || order.hasBarrier))
       throw this.#unavailableError(shard, timeoutMs)
@@ -247,39 +250,40 @@ export class Router {
     await over
   }
 
-  #send(routed: RoutedCall, owner: NonNullable<Owner>): unknown {
+  #send(routed: RoutedCall, owner: NonNullable<CallTarget>): unknown {
     const { shard } = routed
     if (typeof owner === 'function') return prefetchIfList(routed.call, owner(shard, routed.call))
     if (owner instanceof OwnShard) return prefetchIfList(routed.call, owner.perform(routed.call))
-    routed.call = this.#writes[shard]!.assignWriteId(routed.call)
+    routed.call = this.#writesByShard[shard]!.assignWriteId(routed.call)
     const { call } = routed
     if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.atOnce(owner))
-    // Calls on one connection take effect in order, so a barrier names its shard and shares the connection. Other calls
-    // about many sessions name no shard, so each shard has its own connection for them.
+    // Calls on one connection take effect in order, so a barrier uses the owner's usual connection and names its shard.
+    // Other calls about many sessions cannot name a shard, so they use a connection that is bound to it.
     if (isBarrier(call) && owner.isRouting) return call.with({ [SHARD]: shard }).on(owner)
     return prefetchIfList(call, call.on(this.#processes.clientFor(this.#shards.otherOwner(shard)!, shard)))
   }
 
   /** Records that an owner has answered, so that later calls need not wait for each other. */
-  #confirmOwner({ shard, position }: RoutedCall, owner: Owner): void {
-    if (position && owner === this.#ownerOf(shard)) this.#orders[shard]!.confirm(owner)
+  #confirmOwner({ shard, position }: RoutedCall, owner: CallTarget): void {
+    if (position && owner === this.#ownerOf(shard)) this.#orderByShard[shard]!.confirm(owner)
   }
 
   /** Prepares a retry after an error. @throws the error, unless the call had no effect or is safe to repeat */
-  #prepareRepeat(routed: RoutedCall, owner: Owner, error: unknown): void {
+  #prepareRetry(routed: RoutedCall, owner: CallTarget, error: unknown): void {
     if (!isSojournError(error) || typeof owner === 'function') throw error
-    const isUnmet = error.code === 'QUORUM_UNMET'
-    if (isUnmet) this.#confirmOwner(routed, owner)
+    const isQuorumUnmet = error.code === 'QUORUM_UNMET'
+    if (isQuorumUnmet) this.#confirmOwner(routed, owner)
     if (!error.mayHaveApplied) {
       if (isOwnerGone(error)) return
       throw error
     }
     const { declaration, options } = routed.call
     const isIdempotent = declaration.repeat === 'freely' || declaration.repeat === 'anywhere'
-    const mayRepeat = isIdempotent
-      ? !isUnmet || owner !== this.#ownerOf(routed.shard)
+    // An unmet quorum is worth a retry only at another owner. Other writes need an id, and an owner that checks ids.
+    const mayRetry = isIdempotent
+      ? !isQuorumUnmet || owner !== this.#ownerOf(routed.shard)
       : isOwnerGone(error) && writeIdOf(options) !== undefined && (owner instanceof OwnShard || owner?.isRouting)
-    if (!mayRepeat) throw error
+    if (!mayRetry) throw error
     routed.mayHaveApplied = true
     routed.call = markAsRetry(routed.call)
   }
@@ -306,7 +310,7 @@ export class Router {
   }
 }
 
-const orderedCall = (shard: number, call: Call): RoutedCall => ({
+const toOrderedCall = (shard: number, call: Call): RoutedCall => ({
   shard,
   call,
   position: { call },

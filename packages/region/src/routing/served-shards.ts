@@ -1,4 +1,4 @@
-/** The session API that this process serves to the other processes of its region. It covers only its own shards. */
+/** The session API that this process offers to the other processes of its region. It covers only its own shards. */
 import {
   type Call,
   type Lifetimes,
@@ -34,11 +34,11 @@ export class ServedShards extends SessionCalls implements Served {
     this.#shards = shards
   }
 
-  /** @param shard the shard that the connection is for, if any */
+  /** @param shard given if the connection is bound to a shard. Otherwise the call's options or its key decide */
   #perform(call: Call, shard = shardOptionOf(call.options) ?? this.#shardOf(call)): unknown {
-    const own = this.#shards()?.own(shard)
-    if (own === undefined) throw shardMovedError(shard)
-    return own.perform(call)
+    const ownShard = this.#shards()?.own(shard)
+    if (ownShard === undefined) throw shardMovedError(shard)
+    return ownShard.perform(call)
   }
 
   #shardOf(call: Call): number {
@@ -63,10 +63,11 @@ export class ServedShards extends SessionCalls implements Served {
     return this.#settings.clock.now()
   }
 
+  /** True if this process runs the session's shard, and that shard has caught up with the other regions. */
   runs(key: SessionKey): boolean {
     const shards = this.#shards()
-    const own = shards?.own(shardOf(key, shards.count))
-    return own?.isOpen === true && own.replica.states.catchUp.isComplete
+    const ownShard = shards?.own(shardOf(key, shards.count))
+    return ownShard?.isOpen === true && ownShard.replica.states.catchUp.isComplete
   }
 
   get states(): Shards | undefined {

@@ -1,9 +1,9 @@
 /**
- * Keeps the calls to a shard in order while the shard changes its owner.
+ * Keeps a process's calls to one shard in order while the shard changes its owner, for `router.ts`.
  *
- * A *confirmed* owner, one that has answered, takes calls in order until it refuses all further ones, so calls to it
- * are pipelined. Any other owner may refuse one call and take the next, so it gets one call at a time for each session.
- * A call that ends many sessions is a *barrier*: it counts as a call about every session.
+ * An owner is *confirmed* once it has answered. It takes calls in order until it refuses all further ones, so calls to
+ * it are pipelined. An unconfirmed owner may refuse one call and take the next, so it gets one call at a time for each
+ * session. A call that ends many sessions is a *barrier*: it is ordered against the calls about every session.
  */
 import type { Call, SessionKey } from '@sojourn/core/internal'
 
@@ -12,7 +12,7 @@ export type Owner = object | undefined
 
 export interface CallPosition {
   readonly call: Call
-  /** Set while the call waits. Later calls have higher ranks. */
+  /** The call's place in line, set while it waits. Later calls have higher ranks. */
   rank?: number | undefined
   /** Called when the call may be able to proceed. */
   wake?: () => void
@@ -21,16 +21,16 @@ export interface CallPosition {
 export const isBarrier = ({ declaration }: Call): boolean => declaration.about === 'many' && declaration.changes
 
 export class ShardOrder {
-  /** The confirmed owner: it has answered, and has refused nothing since. */
+  /** The owner that has answered, and has refused nothing since. */
   #confirmedOwner: Owner
-  /** The open calls sent to that owner, in order. They are not indexed by key, which saves a hash for each. */
+  /** The unanswered calls to the confirmed owner, in order. They are not indexed by key, which saves hashing. */
   readonly #sent = new Set<CallPosition>()
-  /** The calls among them that end a subject's sessions. */
+  /** The sent calls that end the sessions of a subject (a user). */
   readonly #sentSubjectEnds = new Set<CallPosition>()
-  /** All other open calls, in order. */
+  /** All other unanswered calls, in order: those not sent yet, and those sent to an unconfirmed owner. */
   readonly #waiting = new Set<CallPosition>()
   /** The waiting calls by session, and the barriers among them. Only the first of a queue may be sent. */
-  readonly #queues = new Map<SessionKey, CallPosition[]>()
+  readonly #queuesByKey = new Map<SessionKey, CallPosition[]>()
   readonly #barriers: CallPosition[] = []
   #lastRank = 0
 
@@ -57,17 +57,17 @@ export class ShardOrder {
   expectRetries(): void {
     this.#confirmedOwner = undefined
     if (this.#sent.size === 0) return
-    const all = [...this.#sent, ...this.#waiting]
-    for (const each of [this.#sent, this.#sentSubjectEnds, this.#waiting, this.#queues]) each.clear()
+    const positions = [...this.#sent, ...this.#waiting]
+    for (const collection of [this.#sent, this.#sentSubjectEnds, this.#waiting, this.#queuesByKey]) collection.clear()
     this.#barriers.length = 0
-    for (const position of all) this.reserve(position)
+    for (const position of positions) this.reserve(position)
   }
 
   /** True if a new call to this owner cannot overtake an earlier one. */
   canSendNow(owner: Owner, call: Call): boolean {
     if (owner !== this.#confirmedOwner) this.expectRetries()
     if (this.#waiting.size === 0) return true
-    return !this.hasBarrier && !isBarrier(call) && !this.#queues.has(call.key!)
+    return !this.hasBarrier && !isBarrier(call) && !this.#queuesByKey.has(call.key!)
   }
 
   /** Queues a call, so that later calls wait for it. */
@@ -76,14 +76,15 @@ export class ShardOrder {
     this.#waiting.add(position)
     const { call } = position
     if (isBarrier(call)) this.#barriers.push(position)
-    else if (this.#queues.has(call.key!)) this.#queueOf(position)!.push(position)
-    else if (call.key !== undefined) this.#queues.set(call.key, [position])
+    else if (this.#queuesByKey.has(call.key!)) this.#queueOf(position)!.push(position)
+    else if (call.key !== undefined) this.#queuesByKey.set(call.key, [position])
   }
 
   /** True if the call may be sent now. Otherwise, ask again after `wake`. Either way, call {@link leave} at the end. */
   admit(position: CallPosition, owner: Owner): boolean {
     if (owner !== this.#confirmedOwner) this.expectRetries()
     const { hasConfirmedOwner } = this
+    // A new call skips the queues only if the owner is confirmed and no earlier call can hold it up.
     if (
       position.rank === undefined &&
       !(hasConfirmedOwner && this.#waiting.size === 0 && !this.#waitsForSubjectEnd(position))
@@ -100,16 +101,16 @@ export class ShardOrder {
 
   leave(position: CallPosition): void {
     if (!this.#sent.delete(position)) this.#dequeue(position)
-    if (this.#sentSubjectEnds.delete(position)) this.#wakeDue()
+    if (this.#sentSubjectEnds.delete(position)) this.#wakeUnblocked()
   }
 
-  /** True for a login behind an unanswered end of its subject. A retry of that end would undo the login. */
+  /** True for a login while an earlier logout of its subject is unanswered. If retried, that would undo the login. */
   #waitsForSubjectEnd({ call }: CallPosition): boolean {
     if (this.#sentSubjectEnds.size === 0 || call.subject === undefined || isBarrier(call)) return false
     return [...this.#sentSubjectEnds].some((end) => (end.call.subject ?? call.subject) === call.subject)
   }
 
-  #wakeDue(): void {
+  #wakeUnblocked(): void {
     for (const next of this.#waiting) if (this.#isNextInLine(next)) next.wake?.()
   }
 
@@ -129,7 +130,7 @@ export class ShardOrder {
 
   /** Returns undefined for a call that creates a session. */
   #queueOf({ call }: CallPosition): CallPosition[] | undefined {
-    return isBarrier(call) ? this.#barriers : this.#queues.get(call.key!)
+    return isBarrier(call) ? this.#barriers : this.#queuesByKey.get(call.key!)
   }
 
   #dequeue(position: CallPosition): void {
@@ -138,10 +139,10 @@ export class ShardOrder {
     const queue = this.#queueOf(position)
     queue?.splice(queue.indexOf(position), 1)
     if (queue === this.#barriers) {
-      this.#wakeDue()
+      this.#wakeUnblocked()
       return
     }
-    if (queue?.length === 0) this.#queues.delete(position.call.key!)
+    if (queue?.length === 0) this.#queuesByKey.delete(position.call.key!)
     queue?.[0]?.wake?.()
     if (this.hasBarrier && this.#firstWaiting === this.#barriers[0]) this.#firstWaiting!.wake?.()
   }

@@ -1,29 +1,29 @@
-/** Enforces `session.maxPerSubject` across all shards, because each replica counts only its own sessions. */
+/** Enforces `session.maxPerSubject`, the number of sessions per user, across shards: a replica counts only its own. */
 import { Call, isSojournError, type SessionKey, SojournError, type SubjectSession, Task } from '@sojourn/core/internal'
 import type { Replica, SessionEvent } from '@sojourn/replica'
 import type { RegionSettings } from '../options.js'
 
 /** The pause after a failed check. */
 const RETRY_MS = 1_000
-/** How many subjects are checked at once. Each check asks every shard. */
-const MAX_CHECKS = 16
+/** Limited, because each check asks every shard. */
+const MAX_CONCURRENT_CHECKS = 16
 
 export class SubjectLimit {
   /** True to refuse further logins, and false to end the oldest ones. */
   readonly isRefusing: boolean
   readonly #maxSessions: number
   readonly #perform: (call: Call) => unknown
-  readonly #report: (error: unknown) => void
+  readonly #reportError: (error: unknown) => void
   readonly #task: Task
   /** The subjects that may have too many sessions. The set is bounded by the number of sessions. */
   readonly #subjectsToCheck = new Set<string>()
   #runningChecks = 0
 
-  constructor(settings: RegionSettings, perform: (call: Call) => unknown, failed: (error: unknown) => void) {
+  constructor(settings: RegionSettings, perform: (call: Call) => unknown, onError: (error: unknown) => void) {
     this.isRefusing = settings.atLimit === 'refuse'
     this.#maxSessions = settings.maxPerSubject!
     this.#perform = perform
-    this.#report = failed
+    this.#reportError = onError
     this.#task = new Task(settings.clock)
   }
 
@@ -39,7 +39,7 @@ export class SubjectLimit {
 
   /** @throws SUBJECT_LIMIT if the login would exceed the limit */
   async check({ subject, key }: Call): Promise<void> {
-    const others = (await this.#handlesOf(subject!)).filter((each) => each !== key)
+    const others = (await this.#handlesOf(subject!)).filter((handle) => handle !== key)
     if (others.length >= this.#maxSessions)
       throw new SojournError(
         'SUBJECT_LIMIT',
@@ -54,7 +54,7 @@ export class SubjectLimit {
   }
 
   readonly #onError = (error: unknown): void => {
-    if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) this.#report(error)
+    if (!this.#task.isClosed && !isSojournError(error, 'REPLICA_CLOSED')) this.#reportError(error)
   }
 
   #enqueue(subject: string | undefined): void {
@@ -64,7 +64,7 @@ export class SubjectLimit {
 
   #startChecks(): void {
     for (const subject of this.#subjectsToCheck) {
-      if (this.#runningChecks === MAX_CHECKS || this.#task.timer || this.#task.isClosed) return
+      if (this.#runningChecks === MAX_CONCURRENT_CHECKS || this.#task.timer || this.#task.isClosed) return
       this.#subjectsToCheck.delete(subject)
       void this.#endExcessSessions(subject)
     }
@@ -73,8 +73,8 @@ export class SubjectLimit {
   async #endExcessSessions(subject: string): Promise<void> {
     this.#runningChecks++
     try {
-      const listed = await this.#handlesOf(subject)
-      const excess = this.isRefusing ? listed.slice(this.#maxSessions) : listed.slice(0, -this.#maxSessions)
+      const oldestFirst = await this.#handlesOf(subject)
+      const excess = this.isRefusing ? oldestFirst.slice(this.#maxSessions) : oldestFirst.slice(0, -this.#maxSessions)
       for (const handle of excess)
         await this.#perform(new Call('endHandle', [handle, { reason: 'displaced', write: 'local' }]))
     } catch (error) {

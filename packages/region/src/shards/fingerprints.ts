@@ -1,6 +1,8 @@
 /**
- * A *fingerprint* is a short hash of a setting that all processes of a region must share. Each process publishes its
- * fingerprints in the roster, as a query string behind its address, so that the others can detect differences.
+ * A *fingerprint* is a short hash of a setting that all processes of a region must share. Each process appends its
+ * fingerprints to its address in the *roster*, the shared list of processes, so that the others can detect differences:
+ *
+ *     <address>/?role=app&secret=1a2b/?<latest data format>/?<desired shards>[x]
  */
 import { hash } from 'node:crypto'
 import { defaultsOf, type Member } from '@sojourn/core/internal'
@@ -62,8 +64,7 @@ const LEAVING_FLAG = 'x'
 
 /**
  * Appends the fingerprints to a member's address, which every engine stores. Earlier versions ignore the query.
- * @param format the latest format that the process allows. Like `layout`, it is no fingerprint, because processes may
- * differ in it
+ * @param format the latest data format that the process allows. Processes may differ in it, and in `layout`
  */
 export const withFingerprints = (
   { id, address }: Member,
@@ -93,13 +94,13 @@ export const withoutFingerprints = ({ id, address }: Member): Member => ({ id, a
 
 /** A cache: every roster has the same few queries, and parsing them was most of the cost of reading it. */
 const parsedQueries = new Map<string, Fingerprints>()
-const MAX_PARSED = 256
+const MAX_PARSED_QUERIES = 256
 
 /** Returns undefined for a process of an earlier version. */
 export const fingerprintsIn = ({ address }: Member): Fingerprints | undefined => {
   const [, query] = address.split(SEPARATOR)
   if (query === undefined) return undefined
-  if (parsedQueries.size > MAX_PARSED) parsedQueries.clear()
+  if (parsedQueries.size > MAX_PARSED_QUERIES) parsedQueries.clear()
   if (!parsedQueries.has(query)) parsedQueries.set(query, Object.fromEntries(new URLSearchParams(query)))
   return parsedQueries.get(query)
 }

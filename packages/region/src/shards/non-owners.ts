@@ -26,8 +26,7 @@ export interface Roles {
   readonly isNonOwner: boolean
 }
 
-/** Processes with the same settings. */
-interface Group {
+interface SettingsGroup {
   readonly fingerprints: Fingerprints
   readonly ids: string[]
 }
@@ -35,12 +34,12 @@ interface Group {
 const isCommand = (member: Member | undefined): boolean =>
   member !== undefined && fingerprintsIn(member)?.role === 'command'
 
-const groupsOf = (members: readonly Member[]): Group[] => {
-  const groups: Group[] = []
+const groupsOf = (members: readonly Member[]): SettingsGroup[] => {
+  const groups: SettingsGroup[] = []
   for (const member of members) {
     const fingerprints = fingerprintsIn(member)
     if (fingerprints?.role !== 'app') continue
-    const group = groups.find((each) => differingOptions(each.fingerprints, fingerprints).length === 0)
+    const group = groups.find((candidate) => differingOptions(candidate.fingerprints, fingerprints).length === 0)
     if (group) group.ids.push(member.id)
     else groups.push({ fingerprints, ids: [member.id] })
   }
@@ -48,12 +47,12 @@ const groupsOf = (members: readonly Member[]): Group[] => {
 }
 
 /**
- * Returns the group whose settings apply: the one that runs the most shards, or else has set the most options. A larger
- * group takes over, so that the last old process of a rolling restart does not get all shards.
+ * Returns the group whose settings apply: the one that runs the most shards or, in a tie, sets the most options. A
+ * compatible group with more processes wins, so that the last old process of a rolling restart does not get all shards.
  */
-const leadingGroupIn = ({ members, owners }: Roster, needsSecret: boolean): Group | undefined => {
-  const shardCountOf = ({ ids }: Group) => owners.filter((owner) => owner && ids.includes(owner.id)).length
-  const optionCountOf = ({ fingerprints }: Group) => differingOptions(fingerprints, {}).length
+const leadingGroupIn = ({ members, owners }: Roster, needsSecret: boolean): SettingsGroup | undefined => {
+  const shardCountOf = ({ ids }: SettingsGroup) => owners.filter((owner) => owner && ids.includes(owner.id)).length
+  const optionCountOf = ({ fingerprints }: SettingsGroup) => differingOptions(fingerprints, {}).length
   const [first, ...others] = groupsOf(members).sort(
     (a, b) => shardCountOf(b) - shardCountOf(a) || optionCountOf(b) - optionCountOf(a),
   )
@@ -63,7 +62,7 @@ const leadingGroupIn = ({ members, owners }: Roster, needsSecret: boolean): Grou
     .reduce((largest, group) => (group.ids.length > largest.ids.length ? group : largest), first)
 }
 
-const CONFLICTS = {
+const CONFLICT_MESSAGES = {
   secret:
     'differs from that of the running processes of the region. To rotate it, first give them the new one as acceptedSecret',
   subjectKey:
@@ -71,17 +70,14 @@ const CONFLICTS = {
   encryption: 'is set in some processes of the region and not in others. Give all the same keys',
 } as const
 
-/**
- * Differing settings are reported after this delay, so that the app has its listeners and brief differences have
- * passed.
- */
+/** Differing settings are reported this late, so that the app has its listeners and brief differences have passed. */
 const REPORT_AFTER_MS = 2_000
 
-/** How long a command gives an app to restart. */
+/** How long a command, such as `sojourn status`, gives an app to restart before it takes the shards. */
 const RESTART_MS = 5_000
 
 export class NonOwners implements FormatHost {
-  /** The fingerprints of this process's settings. */
+  /** Short hashes of this process's settings, which it publishes in the roster. */
   readonly fingerprints: Fingerprints
   /** The members of the last roster, with their fingerprints. */
   members: readonly Member[] = []
@@ -90,7 +86,7 @@ export class NonOwners implements FormatHost {
   readonly #needsSecret: boolean
   readonly #clock: Clock
   readonly #onError: (error: unknown) => void
-  /** The region's settings, if they differ from those of this process. */
+  /** The fingerprints of the region's settings, if they differ from those of this process. */
   #regionSettings: Fingerprints | undefined
   /** The monotonic time at which to report the difference. Infinite once it was reported. */
   #reportAt: number | undefined
@@ -115,9 +111,9 @@ export class NonOwners implements FormatHost {
     const mayRunShards = (member: Member) =>
       isCommand(member) ? !hasApp : fingerprintsIn(member) === undefined || leading?.ids.includes(member.id) === true
     const isApp = this.fingerprints.role === 'app'
-    const differs =
+    const hasOtherSettings =
       isApp && leading !== undefined && differingOptions(this.fingerprints, leading.fingerprints).length > 0
-    this.#recordDifference(differs ? leading.fingerprints : undefined)
+    this.#recordDifference(hasOtherSettings ? leading.fingerprints : undefined)
     const filterRoster = (isMember: (member: Member) => boolean, isOwner = isMember): Roster => ({
       members: storedRoster.members.filter(isMember).map(withoutFingerprints),
       owners: storedRoster.owners.map((owner) => (owner && isOwner(owner) ? withoutFingerprints(owner) : undefined)),
@@ -131,10 +127,11 @@ export class NonOwners implements FormatHost {
       eligible: filterRoster(
         (member) => mayRunShards(member) && !(this.#hasNewestFormat && formatOf(member) === undefined),
       ),
-      isNonOwner: isApp ? differs : hasApp,
+      isNonOwner: isApp ? hasOtherSettings : hasApp,
     }
   }
 
+  /** True if an app is running, or if this command still expects one to restart. */
   #hasApp({ members }: Roster): boolean {
     if (members.every(isCommand)) return this.#awaitsRestart && this.#clock.monotonic() < this.#appSeenAt + RESTART_MS
     this.#appSeenAt = this.#clock.monotonic()
@@ -155,18 +152,18 @@ export class NonOwners implements FormatHost {
     this.#hasNewestFormat = true
   }
 
-  #recordDifference(others: Fingerprints | undefined): void {
-    this.#regionSettings = others
-    this.#reportAt = others && (this.#reportAt ?? this.#clock.monotonic() + REPORT_AFTER_MS)
-    if (others === undefined || this.#clock.monotonic() < this.#reportAt!) return
+  #recordDifference(regionSettings: Fingerprints | undefined): void {
+    this.#regionSettings = regionSettings
+    this.#reportAt = regionSettings && (this.#reportAt ?? this.#clock.monotonic() + REPORT_AFTER_MS)
+    if (regionSettings === undefined || this.#clock.monotonic() < this.#reportAt!) return
     this.#reportAt = Number.POSITIVE_INFINITY
-    const text = `other processes of the region have other values for ${differingOptions(this.fingerprints, others).join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`
+    const text = `other processes of the region have other values for ${differingOptions(this.fingerprints, regionSettings).join(', ')}. Their values apply, and this process runs no shard. Set the same in all processes`
     this.#onError(new SojournError('OPTIONS_DIFFER', text))
   }
 
   /** The reason why this process cannot join even as a non-owner, according to the last roster. */
   get refusal(): SojournError | undefined {
     const option = this.#regionSettings && conflictOf(this.fingerprints, this.#regionSettings, this.#needsSecret)
-    return option && new SojournError('INVALID_OPTION', `${option}: ${CONFLICTS[option]}`, { option })
+    return option && new SojournError('INVALID_OPTION', `${option}: ${CONFLICT_MESSAGES[option]}`, { option })
   }
 }

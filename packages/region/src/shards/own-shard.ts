@@ -1,4 +1,4 @@
-/** Performs calls on a shard that this process runs, and drains them before a handover. `Shards` keeps its state. */
+/** Performs calls on a shard that this process runs, and finishes them before a handover. `Shards` keeps its state. */
 import { type Call, type SessionKey, SojournError, WorkCounter } from '@sojourn/core/internal'
 import type { HeldState, Replica } from '@sojourn/replica'
 import type { Grants } from '../routing/grants.js'
@@ -10,10 +10,10 @@ export const shardMovedError = (shard: number): SojournError =>
 /** The part of `Shards` that a shard uses. */
 export interface ShardStates {
   /** Returns the name of the shard's state, or undefined once this replica has closed. */
-  stateOf(own: OwnShard): string | undefined
+  stateOf(shard: OwnShard): string | undefined
   /** True while no other process can have taken the shard over. */
   isOwner(shard: number): boolean
-  dispatch(own: OwnShard, name: 'pause' | 'resume'): void
+  dispatch(shard: OwnShard, name: 'pause' | 'resume'): void
 }
 
 export class OwnShard {
@@ -46,7 +46,7 @@ export class OwnShard {
     return this.#states.stateOf(this) === 'open' && this.#states.isOwner(this.number)
   }
 
-  /** Returns a session's latest state. Undefined while the shard leaves, so that no further copy is granted. */
+  /** Returns a session's latest state. Undefined unless the shard is open, so that no further copy is cached. */
   latest(key: SessionKey): HeldState | undefined {
     return this.isOpen ? this.replica.states.latest(key) : undefined
   }
@@ -69,7 +69,7 @@ export class OwnShard {
     }
   }
 
-  /** Refuses calls until {@link resume}, and drains the open ones. */
+  /** Refuses calls until {@link resume}, and waits for the open ones. */
   pause(): Promise<void> {
     this.#states.dispatch(this, 'pause')
     return this.drain()
@@ -84,7 +84,7 @@ export class OwnShard {
     this.#grants.revokeForHandover(this.number)
     this.replica.turns.wake()
     await this.#calls.idle()
-    // Those calls may have granted new copies, which the next owner would not know.
+    // Those calls may have handed out new copies, which the next owner would not know about.
     await this.#grants.revokeForHandover(this.number)
   }
 }

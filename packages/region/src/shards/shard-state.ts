@@ -7,12 +7,13 @@
  *         │                                                   ▼▼                       │
  *         └──────────────────────closed────────────────── leaving ◀────────────────────┘
  *
- * From `opening` to `leaving`, this process has the shard's lease, or is asking for it. Times are monotonic.
+ * From `opening` to `leaving`, this process has the shard's lease, or is asking for it. The event `listed` comes from
+ * each read of the *roster*, the storage's list of processes and shard owners. Times are monotonic.
  */
 import type { OpenedStorage } from '@sojourn/core/internal'
 import type { MoveHost } from '@sojourn/replica'
 
-/** A shard in a move's new location that this process has filled, and whose lease it holds. */
+/** A shard in a move's new location. This process has filled it, holds its lease, and has built its index. */
 export interface ReservedShard {
   readonly storage: OpenedStorage
   readonly index: MoveHost['index']
@@ -29,7 +30,7 @@ export const countFailure = (failure: Failure | undefined, error: unknown): Fail
   count: (failure?.count ?? 0) + 1,
 })
 
-interface Unopened {
+interface UnopenedState {
   /** The time at which the roster first showed the shard without an owner, or its last opening failed. */
   readonly since: number
   readonly failure: Failure | undefined
@@ -39,14 +40,14 @@ interface Unopened {
 export type ShardState<Own> =
   /** Another process runs it, this process must not, or the roster was not read since this process closed it. */
   | { readonly name: 'elsewhere' }
-  | ({ readonly name: 'free' } & Unopened)
-  | ({ readonly name: 'opening'; readonly isLost: boolean } & Unopened)
+  | ({ readonly name: 'free' } & UnopenedState)
+  | ({ readonly name: 'opening'; readonly isLost: boolean } & UnopenedState)
   /** `paused`: it takes no calls during a move's switch. A roster from before `openedAt` does not list its lease. */
   | { readonly name: 'open' | 'paused'; readonly own: Own; readonly openedAt: number }
   /** It answers its open calls, and never takes another one. */
   | { readonly name: 'leaving'; readonly own: Own; readonly isLost: boolean }
 
-/** The event for a shard in a roster, which was requested at `requestedAt`. */
+/** A roster, which was requested at `requestedAt`, has named the shard's owner. */
 interface ListedEvent {
   readonly name: 'listed'
   /** `none` means that the shard has no owner, and this process may take it. */
@@ -67,6 +68,7 @@ export const ELSEWHERE = { name: 'elsewhere' } as const
 
 /** Returns the state after an event. An event that does not apply to the state changes nothing. */
 export const nextState = <Own>(state: ShardState<Own>, event: ShardEvent<Own>, now: number): ShardState<Own> => {
+  // Set if a roster does not list this process as the shard's owner.
   const unlisted = event.name === 'listed' && event.owner !== 'self' ? event : undefined
   switch (state.name) {
     case 'elsewhere':
@@ -82,7 +84,7 @@ export const nextState = <Own>(state: ShardState<Own>, event: ShardEvent<Own>, n
         return { name: 'free', since: now, failure: countFailure(state.failure, event.error) }
       if (event.name === 'opened' && state.isLost) return { name: 'leaving', own: event.own, isLost: true }
       if (event.name === 'opened') return { name: 'open', own: event.own, openedAt: now }
-      // The roster may predate the lease. But once leases have expired, only one in the roster is certain.
+      // The roster may be older than the new lease, so it proves a loss only if this process's leases had expired.
       return unlisted?.hadLeasesExpired ? { ...state, isLost: true } : state
     case 'open':
     case 'paused': {

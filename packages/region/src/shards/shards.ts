@@ -64,7 +64,7 @@ export interface ShardsOptions {
 }
 
 export class Shards implements ShardStates {
-  /** This process. */
+  /** This process, as the roster lists it. */
   readonly member: Member
   readonly storage: SharedStorage
   readonly count: number
@@ -76,21 +76,21 @@ export class Shards implements ShardStates {
   readonly #states: ShardState<OwnShard>[]
   /** The id of the process that was last seen to run each shard. */
   readonly #previousOwners = new Map<number, string>()
-  readonly #handovers = new HandoverBackoff()
+  readonly #handoverBackoff = new HandoverBackoff()
   /** Schedules the rounds. It is closed after the last shard. */
   readonly #task: Task
-  /** While `joined`, the loop does not run yet, because the region may still be in another location. */
+  /** While `joined`, the loop does not run yet, because the region may still be in another storage location. */
   #phase: 'joined' | 'running' | 'closing' = 'joined'
-  /** The roles in the last roster. A shard that this process is still opening has no owner there. */
+  /** The last roster, and which processes may run shards. A shard that is still opening here has no owner in it. */
   #roles: Roles = { roster: { members: [], owners: [] }, eligible: { members: [], owners: [] }, isNonOwner: false }
   /** The monotonic times of the last round, and of the expiry of this process's leases. */
   #lastRoundAt = Number.NEGATIVE_INFINITY
   #leasesValidUntil = 0
   /** The failed attempts to read the roster since the last success. */
   #rosterFailure: Failure | undefined
-  #isStepRequested = false
-  /** Shards that a move has filled. They are opened when a roster has confirmed their leases. */
-  readonly #reserved = new Map<number, ReservedShard>()
+  #isRoundRequested = false
+  /** Shards that a move has copied into this location. They are opened when a roster has confirmed their leases. */
+  readonly #reservedShards = new Map<number, ReservedShard>()
   /** Set while a caller waits for the next change. */
   #pendingChange: Deferred | undefined
 
@@ -118,11 +118,12 @@ export class Shards implements ShardStates {
     return this.#states.findIndex((_, shard) => this.own(shard)?.isLeaving ?? !this.otherOwner(shard))
   }
 
-  /** Returns undefined if this process does not run the shard. */
+  /** Returns the shard if this process runs it. */
   own(shard: number): OwnShard | undefined {
     return (this.#states[shard] as { own?: OwnShard } | undefined)?.own
   }
 
+  /** The shards that this process runs, including those that are paused or being handed over. */
   get all(): readonly OwnShard[] {
     return this.#states.flatMap((state) => ('own' in state ? state.own : []))
   }
@@ -133,6 +134,7 @@ export class Shards implements ShardStates {
     return owner?.id === this.member.id ? undefined : owner
   }
 
+  /** Returns a session's latest state, if its shard is open in this process. */
   latest(key: SessionKey): HeldState | undefined {
     return this.own(shardOf(key, this.count))?.latest(key)
   }
@@ -153,28 +155,25 @@ export class Shards implements ShardStates {
     return ('isLost' in state ? !state.isLost : 'own' in state) && this.areLeasesValid()
   }
 
-  stateOf(own: OwnShard): string | undefined {
-    return this.own(own.number) === own ? this.#states[own.number]!.name : undefined
+  stateOf(ownShard: OwnShard): string | undefined {
+    return this.own(ownShard.number) === ownShard ? this.#states[ownShard.number]!.name : undefined
   }
 
-  dispatch(own: OwnShard, name: 'pause' | 'resume' | 'lose'): void {
-    if (this.stateOf(own)) this.#apply(own.number, { name })
+  dispatch(ownShard: OwnShard, name: 'pause' | 'resume' | 'lose'): void {
+    if (this.stateOf(ownShard)) this.#apply(ownShard.number, { name })
   }
 
   /** All changes of a shard's state go through this method. */
   #apply(shard: number, event: ShardEvent<OwnShard>): void {
-    const before = this.#states[shard]!
-    const state = nextState(before, event, this.#options.clock.monotonic())
+    const previous = this.#states[shard]!
+    const state = nextState(previous, event, this.#options.clock.monotonic())
     this.#states[shard] = state
-    if (state.name === 'leaving' && before.name !== 'leaving') void this.#drainAndClose(state.own)
+    if (state.name === 'leaving' && previous.name !== 'leaving') void this.#drainAndClose(state.own)
   }
 
-  /**
-   * Resolves after the next change of the roster or of a shard.
-   * @param since an earlier value of {@link changeCount}
-   */
-  nextChange(since = this.changeCount): Promise<void> {
-    if (since !== this.changeCount) return Promise.resolve()
+  /** Resolves after the next change of the roster or a shard. @param sinceCount an earlier {@link changeCount} */
+  nextChange(sinceCount = this.changeCount): Promise<void> {
+    if (sinceCount !== this.changeCount) return Promise.resolve()
     this.#pendingChange ??= deferred()
     this.#task.timer?.hold()
     return this.#pendingChange.promise
@@ -197,25 +196,26 @@ export class Shards implements ShardStates {
     }
   }
 
-  /** Starts the loop. @param reserved the shards that a move has filled, which are opened first */
+  /** Starts the loop. @param reserved the shards that a move has copied here, which are opened first */
   start(reserved: ReadonlyMap<number, ReservedShard> = new Map()): void {
-    for (const [shard, each] of reserved) this.#reserved.set(shard, each)
+    for (const [shard, reservedShard] of reserved) this.#reservedShards.set(shard, reservedShard)
     if (this.#phase === 'joined') this.#phase = 'running'
     this.requestStep()
   }
 
-  /** Requests a round soon. Rounds stay {@link RETRY_MS} apart, however many calls wait. */
+  /** Requests a round of the loop soon. Rounds stay {@link RETRY_MS} apart, however many calls wait. */
   requestStep(): void {
-    if (this.#isStepRequested || this.#phase === 'joined') return
-    this.#isStepRequested = true
+    if (this.#isRoundRequested || this.#phase === 'joined') return
+    this.#isRoundRequested = true
     if (!this.#task.isBusy) this.#schedule()
   }
 
   #schedule(): void {
     const { clock, isMoving } = this.#options
     const { leaseMs = RENEWALS_PER_LEASE * ROSTER_MS } = this.storage
+    // Poll quickly while a caller waits or a shard is about to change its owner. Otherwise, just renew the leases.
     const isUrgent =
-      this.#isStepRequested ||
+      this.#isRoundRequested ||
       this.#states.some(({ name }) => name === 'free' || name === 'opening') ||
       (this.#roles.isNonOwner ? this.all.length > 0 : isBelowShare(this.member.id, this.#roles.eligible))
     const idleMs = Math.min(leaseMs / RENEWALS_PER_LEASE, isMoving() ? MOVE_STEP_MS : leaseMs)
@@ -227,7 +227,7 @@ export class Shards implements ShardStates {
   async #round(): Promise<void> {
     const { clock, rolesIn, onError } = this.#options
     const requestedAt = clock.monotonic()
-    this.#isStepRequested = false
+    this.#isRoundRequested = false
     this.#task.enter()
     try {
       this.#reconcile(rolesIn(await this.storage.renew()), requestedAt)
@@ -242,9 +242,10 @@ export class Shards implements ShardStates {
     this.#schedule()
   }
 
+  /** Applies a roster. The leases count from `requestedAt`, because the storage renewed them no earlier than that. */
   #reconcile({ roster, eligible, isNonOwner }: Roles, requestedAt: number): void {
-    const isMine = (shard: number) => roster.owners[shard]?.id === this.member.id
-    const owners = roster.owners.map((owner, shard) => (isMine(shard) && !this.own(shard) ? undefined : owner))
+    const isListedAsOwn = (shard: number) => roster.owners[shard]?.id === this.member.id
+    const owners = roster.owners.map((owner, shard) => (isListedAsOwn(shard) && !this.own(shard) ? undefined : owner))
     this.#roles = {
       roster: { ...roster, owners },
       eligible: { ...eligible, owners: eligible.owners.map((owner, shard) => owner && owners[shard]) },
@@ -253,22 +254,22 @@ export class Shards implements ShardStates {
     const hadLeasesExpired = !this.areLeasesValid()
     this.#leasesValidUntil = requestedAt + (this.storage.leaseMs ?? Number.POSITIVE_INFINITY) * (1 - CLOCK_MARGIN)
     for (let shard = 0; shard < this.count; shard++) {
-      const listed = roster.owners[shard]
-      const owner = isMine(shard) ? 'self' : listed || isNonOwner ? 'other' : 'none'
-      if (listed) this.#previousOwners.set(shard, listed.id)
+      const listedOwner = roster.owners[shard]
+      const owner = isListedAsOwn(shard) ? 'self' : listedOwner || isNonOwner ? 'other' : 'none'
+      if (listedOwner) this.#previousOwners.set(shard, listedOwner.id)
       this.#apply(shard, { name: 'listed', owner, requestedAt, hadLeasesExpired })
     }
-    for (const [shard, reserved] of this.#reserved)
-      if (isMine(shard)) void this.#acquire(shard, reserved)
+    for (const [shard, reserved] of this.#reservedShards)
+      if (isListedAsOwn(shard)) void this.#acquire(shard, reserved)
       else reserved.storage.close().catch(() => {})
-    this.#reserved.clear()
+    this.#reservedShards.clear()
     this.#rebalance()
   }
 
   #rebalance(): void {
     const now = this.#options.clock.monotonic()
     const { eligible, isNonOwner } = this.#roles
-    const mayGive = this.areLeasesValid() && !this.#handovers.isPaused(now)
+    const mayGive = this.areLeasesValid() && !this.#handoverBackoff.isPaused(now)
     const wants = isNonOwner || this.#phase === 'closing' ? 'none' : mayGive ? 'share' : 'keep'
     const { take, give } = planHandovers(this.#states, {
       id: this.member.id,
@@ -279,14 +280,14 @@ export class Shards implements ShardStates {
     })
     for (const shard of take) void this.#acquire(shard)
     for (const shard of give) {
-      if (wants === 'share') this.#handovers.recordRelease(shard, now)
+      if (wants === 'share') this.#handoverBackoff.recordRelease(shard, now)
       this.#apply(shard, { name: 'give' })
     }
   }
 
   /** Opens a free shard, unless another process is faster. */
   async #acquire(shard: number, reserved?: ReservedShard): Promise<void> {
-    // The shard was free in this roster, so a process that it does not list has no cached copies from the shard.
+    // If this process is the only one in the roster, no other can have cached sessions from the previous owner.
     const isAlone = this.roster.members.length <= 1
     this.#apply(shard, { name: 'take' })
     try {
@@ -300,7 +301,7 @@ export class Shards implements ShardStates {
     this.notify()
   }
 
-  /** Opens the shard's replica. Releases the lease if that fails. */
+  /** Opens the shard's replica, and releases the lease if that fails. */
   async #open(
     shard: number,
     shardStorage: ReservedShard['storage'],
@@ -308,6 +309,7 @@ export class Shards implements ShardStates {
     reserved?: ReservedShard,
   ): Promise<void> {
     const { openReplica, onOpened, clock, grants } = this.#options
+    // Other processes may still cache sessions from the previous owner. `endFormer` tries to invalidate those copies.
     const hasNoCopies =
       reserved || shardStorage.isReleased || grants.versionStamps.endFormer(shardStorage.formerOwner, shard)
     // Closing must be idempotent: a replica that fails to open may or may not have closed its storage.
@@ -321,7 +323,7 @@ export class Shards implements ShardStates {
       grants.onShardOpened(shard, replica, !this.hasExpiringLeases && !isAlone && !hasNoCopies)
       replica.on('fenced', () => this.dispatch(own, 'lose'))
       onOpened(own)
-      this.#handovers.recordAcquisition(shard, clock.monotonic())
+      this.#handoverBackoff.recordAcquisition(shard, clock.monotonic())
       this.#apply(shard, { name: 'opened', own })
       if (this.#phase === 'closing') this.#apply(shard, { name: 'give' })
     } catch (error) {
@@ -330,23 +332,23 @@ export class Shards implements ShardStates {
     }
   }
 
-  /** Drains and closes a shard. New calls wait until another process has opened it. */
-  async #drainAndClose(own: OwnShard): Promise<void> {
+  /** Answers a shard's open calls, and closes it. New calls wait until another process has opened it. */
+  async #drainAndClose(ownShard: OwnShard): Promise<void> {
     const { onLeaving, onError } = this.#options
-    const draining = own.drain()
+    const draining = ownShard.drain()
     this.#callHook(onLeaving)
     try {
       await draining
-      await own.replica.close()
+      await ownShard.replica.close()
     } catch (error) {
       if (!isSojournError(error, 'STORE_FENCED')) onError(error)
     }
-    this.#apply(own.number, { name: 'closed' })
+    this.#apply(ownShard.number, { name: 'closed' })
     this.notify()
   }
 
-  /** Resolves when every shard has an owner. @throws UNAVAILABLE, or the error of the roster or of a shard */
-  async waitUntilServed(untilMs: number): Promise<void> {
+  /** Resolves when every shard has an owner. @throws UNAVAILABLE at the monotonic `deadline`; errors of the storage */
+  async waitUntilServed(deadline: number): Promise<void> {
     this.start()
     while (this.#phase !== 'closing') {
       const { firstUnserved } = this
@@ -354,7 +356,7 @@ export class Shards implements ShardStates {
       const error = this.errorOf(firstUnserved)
       // STORE_FENCED means that another process took the shard while it opened here, so it will have an owner soon.
       if (error !== undefined && !isSojournError(error, 'STORE_FENCED')) throw error
-      const isLate = this.#options.clock.monotonic() > untilMs
+      const isLate = this.#options.clock.monotonic() > deadline
       // A database that has answered before may be in a failover.
       const mayRecover = this.hasExpiringLeases && this.roster.members.length > 0 && !isLate
       if (this.#rosterFailure && !mayRecover) throw this.#rosterFailure.error
@@ -365,9 +367,9 @@ export class Shards implements ShardStates {
 
   /** Hands all shards over, a few at a time, and serves the others meanwhile. */
   async close(): Promise<void> {
-    const reserved = [...this.#reserved.values()]
+    const reserved = [...this.#reservedShards.values()]
     this.#phase = 'closing'
-    this.#reserved.clear()
+    this.#reservedShards.clear()
     for (const { storage: shardStorage } of reserved) await shardStorage.close().catch(() => {})
     while (this.#states.some(({ name }) => name !== 'elsewhere' && name !== 'free')) {
       this.#rebalance()

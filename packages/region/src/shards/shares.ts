@@ -1,6 +1,6 @@
 /**
  * Divides a region's shards evenly between its processes, and a process's memory between its shards. There is no
- * coordinator: each process applies these pure functions to the same roster of processes and owners.
+ * coordinator: each process applies these pure functions to the same *roster*, the list of processes and shard owners.
  */
 import { backoffMs, type Limits, type Roster } from '@sojourn/core/internal'
 import type { ShardState } from './shard-state.js'
@@ -12,7 +12,7 @@ export const RETRY_MS = 25
 /** If a shard stays free for this long, a process takes it even beyond its fair share. */
 const ORPHANED_MS = 250
 /** How many shards may open or close at once. More would delay each other, and the renewal of the leases. */
-const MAX_MOVING = 4
+const MAX_CONCURRENT_HANDOVERS = 4
 
 /** The region as one process sees it. */
 export interface RegionView {
@@ -21,7 +21,7 @@ export interface RegionView {
   readonly eligible: Roster
   /** The process that was last seen to run each shard. */
   readonly previousOwners: ReadonlyMap<number, string>
-  /** `none` for a non-owner or a closing process, and `keep` while handovers are paused. */
+  /** The shards that it wants: `none` if it closes or is a non-owner, `keep` the current ones, or its fair `share`. */
   readonly wants: 'none' | 'keep' | 'share'
   /** The monotonic time. */
   readonly now: number
@@ -33,23 +33,23 @@ export const planHandovers = (
   { id, eligible, previousOwners, wants, now }: RegionView,
 ) => {
   const shardsIn = (...names: string[]) => states.flatMap(({ name }, shard) => (names.includes(name) ? shard : []))
-  const [free, held] = [shardsIn('free'), shardsIn('open', 'paused')]
-  const capacity = Math.max(0, MAX_MOVING - shardsIn('opening', 'leaving').length)
-  if (wants === 'none') return { take: [], give: held.slice(0, capacity) }
-  const fairShare = shardsToTake(id, free, eligible, previousOwners)
-  // After a failure, other processes get time to take the shard, because they may be able to open it.
+  const [freeShards, ownShards] = [shardsIn('free'), shardsIn('open', 'paused')]
+  const capacity = Math.max(0, MAX_CONCURRENT_HANDOVERS - shardsIn('opening', 'leaving').length)
+  if (wants === 'none') return { take: [], give: ownShards.slice(0, capacity) }
+  const assignedShards = shardsToTake(id, freeShards, eligible, previousOwners)
+  // After failing to open a shard, wait long enough for another process to take it, because that one may succeed.
   const retryMs = eligible.members.length > 1 ? 2 * ORPHANED_MS : RETRY_MS
   const isDue = (shard: number) => {
     const { since, failure } = states[shard] as Extract<ShardState<unknown>, { name: 'free' }>
     return (
       now - since >=
-      (failure ? backoffMs(failure.count, retryMs, ROSTER_MS) : fairShare.includes(shard) ? 0 : ORPHANED_MS)
+      (failure ? backoffMs(failure.count, retryMs, ROSTER_MS) : assignedShards.includes(shard) ? 0 : ORPHANED_MS)
     )
   }
   // Giving a paused shard away would abort a move's switch.
   const isSettled = shardsIn('elsewhere', 'open').length === states.length
   const isGiving = isSettled && wants === 'share' && hasSurplus(id, eligible)
-  return { take: free.filter(isDue).slice(0, capacity), give: isGiving ? held.slice(-1) : [] }
+  return { take: freeShards.filter(isDue).slice(0, capacity), give: isGiving ? ownShards.slice(-1) : [] }
 }
 
 /** Returns the number of shards that each process runs, by its id. */
@@ -71,31 +71,31 @@ export const shardsToTake = (
 ): readonly number[] => {
   const counts = shardCounts(roster)
   return free.filter((shard) => {
-    const others = [...counts].filter(([each]) => each !== previousOwners.get(shard))
-    const [taker, count] = others.reduce((least, each) => (each[1] < least[1] ? each : least), [id, Infinity])
+    const others = [...counts].filter(([processId]) => processId !== previousOwners.get(shard))
+    const [taker, count] = others.reduce((least, entry) => (entry[1] < least[1] ? entry : least), [id, Infinity])
     counts.set(taker, count + 1)
     return taker === id
   })
 }
 
 /** True if a process has fewer shards than any fair division gives it, so that others will give some away. */
-export const isBelowShare = (id: string, roster: Roster): boolean =>
-  (shardCounts(roster).get(id) ?? 0) < Math.floor(roster.owners.length / roster.members.length)
+export const isBelowShare = (processId: string, roster: Roster): boolean =>
+  (shardCounts(roster).get(processId) ?? 0) < Math.floor(roster.owners.length / roster.members.length)
 
 /** True if this process must give a shard away: it is the first with the most, and another has two fewer. */
-export const hasSurplus = (id: string, roster: Roster): boolean => {
+export const hasSurplus = (processId: string, roster: Roster): boolean => {
   const counts = shardCounts(roster)
-  const most = Math.max(...counts.values())
-  const [giver] = [...counts].find(([, count]) => count === most) ?? []
-  return giver === id && most - Math.min(...counts.values()) > 1
+  const maxCount = Math.max(...counts.values())
+  const [giver] = [...counts].find(([, count]) => count === maxCount) ?? []
+  return giver === processId && maxCount - Math.min(...counts.values()) > 1
 }
 
-/** If a shard returns within this time, no other process could open it. */
-const RETURN_MS = 5_000
+/** If a shard that this process gave away comes back within this time, no other process could open it. */
+const RETURN_WINDOW_MS = 5_000
 const MIN_PAUSE_MS = 1_000
 const MAX_PAUSE_MS = 60_000
 
-/** Backs off from handovers while shards keep returning, because each attempt delays calls. Times are monotonic. */
+/** Pauses handovers while shards keep coming back, because each handover delays calls. Times are monotonic. */
 export class HandoverBackoff {
   readonly #givenAt = new Map<number, number>()
   #returnCount = 0
@@ -110,15 +110,15 @@ export class HandoverBackoff {
   }
 
   recordAcquisition(shard: number, now: number): void {
-    if (this.isPaused(now) || now > (this.#givenAt.get(shard) ?? Number.NEGATIVE_INFINITY) + RETURN_MS) return
-    this.#returnCount = now < this.#pausedUntil + RETURN_MS ? this.#returnCount + 1 : 1
+    if (this.isPaused(now) || now > (this.#givenAt.get(shard) ?? Number.NEGATIVE_INFINITY) + RETURN_WINDOW_MS) return
+    this.#returnCount = now < this.#pausedUntil + RETURN_WINDOW_MS ? this.#returnCount + 1 : 1
     this.#pausedUntil = now + backoffMs(this.#returnCount, MIN_PAUSE_MS, MAX_PAUSE_MS)
   }
 }
 
-/** Returns the shards that replace one of `count` shards when the region is split into `shards`. */
-export const successorsOf = (shard: number, count: number, shards: number): number[] =>
-  Array.from({ length: shards / count }, (_, at) => (shard * shards) / count + at)
+/** Returns the shards that replace a shard after a split. From 4 to 16 shards, shard 1 becomes 4, 5, 6 and 7. */
+export const successorsOf = (shard: number, oldCount: number, newCount: number): number[] =>
+  Array.from({ length: newCount / oldCount }, (_, offset) => (shard * newCount) / oldCount + offset)
 
 /** The caches and buffers that every replica fills, each with the minimum that a replica needs. */
 const DIVIDED_LIMITS = {
@@ -132,13 +132,13 @@ const DIVIDED_LIMITS = {
   maxHeldJournalBytes: 4 * 1024 * 1024,
 } as const satisfies Partial<Limits>
 
-/** Returns the limits of one replica. @param parts the number of replicas that share the process's limits */
-export const limitsOfShard = (limits: Limits, parts: number): Limits => ({
+/** Returns one replica's share of the limits of its process. */
+export const limitsOfShard = (limits: Limits, replicaCount: number): Limits => ({
   ...limits,
   ...Object.fromEntries(
     Object.entries(DIVIDED_LIMITS).map(([name, minimum]) => {
       const total = limits[name as keyof typeof DIVIDED_LIMITS]
-      return [name, Math.min(total, Math.max(minimum, Math.floor(total / parts)))]
+      return [name, Math.min(total, Math.max(minimum, Math.floor(total / replicaCount)))]
     }),
   ),
 })

@@ -23,15 +23,17 @@ export interface Metric {
 /** Reports one series with each call of `set`, or returns the value of a metric without labels. */
 type Collect = (set: (labels: Labels, value: number) => void) => unknown
 
-interface Branch<T> {
-  readonly next: Map<Labels[string], Branch<T>>
+interface LabelNode<T> {
+  readonly next: Map<Labels[string], LabelNode<T>>
   state?: T
 }
 
-/** Holds a state for each combination of labels. It nests maps, because joining a key would cost more than a read. */
+/**
+ * Holds a state for each combination of labels, in nested maps: joining a key costs more than reading a session.
+ */
 class Series<T> {
   readonly all: { readonly labels: Labels; readonly state: T }[] = []
-  readonly #root: Branch<T> = { next: new Map() }
+  readonly #root: LabelNode<T> = { next: new Map() }
   readonly #create: () => T
 
   constructor(create: () => T) {
@@ -40,25 +42,25 @@ class Series<T> {
 
   /** @param labels always in the same order */
   at(labels: Labels): T {
-    let branch = this.#root
+    let node = this.#root
     for (const name in labels) {
       const value = labels[name]!
-      const known = branch.next.get(value)
-      branch = known ?? branch.next.set(value, { next: new Map() }).get(value)!
+      const child = node.next.get(value)
+      node = child ?? node.next.set(value, { next: new Map() }).get(value)!
     }
-    if (branch.state === undefined) {
-      branch.state = this.#create()
-      this.all.push({ labels, state: branch.state })
+    if (node.state === undefined) {
+      node.state = this.#create()
+      this.all.push({ labels, state: node.state })
     }
-    return branch.state
+    return node.state
   }
 }
 
 export class Counter {
   readonly #series = new Series(() => ({ value: 0 }))
 
-  inc(labels: Labels, by = 1): void {
-    this.#series.at(labels).value += by
+  inc(labels: Labels, amount = 1): void {
+    this.#series.at(labels).value += amount
   }
 
   samples(): Sample[] {
@@ -88,16 +90,17 @@ export class Histogram {
   /** Returns the non-empty buckets. Unlike in Prometheus, a bucket's count excludes the buckets below it. */
   buckets(): { readonly labels: Labels; readonly bound: number; readonly count: number }[] {
     return this.#series.all.flatMap(({ labels, state }) =>
-      state.counts.flatMap((count, at) => (count > 0 ? { labels, bound: this.#bounds[at] ?? Infinity, count } : [])),
+      state.counts.flatMap((count, i) => (count > 0 ? { labels, bound: this.#bounds[i] ?? Infinity, count } : [])),
     )
   }
 
   samples(name: string): Sample[] {
     return this.#series.all.flatMap(({ labels, state }) => {
+      // Prometheus buckets are cumulative, so `value` is a running total.
       let value = 0
-      const buckets = state.counts.map((count, at) => {
+      const buckets = state.counts.map((count, i) => {
         value += count
-        return { metricName: `${name}_bucket`, labels: { le: this.#bounds[at] ?? '+Inf', ...labels }, value }
+        return { metricName: `${name}_bucket`, labels: { le: this.#bounds[i] ?? '+Inf', ...labels }, value }
       })
       const sum = { metricName: `${name}_sum`, labels, value: state.sum }
       return [...buckets, sum, { metricName: `${name}_count`, labels, value }]
@@ -105,7 +108,6 @@ export class Histogram {
   }
 }
 
-/** Creates metrics, and lists them. */
 export class Instruments {
   readonly all: Metric[] = []
 
@@ -114,8 +116,8 @@ export class Instruments {
     const counter = new Counter()
     let combinations: Labels[] = [{}]
     for (const [label, values] of Object.entries(labels))
-      combinations = combinations.flatMap((others) => values.map((value) => ({ ...others, [label]: value })))
-    for (const each of combinations) counter.inc(each, 0)
+      combinations = combinations.flatMap((partial) => values.map((value) => ({ ...partial, [label]: value })))
+    for (const combination of combinations) counter.inc(combination, 0)
     this.all.push({ name, help, type: 'counter', aggregator: 'sum', samples: () => counter.samples() })
     return counter
   }

@@ -8,7 +8,7 @@ import {
   type ErrorCode,
 } from '@sojourn/core/internal'
 
-/** Lists and counts grow with the store, and a lock (`turn`) waits for the app, so these calls are not timed. */
+/** Lists and counts take longer as the store grows, and a lock (`turn`) waits for the app, so they are not timed. */
 export const isTimed = (name: CallName): boolean =>
   name !== 'turn' && (CALLS[name].about === 'one' || CALLS[name].changes)
 
