@@ -1,20 +1,16 @@
-/**
- * Converts a server's answers into the results of session calls. An answer of the wrong type for its request fails with
- * FRAME_UNEXPECTED.
- */
+/** Converts a server's answers into the results of session calls. One of the wrong type fails with FRAME_UNEXPECTED. */
 import type { CallDeclaration, EndReceipt } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
 import type { PageAnswer, ReceiptAnswer, SubjectPageAnswer } from '@sojourn/wire'
 import type { SuccessAnswer } from './calls.js'
 import { SessionSnapshot } from './session-snapshot.js'
 
-/** Builds the error for an answer whose type does not fit its request. */
 export const unexpectedAnswerError = ({ type }: SuccessAnswer): SojournError =>
   new SojournError('FRAME_UNEXPECTED', `the server gave an answer (${type}) that does not match the request`)
 
 /**
  * Returns the session in an answer, or undefined if it does not exist.
- * @param base the cached state that the request named, to which a `revised` answer applies
+ * @param base the cached state that the request edited. A `revised` answer has only the difference from it
  * @throws FRAME_UNEXPECTED, FRAME_INVALID
  */
 export const snapshotIn = (answer: SuccessAnswer, base?: SessionSnapshot): SessionSnapshot | undefined => {

@@ -1,15 +1,15 @@
 /** A hash table in which a client looks up its pending calls by request number. */
-export interface Numbered {
+export interface NumberedItem {
   readonly number: number
   /** The next item in the same slot. The table sets it. */
   next: this | undefined
 }
 
 /**
- * A chained hash table for items with consecutive numbers. A `Map` that is constantly filled and emptied leaves old
- * backing tables behind, and V8 is slow to collect them and what they refer to.
+ * A chained hash table for items with consecutive numbers. It replaces a `Map`, which leaves old backing tables behind
+ * when it is constantly filled and emptied. V8 is slow to collect those, and the items that they refer to.
  */
-export class ByNumber<T extends Numbered> {
+export class NumberTable<T extends NumberedItem> {
   readonly #slots: (T | undefined)[]
   readonly #mask: number
   #size = 0
@@ -17,10 +17,10 @@ export class ByNumber<T extends Numbered> {
   #lowestNumber = 1
   #highestNumber = 0
 
-  /** @param slots a power of two. The table is fast while it has fewer items than slots */
-  constructor(slots: number) {
-    this.#slots = new Array<T | undefined>(slots).fill(undefined)
-    this.#mask = slots - 1
+  /** @param slotCount a power of two. The table is fast while it has fewer items than slots */
+  constructor(slotCount: number) {
+    this.#slots = new Array<T | undefined>(slotCount).fill(undefined)
+    this.#mask = slotCount - 1
   }
 
   get size(): number {

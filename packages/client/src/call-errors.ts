@@ -21,10 +21,10 @@ export const isRead = (request: ClientRequest): boolean => !callOf(request).chan
 /** Returns the error details for a call with an unknown outcome: a write may have been applied. */
 export const uncertaintyOf = (call: FailedCall) => (isRead(call.request) ? {} : { mayHaveApplied: true })
 
-export const connectionLostError = (call: FailedCall, why: string): SojournError =>
+export const connectionLostError = (call: FailedCall, reason: string): SojournError =>
   new SojournError(
     'CONNECTION_LOST',
-    `${callNameOf(call.request)}: the connection ended before the answer came, ${why}`,
+    `${callNameOf(call.request)}: the connection ended before the answer came, ${reason}`,
     uncertaintyOf(call),
   )
 
@@ -37,23 +37,23 @@ export const tooLargeError = ({ request }: FailedCall, bytes: number, limit: num
     },
   )
 
-const FEATURES = {
+const REQUIRED_FEATURES = {
   turn: { capability: 'turns', words: 'locks for the option `lock`' },
   recentEnds: { capability: 'recentEnds', words: 'list of recent ends' },
   other: { capability: 'identity', words: 'subjects, handles or graces' },
 } as const
 
-/** Returns the capability without which a request cannot be sent, and its description for the error. */
+/** Returns the server capability that a request may depend on, and its description for the error message. */
 export const featureOf = ({ type }: ClientRequest) =>
-  FEATURES[type === 'turn' || type === 'recentEnds' ? type : 'other']
+  REQUIRED_FEATURES[type === 'turn' || type === 'recentEnds' ? type : 'other']
 
 /** The error for a call that needs a newer server. It is not sent, because an older server would misinterpret it. */
 export const unsupportedCallError = (call: FailedCall, welcome: Welcome): SojournError => {
   const { type } = call.request
-  const why = `the server in ${quoted(welcome.region)} speaks version ${welcome.version} of the client protocol`
+  const reason = `the server in ${quoted(welcome.region)} speaks version ${welcome.version} of the client protocol`
   return new SojournError(
     'LINK_VERSION',
-    `${type}: ${why}, which has no ${featureOf(call.request).words}. Upgrade the server to a version that has them`,
+    `${type}: ${reason}, which has no ${featureOf(call.request).words}. Upgrade the server to a version that has them`,
     call.wasSentElsewhere ? uncertaintyOf(call) : {},
   )
 }
@@ -63,8 +63,8 @@ export const unsupportedCallError = (call: FailedCall, welcome: Welcome): Sojour
  * @param mayHaveApplied true if another server may have applied the call
  */
 export const errorOf = ({ code, message, details }: FailedAnswer, mayHaveApplied: boolean): SojournError => {
-  const { session, who, ...rest } = details
-  const definedDetails = Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== undefined))
+  const { session, who, ...otherDetails } = details
+  const definedDetails = Object.fromEntries(Object.entries(otherDetails).filter(([, value]) => value !== undefined))
   return new SojournError(code, message, {
     ...definedDetails,
     ...(mayHaveApplied && { mayHaveApplied }),

@@ -1,7 +1,7 @@
 /**
- * Keeps a client's calls for one session in order. A server handles the requests of one connection in order, so calls
- * rarely need to wait. They queue here only if an earlier call went to another server, or is an update whose
- * write has yet to be sent.
+ * Keeps a client's calls for one session in order, on behalf of `calls.ts`. A server handles the requests of one
+ * connection in order, so calls rarely wait here. They do if an earlier call is still open at another server, or is an
+ * update with a function that has read the session but not yet sent its write.
  */
 import type { SessionKey } from '@sojourn/core/internal'
 import { sessionKey } from '@sojourn/core/internal'
@@ -20,7 +20,7 @@ export const sessionKeyOf = (request: ClientRequest): SessionKey | typeof ALL_SE
 }
 
 interface CallQueue<C> {
-  /** These must finish before the waiting calls start. There is nearly always one, so an array is faster than a Set. */
+  /** The calls that must finish before the waiting ones start. Nearly always just one, so an array beats a Set. */
   readonly blockers: C[]
   /** In the order in which they were made. */
   readonly waiting: C[]
@@ -45,9 +45,9 @@ export const cachedSessionKeyOf = (call: RoutedCall): SessionKey | typeof ALL_SE
 
 /** Returns false if the call was not there. */
 const remove = <C>(calls: C[], call: C): boolean => {
-  const at = calls.indexOf(call)
-  if (at >= 0) calls.splice(at, 1)
-  return at >= 0
+  const index = calls.indexOf(call)
+  if (index >= 0) calls.splice(index, 1)
+  return index >= 0
 }
 
 /** Holds one queue for each session that has a call which others must wait for. Usually there is none. */
@@ -55,8 +55,7 @@ export class CallQueues<C extends QueuedCall<C>> {
   readonly #queues = new Map<SessionKey, CallQueue<C>>()
   /** The queue of a call that ends many sessions: it waits for all other queues, and all later calls wait for it. */
   #barrier: CallQueue<C> | undefined
-  /** All calls that are in a queue. */
-  readonly #queued = new Set<C>()
+  readonly #queuedCalls = new Set<C>()
 
   /** True if a call for this session would have to wait. */
   isBlocked(id: string): boolean {
@@ -69,7 +68,7 @@ export class CallQueues<C extends QueuedCall<C>> {
 
   /** Puts a call at the end of its queue. Returns false if it need not wait. */
   enqueueIfBlocked(call: C): boolean {
-    if (this.#queued.size === 0 || call.queue) return this.isWaiting(call)
+    if (this.#queuedCalls.size === 0 || call.queue) return this.isWaiting(call)
     const queue = this.#blockingQueueOf(call)
     if (queue === undefined) return false
     queue.waiting.push(call)
@@ -79,32 +78,32 @@ export class CallQueues<C extends QueuedCall<C>> {
 
   #track(call: C, queue: CallQueue<C>): void {
     call.queue = queue
-    this.#queued.add(call)
+    this.#queuedCalls.add(call)
   }
 
   #untrack(call: C): void {
     call.queue = undefined
-    this.#queued.delete(call)
+    this.#queuedCalls.delete(call)
   }
 
   #blockingQueueOf(call: C): CallQueue<C> | undefined {
-    // A call that the barrier waits for may itself wait for another one of its session.
+    // A call waits behind the barrier, unless the barrier waits for it. Then only its session's queue can block it.
     if (this.#barrier && !this.#barrier.blockers.includes(call)) return this.#barrier
-    const session = cachedSessionKeyOf(call)
-    if (session === ALL_SESSIONS) this.#barrier = { blockers: [...this.#queued], waiting: [] }
-    return session === ALL_SESSIONS || session === undefined ? this.#barrier : this.#queues.get(session)
+    const key = cachedSessionKeyOf(call)
+    if (key === ALL_SESSIONS) this.#barrier = { blockers: [...this.#queuedCalls], waiting: [] }
+    return key === ALL_SESSIONS || key === undefined ? this.#barrier : this.#queues.get(key)
   }
 
   /** Makes later calls for the same sessions wait until this call leaves. */
   block(call: C): void {
-    const session = cachedSessionKeyOf(call)
-    if (session === undefined || call.queue) return
-    const queue = (session === ALL_SESSIONS ? this.#barrier : this.#queues.get(session)) ?? {
+    const key = cachedSessionKeyOf(call)
+    if (key === undefined || call.queue) return
+    const queue = (key === ALL_SESSIONS ? this.#barrier : this.#queues.get(key)) ?? {
       blockers: [],
       waiting: [],
     }
-    if (session === ALL_SESSIONS) this.#barrier = queue
-    else this.#queues.set(session, queue)
+    if (key === ALL_SESSIONS) this.#barrier = queue
+    else this.#queues.set(key, queue)
     queue.blockers.push(call)
     this.#track(call, queue)
   }
@@ -112,29 +111,29 @@ export class CallQueues<C extends QueuedCall<C>> {
   /** Takes a call out of its queue. Returns the calls that can start now, in order. */
   leave(call: C): readonly C[] {
     const { queue } = call
-    if (queue === undefined && this.#barrier === undefined) return NONE
+    if (queue === undefined && this.#barrier === undefined) return NO_CALLS
     if (queue) {
       this.#untrack(call)
       remove(queue.waiting, call)
     }
-    const unblocked = queue && queue !== this.#barrier ? this.#advance(queue, call) : NONE
-    return this.#barrier ? [...unblocked, ...this.#advance(this.#barrier, call)] : unblocked
+    const unblocked = queue && queue !== this.#barrier ? this.#removeBlocker(queue, call) : NO_CALLS
+    return this.#barrier ? [...unblocked, ...this.#removeBlocker(this.#barrier, call)] : unblocked
   }
 
-  #advance(queue: CallQueue<C>, finished: C): readonly C[] {
-    if (!remove(queue.blockers, finished) || queue.blockers.length > 0) return NONE
+  #removeBlocker(queue: CallQueue<C>, finishedCall: C): readonly C[] {
+    if (!remove(queue.blockers, finishedCall) || queue.blockers.length > 0) return NO_CALLS
     if (queue === this.#barrier) this.#barrier = undefined
-    else this.#queues.delete(cachedSessionKeyOf(finished)!)
+    else this.#queues.delete(cachedSessionKeyOf(finishedCall)!)
     for (const call of queue.waiting) this.#untrack(call)
     return queue.waiting
   }
 
   /** Empties all queues, without starting their calls. */
   clear(): void {
-    for (const call of this.#queued) this.#untrack(call)
+    for (const call of this.#queuedCalls) this.#untrack(call)
     this.#queues.clear()
     this.#barrier = undefined
   }
 }
 
-const NONE: readonly never[] = []
+const NO_CALLS: readonly never[] = []

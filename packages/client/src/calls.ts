@@ -1,9 +1,10 @@
 /**
- * Tracks the pending calls of a WebSocket client: numbers them, matches answers to them, and times them out.
+ * Tracks the pending calls of a WebSocket client: numbers them, matches answers to them, and times them out. After a
+ * lost connection (a *channel*), each unanswered call takes one of three ways, and keeps its order (call-queues.ts):
  *
- * After a lost connection, a call is resent with its old number if the same server is back, because that server
- * remembers its answers. Otherwise it is retried elsewhere only if that is safe, and fails if not. Calls for one
- * session keep their order throughout (call-queues.ts).
+ * - If the same server is back, the call is resent with its old number, by which the server replays its answer.
+ * - Otherwise, an idempotent call is sent to another server under a new number.
+ * - Any other call fails with CONNECTION_LOST, because it may have been applied.
  */
 import type { Clock, SojournError as Failure, Timer } from '@sojourn/core/internal'
 import { SojournError } from '@sojourn/core/internal'
@@ -16,7 +17,7 @@ import {
   needsCapability,
   ROUTING,
 } from '@sojourn/wire'
-import { ByNumber } from './by-number.js'
+import { NumberTable } from './by-number.js'
 import {
   callNameOf,
   connectionLostError,
@@ -36,11 +37,11 @@ export type UpdateStep = 'first' | 'last'
 
 interface PendingCall extends QueuedCall<PendingCall> {
   number: number
-  /** The order in which the calls were made: the call's original number, or that of its first step. */
+  /** Gives the order in which calls were made: the call's original number, or that of its update's first step. */
   readonly position: number
-  /** Used by `ByNumber` to chain the calls of one slot. */
+  /** Used by `NumberTable` to chain the calls of one slot. */
   next: PendingCall | undefined
-  readonly finish: Finish<unknown>
+  readonly finish: AnswerHandler<unknown>
   readonly step: UpdateStep | undefined
   /** On the monotonic clock. For a long-running call, it is extended while the server is connected. */
   deadline: number
@@ -59,13 +60,13 @@ interface PendingCall extends QueuedCall<PendingCall> {
 export type SuccessAnswer = Exclude<Answer, FailedAnswer>
 
 /** Converts an answer to the call's result. It runs before the server's next message is read. */
-export type Finish<T> = (answer: SuccessAnswer, channel: Channel) => T
+export type AnswerHandler<T> = (answer: SuccessAnswer, channel: Channel) => T
 
 /** After this many invalid frames, the call itself is probably the cause, and fails. */
 const MAX_FRAME_FAULTS = 3
 
 /** The number of pending calls up to which the table is fast. */
-const SLOTS = 1_024
+const TABLE_SLOTS = 1_024
 
 export interface CallsOptions {
   readonly clock: Clock
@@ -75,7 +76,7 @@ export interface CallsOptions {
   readonly unavailableError: (detail: string) => Failure
   /** Returns the connection to use, or undefined while there is none. */
   readonly channelFor: (call: PendingCall) => Channel | undefined
-  /** Returns the route of a connection that may have ended. Undefined if it is no longer used. */
+  /** Returns the route, which redials a connection's server. Undefined if the client no longer uses that route. */
   readonly routeOf: (channel: Channel) => Route | undefined
   /** Returns an error if a new call cannot be accepted for this connection now. */
   readonly admissionError: (channel: Channel | undefined) => Failure | undefined
@@ -84,15 +85,15 @@ export interface CallsOptions {
 export class Calls {
   readonly #options: CallsOptions
   readonly #clock: Clock
-  readonly #calls = new ByNumber<PendingCall>(SLOTS)
+  readonly #calls = new NumberTable<PendingCall>(TABLE_SLOTS)
   readonly #queues = new CallQueues<PendingCall>()
   #lastNumber = 0
   /** The highest number that was sent. A server treats a lower one as a retry. */
-  #highestSent = 0
-  /** The position of the call whose answer is being handled. */
+  #highestSentNumber = 0
+  /** The position of the call whose answer is being handled. The write of an update inherits it from its read. */
   #answeredPosition: number | undefined
   #timer: Timer | undefined
-  #firesAt = Number.POSITIVE_INFINITY
+  #timerFiresAt = Number.POSITIVE_INFINITY
   #retryCount = 0
 
   constructor(options: CallsOptions) {
@@ -104,7 +105,6 @@ export class Calls {
     return this.#calls.size
   }
 
-  /** The number of calls that were retried. */
   get retryCount(): number {
     return this.#retryCount
   }
@@ -120,7 +120,7 @@ export class Calls {
   }
 
   /** Starts a call. It is sent once there is a server, and no earlier call for the session blocks it. */
-  begin<T>(request: ClientRequest, deadline: number, finish: Finish<T>, step?: UpdateStep): Promise<T> {
+  begin<T>(request: ClientRequest, deadline: number, finish: AnswerHandler<T>, step?: UpdateStep): Promise<T> {
     return new Promise((resolve, reject) => {
       const number = ++this.#lastNumber
       ;(request as { number: number }).number = number
@@ -147,7 +147,7 @@ export class Calls {
         return
       }
       this.#calls.add(call)
-      if (deadline < this.#firesAt) this.#armTimer(deadline)
+      if (deadline < this.#timerFiresAt) this.#armTimer(deadline)
       // A pending call keeps the process alive.
       else if (this.#calls.size === 1) this.#timer?.hold()
       this.#start(call)
@@ -165,13 +165,13 @@ export class Calls {
   }
 
   /** Starts the calls that waited for this one. */
-  #startWaiters(call: PendingCall): void {
+  #startUnblockedCalls(call: PendingCall): void {
     for (const next of this.#queues.leave(call)) if (this.#calls.get(next.number) === next) this.#start(next)
   }
 
-  /** @param keepsNumber the server may have received the request under this number */
+  /** @param keepsNumber true for a retry at the server that may have received the request under this number */
   #send(call: PendingCall, channel: Channel, keepsNumber = false): void {
-    if (!keepsNumber && call.number <= this.#highestSent) this.#renumber(call)
+    if (!keepsNumber && call.number <= this.#highestSentNumber) this.#renumber(call)
     const bytes = dataBytes(call.request)
     if (bytes > channel.maxDataBytes) {
       this.#fail(call, tooLargeError(call, bytes, channel.maxDataBytes))
@@ -193,9 +193,9 @@ export class Calls {
     call.lastChannel = channel
     channel.pendingCalls++
     channel.send(call.request)
-    this.#highestSent = Math.max(this.#highestSent, call.number)
+    this.#highestSentNumber = Math.max(this.#highestSentNumber, call.number)
     // The server handles requests in order, so later calls need not wait for the answer.
-    if (call.step !== 'first') this.#startWaiters(call)
+    if (call.step !== 'first') this.#startUnblockedCalls(call)
   }
 
   handleAnswer(channel: Channel, answer: Answer): void {
@@ -211,14 +211,14 @@ export class Calls {
       call.reject(error)
     }
     this.#answeredPosition = undefined
-    this.#startWaiters(call)
+    this.#startUnblockedCalls(call)
   }
 
   /** Sends the waiting calls in their order. Call it when a connection has opened or closed, or shards have moved. */
   sendWaiting(): void {
     const { channelFor } = this.#options
     const calls = this.#calls.all().sort((a, b) => a.position - b.position)
-    // The region's router retries all calls in order. A call that was retried here would overtake the others.
+    // Fail all calls, so that the region's router retries them in order. One retried here would overtake the rest.
     if (calls.some((call) => this.#wasProcessReplaced(call))) {
       this.#failAll(this.#options.unavailableError(' that knows its earlier calls'), 'and its process has ended')
       return
@@ -233,7 +233,7 @@ export class Calls {
       )
         this.#queues.block(call)
     const unsent = calls.filter((call) => !call.channel && !this.#queues.isWaiting(call))
-    // Calls that the server may know keep their numbers. They go first, because it treats lower numbers as retries.
+    // Resend calls that keep their numbers first, because the server takes any number below its highest for a retry.
     for (const call of unsent) {
       const channel = this.#resumedChannelOf(call)
       if (channel) this.#retry(call, channel, true)
@@ -250,9 +250,7 @@ export class Calls {
     return this.#options.channelFor(call)?.can(ROUTING) === true
   }
 
-  /**
-   * Returns the current connection to the server that may have received the call, if it still remembers this client.
-   */
+  /** Returns the new connection to the server that may have received the call, if it still remembers this client. */
   #resumedChannelOf({ lastChannel }: PendingCall): Channel | undefined {
     const current = lastChannel && this.#options.routeOf(lastChannel)?.current
     return current?.canResume(lastChannel!) ? current : undefined
@@ -283,13 +281,13 @@ export class Calls {
 
   /** Handles a closed connection. Its calls wait for the next one, unless they cannot be retried. */
   onChannelLost(channel: Channel, why: string): void {
-    // One side refused a frame, and would refuse it again.
-    const isFault = why.startsWith('FRAME_')
+    // One side refused a frame. If a call is the cause, resending it would close every new connection, too.
+    const isFrameFault = why.startsWith('FRAME_')
     for (const call of this.#calls.all()) {
       if (call.channel !== channel) continue
       call.channel = undefined
       if (callOf(call.request).ignoresTimeout) call.deadline = this.#clock.monotonic() + this.#options.timeoutMs
-      if (isFault) call.frameFaults++
+      if (isFrameFault) call.frameFaults++
       if (callOf(call.request).repeat === 'never' || call.frameFaults === MAX_FRAME_FAULTS)
         this.#fail(call, connectionLostError(call, why))
     }
@@ -311,7 +309,7 @@ export class Calls {
     this.#timer?.cancel()
   }
 
-  /** @param error for reads and unsent calls @param why for writes that may have been applied */
+  /** Fails reads and unsent calls with `error`, and writes that may have been applied with CONNECTION_LOST. */
   #failAll(error: Failure, why: string): void {
     this.#queues.clear()
     for (const call of this.#calls.all())
@@ -322,7 +320,7 @@ export class Calls {
     if (this.#calls.get(call.number) !== call) return
     this.#remove(call)
     call.reject(error)
-    this.#startWaiters(call)
+    this.#startUnblockedCalls(call)
   }
 
   #remove(call: PendingCall): void {
@@ -331,36 +329,36 @@ export class Calls {
     if (this.#calls.size === 0) this.#timer?.release()
   }
 
-  #armTimer(at: number): void {
+  #armTimer(firesAt: number): void {
     this.#timer?.cancel()
-    this.#firesAt = at
-    this.#timer = this.#clock.after(Math.max(0, at - this.#clock.monotonic()), () => this.#expire())
+    this.#timerFiresAt = firesAt
+    this.#timer = this.#clock.after(Math.max(0, firesAt - this.#clock.monotonic()), () => this.#failOverdueCalls())
     this.#timer.hold()
   }
 
   /** Fails the calls that are past their deadline. All calls share one timer, because few ever time out. */
-  #expire(): void {
+  #failOverdueCalls(): void {
     const now = this.#clock.monotonic()
-    let next = Number.POSITIVE_INFINITY
+    let nextDeadline = Number.POSITIVE_INFINITY
     for (const call of this.#calls.all()) {
-      // The server is alive, or the connection would have ended.
+      // A long-running call gets more time while it has a connection, which the heartbeat closes if the server dies.
       if (call.deadline <= now && call.channel && callOf(call.request).ignoresTimeout)
         call.deadline = now + this.#options.timeoutMs
       if (call.deadline <= now) this.#fail(call, this.#timeoutErrorOf(call))
-      else next = Math.min(next, call.deadline)
+      else nextDeadline = Math.min(nextDeadline, call.deadline)
     }
-    this.#firesAt = Number.POSITIVE_INFINITY
-    if (next < Number.POSITIVE_INFINITY) this.#armTimer(next)
+    this.#timerFiresAt = Number.POSITIVE_INFINITY
+    if (nextDeadline < Number.POSITIVE_INFINITY) this.#armTimer(nextDeadline)
   }
 
   #timeoutErrorOf(call: PendingCall): Failure {
-    const type = callNameOf(call.request)
+    const callName = callNameOf(call.request)
     if (this.#queues.isWaiting(call))
-      return new SojournError('TIMEOUT', `${type}: an earlier call about the session was not over in time`)
+      return new SojournError('TIMEOUT', `${callName}: an earlier call about the session was not over in time`)
     if (call.lastChannel === undefined || (call.channel === undefined && isRead(call.request)))
-      return this.#options.unavailableError(` in time for ${type}`)
+      return this.#options.unavailableError(` in time for ${callName}`)
     if (call.channel === undefined) return connectionLostError(call, 'and the client reached no server in time')
-    return new SojournError('TIMEOUT', `${type}: the server did not answer in time`, uncertaintyOf(call))
+    return new SojournError('TIMEOUT', `${callName}: the server did not answer in time`, uncertaintyOf(call))
   }
 }
 

@@ -26,7 +26,7 @@ import type { ClientSettings } from './options.js'
 
 /** The channel calls `onClose` exactly once, and nothing after it. */
 export interface ChannelHandler {
-  /** The server accepted the client. */
+  /** The server has accepted the client. */
   onWelcome(channel: Channel): void
   /** The server answered its first ping. */
   onFirstPong(channel: Channel): void
@@ -44,14 +44,13 @@ export interface ChannelHandler {
   onClose(channel: Channel, why: string): void
 }
 
-/** The largest size of a request without its data. */
+/** The space reserved in a frame for a request's fields other than its data. */
 const HEADROOM_BYTES = 8 * 1024
 
 export class Channel {
   readonly url: string
   /** The id under which the server remembers answers to this client. */
   readonly clientId: string
-  /** The number of pending calls on this channel. */
   pendingCalls = 0
   readonly #settings: ClientSettings
   readonly #clock: Clock
@@ -63,15 +62,15 @@ export class Channel {
   readonly #task: Task
   #hasFirstPong = false
   #hasCacheGrants = false
-  /** The file in which the server publishes a version stamp for each session, if both sides have that capability. */
+  /** On one machine: the server's file of *version stamps*, numbers that change whenever a session does. */
   #versionStamps: MarkFile | undefined
-  /** The number of received `changed` messages. */
+  /** Counts the invalidation messages. The client sends this count to confirm that it has dropped its copies. */
   #invalidationCount = 0
-  #reportedOldestPending = 0
+  #lastReportedOldestPending = 0
   #lastReceivedAt: number
   #pingCount = 0
   /** When the unanswered pings were sent, oldest first. */
-  #pingTimes: number[] = []
+  #pingSentTimes: number[] = []
   #invalidationsCurrentAt = Number.NEGATIVE_INFINITY
   /** An upper bound of the server's wall clock minus this process's monotonic clock. */
   #clockOffset = Number.POSITIVE_INFINITY
@@ -110,7 +109,6 @@ export class Channel {
     return this.#welcome!
   }
 
-  /** True if the server has the capability. */
   readonly can = (capability: ClientCapability): boolean => this.welcome.capabilities.includes(capability)
 
   /** True if the server remembers the calls of an earlier channel, and can replay its answers. */
@@ -156,9 +154,10 @@ export class Channel {
   #flush(): void {
     const { out } = this.#batch
     if (this.#task.isClosed || out.length === 0) return
+    // Tell the server which calls are finished, so that it can forget the answers that it keeps for retries.
     const oldestPending = this.#handler.oldestPendingNumber()
-    if (this.#welcome && oldestPending > this.#reportedOldestPending) {
-      this.#reportedOldestPending = oldestPending
+    if (this.#welcome && oldestPending > this.#lastReportedOldestPending) {
+      this.#lastReportedOldestPending = oldestPending
       writeFromClient(out, { type: 'settled', below: oldestPending })
     }
     this.#connection.send(out.toPooledBytes())
@@ -206,18 +205,19 @@ export class Channel {
   }
 
   #ping(): void {
-    this.#pingTimes.push(this.#clock.monotonic())
+    this.#pingSentTimes.push(this.#clock.monotonic())
     this.send({ type: 'ping', number: ++this.#pingCount })
   }
 
-  #handlePong(number: number, clock: number): void {
-    const firstUnanswered = this.#pingCount - this.#pingTimes.length + 1
-    const sentAt = this.#pingTimes[number - firstUnanswered]
+  #handlePong(number: number, serverTime: number): void {
+    // Pings have consecutive numbers, and a pong also stands for all earlier ones.
+    const firstUnanswered = this.#pingCount - this.#pingSentTimes.length + 1
+    const sentAt = this.#pingSentTimes[number - firstUnanswered]
     if (sentAt === undefined) throw new SojournError('FRAME_UNEXPECTED', 'a pong without a ping')
-    this.#pingTimes.splice(0, number - firstUnanswered + 1)
+    this.#pingSentTimes.splice(0, number - firstUnanswered + 1)
     this.#invalidationsCurrentAt = sentAt
-    // The server read its clock after the ping was sent.
-    this.#clockOffset = clock - sentAt
+    // The server read its clock after the ping was sent, so this offset is an upper bound.
+    this.#clockOffset = serverTime - sentAt
     if (this.#hasFirstPong) return
     this.#hasFirstPong = true
     this.#handler.onFirstPong(this)

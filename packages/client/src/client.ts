@@ -1,6 +1,6 @@
 /**
- * `Client` implements the session API against a remote server. It validates arguments, runs draft functions and
- * computes differences locally, and leaves the delivery to a transport: a WebSocket or `fetch`.
+ * `Client` implements the session API against a remote server. It validates arguments, runs the functions passed to
+ * `update` (*draft functions*), and computes differences. A transport, WebSocket or `fetch`, delivers the calls.
  */
 
 import { isSojournError, SojournError } from '@sojourn/core'
@@ -47,7 +47,7 @@ import type { CallTiming, CallTransport, ReadSession } from './transport.js'
 import type { ClientStatus } from './uplink.js'
 
 /** For each parameter, validates an argument and returns the value to send. @throws INVALID_OPTION, INVALID_DATA */
-const ARGUMENTS: { readonly [name in Parameter]: (given: never, options: CallOptions | undefined) => unknown } = {
+const ARGUMENT_CHECKS: { readonly [name in Parameter]: (given: never, options: CallOptions | undefined) => unknown } = {
   id: checkId,
   handle: checkHandle,
   subject: (subject: string | undefined, options) => {
@@ -63,9 +63,9 @@ const ARGUMENTS: { readonly [name in Parameter]: (given: never, options: CallOpt
   by: (by = 1) => checkIncrement(by),
 }
 
-type Draft<T extends object> = Extract<Update<T>, (draft: T) => unknown>
+type DraftFn<T extends object> = Extract<Update<T>, (draft: T) => unknown>
 
-/** One run of a draft function. */
+/** One run of a draft function: the state that it was given, and the state that it produced. */
 interface DraftRun {
   readonly read: ReadSession
   readonly result: ReturnType<typeof runDraft>
@@ -106,9 +106,9 @@ export class Client extends SessionCalls implements AsyncDisposable {
 
   /** Executes any call by its declaration. The methods below override this where the client does part of the work. */
   #execute({ declaration, args, options }: Call): Promise<unknown> {
-    const checked = declaration.parameters.map((name, at) => ARGUMENTS[name](args[at] as never, options))
+    const checkedArgs = declaration.parameters.map((name, i) => ARGUMENT_CHECKS[name](args[i] as never, options))
     checkCall(declaration.name, options)
-    return this.#transport.sendCall(declaration, checked, options)
+    return this.#transport.sendCall(declaration, checkedArgs, options)
   }
 
   /** @internal True if the latest server was a process of the same region that deduplicates writes by their ids. */
@@ -142,27 +142,28 @@ export class Client extends SessionCalls implements AsyncDisposable {
   }
 
   /** Reads the session, runs the draft function, and sends the difference. Reruns it on SESSION_CHANGED. */
-  async #updateWithDraft<T extends object>(id: string, edit: Draft<T>, options?: UpdateOptions): Promise<Session<T>> {
+  async #updateWithDraft<T extends object>(id: string, edit: DraftFn<T>, options?: UpdateOptions): Promise<Session<T>> {
     checkId(id)
     checkCall('update', options)
     const deadline = this.#transport.deadline(optionalDuration(options?.timeout, 'timeout'))
     const writeId = writeIdOf(options)
-    const draft = (writeId?.draft ?? {}) as { run?: DraftRun }
+    // The write id carries the function's last run from one attempt of the region's router to the next.
+    const sharedDraft = (writeId?.draft ?? {}) as { run?: DraftRun }
     const send = ({ read: { data, written }, result }: DraftRun, step?: 'last'): Promise<Session<T>> => {
       // Only the processes of a region send write ids. Their connection may not have shown its capabilities yet.
       const isConditional = writeId !== undefined || this.#transport.hasCacheGrants
-      const condition = isConditional ? Object.assign({}, options, { unlessAfter: written }) : options
-      return this.#replace<T>(id, data, result.next, result.isAssigned, condition, { deadline, step })
+      const writeOptions = isConditional ? Object.assign({}, options, { unlessAfter: written }) : options
+      return this.#replace<T>(id, data, result.next, result.isAssigned, writeOptions, { deadline, step })
     }
     const write = (read: ReadSession | undefined, step?: 'last'): Promise<Session<T>> => {
       if (read === undefined) throw new SojournError('SESSION_NOT_FOUND', 'no live session has this id here')
-      draft.run = { read, result: runDraft(read.data, edit) }
-      return send(draft.run, step)
+      sharedDraft.run = { read, result: runDraft(read.data, edit) }
+      return send(sharedDraft.run, step)
     }
     // On a retry, resend the earlier result: the previous owner may have applied it, and the function must not run
     // again on its own change.
-    let attempt: Promise<Session<T>> | Promise<Promise<Session<T>>> = draft.run
-      ? send(draft.run)
+    let attempt: Promise<Session<T>> | Promise<Promise<Session<T>>> = sharedDraft.run
+      ? send(sharedDraft.run)
       : this.#transport.read(id, { deadline, step: 'first' }, (read) => write(read, 'last'))
     for (;;)
       try {
@@ -181,7 +182,7 @@ export class Client extends SessionCalls implements AsyncDisposable {
     return this.replaceNow<T>(id, next, options)
   }
 
-  /** @internal Like `replace`; see `AtOnce`. */
+  /** @internal Like `replace`, but may throw synchronously. See `AtOnce`. */
   replaceNow<T extends object = AnyData>(
     id: string,
     next: T,
@@ -203,22 +204,24 @@ export class Client extends SessionCalls implements AsyncDisposable {
     options: ReplaceOptions | undefined,
     timing?: CallTiming,
   ): Promise<Session<T>> {
-    const send = (part: object, sendOptions: object | undefined) =>
-      this.#transport.sendCall(CALLS.replace, [id, part], sendOptions, timing) as Promise<Session<T>>
+    const send = (data: object, sendOptions: object | undefined) =>
+      this.#transport.sendCall(CALLS.replace, [id, data], sendOptions, timing) as Promise<Session<T>>
     if (base === undefined || base === null) return send(checkData(next), options)
     const atomic = [...(options?.atomic ?? []), ...(this.#transport.lifetimes.atomic ?? [])]
     const atomicPointers = pointerSet(atomic)
     const isEditedInPlace = (current: object, previous: object, path: string) =>
       !atomicPointers?.has(path) && !isAssigned(current, previous, path)
     const mergesByField = isPlainObject(base) && !atomicPointers?.has('')
-    const edited = mergesByField
+    const compactWrite = mergesByField
       ? this.#transport.edit?.(id, { base, next, isEditedInPlace }, options, timing)
       : undefined
-    if (edited) return edited as Promise<Session<T>>
+    if (compactWrite) return compactWrite as Promise<Session<T>>
     const changes = difference(base, next, { atomic, isAssigned })
+    // A token identifies an object or array that was read, so that the server can tell if it was replaced since.
     const objectTokens = tokensIn(base, changes.base)
     const within = objectTokens.length === 0 ? undefined : objectTokens.map(([path, object]) => ({ path, object }))
     const tokens = arrayTokensOf(changes.base)
+    // For each array element: its index in the old array, counted from 1 on the wire. 0 means a new element.
     const origins = changes.origins.map(([path, from]) => ({ path, from: from.map((index) => index + 1) }))
     const lists = tokens.length > 0 && this.#transport.supportsArrayEdits !== false ? { tokens, origins } : undefined
     return send(

@@ -24,7 +24,7 @@ export const mayDial = (url: string, mainUrl: string): boolean => {
  * Returns the TLS options for an owner, whose certificate must match the host in its address. For an IP address, it
  * must match the main server's name instead, because the servers of a region often share a certificate.
  */
-export const tlsFor = (url: string, mainUrl: string, tls: TlsOptions): TlsOptions => {
+export const tlsOptionsFor = (url: string, mainUrl: string, tls: TlsOptions): TlsOptions => {
   const [owner, main] = [new URL(url).hostname, new URL(mainUrl).hostname]
   return IP_ADDRESS.test(owner) && !IP_ADDRESS.test(main) ? { servername: main, ...tls } : tls
 }

@@ -52,7 +52,7 @@ const clientOf = (settings: ClientSettings): Client => new Client(settings.timeo
 /**
  * @internal Creates a client that connects to another process of its region. Its near cache never shows a state older
  * than one that any process has answered.
- * @param openMarks opens the file of version stamps of that process
+ * @param openMarks opens that process's file of version stamps, against which cached sessions are validated
  * @example const sessions = openProcessClient({ url, whenUnavailable: 'wait', nearCache: true })
  */
 export const openProcessClient = (options: ClientOptions, openMarks?: ClientSettings['openMarks']): Client => {

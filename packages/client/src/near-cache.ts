@@ -1,6 +1,7 @@
 /**
  * The near cache keeps sessions in the client, so that repeated reads need no request. An entry is invalid once the
- * server reports a change, or once the session's version stamp in a shared file has changed (ADR 26).
+ * server reports a change. Between processes on one machine, it is instead checked at each read against the session's
+ * *version stamp*, a number in a shared file that changes with the session (ADR 26).
  */
 import { type SessionKey, sessionKey } from '@sojourn/core/internal'
 import type { Pushed } from '@sojourn/wire'
@@ -43,9 +44,9 @@ export interface CacheStatus {
 export class NearCache {
   readonly #maxEntries: number
   readonly #maxBytes: number
-  /** By id, least recently used first. */
-  readonly #entries = new Map<string, CachedSession>()
-  /** The first entry of each session. */
+  /** The least recently used entry comes first. */
+  readonly #entriesById = new Map<string, CachedSession>()
+  /** The first entry of each session. Those for its other ids are chained by `next`. */
   readonly #byKey = new Map<SessionKey, CachedSession>()
   /** Counts changes by a prefix of the session's key. A collision only causes a cache miss. */
   readonly #changeCounts = new Uint32Array(CHANGE_SLOTS)
@@ -60,7 +61,7 @@ export class NearCache {
   }
 
   get status(): CacheStatus {
-    return { entries: this.#entries.size, bytes: this.#bytes, hits: this.#hits, misses: this.#misses }
+    return { entries: this.#entriesById.size, bytes: this.#bytes, hits: this.#hits, misses: this.#misses }
   }
 
   /**
@@ -69,7 +70,7 @@ export class NearCache {
    * @param latestTime returns an upper bound of a server's current time
    */
   get(id: string, isDefaultRead: boolean, latestTime: (channel: Channel) => number): SessionSnapshot | undefined {
-    const entry = this.#entries.get(id)
+    const entry = this.#entriesById.get(id)
     const isInvalid =
       entry === undefined || latestTime(entry.channel) >= entry.snapshot.validUntil || hasNewVersionStamp(entry)
     if (isInvalid || (isDefaultRead && !entry.servesDefaultReads)) {
@@ -77,8 +78,8 @@ export class NearCache {
       return undefined
     }
     this.#hits++
-    this.#entries.delete(id)
-    this.#entries.set(id, entry)
+    this.#entriesById.delete(id)
+    this.#entriesById.set(id, entry)
     return entry.snapshot
   }
 
@@ -90,16 +91,16 @@ export class NearCache {
     servesDefaultReads: boolean,
     key = sessionKey(id),
   ): void {
-    const existing = this.#entries.get(id)
+    const existing = this.#entriesById.get(id)
     if (existing) this.#remove(existing)
     const entry: CachedSession = { id, key, snapshot, channel, servesDefaultReads, next: this.#byKey.get(key) }
-    this.#entries.set(id, entry)
+    this.#entriesById.set(id, entry)
     this.#byKey.set(key, entry)
     this.#bytes += snapshot.size
-    this.#evict()
+    this.#evictOverLimit()
   }
 
-  /** Applies a pushed change to those copies of the session that have the state just before it. */
+  /** Applies a change that the server has pushed, to those entries that have the state just before that change. */
   revise(pushed: Pushed, channel: Channel): void {
     for (let entry = this.#byKey.get(pushed.key); entry; entry = entry.next) {
       const { snapshot } = entry
@@ -107,17 +108,17 @@ export class NearCache {
       entry.snapshot = snapshot.withRevision(pushed.revision, snapshot.opensUntil)
       this.#bytes += entry.snapshot.size - snapshot.size
     }
-    this.#evict()
+    this.#evictOverLimit()
   }
 
-  #evict(): void {
-    while (this.#entries.size > this.#maxEntries || this.#bytes > this.#maxBytes)
-      this.#remove(this.#entries.values().next().value!)
+  #evictOverLimit(): void {
+    while (this.#entriesById.size > this.#maxEntries || this.#bytes > this.#maxBytes)
+      this.#remove(this.#entriesById.values().next().value!)
   }
 
   /** Returns the key for an id, without hashing it if the id is cached. */
   keyOf(id: string): SessionKey {
-    return this.#entries.get(id)?.key ?? sessionKey(id)
+    return this.#entriesById.get(id)?.key ?? sessionKey(id)
   }
 
   /** A counter that increases with each change of the session. If it moves during a read, the answer may be stale. */
@@ -140,7 +141,7 @@ export class NearCache {
   delete(key: SessionKey): void {
     for (let entry = this.#byKey.get(key); entry; entry = entry.next) {
       this.#bytes -= entry.snapshot.size
-      this.#entries.delete(entry.id)
+      this.#entriesById.delete(entry.id)
     }
     this.#byKey.delete(key)
   }
@@ -148,7 +149,7 @@ export class NearCache {
   #remove(entry: CachedSession): void {
     const { id, key, snapshot, next } = entry
     this.#bytes -= snapshot.size
-    this.#entries.delete(id)
+    this.#entriesById.delete(id)
     let previous = this.#byKey.get(key)
     if (previous !== entry) {
       while (previous!.next !== entry) previous = previous!.next
@@ -158,7 +159,7 @@ export class NearCache {
   }
 
   clear(): void {
-    this.#entries.clear()
+    this.#entriesById.clear()
     this.#byKey.clear()
     this.#bytes = 0
   }

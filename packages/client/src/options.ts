@@ -56,7 +56,7 @@ const PEM = secretOption(
   }),
 )
 const isPem = (value: unknown): boolean =>
-  Array.isArray(value) ? value.every((each) => PEM.takes(each, '', '')) : PEM.takes(value, '', '')
+  Array.isArray(value) ? value.every((item) => PEM.takes(item, '', '')) : PEM.takes(value, '', '')
 
 const TLS_RULE = typedOption<TlsOptions>(
   'TlsOptions',
@@ -174,7 +174,7 @@ const readSettings = settingsReader(CLIENT_OPTIONS.ClientOptions, 'connect')
 
 /** @throws INVALID_OPTION, which names the option */
 export const resolveOptions = (given: GivenOf<typeof CLIENT_OPTIONS.ClientOptions>) => {
-  const { url, urls, timeout, connectTimeout, direct, connection, nearCache, ports, ...others } = readSettings(given)
+  const { url, urls, timeout, connectTimeout, direct, connection, nearCache, ports, ...rest } = readSettings(given)
   if ((url === undefined) === (urls === undefined)) refuseOption('url', 'give either `url` or `urls`')
   if (connection.timeout <= connection.heartbeat)
     refuseOption(
@@ -187,6 +187,7 @@ export const resolveOptions = (given: GivenOf<typeof CLIENT_OPTIONS.ClientOption
       'must be longer than connection.heartbeat, because a shorter one leaves the near cache unused',
     )
   const { capabilities, ...versions } = protocolOfferOf(CLIENT_DIALECT, connection.maxVersion)
+  // `direct` is offered only on connections to shard owners. `shards` asks the server to announce those owners.
   const omittedCapabilities = direct ? ['direct'] : ['direct', 'shards']
   const protocolOffer: ProtocolOffer = {
     ...versions,
@@ -194,8 +195,8 @@ export const resolveOptions = (given: GivenOf<typeof CLIENT_OPTIONS.ClientOption
   }
   return {
     urls: urls ?? [url!],
-    ...others,
-    linkChanged: others.linkChanged ?? (() => {}),
+    ...rest,
+    linkChanged: rest.linkChanged ?? (() => {}),
     timeoutMs: timeout,
     connectTimeoutMs: connectTimeout,
     nearCache: nearCache && {

@@ -5,12 +5,12 @@
 import { callOf, type ShardOwners, shardOf } from '@sojourn/wire'
 import { ALL_SESSIONS, cachedSessionKeyOf, type RoutedCall } from './call-queues.js'
 import type { Channel } from './channel.js'
-import { mayDial, tlsFor } from './direct-address.js'
+import { mayDial, tlsOptionsFor } from './direct-address.js'
 import type { ClientSettings } from './options.js'
 import { Route, type RouteHandler } from './route.js'
 
-/** The longest pause between attempts. Some addresses can never be reached, for example from outside a cluster. */
-const MAX_PAUSE_MS = 60_000
+/** Long, because some addresses can never be reached, for example from outside a cluster. */
+const MAX_RECONNECT_DELAY_MS = 60_000
 
 /** An empty announcement, with which all calls go to the client's main server. */
 export const NO_OWNERS: ShardOwners = { urls: [], owners: [] }
@@ -30,12 +30,12 @@ export class OwnerConnections {
   readonly #settings: ClientSettings
   readonly #handler: OwnersHandler
   /** The address of each shard's owner. Undefined if its calls go to the main server. */
-  #urls: readonly (string | undefined)[] = []
+  #ownerUrls: readonly (string | undefined)[] = []
   /** The connection to the main server, which announced the owners. */
   #mainChannel: Channel | undefined
   readonly #routes = new Map<string, Route>()
   /** Routes that are no longer used. Some still wait for answers. */
-  #retired: Route[] = []
+  #retiredRoutes: Route[] = []
 
   constructor(settings: ClientSettings, handler: OwnersHandler) {
     this.#settings = settings
@@ -44,12 +44,12 @@ export class OwnerConnections {
 
   /** Returns the connection to the owner of a call's session. If there is none yet, it starts to dial. */
   channelFor(call: RoutedCall): Channel | undefined {
-    if (this.#urls.length === 0) return undefined
-    const url = this.#urls[shardFor(call, this.#urls.length)]
+    if (this.#ownerUrls.length === 0) return undefined
+    const url = this.#ownerUrls[shardFor(call, this.#ownerUrls.length)]
     return url === undefined ? undefined : this.#routeTo(url)?.current
   }
 
-  /** The route of a connection. Undefined if it is no longer used. */
+  /** Returns the route, which redials a connection's server. Undefined if it is no longer used. */
   routeOf({ url, clientId }: Channel): Route | undefined {
     const route = this.#routes.get(url)
     return route?.clientId === clientId ? route : undefined
@@ -69,8 +69,8 @@ export class OwnerConnections {
           ...protocolOffer,
           capabilities: [...protocolOffer.capabilities.filter((name) => name !== 'shards'), 'direct'],
         },
-        tls: tlsFor(url, mainChannel.url, tls),
-        maxReconnectDelayMs: MAX_PAUSE_MS,
+        tls: tlsOptionsFor(url, mainChannel.url, tls),
+        maxReconnectDelayMs: MAX_RECONNECT_DELAY_MS,
         linkChanged: onRoutingChange,
       },
       {
@@ -90,21 +90,23 @@ export class OwnerConnections {
     return route
   }
 
-  /** Replaces the owners. @param mainChannel the connection to the main server, which announced them */
+  /**
+   * Applies the main server's announcement. For each shard, `owners` has a 1-based index into `urls`, or 0.
+   */
   setOwners({ urls, owners }: ShardOwners, mainChannel: Channel): void {
     this.#mainChannel = mainChannel
-    const usable = urls.map((url) => (mayDial(url, mainChannel.url) ? url : undefined))
-    this.#urls = usable.some(Boolean) ? owners.map((owner) => usable[owner - 1]) : []
-    this.#retired = this.#retired.filter((route) => route.hasDrainingChannels)
-    for (const url of this.#routes.keys()) if (!this.#urls.includes(url)) this.#retireRoute(url)
+    const usableUrls = urls.map((url) => (mayDial(url, mainChannel.url) ? url : undefined))
+    this.#ownerUrls = usableUrls.some(Boolean) ? owners.map((owner) => usableUrls[owner - 1]) : []
+    this.#retiredRoutes = this.#retiredRoutes.filter((route) => route.hasDrainingChannels)
+    for (const url of this.#routes.keys()) if (!this.#ownerUrls.includes(url)) this.#retireRoute(url)
     this.#handler.onRoutingChange()
   }
 
   #retireRoute(url: string): void {
     const route = this.#routes.get(url)!
-    this.#urls = this.#urls.map((each) => (each === url ? undefined : each))
+    this.#ownerUrls = this.#ownerUrls.map((ownerUrl) => (ownerUrl === url ? undefined : ownerUrl))
     this.#routes.delete(url)
-    this.#retired.push(route)
+    this.#retiredRoutes.push(route)
     route.closeWhenDrained()
   }
 
@@ -113,7 +115,7 @@ export class OwnerConnections {
   }
 
   close(): void {
-    for (const route of [...this.#routes.values(), ...this.#retired]) route.close()
+    for (const route of [...this.#routes.values(), ...this.#retiredRoutes]) route.close()
   }
 }
 

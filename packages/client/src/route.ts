@@ -1,6 +1,6 @@
 /**
- * A route keeps a client connected to the nearest reachable server. It dials the addresses in order, backs off if all
- * fail, fails over when the connection is lost, and periodically tries to fail back to a nearer server.
+ * A route keeps a client connected to the nearest reachable server, with one current *channel* (a connection). It dials
+ * the addresses in order, backs off if all fail, fails over on a loss, and periodically tries a nearer server again.
  */
 import type { ErrorCode, SessionKey } from '@sojourn/core/internal'
 import { parseError, SojournError, Task } from '@sojourn/core/internal'
@@ -25,12 +25,12 @@ export interface RouteHandler {
 }
 
 /** Tells the server that the client will not return, so that it can forget its answers. */
-const CLIENT_CLOSES = 'CLIENT_CLOSED: the client closes'
+const CLIENT_CLOSED_REASON = 'CLIENT_CLOSED: the client closes'
 
 /** The pause before the second attempt. It doubles with each further one. */
 const MIN_DELAY_MS = 50
-/** The minimum share of each random delay. The jitter keeps the clients of a lost server from returning all at once. */
-const LEAST_SHARE = 0.5
+/** A random delay is at least this share of its maximum. Jitter keeps clients from reconnecting all at once. */
+const MIN_JITTER_SHARE = 0.5
 
 const NO_REASON_GIVEN = 'the connection ended'
 
@@ -52,15 +52,15 @@ export class Route {
   readonly #handler: RouteHandler
   #current: Channel | undefined
   /** Previous channels that still wait for answers. */
-  readonly #retired = new Set<Channel>()
+  readonly #drainingChannels = new Set<Channel>()
   /** The channel that is being dialed. */
   #dialing: Channel | undefined
   /** Schedules the next search for a server. */
   readonly #task: Task
   readonly #backoff: Backoff
-  /** The latest refusal of each address since the last channel. */
+  /** Why each address has failed, since the client was last connected. */
   readonly #refusals = new Map<string, string>()
-  /** True if all addresses have failed since the last channel. */
+  /** True if every address has failed since the client was last connected. */
   #haveAllFailed = false
 
   constructor(settings: ClientSettings, handler: RouteHandler) {
@@ -69,7 +69,7 @@ export class Route {
     this.#task = new Task(settings.clock)
     const { random, maxReconnectDelayMs: maxMs } = settings
     this.clientId = Buffer.from(random.bytes(16)).toString('hex')
-    this.#backoff = new Backoff({ random, minMs: MIN_DELAY_MS, maxMs, leastShare: LEAST_SHARE })
+    this.#backoff = new Backoff({ random, minMs: MIN_DELAY_MS, maxMs, leastShare: MIN_JITTER_SHARE })
     this.#dialInOrder(settings.urls)
   }
 
@@ -85,7 +85,7 @@ export class Route {
 
   /** True if previous connections still wait for answers. */
   get hasDrainingChannels(): boolean {
-    return this.#retired.size > 0
+    return this.#drainingChannels.size > 0
   }
 
   /** The reason why there is no server. Undefined while there is one, and until all addresses have been tried. */
@@ -103,7 +103,7 @@ export class Route {
    */
   unavailableError(detail = ''): SojournError {
     const { urls } = this.#settings
-    const reasons = urls.map((url) => `${redacted(url)} (${this.#refusals.get(url) ?? 'no answer yet'})`)
+    const reasons = urls.map((url) => `${redactUrl(url)} (${this.#refusals.get(url) ?? 'no answer yet'})`)
     return new SojournError('UNAVAILABLE', `the client reaches no server${detail}: ${reasons.join('; ')}`)
   }
 
@@ -136,7 +136,7 @@ export class Route {
       },
       onAnswer: (channel, answer) => {
         this.#handler.onAnswer(channel, answer)
-        if (channel.pendingCalls === 0 && this.#retired.has(channel))
+        if (channel.pendingCalls === 0 && this.#drainingChannels.has(channel))
           channel.close('the client uses another connection')
       },
       onInvalidation: (channel, keys) => {
@@ -149,13 +149,13 @@ export class Route {
       onDrain: (channel) => {
         if (channel !== this.#current) return
         this.#retire(channel)
-        this.#report({
+        this.#reportLinkChange({
           state: 'down',
           url,
           region: channel.welcome.region,
           why: 'LINK_CLOSED: the server is stopping',
         })
-        this.#reconnect([...this.#settings.urls.filter((other) => other !== url), url])
+        this.#reconnect([...this.#settings.urls.filter((otherUrl) => otherUrl !== url), url])
       },
       oldestPendingNumber: () => this.#handler.oldestPendingNumber(),
       onClose: (channel, why) => {
@@ -163,7 +163,7 @@ export class Route {
         this.#dialing = undefined
         if (this.#task.isClosed) return
         if (!this.#current) this.#refusals.set(url, why || NO_REASON_GIVEN)
-        this.#report({ state: 'refused', url, why })
+        this.#reportLinkChange({ state: 'refused', url, why })
         onFailure()
       },
     }
@@ -179,9 +179,9 @@ export class Route {
     // Waiting calls are sent before `linkChanged`, whose handler may make calls that must come after them.
     this.#handler.onOpen(channel)
     this.#scheduleFailback()
-    this.#report({ state: 'up', url: channel.url, region: channel.welcome.region })
+    this.#reportLinkChange({ state: 'up', url: channel.url, region: channel.welcome.region })
     if (previous)
-      this.#report({
+      this.#reportLinkChange({
         state: 'down',
         url: previous.url,
         region: previous.welcome.region,
@@ -190,7 +190,7 @@ export class Route {
   }
 
   /** Calls the app's `linkChanged`. Its errors are rethrown later, so that they cannot break a channel or a search. */
-  #report(change: LinkChange): void {
+  #reportLinkChange(change: LinkChange): void {
     try {
       this.#settings.linkChanged(change)
     } catch (error) {
@@ -200,9 +200,10 @@ export class Route {
     }
   }
 
+  /** Stops using a channel for new calls, and closes it once its pending calls are answered. */
   #retire(channel: Channel): void {
     if (this.#current === channel) this.#current = undefined
-    if (channel.pendingCalls > 0) this.#retired.add(channel)
+    if (channel.pendingCalls > 0) this.#drainingChannels.add(channel)
     // Close it in a later tick, because this channel may be in the middle of a frame.
     else this.#settings.clock.soon(() => channel.close('the client uses another connection'))
   }
@@ -210,10 +211,10 @@ export class Route {
   #scheduleFailback(): void {
     this.#task.cancel()
     const { urls, random, failbackMs } = this.#settings
-    const at = this.#current ? urls.indexOf(this.#current.url) : 0
-    if (at <= 0) return
-    const delayMs = jitteredDelay(failbackMs, random, LEAST_SHARE)
-    this.#task.after(delayMs, () => this.#tryFailback(urls.slice(0, at)))
+    const currentIndex = this.#current ? urls.indexOf(this.#current.url) : 0
+    if (currentIndex <= 0) return
+    const delayMs = jitteredDelay(failbackMs, random, MIN_JITTER_SHARE)
+    this.#task.after(delayMs, () => this.#tryFailback(urls.slice(0, currentIndex)))
   }
 
   #tryFailback(urls: readonly string[]): void {
@@ -224,7 +225,7 @@ export class Route {
   }
 
   #onChannelClosed(channel: Channel, why: string): void {
-    this.#retired.delete(channel)
+    this.#drainingChannels.delete(channel)
     const isCurrent = this.#current === channel
     if (isCurrent) {
       this.#current = undefined
@@ -232,10 +233,10 @@ export class Route {
       this.#refusals.set(channel.url, why || NO_REASON_GIVEN)
     }
     this.#handler.onChannelLost(channel, why)
-    if (isCurrent) this.#report({ state: 'down', url: channel.url, region: channel.welcome.region, why })
+    if (isCurrent) this.#reportLinkChange({ state: 'down', url: channel.url, region: channel.welcome.region, why })
     if (!isCurrent || this.#task.isClosed) return
     // Try the same server first, because it remembers the pending calls.
-    this.#reconnect([channel.url, ...this.#settings.urls.filter((other) => other !== channel.url)])
+    this.#reconnect([channel.url, ...this.#settings.urls.filter((otherUrl) => otherUrl !== channel.url)])
   }
 
   /** Searches for a server at once, or after a delay if the last channels were short-lived. */
@@ -251,26 +252,26 @@ export class Route {
   /** Stops reconnecting, and closes the connections once their calls are answered. */
   closeWhenDrained(): void {
     void this.#task.close()
-    this.#dialing?.close(CLIENT_CLOSES)
+    this.#dialing?.close(CLIENT_CLOSED_REASON)
     if (this.#current) this.#retire(this.#current)
   }
 
   close(): void {
     void this.#task.close()
-    this.#dialing?.close(CLIENT_CLOSES)
-    for (const channel of [...this.#retired]) channel.close(CLIENT_CLOSES)
-    this.#current?.close(CLIENT_CLOSES)
+    this.#dialing?.close(CLIENT_CLOSED_REASON)
+    for (const channel of [...this.#drainingChannels]) channel.close(CLIENT_CLOSED_REASON)
+    this.#current?.close(CLIENT_CLOSED_REASON)
   }
 }
 
 /** Builds the error for a refusal. @param why the close reason. If it begins with an error code, that code is used */
 const refusalOf = (url: string, why: string): SojournError => {
-  const text = `${why} (${redacted(url)})`
+  const text = `${why} (${redactUrl(url)})`
   return parseError(text) ?? new SojournError('UNAVAILABLE', text)
 }
 
 /** The address without user, password and query, which may be secret. */
-const redacted = (url: string): string => {
+const redactUrl = (url: string): string => {
   const { protocol, host, pathname } = new URL(url)
   return `${protocol}//${host}${pathname === '/' ? '' : pathname}`
 }

@@ -42,10 +42,11 @@ export async function* scan<S>(
           'CONNECTION_LOST',
           `${name}: the connection of this scan has ended. Start the scan again`,
         )
-      const next = { type: nextPageType, number: UNNUMBERED, scan: scanNumber } as const
-      page = await uplink.call(next, uplink.deadline(), pageIn)
+      const nextRequest = { type: nextPageType, number: UNNUMBERED, scan: scanNumber } as const
+      page = await uplink.call(nextRequest, uplink.deadline(), pageIn)
     }
   } finally {
+    // Free the server's cursor if the caller stopped early.
     if (!page.isLast) scanChannel?.send({ type: 'leave', scan: scanNumber })
   }
 }

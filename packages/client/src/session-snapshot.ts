@@ -26,7 +26,7 @@ export const authOf = ({ time, acr, amr }: NonNullable<WireLogin['auth']>): Auth
 const NO_BYTES = new Uint8Array()
 
 /** Maps the data that callers have received back to its snapshot. */
-const snapshots = new WeakMap<object, SessionSnapshot>()
+const snapshotsByData = new WeakMap<object, SessionSnapshot>()
 
 export class SessionSnapshot {
   /** The size of the data. After a revision, an estimate. */
@@ -50,37 +50,37 @@ export class SessionSnapshot {
 
   /** Returns the snapshot whose `data` this is. Undefined for a copy, and for data with dates or bytes. */
   static of(data: object): SessionSnapshot | undefined {
-    return snapshots.get(data)
+    return snapshotsByData.get(data)
   }
 
-  /** Returns the snapshot after a revision. @throws FRAME_INVALID if the revision does not fit this state */
+  /** Applies a *revision*, the server's difference from this state. @throws FRAME_INVALID if it does not fit */
   withRevision(revision: Revision, opensUntil: number | undefined): SessionSnapshot {
     const { written, expiresAt, lastUsedAt, idleTimeoutMs, now, mark: versionStamp, values } = revision
     const { subject, device, auth } = this.#metadata ?? {}
     const metadata = { lastUsedAt, written, subject, device, auth, opensUntil, idleTimeoutMs, now, mark: versionStamp }
     const { data, createdAt } = this
-    const next = withValues(data, values)
+    const revisedData = withValues(data, values)
     let { size } = this
     for (const { path, is: value } of values) size += bytesAt(path, value) - bytesAt(path, valueAt(data, path))
     const revised = new SessionSnapshot(
       { data: NO_BYTES, objects: this.#objects, createdAt, expiresAt, who: metadata },
       size,
     )
-    revised.#setData(next)
+    revised.#setData(revisedData)
     return revised
   }
 
   #setData(data: Data): void {
     this.#data = data
-    snapshots.set(data, this)
+    snapshotsByData.set(data, this)
   }
 
-  /** If set, the copy is valid as long as the session has this version stamp. */
+  /** If set, a cached copy is valid while the owner's file of version stamps has this number for the session. */
   get versionStamp(): number | undefined {
     return this.#metadata?.mark
   }
 
-  /** If the id has been superseded, the time until which it still works. */
+  /** If a login or rotation has replaced the id: the time until which the old id still works. */
   get opensUntil(): number | undefined {
     return this.#metadata?.opensUntil
   }
@@ -110,6 +110,7 @@ export class SessionSnapshot {
   }
 }
 
+/** Supplies the fields that a `LazySession` reads on demand. */
 class SnapshotSession implements SessionSource {
   readonly id: string
   /** Computed when it is read. */
@@ -191,8 +192,8 @@ const deepFreeze = (value: unknown): boolean => {
   if (!Array.isArray(value) && !isPlainObject(value)) return false
   let isFullyFrozen = true
   for (const key in value) {
-    const part: unknown = (value as Record<string, unknown>)[key]
-    if (typeof part === 'object' && !deepFreeze(part)) isFullyFrozen = false
+    const child: unknown = (value as Record<string, unknown>)[key]
+    if (typeof child === 'object' && !deepFreeze(child)) isFullyFrozen = false
   }
   Object.freeze(value)
   return isFullyFrozen

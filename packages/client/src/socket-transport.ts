@@ -1,6 +1,6 @@
 /**
  * The WebSocket transport of a client. It turns calls into requests of the binary client protocol, and answers into
- * results. The uplink handles connections, retries and caching.
+ * results. `uplink.ts` handles connections, retries and caching.
  */
 import type { CallDeclaration, Lifetimes, ReadOptions, ReplaceOptions, Session } from '@sojourn/core/internal'
 import { sameValue } from '@sojourn/core/internal'

@@ -6,7 +6,7 @@ import type { ClientStatus } from './uplink.js'
 /** The part of a session from which an update starts. */
 export type ReadSession = Pick<Session, 'data' | 'written'>
 
-/** The timing of a call: its deadline, and its step if it is part of an update with a function. */
+/** A call's deadline and, for the read or the write of an update with a function, which of the two it is. */
 export interface CallTiming {
   /** On the monotonic clock. See {@link CallTransport.deadline}. */
   readonly deadline?: number | undefined
@@ -26,10 +26,7 @@ export interface CallTransport {
   readonly lifetimes: Lifetimes
   /** The time of the server's clock. Undefined while it is not known. */
   readonly now: () => number | undefined
-  /**
-   * True if the server keeps cached copies current. An update can then require that the session is unchanged since it
-   * was read.
-   */
+  /** True if the server invalidates cached sessions before a change is visible. Updates can then be conditional. */
   readonly hasCacheGrants: boolean
   /** False if the server would refuse a write that names the elements of arrays. */
   readonly supportsArrayEdits?: boolean
@@ -46,9 +43,7 @@ export interface CallTransport {
     options: object | undefined,
     timing?: CallTiming,
   ): Promise<unknown>
-  /**
-   * Sends a `replace` in its compact form. Returns undefined, and sends nothing, if more than a few scalars changed.
-   */
+  /** Sends a `replace` as a list of edits. Returns undefined, sending nothing, unless only a few scalars changed. */
   edit?(
     id: string,
     change: DataChange,

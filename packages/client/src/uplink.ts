@@ -17,7 +17,7 @@ import {
 import { snapshotIn } from './answers.js'
 import { isRead } from './call-errors.js'
 import { ALL_SESSIONS, sessionKeyOf } from './call-queues.js'
-import { Calls, type Finish, type SuccessAnswer, type UpdateStep } from './calls.js'
+import { type AnswerHandler, Calls, type SuccessAnswer, type UpdateStep } from './calls.js'
 import type { Channel } from './channel.js'
 import { type CacheStatus, NearCache } from './near-cache.js'
 import type { ClientSettings } from './options.js'
@@ -134,7 +134,7 @@ export class Uplink {
   async ready(): Promise<void> {
     if (this.channel) return
     const { clock, connectTimeoutMs } = this.#settings
-    const opened = new Promise<void>((resolve, reject) => {
+    const connected = new Promise<void>((resolve, reject) => {
       this.#onOpened = resolve
       this.#onRefused = reject
     })
@@ -143,7 +143,7 @@ export class Uplink {
     )
     timer.hold()
     try {
-      await opened
+      await connected
     } finally {
       timer.cancel()
       this.#onOpened = undefined
@@ -156,7 +156,7 @@ export class Uplink {
     const { read, after } = wireOptions
     const cache = isLocal(wireOptions) ? this.#cache : undefined
     if (cache === undefined || this.#calls.isBlocked(id)) return undefined
-    const cached = cache.get(id, read === undefined, this.#expiryClockOf)
+    const cached = cache.get(id, read === undefined, this.#latestTimeOrInfinity)
     return cached && (after === undefined || includesWrite(cached.written ?? '', after)) ? cached : undefined
   }
 
@@ -187,10 +187,10 @@ export class Uplink {
       watch: targetCache !== undefined,
       choices: wireOptions,
     } as const
-    const onAnswer: Finish<R> = (answer, channel) => {
+    const onAnswer: AnswerHandler<R> = (answer, channel) => {
       const snapshot = snapshotIn(answer)
-      const isLatest = this.#isCurrent(channel) && changeCount === cache?.changeCountOf(key)
-      if (snapshot && targetCache && isWatched(answer) && isLatest)
+      const isUpToDate = this.#isCurrent(channel) && changeCount === cache?.changeCountOf(key)
+      if (snapshot && targetCache && isWatched(answer) && isUpToDate)
         targetCache.set(id, snapshot, channel, read === undefined, key)
       return finish(snapshot)
     }
@@ -207,15 +207,13 @@ export class Uplink {
     return channel.clientId === this.#route.clientId ? this.#route : this.#owners.routeOf(channel)
   }
 
-  /** False for a previous connection, on which changes are no longer reported. */
+  /** False for a previous connection, on which the server no longer reports changes. */
   #isCurrent(channel: Channel): boolean {
     return this.#routeOf(channel)?.current === channel
   }
 
-  /**
-   * An upper bound of a server's time, or infinity if its cached copies may be stale, which makes them look expired.
-   */
-  readonly #expiryClockOf = (channel: Channel): number => {
+  /** An upper bound of the server's time. Infinity if its cached sessions may be stale, so that they look expired. */
+  readonly #latestTimeOrInfinity = (channel: Channel): number => {
     const { clock, nearCache } = this.#settings
     const maxStaleMs = channel.hasCacheGrants ? Math.min(nearCache!.maxStaleMs, GRANT_USE_MS) : nearCache!.maxStaleMs
     const isFresh = this.#isCurrent(channel) && clock.monotonic() - channel.invalidationsCurrentAt <= maxStaleMs
@@ -231,16 +229,16 @@ export class Uplink {
    * Sends a request. Besides the server's errors, it can reject with CLIENT_CLOSED, OVERLOADED, UNAVAILABLE,
    * CONNECTION_LOST or TIMEOUT.
    */
-  call<R>(request: ClientRequest, deadline: number, finish: Finish<R>, step?: UpdateStep): Promise<R> {
+  call<R>(request: ClientRequest, deadline: number, finish: AnswerHandler<R>, step?: UpdateStep): Promise<R> {
     const cache = this.#cache
     if (cache && request.type === 'turn')
       return this.#calls.begin(request, deadline, invalidateAfterLock(cache, request, finish))
-    const session = cache && !isRead(request) ? sessionKeyOf(request) : undefined
-    if (!cache || session === undefined) return this.#calls.begin(request, deadline, finish, step)
-    this.#invalidate(cache, session)
-    const onAnswer: Finish<R> = (answer, channel) => {
+    const key = cache && !isRead(request) ? sessionKeyOf(request) : undefined
+    if (!cache || key === undefined) return this.#calls.begin(request, deadline, finish, step)
+    this.#invalidate(cache, key)
+    const onAnswer: AnswerHandler<R> = (answer, channel) => {
       // Clear the cache again: the sessions' owners report the changes on other connections, which may be slower.
-      if (session === ALL_SESSIONS) cache.invalidateAll()
+      if (key === ALL_SESSIONS) cache.invalidateAll()
       return finish(answer, channel)
     }
     return this.#calls.begin(request, deadline, onAnswer, step)
@@ -257,27 +255,25 @@ export class Uplink {
     step: UpdateStep | undefined,
     base?: SessionSnapshot,
   ): Promise<R> {
-    const [cache, current] = [this.#cache, this.#route.current]
+    const [cache, channelAtStart] = [this.#cache, this.#route.current]
     const key = cache?.keyOf(request.id) ?? ''
     cache?.invalidate(key)
     const changeCount = cache?.changeCountOf(key)
-    const onAnswer: Finish<R> = (answer, channel) => {
+    const onAnswer: AnswerHandler<R> = (answer, channel) => {
       const snapshot = snapshotIn(answer, base)
-      // A replayed answer does not grant a copy to the new connection.
-      const isLatest =
-        channel === current && channel === this.#route.current && changeCount === cache?.changeCountOf(key)
-      if (snapshot && isLatest && isWatched(answer)) cache?.set(request.id, snapshot, channel, true, key)
+      // Cache the result only if nothing changed meanwhile. After a reconnect, the server would not invalidate it.
+      const isUpToDate =
+        channel === channelAtStart && channel === this.#route.current && changeCount === cache?.changeCountOf(key)
+      if (snapshot && isUpToDate && isWatched(answer)) cache?.set(request.id, snapshot, channel, true, key)
       return finish(snapshot, answer)
     }
     return this.#calls.begin(request, deadline, onAnswer, step)
   }
 
-  /**
-   * Evicts the cached copy, and keeps the answers of earlier reads out of the cache, so that later reads see the write.
-   */
-  #invalidate(cache: NearCache, session: SessionKey | typeof ALL_SESSIONS): void {
-    if (session === ALL_SESSIONS) cache.invalidateAll()
-    else cache.invalidate(session)
+  /** Evicts the cached copy, and keeps answers to earlier reads out of the cache, so that later reads see a write. */
+  #invalidate(cache: NearCache, key: SessionKey | typeof ALL_SESSIONS): void {
+    if (key === ALL_SESSIONS) cache.invalidateAll()
+    else cache.invalidate(key)
   }
 
   /** Returns an error if a new call cannot be accepted now. */
@@ -327,11 +323,11 @@ export class Uplink {
 }
 
 /**
- * Evicts a session when a lock call is answered. The new holder must see the previous holder's write, which may be
- * reported later on another connection.
+ * Evicts a session when a call for its lock (`turn`) is answered. The lock's new holder must see the previous holder's
+ * write, whose invalidation may arrive later on another connection.
  */
 const invalidateAfterLock =
-  <R>(cache: NearCache, { handle }: { readonly handle: SessionKey }, finish: Finish<R>): Finish<R> =>
+  <R>(cache: NearCache, { handle }: { readonly handle: SessionKey }, finish: AnswerHandler<R>): AnswerHandler<R> =>
   (answer, channel) => {
     if (!channel.hasCacheGrants) cache.invalidate(handle)
     return finish(answer, channel)
@@ -340,6 +336,7 @@ const invalidateAfterLock =
 const isLocal = ({ read }: Pick<WireReadOptions, 'read'>): boolean =>
   read === undefined || read === 'local' || read === 1
 
+/** True if the server will report changes of the answer's session, so that it may be cached. */
 const isWatched = (answer: SuccessAnswer): boolean => 'watched' in answer && answer.watched
 
 const lifetimesIn = ({ idleTimeoutMs, maxLifetimeMs, atomic }: Lifetimes): Lifetimes => ({

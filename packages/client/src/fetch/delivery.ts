@@ -17,7 +17,6 @@ import type { ServerAddress } from './server-address.js'
 export interface PendingCall {
   readonly call: CallDeclaration
   readonly json: string
-  /** The size of its JSON. */
   readonly bytes: number
   /** On the monotonic clock. */
   readonly deadline: number
@@ -25,9 +24,8 @@ export interface PendingCall {
   readonly reject: (error: SojournError) => void
 }
 
-const NAME_BYTES = 16
-/** The attempts at one address before the next one is tried. */
-const MAX_ATTEMPTS = 3
+const REQUEST_NAME_BYTES = 16
+const MAX_ATTEMPTS_PER_ADDRESS = 3
 const BACKOFF = { minMs: 50, maxMs: 1_000, leastShare: 0.5 }
 
 /** Refusals that a retry would not change. */
@@ -35,9 +33,9 @@ const FINAL_CODES = ['TOKEN_REFUSED', 'LINK_VERSION', 'SCOPE_REFUSED']
 
 export interface BatchSenderOptions {
   readonly settings: FetchSettings
-  /** The nearest first. */
+  /** The servers' addresses, the nearest first. */
   readonly addresses: readonly ServerAddress[]
-  /** Called with the first line of each response. @param sentAt when the request was sent, on the monotonic clock */
+  /** Called with each response's first line, in which the server describes itself. `sentAt` is monotonic. */
   readonly onServer: (server: JsonServer, sentAt: number) => void
   /** Called with the number of calls that are sent again. */
   readonly onRetry: (calls: number) => void
@@ -54,7 +52,7 @@ interface Attempt {
 
 export class BatchSender {
   readonly #options: BatchSenderOptions
-  readonly #calls: readonly string[]
+  readonly #callJsons: readonly string[]
   /** The unanswered calls, by their index in the request. */
   readonly #pending: Map<number, PendingCall>
   /** Identifies the request when it is retried. */
@@ -68,12 +66,12 @@ export class BatchSender {
 
   constructor(options: BatchSenderOptions, calls: readonly PendingCall[]) {
     this.#options = options
-    this.#calls = calls.map(({ json }) => json)
+    this.#callJsons = calls.map(({ json }) => json)
     this.#pending = new Map(calls.entries())
-    this.#requestName = Array.from(options.settings.random.bytes(NAME_BYTES), hexOf).join('')
+    this.#requestName = Array.from(options.settings.random.bytes(REQUEST_NAME_BYTES), toHex).join('')
   }
 
-  /** Calls that wait for their answer. */
+  /** The number of unanswered calls. */
   get size(): number {
     return this.#pending.size
   }
@@ -106,7 +104,7 @@ export class BatchSender {
     const { clock } = this.#options.settings
     return [...this.#pending].flatMap(([index, { call, deadline }]) => {
       if (call.ignoresTimeout) return []
-      const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => this.#expire(index))
+      const timer = clock.after(Math.max(0, deadline - clock.monotonic()), () => this.#failOverdueCall(index))
       timer.hold()
       return timer
     })
@@ -115,7 +113,7 @@ export class BatchSender {
   /** Tries one address, and retries if the runtime reused a dead connection. Returns the error if calls remain. */
   async #tryAddress(address: ServerAddress): Promise<SojournError | undefined> {
     let refusal: SojournError | undefined
-    for (let attempt = 0; attempt < MAX_ATTEMPTS && this.#pending.size > 0; attempt++) {
+    for (let attempt = 0; attempt < MAX_ATTEMPTS_PER_ADDRESS && this.#pending.size > 0; attempt++) {
       refusal = await this.#attempt(address)
       if (refusal?.code !== 'CONNECTION_LOST') break
     }
@@ -127,16 +125,17 @@ export class BatchSender {
     const firstUncertain = this.#firstUncertain
     if (firstUncertain) onRetry(this.#pending.size)
     const sentAt = settings.clock.monotonic()
+    // Name the expected server, so that another one behind the address refuses the request and applies nothing.
     const server = firstUncertain
       ? firstUncertain.address === address
         ? firstUncertain.server
         : undefined
       : address.server
     const ageMs = firstUncertain && Math.ceil(sentAt - firstUncertain.sentAt)
-    const request = { calls: this.#calls, name: this.#requestName, server, ageMs }
+    const request = { calls: this.#callJsons, name: this.#requestName, server, ageMs }
     this.#isRequestInFlight = true
     try {
-      for await (const answer of address.post(request, this.#aborter.signal, (head) => onServer(head, sentAt)))
+      for await (const answer of address.post(request, this.#aborter.signal, (info) => onServer(info, sentAt)))
         this.#handleAnswer(answer, firstUncertain !== undefined && firstUncertain.address !== address)
       return this.#pending.size === 0
         ? undefined
@@ -180,12 +179,12 @@ export class BatchSender {
 
   #unavailableError(detail = ''): SojournError {
     const reasons = this.#options.addresses.map(
-      ({ url }, at) => `${url} (${this.#refusals[at]?.message ?? 'no answer yet'})`,
+      ({ url }, index) => `${url} (${this.#refusals[index]?.message ?? 'no answer yet'})`,
     )
     return new SojournError('UNAVAILABLE', `the client reaches no server${detail}: ${reasons.join('; ')}`)
   }
 
-  #expire(index: number): void {
+  #failOverdueCall(index: number): void {
     const pending = this.#pending.get(index)
     if (pending === undefined) return
     const { name, changes } = pending.call
@@ -200,7 +199,6 @@ export class BatchSender {
     }
   }
 
-  /** Fails a call without an answer. */
   #fail(index: number, error: SojournError): void {
     const pending = this.#pending.get(index)
     this.#pending.delete(index)
@@ -220,4 +218,4 @@ export class BatchSender {
   }
 }
 
-const hexOf = (byte: number): string => byte.toString(16).padStart(2, '0')
+const toHex = (byte: number): string => byte.toString(16).padStart(2, '0')

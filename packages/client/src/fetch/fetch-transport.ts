@@ -17,7 +17,7 @@ import { ServerAddress } from './server-address.js'
 
 const LOCAL_READ = { read: 'local' } as const
 /** The space reserved in a request for everything besides the calls' JSON, including the commas between them. */
-const HEAD_BYTES = 8 * 1_024
+const ENVELOPE_BYTES = 8 * 1_024
 /** The request size limit until a server has reported its own. */
 const ASSUMED_MAX_BYTES = 1_024 * 1_024
 /** A handle that no session has. */
@@ -27,7 +27,7 @@ export class FetchTransport implements CallTransport {
   /** Over `fetch`, an update with a function cannot require that the session is unchanged. */
   readonly hasCacheGrants = false
   readonly #settings: FetchSettings
-  readonly #options: BatchSenderOptions
+  readonly #senderOptions: BatchSenderOptions
   /** The calls of the current tick. */
   #queued: PendingCall[] = []
   readonly #senders = new Set<BatchSender>()
@@ -48,7 +48,7 @@ export class FetchTransport implements CallTransport {
       this.#retryCount += calls
     }
     const addresses = settings.urls.map((url) => new ServerAddress(url, settings))
-    this.#options = { settings, addresses, onServer, onRetry }
+    this.#senderOptions = { settings, addresses, onServer, onRetry }
   }
 
   get lifetimes(): Lifetimes {
@@ -105,7 +105,7 @@ export class FetchTransport implements CallTransport {
       if (bytes > this.#maxBytes) throw tooLargeError(call, bytes, this.#maxBytes)
       const { timeout } = (options ?? {}) as { readonly timeout?: unknown }
       const { deadline = this.deadline(optionalDuration(timeout, 'timeout')) } = timing
-      if (this.#queued.length === 0) this.#settings.clock.endOfTurn(() => void this.#send())
+      if (this.#queued.length === 0) this.#settings.clock.endOfTurn(() => void this.#sendQueued())
       const resolveResult = (result: unknown) => resolve(resultOf(call, result, args[0], this.now))
       this.#queued.push({ call, json, bytes, deadline, resolve: resolveResult, reject })
     })
@@ -113,7 +113,7 @@ export class FetchTransport implements CallTransport {
 
   /** The most bytes of calls in one request. */
   get #maxBytes(): number {
-    return (this.#server?.maxBytes ?? ASSUMED_MAX_BYTES) - HEAD_BYTES
+    return (this.#server?.maxBytes ?? ASSUMED_MAX_BYTES) - ENVELOPE_BYTES
   }
 
   /** @throws CLIENT_CLOSED, OVERLOADED */
@@ -129,14 +129,14 @@ export class FetchTransport implements CallTransport {
   }
 
   /** Sends the calls of this tick in order, in as few requests as the size limit allows. */
-  async #send(): Promise<void> {
+  async #sendQueued(): Promise<void> {
     const calls = this.#queued
     this.#queued = []
     for (let from = 0, to = 0; from < calls.length; from = to) {
       let bytes = 0
       do bytes += calls[to++]!.bytes
       while (to < calls.length && bytes + calls[to]!.bytes <= this.#maxBytes)
-      const sender = new BatchSender(this.#options, calls.slice(from, to))
+      const sender = new BatchSender(this.#senderOptions, calls.slice(from, to))
       this.#senders.add(sender)
       await sender.run()
       this.#senders.delete(sender)
@@ -154,14 +154,14 @@ export class FetchTransport implements CallTransport {
 
   async *list(call: CallDeclaration, args: readonly unknown[]): AsyncIterable<unknown> {
     this.#checkCanAccept()
-    yield* listFrom(this.#options, call, JSON.stringify(callToJson(call, args)))
+    yield* listFrom(this.#senderOptions, call, JSON.stringify(callToJson(call, args)))
   }
 
   close(): void {
     this.#isClosed = true
-    const closed = new SojournError('CLIENT_CLOSED', 'the client was closed')
-    for (const { reject } of this.#queued.splice(0)) reject(closed)
-    for (const sender of this.#senders) sender.close(closed)
+    const error = new SojournError('CLIENT_CLOSED', 'the client was closed')
+    for (const { reject } of this.#queued.splice(0)) reject(error)
+    for (const sender of this.#senders) sender.close(error)
   }
 }
 

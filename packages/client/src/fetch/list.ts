@@ -16,7 +16,7 @@ export async function* listFrom(
   json: string,
 ): AsyncGenerator<unknown, undefined> {
   const { clock, timeoutMs } = settings
-  const refusals: string[] = []
+  const failureReasons: string[] = []
   for (const address of addresses) {
     const aborter = new AbortController()
     const sentAt = clock.monotonic()
@@ -32,6 +32,7 @@ export async function* listFrom(
         if (answer === undefined) throw new SojournError('CONNECTION_LOST', 'the answer is incomplete')
         if (answer.error) throw errorOf(answer.error)
         hasBegun = true
+        // An answer without an item marks the end of the list.
         isComplete = answer.item === undefined
         if (!isComplete) yield itemOf(answer.item as object)
       }
@@ -42,11 +43,11 @@ export async function* listFrom(
           'CONNECTION_LOST',
           `${name}: the connection of this list has ended. Start the list again`,
         )
-      refusals.push(`${address.url} (${error.message})`)
+      failureReasons.push(`${address.url} (${error.message})`)
     } finally {
       // Abort only an unfinished response. After a complete one, the runtime can reuse the connection.
       if (!isComplete) aborter.abort()
     }
   }
-  throw new SojournError('UNAVAILABLE', `${name}: the client reaches no server: ${refusals.join('; ')}`)
+  throw new SojournError('UNAVAILABLE', `${name}: the client reaches no server: ${failureReasons.join('; ')}`)
 }

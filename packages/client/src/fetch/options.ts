@@ -61,7 +61,7 @@ export const resolveFetchOptions = (given: GivenOf<typeof FETCH_OPTIONS>) => {
   if ((url === undefined) === (urls === undefined)) refuseOption('url', 'give either `url` or `urls`')
   return {
     ...others,
-    urls: (urls ?? [url!]).map((each) => each.replace(/\/+$/, '')),
+    urls: (urls ?? [url!]).map((address) => address.replace(/\/+$/, '')),
     timeoutMs: timeout,
     clock: ports.clock ?? systemClock,
     random: ports.random ?? systemRandom,

@@ -5,9 +5,9 @@ import { dataFromJson, identifyAll, LazySession } from '@sojourn/core/edge'
 import type { CallDeclaration, Session, SessionSource, StoredSession } from '@sojourn/core/internal'
 import type { JsonError, JsonSession } from '@sojourn/wire/edge'
 
-type Now = () => number | undefined
+type ServerClock = () => number | undefined
 
-const sessionOf = (id: string, json: JsonSession, now: Now): Session<object> => {
+const sessionOf = (id: string, json: JsonSession, now: ServerClock): Session<object> => {
   const { createdAt, expiresAt, lastUsedAt, subject, device, auth } = json
   const source: SessionSource = {
     ...{ id, handle: undefined, createdAt, expiresAt, lastUsedAt },
@@ -26,11 +26,8 @@ const sessionOf = (id: string, json: JsonSession, now: Now): Session<object> => 
   return new LazySession(source)
 }
 
-/**
- * Converts the result of a call.
- * @param id the id that the call was made with
- */
-export const resultOf = ({ returns }: CallDeclaration, result: unknown, id: unknown, now: Now): unknown => {
+/** Converts the result of a call. @param id the id in the call, used unless the result has a new one */
+export const resultOf = ({ returns }: CallDeclaration, result: unknown, id: unknown, now: ServerClock): unknown => {
   if (returns !== 'session' && returns !== 'session?' && returns !== 'new session') return result
   if (typeof result !== 'object' || result === null) return undefined
   const json = result as JsonSession
@@ -42,7 +39,7 @@ export const itemOf = (item: object): unknown =>
   'data' in item ? ({ ...item, data: dataFromJson(item.data) } as StoredSession) : item
 
 /** Rebuilds an error. @param now returns the time of the server's clock */
-export const errorOf = ({ code, message, session, ...details }: JsonError, now: Now = () => undefined) =>
+export const errorOf = ({ code, message, session, ...details }: JsonError, now: ServerClock = () => undefined) =>
   new SojournError(code, message, {
     ...details,
     ...(session && { session: sessionOf(session.id ?? '', session, now) }),

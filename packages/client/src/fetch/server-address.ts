@@ -12,13 +12,13 @@ import { errorOf } from './results.js'
 export interface OutgoingRequest {
   /** The JSON of each call. */
   readonly calls: readonly string[]
-  /** See `CALLS_BODY` in @sojourn/wire for these three fields. */
+  /** For retries: the request's unique name, the only server that may answer, and the time since the first attempt. */
   readonly name?: string
   readonly server?: string | undefined
   readonly ageMs?: number | undefined
 }
 
-/** If more servers than this have answered, the address is taken for a load balancer and not for one that restarts. */
+/** If more server ids than this have answered, the address is a load balancer rather than a server that restarts. */
 const MAX_RESTARTS = 8
 
 const MAX_REFUSAL_BYTES = 64 * 1024
@@ -29,7 +29,7 @@ const MISDIRECTED = 421
 /** The statuses with which Cloudflare reports that it did not reach the server. */
 const UNREACHED_STATUSES = [521, 522, 523, 525, 526, 530]
 
-/** The messages with which Node.js, Bun and Deno report that no connection was made. */
+/** Matches the messages with which Node.js, Bun and Deno report that no connection was made. */
 const CONNECT_FAILURE =
   /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|CONNECT_TIMEOUT|ConnectionRefused|FailedToOpenSocket|Connection refused|dns error|bad port/
 
@@ -39,7 +39,7 @@ export class ServerAddress {
   /** The servers that have answered here. */
   readonly #seenServers = new Set<string>()
   #isLoadBalanced = false
-  #server: string | undefined
+  #lastServer: string | undefined
 
   constructor(url: string, settings: FetchSettings) {
     this.url = url
@@ -48,14 +48,14 @@ export class ServerAddress {
 
   /** The id of the server that will answer. Undefined if there are several, or none has answered yet. */
   get server(): string | undefined {
-    return this.#isLoadBalanced ? undefined : this.#server
+    return this.#isLoadBalanced ? undefined : this.#lastServer
   }
 
   /** If an earlier id reappears, several servers share the address, because a restarted server has a new id. */
   #recordServer({ server }: JsonServer): void {
-    if (server === this.#server) return
+    if (server === this.#lastServer) return
     this.#isLoadBalanced ||= this.#seenServers.has(server) || this.#seenServers.size > MAX_RESTARTS
-    this.#server = server
+    this.#lastServer = server
     if (!this.#isLoadBalanced) this.#seenServers.add(server)
   }
 
@@ -85,9 +85,10 @@ export class ServerAddress {
 
   async #send(request: OutgoingRequest, signal: AbortSignal): Promise<Response> {
     const { fetch: send, token } = this.#settings
-    const { calls, ...others } = request
+    const { calls, ...envelope } = request
     const headers = { 'content-type': 'application/json', authorization: `Bearer ${token}` }
-    const body = JSON.stringify({ ...others, calls: [] }).replace('[]', () => `[${calls}]`)
+    // The calls are JSON already, so they are spliced into the body as text.
+    const body = JSON.stringify({ ...envelope, calls: [] }).replace('[]', () => `[${calls}]`)
     let response: Response
     try {
       response = await send(this.url + CALLS_PATH, { method: 'POST', headers, body, signal, redirect: 'manual' })
@@ -98,7 +99,7 @@ export class ServerAddress {
     if (response.status === 200) return response
     const refusal = await refusalIn(response)
     if (response.status !== MISDIRECTED) throw refusal
-    this.#server = undefined
+    this.#lastServer = undefined
     throw new SojournError('CONNECTION_LOST', messageOf(refusal))
   }
 }
@@ -124,6 +125,6 @@ const uncertainError = (text: string, cause?: unknown): SojournError =>
 /** Joins the messages of an error and its causes, because runtimes hide the real reason in `cause`. */
 const textOf = (error: unknown): string => {
   const { message, code, cause } = error as Error & { readonly code?: string }
-  const own = isSojournError(error) ? messageOf(error) : [code, message].filter(Boolean).join(' ')
-  return cause === undefined ? own : `${own}: ${textOf(cause)}`
+  const text = isSojournError(error) ? messageOf(error) : [code, message].filter(Boolean).join(' ')
+  return cause === undefined ? text : `${text}: ${textOf(cause)}`
 }

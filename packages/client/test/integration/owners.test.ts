@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { Gate, Opened, type Served, type ServeOptions } from '../../../../test/support/regions/serve.js'
 import { until } from '../../../../test/support/until.js'
-import { mayDial, tlsFor } from '../../src/direct-address.js'
+import { mayDial, tlsOptionsFor } from '../../src/direct-address.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())
@@ -134,9 +134,9 @@ describe('[NET-17] the advertised address of a shard owner', () => {
 
   it("is verified against the known server's host name over TLS if it is an IP address", () => {
     const known = 'wss://eu.example.net'
-    expect(tlsFor('wss://eu-2.example.net', known, {})).toEqual({})
-    expect(tlsFor('wss://10.0.0.2:7401', known, {})).toEqual({ servername: 'eu.example.net' })
-    expect(tlsFor('wss://10.0.0.2:7401', known, { servername: 'sojourn' })).toEqual({ servername: 'sojourn' })
-    expect(tlsFor('wss://10.0.0.2:7401', 'wss://10.0.0.1:7401', {})).toEqual({})
+    expect(tlsOptionsFor('wss://eu-2.example.net', known, {})).toEqual({})
+    expect(tlsOptionsFor('wss://10.0.0.2:7401', known, {})).toEqual({ servername: 'eu.example.net' })
+    expect(tlsOptionsFor('wss://10.0.0.2:7401', known, { servername: 'sojourn' })).toEqual({ servername: 'sojourn' })
+    expect(tlsOptionsFor('wss://10.0.0.2:7401', 'wss://10.0.0.1:7401', {})).toEqual({})
   })
 })

@@ -2,7 +2,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { runs } from '../../../../test/support/runs.js'
-import { ByNumber } from '../../src/by-number.js'
+import { NumberTable } from '../../src/by-number.js'
 
 interface Item {
   readonly number: number
@@ -17,7 +17,7 @@ describe('the table of pending calls', () => {
     const steps = fc.array(fc.oneof(fc.constant('add' as const), fc.nat(50)), { maxLength: 200 })
     fc.assert(
       fc.property(fc.constantFrom(1, 2, 8), steps, (slots, todo) => {
-        const table = new ByNumber<Item>(slots)
+        const table = new NumberTable<Item>(slots)
         const model = new Map<number, Item>()
         let last = 0
         for (const step of todo) {
@@ -43,7 +43,7 @@ describe('the table of pending calls', () => {
   })
 
   test('[NET-2] distinguishes call numbers that differ only above 32 bits', () => {
-    const table = new ByNumber<Item>(4)
+    const table = new NumberTable<Item>(4)
     const [low, high] = [item(5), item(5 + 2 ** 33)]
     table.add(low)
     table.add(high)
