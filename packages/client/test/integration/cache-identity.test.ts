@@ -37,7 +37,7 @@ describe('several ids of one session in the near cache', () => {
     expect(requests()).toBe(before + 3)
   })
 
-  it('[NET-15] a superseded id is refused once the rotation is known, and the server sees its reuse', async () => {
+  it("[NET-15] the near cache drops an old id once it learns of the rotation, so that the server sees the id's reuse", async () => {
     const { client, replica, cache } = await cached()
     const reused: string[] = []
     replica.on('reused', ({ key }) => reused.push(key))
@@ -54,7 +54,7 @@ describe('several ids of one session in the near cache', () => {
     expect(cache().entries).toBe(1)
   })
 
-  it('[NET-15] the old and the new id are both cached during the grace period, and one change invalidates both', async () => {
+  it('[NET-15] a client caches the old and the new id during the grace period, and one change invalidates both', async () => {
     const { client, replica, requests, cache } = await cached()
     const { id } = await replica.create({ n: 0 })
     const rotated = await client.rotate(id, { grace: '1h' })
@@ -101,7 +101,7 @@ describe('several ids of one session in the near cache', () => {
 })
 
 describe('sessions that are ended by subject or in another region', () => {
-  it('[NET-15] a cutoff reports all the sessions that it ends as changed, in one event', async () => {
+  it('[NET-15] ending a subject reports all its sessions as changed, in one event', async () => {
     const { replica } = await cached()
     const keys = []
     for (let n = 0; n < 3; n++) keys.push((await replica.create({ n }, { subject: 'ada' })).handle)
@@ -138,7 +138,7 @@ describe('sessions that are ended by subject or in another region', () => {
 })
 
 describe('a read with `after`', () => {
-  it('[NET-15] is answered from the cache only if the cached session includes the write that `after` names', async () => {
+  it('[NET-15] a read with `after` is answered from the cache only if the cached session includes that write', async () => {
     const { client, replica, requests } = await cached()
     const made = await client.create({ n: 0 })
     const kept = (await client.get(made.id))!
@@ -153,7 +153,7 @@ describe('a read with `after`', () => {
 })
 
 describe('clients of an older version', () => {
-  it('[WIRE-4] do not cache ids whose key they would compute differently', async () => {
+  it('[WIRE-4] a client of an older version does not cache ids whose key it would compute differently', async () => {
     const { client, replica, requests, cache } = await cached({}, { maxVersion: 2 })
     expect(client.status()).toMatchObject({ version: 2, capabilities: ['objects'] })
     const { id } = await replica.create({ n: 0 })
@@ -163,7 +163,7 @@ describe('clients of an older version', () => {
     expect(cache()).toMatchObject({ entries: 1, hits: 1 })
   })
 
-  it('[WIRE-4] are sent only messages and fields that they know', async () => {
+  it('[WIRE-4] a server sends a client of an older version only the messages and fields that it knows', async () => {
     const { listener, replica } = await cached()
     const { id } = await replica.create({ n: 0 }, { subject: 'ada', device: 'phone' })
     const older = await joined(direct({ listener } as never), { max: 2, capabilities: ['objects'] })

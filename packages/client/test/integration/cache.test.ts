@@ -17,7 +17,7 @@ const cached = async (region: Partial<ReplicaOptions> = {}, nearCache: object | 
 }
 
 describe('the near cache', () => {
-  it('[NET-5] answers a repeated read without asking the server', async () => {
+  it('[NET-5] the near cache answers a repeated read without asking the server', async () => {
     const { client, replica, requests, cache } = await cached()
     const { id } = await replica.create({ user: 'ada', deep: { list: [1] } })
     const first = (await client.get(id))!
@@ -30,7 +30,7 @@ describe('the near cache', () => {
     expect(cache()).toMatchObject({ entries: 1, hits: 2, misses: 1 })
   })
 
-  it('[NET-5] is off by default', async () => {
+  it('[NET-5] the near cache is off by default', async () => {
     const { url, replica, listener } = await opened.serve()
     const client = await opened.connect({ url })
     const { id } = await replica.create({})
@@ -39,7 +39,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache).toBeUndefined()
   })
 
-  it('[NET-5] returns a separate copy of dates and bytes to each caller', async () => {
+  it('[NET-5] the near cache returns a separate copy of dates and bytes to each caller', async () => {
     const { client, replica } = await cached()
     const { id } = await replica.create({ at: new Date(5), bytes: Uint8Array.of(1) })
     const first = (await client.get(id))!
@@ -49,7 +49,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache!.hits).toBe(1)
   })
 
-  it('[NET-5] is invalidated by every edit, renewal and end, from this region or another', async () => {
+  it('[NET-5] every edit, renewal and end invalidates the cached session, whichever region makes it', async () => {
     await using regions = await openRegions(['eu', 'us'])
     const { url } = await opened.serve({ on: regions.eu })
     const client = await opened.connect({ url, nearCache: true })
@@ -69,7 +69,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache!.entries).toBe(0)
   })
 
-  it('[NET-5] lets a client read its own writes', async () => {
+  it('[NET-5] a client with a near cache reads its own writes', async () => {
     const { client } = await cached()
     const { id } = await client.create({ n: 0 })
     for (let n = 1; n <= 200; n++) {
@@ -82,7 +82,7 @@ describe('the near cache', () => {
     expect(await client.get(id)).toBeUndefined()
   })
 
-  it('[NET-5] never returns data older than the last answered ping, however reads and writes interleave', async () => {
+  it('[NET-5] the near cache never returns data older than the last answered ping, however reads and writes interleave', async () => {
     const { client, replica } = await cached()
     const { id } = await replica.create({ n: 0 })
     let written = 0
@@ -114,7 +114,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache!.hits).toBeGreaterThan(0)
   })
 
-  it('[NET-5] does not cache a reply if a change of its session arrived first', async () => {
+  it('[NET-5] a client does not cache an answer if a change of its session arrived first', async () => {
     const gate = new Gate()
     const { url, replica } = await opened.serve({ around: gate.around })
     const client = await opened.connect({ url, nearCache: true })
@@ -129,7 +129,7 @@ describe('the near cache', () => {
     expect(client.status().nearCache!.hits).toBe(0)
   })
 
-  it('[NET-5] stops answering on a stalled connection once the last ping is older than maxStale', async () => {
+  it('[NET-5] the near cache stops answering once the last answered ping is older than maxStale', async () => {
     const { proxy, replica, url } = await opened.serve()
     const clock = steppedClock()
     const client = await opened.connect({ url, nearCache: { maxStale: '10s' }, timeout: 150, ports: { clock } })
@@ -145,7 +145,7 @@ describe('the near cache', () => {
     await until(async () => (await client.get(id).catch(() => undefined))?.data.n === 1, 'the change')
   })
 
-  it('[NET-5] is emptied when the connection is lost', async () => {
+  it('[NET-5] the near cache is emptied when the connection is lost', async () => {
     const { client, replica, proxy, cache } = await cached()
     const { id } = await replica.create({ n: 0 })
     await client.get(id)
@@ -158,7 +158,7 @@ describe('the near cache', () => {
     expect(await client.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
-  it('[NET-5] does not return a session that has expired by the server’s clock, whatever the client’s clock says', async () => {
+  it("[NET-5] the near cache judges expiry by the server's clock, whatever the client's clock says", async () => {
     const clock = steppedClock()
     const served = await opened.serve({ region: { ports: { clock } }, clock })
     const slow = { ...clock, now: () => 0 }
@@ -172,7 +172,7 @@ describe('the near cache', () => {
     await until(async () => (await client.get(id)) === undefined, 'the expiry')
   })
 
-  it('[NET-5] never answers a quorum read, even if that level is the default', async () => {
+  it('[NET-5] the near cache never answers a quorum read, even if that level is the default', async () => {
     await using regions = await openRegions(['eu', 'us'], { consistency: { read: 'majority' } })
     const { url, listener } = await opened.serve({ on: regions.eu })
     const client = await opened.connect({ url, nearCache: true })
@@ -190,7 +190,7 @@ describe('the near cache', () => {
     expect(listener.status().totals.requests).toBe(5)
   })
 
-  it('[NET-5] is limited in entries and in bytes', async () => {
+  it('[NET-5] the near cache stays within its limits on entries and bytes', async () => {
     const few = await cached({}, { maxEntries: 3 })
     const ids: string[] = []
     for (let n = 0; n < 10; n++) ids.push((await few.replica.create({ n })).id)

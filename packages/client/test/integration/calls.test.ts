@@ -16,7 +16,7 @@ const opened = new Opened()
 afterEach(() => opened.close())
 
 describe('the calls of a client', () => {
-  it("[NET-1] fail with the replica's error code and details, including the session of an unmet quorum", async () => {
+  it("[NET-1] a failed call has the replica's error code and details, including the session of an unmet quorum", async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     await regions.cutOff('eu')
     const { url } = await opened.serve({ on: regions.eu })
@@ -35,7 +35,7 @@ describe('the calls of a client', () => {
     expect(await codeOf(client.update(session.id, {}, { write: 7 }))).toMatchObject({ option: 'write' })
   })
 
-  it('[NET-1] are batched into shared frames if they are made in one tick', async () => {
+  it('[NET-1] a client batches the calls of one tick into shared frames', async () => {
     const { url, listener, proxy } = await opened.serve()
     // On a busy machine a thousand calls can take longer than the default timeout.
     const client = await opened.connect({ url, connection: { timeout: '5m' } })
@@ -47,7 +47,7 @@ describe('the calls of a client', () => {
     expect(proxy.bytes.there - before).toBeLessThan(1_000 * 18)
   })
 
-  it('[NET-1] are split into several frames if there are many, so that the first replies come early', async () => {
+  it('[NET-1] a client splits many calls into several frames, so that the first answers come early', async () => {
     const { url } = await opened.serve()
     const sent: number[] = []
     const heard: number[] = []
@@ -92,7 +92,7 @@ describe('the calls of a client', () => {
     }
   })
 
-  it("[NET-1] return the current session at each read, unaffected by a caller's changes to a Date", async () => {
+  it('[NET-1] each read returns the current session, even if a caller has changed a Date in an earlier result', async () => {
     const { url, replica } = await opened.serve()
     const client = await opened.connect({ url })
     const { id } = await client.create({ n: 0, at: new Date(0) })
@@ -107,7 +107,7 @@ describe('the calls of a client', () => {
     expect((await client.touch(id))?.data).toEqual({ n: 3 })
   })
 
-  it('[DOC-2] keep all concurrent updates of different fields', async () => {
+  it('[DOC-2] concurrent updates of different fields through clients are all kept', async () => {
     const { url, replica } = await opened.serve()
     const [one, other] = await Promise.all([opened.connect({ url }), opened.connect({ url })])
     const { id } = await one.create({ cart: {}, views: 0, gone: 1, list: [1] })
@@ -129,7 +129,7 @@ describe('the calls of a client', () => {
     expect('gone' in data).toBe(false)
   })
 
-  it('[DOC-2] send only the differences from the data that was read', async () => {
+  it('[DOC-2] a client sends only the differences from the data that it has read', async () => {
     const { url, proxy } = await opened.serve()
     const client = await opened.connect({ url })
     const { id, data } = await client.create({ large: 'x'.repeat(20_000), n: 1, deep: { a: 1, b: 'y'.repeat(20_000) } })
@@ -142,7 +142,7 @@ describe('the calls of a client', () => {
     expect(await client.get(id)).toMatchObject({ data: { n: 2, deep: { a: 2 } } })
   })
 
-  it('[NET-1] work over TLS with the given certificate authority', async () => {
+  it('[NET-1] a client connects over TLS with the given certificate authority', async () => {
     const authority = await openAuthority()
     const { cert, key } = await authority.sign('eu')
     const { listener } = await opened.serve({
@@ -233,7 +233,7 @@ describe('the deadlines of client calls', () => {
   })
 })
 
-describe("when a client's connection is lost", () => {
+describe('a lost connection', () => {
   /** A client whose increment has been made but not yet answered. */
   const underWay = async () => {
     const gate = new Gate()
@@ -246,7 +246,7 @@ describe("when a client's connection is lost", () => {
     return { ...served, served, gate, id, client, call }
   }
 
-  it('[NET-3] a write in flight is retried, applied once, and answered', async () => {
+  it('[NET-3] a write in flight when the connection is lost is retried and applied once', async () => {
     const { served, proxy, gate, id, client, call, replica } = await underWay()
     proxy.cut()
     await until(() => client.status().url === undefined, 'the connection to be lost')
@@ -284,7 +284,7 @@ describe("when a client's connection is lost", () => {
     expect(await codeOf(client.end(id))).not.toHaveProperty('mayHaveApplied')
   })
 
-  it('[NET-3] a write that the server completed during the outage is answered from its remembered replies', async () => {
+  it('[NET-3] a write that the server completed while disconnected gets the stored answer after the reconnect', async () => {
     const { served, proxy, gate, id, client, call, replica } = await underWay()
     proxy.cut()
     gate.open()
@@ -298,7 +298,7 @@ describe("when a client's connection is lost", () => {
     await until(() => served.listener.status().remembered === 0, 'the server to forget')
   })
 
-  it('[NET-3] a write fails with CONNECTION_LOST and is not retried if the server has restarted', async () => {
+  it('[NET-3] a write in flight fails with CONNECTION_LOST and is not retried if the server has restarted', async () => {
     const { served, gate, id, call, replica, client } = await underWay()
     await served.restart()
     expect(await codeOf(call)).toMatchObject({ code: 'CONNECTION_LOST', mayHaveApplied: true })
@@ -307,7 +307,7 @@ describe("when a client's connection is lost", () => {
     expect(await replica.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
-  it('[NET-3] a write fails with CONNECTION_LOST if the server has forgotten the client', async () => {
+  it('[NET-3] a write in flight fails with CONNECTION_LOST if the server has forgotten the client by the reconnect', async () => {
     const gate = new Gate()
     const limits = { maxAwayMs: 1, maxSilenceMs: 200 }
     const served = await opened.serve({ around: gate.around, limits })
@@ -351,7 +351,7 @@ describe("when a client's connection is lost", () => {
     expect(client.status().totals.repeated).toBeGreaterThan(0)
   })
 
-  it('[NET-3] a scan of all sessions fails with CONNECTION_LOST', async () => {
+  it('[NET-3] a scan of all sessions fails with CONNECTION_LOST if its connection is lost', async () => {
     const { url, proxy, replica, listener } = await opened.serve()
     for (let n = 0; n < 600; n++) await replica.create({ n })
     const client = await opened.connect({ url, whenUnavailable: 'wait' })
@@ -383,7 +383,7 @@ describe('a client with several servers', () => {
     return { regions, eu, us, client, changes, urls }
   }
 
-  it('[NET-4] uses the nearest reachable server, and returns to a nearer one without losing a call', async () => {
+  it('[NET-4] a client uses the nearest reachable server, and returns to a nearer one without losing a call', async () => {
     const { regions, eu, us, client, changes } = await two()
     expect(client.status().region).toBe('eu')
     const { id } = await client.create({ n: 0 })
@@ -406,21 +406,21 @@ describe('a client with several servers', () => {
     )
   })
 
-  it('[NET-4] connects to the next server if the nearest is down', async () => {
+  it('[NET-4] a client connects to the next server if the nearest is down', async () => {
     const { eu, urls } = await two()
     eu.proxy.cut()
     const client = await opened.connect({ urls })
     expect(client.status().region).toBe('us')
   })
 
-  it('[NET-4] skips a server that accepts connections but never answers', async () => {
+  it('[NET-4] a client skips a server that accepts connections but never answers', async () => {
     const { eu, urls } = await two()
     eu.proxy.stall()
     const client = await opened.connect({ urls, connection: { timeout: 200 } })
     expect(client.status().region).toBe('us')
   })
 
-  it('[NET-3] retries only idempotent calls after a failover, not a write that may have been applied', async () => {
+  it('[NET-3] after a failover, a client retries idempotent calls, but not a write that may have been applied', async () => {
     const gate = new Gate()
     const { regions, eu, us, client } = await two(gate.around)
     const { id } = await client.create({ n: 0 })
@@ -450,7 +450,7 @@ describe('a client with several servers', () => {
     expect(await us.replica.get(id)).toMatchObject({ data: { n: 1, a: 1 } })
   })
 
-  it('[NET-10] leaves a server that is shutting down, which first answers its pending calls', async () => {
+  it('[NET-10] a client leaves a server that is shutting down, and still gets the answers to its pending calls', async () => {
     const gate = new Gate()
     const { regions, eu, client } = await two(gate.around)
     const { id } = await client.create({ n: 0 })
@@ -467,7 +467,7 @@ describe('a client with several servers', () => {
     expect(client.status().totals.repeated).toBe(0)
   })
 
-  it('[NET-10] is disconnected after drainMs if it does not leave a server that is shutting down', async () => {
+  it('[NET-10] a server that is shutting down disconnects a client that has not left after drainMs', async () => {
     const gate = new Gate()
     const { eu, client } = await two(gate.around)
     gate.shut()
@@ -505,11 +505,14 @@ describe('connect', () => {
     ['tls.ca', { url: 'wss://a', tls: { ca: [5] } }],
     ['linkChanged', { url: 'ws://a', linkChanged: true }],
     ['ports.clock', { url: 'ws://a', ports: { clock: {} } }],
-  ])('[NET-2] rejects an invalid option with INVALID_OPTION and names it: %s in %j', async (option, options) => {
-    expect(await codeOf(connect(options as never))).toMatchObject({ code: 'INVALID_OPTION', option })
-  })
+  ])(
+    '[NET-2] connect rejects an invalid option with INVALID_OPTION and names it: %s in %j',
+    async (option, options) => {
+      expect(await codeOf(connect(options as never))).toMatchObject({ code: 'INVALID_OPTION', option })
+    },
+  )
 
-  it('[OPT-2] names the given value, the allowed values and the likely intended option in its errors', async () => {
+  it('[OPT-2] errors of connect name the given value, the allowed values and the option that was probably meant', async () => {
     const messageOf = async (options: object) => ((await codeOf(connect(options as never))) as Error).message
     expect(await messageOf({ url: 'ws://a', tokn: 'hush' })).toMatch(
       /^INVALID_OPTION: tokn is not an option of connect. It is a string of 4 characters\. Did you mean token\? There are url, urls, /,

@@ -48,7 +48,7 @@ class LateClock {
 const lostConnection = () => new TypeError('fetch failed')
 
 describe('[EDGE-1] a client over fetch', () => {
-  it('sends the calls of one tick in one request, in order', async () => {
+  it('a fetch client sends the calls of one tick in one request, in order', async () => {
     const served = await opened.serve()
     const bodies: string[] = []
     const client = await connectThrough(
@@ -65,7 +65,7 @@ describe('[EDGE-1] a client over fetch', () => {
     expect(bodies).toHaveLength(2)
   })
 
-  it("learns the server's lifetimes, its clock and write positions from the responses", async () => {
+  it("a fetch client learns the server's lifetimes, clock and write positions from the responses", async () => {
     await using regions = await openRegions(['eu', 'us'])
     const [eu, us] = [await opened.serve({ on: regions.eu }), await opened.serve({ on: regions.us })]
     const [near, far] = [await connect({ url: httpOf(eu) }), await connect({ url: httpOf(us) })]
@@ -77,7 +77,7 @@ describe('[EDGE-1] a client over fetch', () => {
     expect(await far.get(id, { after: written })).toMatchObject({ data: { user: 'ada' } })
   })
 
-  it('streams session lists, and lets the caller stop reading early', async () => {
+  it('a fetch client streams session lists, and lets the caller stop reading early', async () => {
     const { replica, ...served } = await opened.serve({ region: { subjectKey: 'k'.repeat(32) } })
     for (let n = 0; n < 300; n++) await replica.create({ n, text: 'x'.repeat(2_000) }, { subject: 'ada' })
     const client = await connect({ url: httpOf(served as Served) })
@@ -94,7 +94,7 @@ describe('[EDGE-1] a client over fetch', () => {
     expect(await codeOf(away.sessions()[Symbol.asyncIterator]().next())).toMatchObject({ code: 'UNAVAILABLE' })
   })
 
-  it('splits a large batch into several requests, and refuses a call that fits into none', async () => {
+  it('a fetch client splits a large batch into several requests, and refuses a call that fits into none', async () => {
     const served = await opened.serve({ limits: { maxFrameBytes: 64 * 1024 } })
     const client = await connect({ url: httpOf(served), timeout: '30s' })
     await client.count()
@@ -106,7 +106,7 @@ describe('[EDGE-1] a client over fetch', () => {
 })
 
 describe('[EDGE-2] a fetch request that gets no response', () => {
-  it('is retried, and its writes are applied once', async () => {
+  it('a fetch client retries a request whose response is lost, and its writes are applied once', async () => {
     const { replica, ...served } = await opened.serve()
     let losing = 0
     const client = await connectThrough(
@@ -128,7 +128,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     expect(client.status().totals.repeated).toBe(5)
   })
 
-  it('is applied by its retry if the server never received the first attempt', async () => {
+  it('a retried request is applied if the server never received the first attempt', async () => {
     const served = await opened.serve()
     let losing = 0
     const client = await connectThrough(
@@ -143,7 +143,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     expect(await client.increment(id, '/n')).toMatchObject({ data: { n: 1 } })
   })
 
-  it('fails if the server may have forgotten it, and is not applied twice', async () => {
+  it('a retried write fails instead of being applied twice if the server may have forgotten its answer', async () => {
     const served = await opened.serve({ limits: { maxAwayRequests: 1 } })
     const other = await connect({ url: httpOf(served), timeout: '30s' })
     let isLosing = false
@@ -164,7 +164,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     expect(await served.replica.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
-  it('is retried at a server that has restarted', async () => {
+  it('a fetch client retries a write at a server that has restarted since the last call', async () => {
     const served = await opened.serve()
     const client = await connect({ url: served.proxy.url.replace('ws:', 'http:'), timeout: '30s' })
     const { id } = await client.create({ n: 0 })
@@ -172,7 +172,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     expect(await client.increment(id, '/n')).toMatchObject({ data: { n: 1 } })
   })
 
-  it('has its reads retried, but not its writes, if another server may have received it', async () => {
+  it('a fetch client retries reads, but not writes, if another server may have received the request', async () => {
     const [one, two] = [await opened.serve(), await opened.serve()]
     // A load balancer before two servers, which have the same address.
     let to = one
@@ -198,7 +198,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     for (to of [one, two, one, two]) expect(await client.count()).toBe(1)
   })
 
-  it('[NET-12] fails with the error of each address, at once or at its deadline', async () => {
+  it('[NET-12] a fetch call that reaches no server fails with the error of each address, at once or at its deadline', async () => {
     const [served, other] = [await opened.serve(), opened.add(await openProxy(() => undefined))]
     const urls = [other, served.proxy].map(({ url }) => url.replace('ws:', 'http:'))
     const client = await connect({ urls, timeout: '30s' })
@@ -230,7 +230,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     ])
   })
 
-  it('[NET-12] is reported as not applied if no connection was made', async () => {
+  it('[NET-12] a fetch client reports a write as not applied if no connection was made', async () => {
     const refused = async () => {
       throw new TypeError('fetch failed', { cause: Object.assign(new Error(), { code: 'ECONNREFUSED' }) })
     }
@@ -239,7 +239,7 @@ describe('[EDGE-2] a fetch request that gets no response', () => {
     expect(error.mayHaveApplied).toBeUndefined()
   })
 
-  it('[NET-2] times out at its deadline, and reports that a write may have been applied', async () => {
+  it('[NET-2] an unanswered fetch call times out at its deadline, and reports that a write may have been applied', async () => {
     const [gate, late] = [new Gate(), new LateClock()]
     const served = await opened.serve({ around: gate.around })
     const client = await connect({ url: httpOf(served), timeout: '1m', ports: { clock: late.clock } })

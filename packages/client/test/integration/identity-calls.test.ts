@@ -18,8 +18,8 @@ const handlesOf = async (replica: Replica, subject: string): Promise<string[]> =
   return handles
 }
 
-describe('when the connection is lost during identity calls', () => {
-  it('[NET-3] a login, a rotation and an end in flight are retried at the same server, and applied once', async () => {
+describe('a lost connection during logins and logouts', () => {
+  it('[NET-3] a login, a rotation and an end are retried at the same server after a lost connection, and applied once', async () => {
     const gate = new Gate()
     const served = await opened.serve({ around: gate.around, region: { subjectKey } })
     const { proxy, replica } = served
@@ -51,7 +51,7 @@ describe('when the connection is lost during identity calls', () => {
     await until(() => replica.status().totals.commits === commits + 4, 'the commits')
   })
 
-  it('[NET-3] calls with an unknown outcome fail with CONNECTION_LOST, and are not retried', async () => {
+  it('[NET-3] a login and a rotation in flight fail with CONNECTION_LOST, and are not retried, if the server restarts', async () => {
     const gate = new Gate()
     const served = await opened.serve({ around: gate.around, region: { subjectKey } })
     const client = await opened.connect({ url: served.url })
@@ -68,7 +68,7 @@ describe('when the connection is lost during identity calls', () => {
     expect(served.replica.status().head).toBe(head)
   })
 
-  it('[NET-3] calls that end other sessions, and isLive, are retried at another server', async () => {
+  it('[NET-3] isLive and the calls that end other sessions are retried at another server after a lost connection', async () => {
     const gate = new Gate()
     const regions = opened.add(await openRegions(['eu', 'us']))
     const eu = await opened.serve({ on: regions.eu, around: gate.around })
@@ -96,7 +96,7 @@ describe('when the connection is lost during identity calls', () => {
     expect(await handlesOf(us.replica, 'ada')).toEqual([own.handle])
   })
 
-  it("[NET-3] a scan of a subject's sessions fails with CONNECTION_LOST", async () => {
+  it("[NET-3] a scan of a subject's sessions fails with CONNECTION_LOST if its connection is lost", async () => {
     const { url, proxy, replica } = await opened.serve({ region: { subjectKey } })
     for (let n = 0; n < 600; n++) await replica.create({ n }, { subject: 'ada' })
     const client = await opened.connect({ url, whenUnavailable: 'wait' })
@@ -113,8 +113,8 @@ describe('when the connection is lost during identity calls', () => {
   })
 })
 
-describe('the identity calls of a client', () => {
-  it('[NET-1] an unmet quorum at a login returns the session with its new id, handle and subject', async () => {
+describe('logins and subjects through a client', () => {
+  it('[NET-1] the error for an unmet quorum at a login carries the session with its new id, handle and subject', async () => {
     await using regions = await openRegions(['eu', 'us', 'ap'])
     const { url } = await opened.serve({ on: regions.eu })
     const client = await opened.connect({ url })

@@ -6,8 +6,8 @@ import { until } from '../../../../test/support/until.js'
 const opened = new Opened()
 afterEach(() => opened.close())
 
-describe('calls for one session that move to another server', () => {
-  it('keep their order, even if the first one is a retry', async () => {
+describe('the order of calls for one session', () => {
+  it('calls for one session keep their order when they move to another server, even if the first is a retry', async () => {
     const gate = new Gate()
     const first = await opened.serve({ around: gate.around })
     const second = await opened.serve({ region: { region: 'us' } })
@@ -24,7 +24,7 @@ describe('calls for one session that move to another server', () => {
     expect(await end).toBe(true)
   })
 
-  it('keep their order, even if the session moves while a write is in flight', async () => {
+  it('calls for one session keep their order if it moves to another server while a write is in flight', async () => {
     const first = await opened.serve()
     const second = await opened.serve({ on: first.replica })
     const client = await opened.connect({ url: first.url })

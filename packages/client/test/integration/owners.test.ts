@@ -19,7 +19,7 @@ const openPair = async (options: ServeOptions = {}) => {
 const requestsTo = ({ listener }: Served): number => listener.status().totals.requests
 
 describe('a client of a region with several servers', () => {
-  it('[NET-17] calls the server that owns a session directly, and its own server for other sessions', async () => {
+  it('[NET-17] a client calls the owner of a session directly, and its main server for other sessions', async () => {
     const { first, second, move } = await openPair()
     const client = await opened.connect({ url: first.url, nearCache: true })
     const { id } = await client.create({ n: 0 })
@@ -40,7 +40,7 @@ describe('a client of a region with several servers', () => {
     expect(requestsTo(first)).toBeGreaterThan(before)
   })
 
-  it('[NET-17] falls back to its own server while the owner is unreachable, and reconnects later', async () => {
+  it('[NET-17] a client falls back to its main server while an owner is unreachable, and reconnects later', async () => {
     const { first, second } = await openPair()
     second.proxy.cut()
     const client = await opened.connect({ url: first.url })
@@ -55,7 +55,7 @@ describe('a client of a region with several servers', () => {
     expect((await client.increment(id, '/n')).data).toEqual({ n: 22 })
   })
 
-  it('[NET-3] a write whose direct connection breaks is repeated at the owner, which applies it once', async () => {
+  it('[NET-3] a write whose direct connection breaks is retried at the owner, which applies it once', async () => {
     const gate = new Gate()
     const { first, second } = await openPair({ around: gate.around })
     const client = await opened.connect({ url: first.url })
@@ -93,17 +93,20 @@ describe('a client of a region with several servers', () => {
     ['is switched off', { direct: false }, {}],
     ['has a client of an older version', { connection: { maxVersion: 5 } }, {}],
     ['has a server of an older version', {}, { maxVersion: 5 }],
-  ])('[NET-17] opens no direct connections to shard owners if direct routing %s', async (_why, options, older) => {
-    const first = await opened.serve(older)
-    const second = await opened.serve({ on: first.replica })
-    first.listener.showOwners({ urls: [second.url], owners: [1] })
-    const client = await opened.connect({ url: first.url, ...options })
-    const { id } = await client.create({ n: 0 })
-    await client.increment(id, '/n')
-    expect(client.status().direct).toEqual([])
-  })
+  ])(
+    '[NET-17] a client opens no direct connections to shard owners if direct routing %s',
+    async (_why, options, older) => {
+      const first = await opened.serve(older)
+      const second = await opened.serve({ on: first.replica })
+      first.listener.showOwners({ urls: [second.url], owners: [1] })
+      const client = await opened.connect({ url: first.url, ...options })
+      const { id } = await client.create({ n: 0 })
+      await client.increment(id, '/n')
+      expect(client.status().direct).toEqual([])
+    },
+  )
 
-  it('[NET-17] gives up its direct connection to a full server, in favor of clients that have no other server', async () => {
+  it("[NET-17] a full server drops a client's direct connection in favor of a client that has no other server", async () => {
     const { first, second } = await openPair({ limits: { maxConnections: 1 } })
     const client = await opened.connect({ url: first.url })
     const { id } = await client.create({ n: 0 })
@@ -126,13 +129,13 @@ describe('[NET-17] the advertised address of a shard owner', () => {
     ['ws://127.0.0.1:7401', 'ws://localhost:7402', true],
     ['http://10.0.0.2', 'ws://10.0.0.1', false],
   ])(
-    'is dialed only if it is no less secure and no more local than the advertising server: %s from %s gives %s',
+    'a client dials an owner only if it is no less secure and no more local than its main server: %s from %s gives %s',
     (url, toldBy, isDialed) => {
       expect(mayDial(url, toldBy)).toBe(isDialed)
     },
   )
 
-  it("is verified against the known server's host name over TLS if it is an IP address", () => {
+  it('over TLS, a client verifies an owner at an IP address against the host name of its main server', () => {
     const known = 'wss://eu.example.net'
     expect(tlsOptionsFor('wss://eu-2.example.net', known, {})).toEqual({})
     expect(tlsOptionsFor('wss://10.0.0.2:7401', known, {})).toEqual({ servername: 'eu.example.net' })

@@ -21,8 +21,8 @@ const isAway = (client: Client) =>
     'it to be known',
   )
 
-describe('once a client knows that its server is down', () => {
-  it('[NET-12] calls fail at once with UNAVAILABLE, which gives the error of each address, until the server is back', async () => {
+describe('a server that is down', () => {
+  it('[NET-12] while no server is reachable, calls fail at once with UNAVAILABLE and the error of each address', async () => {
     const { url, proxy, replica } = await opened.serve()
     const other = opened.add(await openProxy(() => undefined))
     const refused: LinkChange[] = []
@@ -48,7 +48,7 @@ describe('once a client knows that its server is down', () => {
     expect(await replica.get(id)).toMatchObject({ data: { n: 1 } })
   })
 
-  it('[NET-12] a read in flight fails, but a write waits for the server that may have applied it', async () => {
+  it('[NET-12] when its server is down, a read in flight fails, but a write that may have been applied waits', async () => {
     const gate = new Gate()
     const { url, proxy, replica, listener } = await opened.serve({ around: gate.around })
     const { id } = await replica.create({ n: 0 })
@@ -105,8 +105,8 @@ describe('once a client knows that its server is down', () => {
   })
 })
 
-describe('when a server is back', () => {
-  it('[NET-13] waiting calls are sent before calls made in the link listener, and none is lost', async () => {
+describe('a server that is back', () => {
+  it('[NET-13] after a reconnect, waiting calls are sent before those made in the linkChanged listener', async () => {
     const { url, proxy, replica } = await opened.serve()
     const { id } = await replica.create({ n: 0 })
     const within: Promise<unknown>[] = []
@@ -131,7 +131,7 @@ describe('when a server is back', () => {
     expect(await replica.get(id)).toMatchObject({ data: { n: 20 + within.length } })
   })
 
-  it('[NET-13] an exception in a listener is uncaught, and the connection stays open', async () => {
+  it('[NET-13] an error thrown by the linkChanged listener becomes an uncaught exception, and the connection stays open', async () => {
     const { url } = await opened.serve()
     const thrown: unknown[] = []
     const before = process.listeners('uncaughtException')

@@ -5,13 +5,13 @@ import { expectClean, worldSeeds } from '../../../../test/support/simulation/cle
 
 describe('simulated worlds with clients', () => {
   it.each(worldSeeds(10))(
-    '[SIM-6] [NET-2] [NET-3] [NET-4] [NET-5] break no rule, from seed $first on',
+    '[SIM-6] [NET-2] [NET-3] [NET-4] [NET-5] simulated worlds with clients break no rule, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(clientPlanOf(seed)))
     },
   )
 
-  it("[SIM-2] replay the same history from a seed, and keep the regions' plan when apps are added", async () => {
+  it("[SIM-2] a world with clients replays the same history from its seed, and adding apps keeps the regions' plan", async () => {
     const [one, two] = [await runPlan(clientPlanOf(5)), await runPlan(clientPlanOf(5))]
     expect(two.hash).toBe(one.hash)
     expect(two.transcript).toEqual(one.transcript)
@@ -84,7 +84,7 @@ const call = (
 })
 
 describe('[NET-5] a near cache in front of a full disk', () => {
-  it('never caches a write that the disk refused', async () => {
+  it('the near cache never holds a write that a full disk has refused', async () => {
     const result = await runPlan(
       quiet(
         [

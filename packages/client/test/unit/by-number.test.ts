@@ -12,7 +12,7 @@ interface Item {
 const item = (number: number): Item => ({ number, next: undefined })
 
 describe('the table of pending calls', () => {
-  test('[NET-2] holds exactly the calls that were added and not deleted, even if they outnumber its slots', () => {
+  test('[NET-2] the table of pending calls holds exactly those added and not deleted, even if they outnumber its slots', () => {
     // Adds an item, or deletes one of those in the table.
     const steps = fc.array(fc.oneof(fc.constant('add' as const), fc.nat(50)), { maxLength: 200 })
     fc.assert(
@@ -42,7 +42,7 @@ describe('the table of pending calls', () => {
     )
   })
 
-  test('[NET-2] distinguishes call numbers that differ only above 32 bits', () => {
+  test('[NET-2] the table of pending calls distinguishes numbers that differ only above 32 bits', () => {
     const table = new NumberTable<Item>(4)
     const [low, high] = [item(5), item(5 + 2 ** 33)]
     table.add(low)

@@ -20,7 +20,7 @@ const measured = async (options: Partial<RegionOptions> = {}, registry: Registry
 const linesOf = async (registry: Registry) => (await registry.metrics()).split('\n')
 
 describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a registry of @prometheus-io/client', () => {
-  it('reports the same series as prom-client, also for OpenMetrics and for several workers', async () => {
+  it('@prometheus-io/client reports the same series as prom-client, also for OpenMetrics and several workers', async () => {
     const client = await import('@prometheus-io/client')
     const { sessions, registry: former } = await measured()
     const [plain, open] = [new client.Registry(), new client.Registry(client.Registry.OPENMETRICS_CONTENT_TYPE)]
@@ -37,7 +37,7 @@ describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a regi
     )
   })
 
-  it('keeps the counters of a worker that has shut down, but not its gauges', async () => {
+  it('@prometheus-io/client keeps the counters of a worker that has shut down, but not its gauges', async () => {
     const registry = new (await import('@prometheus-io/client')).Registry()
     registerMetrics((await measured()).sessions, registry)
     // The worker's last message to the primary.
@@ -47,7 +47,7 @@ describe.runIf(Number.parseInt(process.versions.node, 10) >= 22)('[ADM-9] a regi
 })
 
 describe('[ADM-9] the metrics of an app', () => {
-  it('count calls, sessions and writes, and keep reads synchronous', async () => {
+  it("an app's metrics count its calls, sessions and writes, without making reads asynchronous", async () => {
     const { sessions, registry } = await measured()
     const { id } = await sessions.create({})
     expect(sessions.getNow(id)).toMatchObject({ id })
@@ -67,7 +67,7 @@ describe('[ADM-9] the metrics of an app', () => {
     expect(lines).toContainEqual(expect.stringMatching(/^sojourn_storage_write_seconds_count\{what="append".* [1-9]/))
   })
 
-  it('cover the dashboard and the alerts, except for those documented as server-only', async () => {
+  it('an app has every metric that the dashboard and the alerts use, except those documented as server-only', async () => {
     const { registry } = await measured()
     const stated = /Only servers have ([^\n]*?)\. /.exec(readSource('docs/operations.md').text)![1]!
     const prefixes = [...stated.matchAll(/`(\w+)…`/g)].map(([, prefix]) => `sojourn_${prefix}`)
@@ -81,7 +81,7 @@ describe('[ADM-9] the metrics of an app', () => {
     expect(names.filter(isStated)).toEqual([])
   })
 
-  it('add up across workers, except for state gauges', async () => {
+  it('the metrics of several workers add up, except for gauges that describe a state', async () => {
     const location = join(await temporary(), 'eu')
     const workers = [await measured({ location }), await measured({ location })]
     for (const { sessions } of workers) await sessions.create({})
@@ -98,7 +98,7 @@ describe('[ADM-9] the metrics of an app', () => {
     )
   })
 
-  it('share a registry with those of another region, also for OpenMetrics, until the region closes', async () => {
+  it("two regions share a registry, also for OpenMetrics, and a region's metrics disappear when it closes", async () => {
     const registry = new Registry()
     registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE as never)
     const eu = await measured({}, registry)
@@ -111,7 +111,7 @@ describe('[ADM-9] the metrics of an app', () => {
     expect(await regions()).toEqual(['us'])
   })
 
-  it('are refused for a promise, a module instead of a registry, and a metric name that is in use', async () => {
+  it('registerMetrics refuses a promise, a module instead of a registry, and a metric name that is in use', async () => {
     const { sessions } = await measured()
     const registry = new Registry()
     expect(() => registerMetrics(Promise.resolve(sessions) as never, registry)).toThrow('await openRegion')

@@ -48,7 +48,7 @@ it('[BACKUP-2] a backup is complete even if a shard changes its owner while it i
   for (const { id, data } of sessions) expect((await restored.get(id))?.data).toEqual(data)
 })
 
-it('[BACKUP-3] an app cannot open a restored directory of several shards, by any path, while it is flagged as restored', async () => {
+it('[BACKUP-3] an app cannot open a sharded directory by any path while it is flagged as restored', async () => {
   const data = await temporary()
   const [location, link] = [join(data, 'store'), join(data, 'link')]
   await (await openRegion({ region: 'eu', location, shards: 2 })).close()

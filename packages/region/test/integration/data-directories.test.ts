@@ -41,7 +41,7 @@ it("opening a server's data directory as a replica fails with the path of its st
   expect(await isKnown(data, id)).toBe(true)
 })
 
-it("[PROC-3] a server can open the shards of an app, and an app that opens the server's directory is told where they are", async () => {
+it("[PROC-3] a server can open an app's shards, and an app that opens the server's directory is told where they are", async () => {
   const data = await temporary()
   const location = join(data, 'store')
   const region = await openRegion({ region: 'eu', location, shards: 2 })
@@ -54,7 +54,7 @@ it("[PROC-3] a server can open the shards of an app, and an app that opens the s
   expect(await readdir(data)).not.toContain('shards')
 })
 
-it('a region whose name had the quotes of an env file reopens under the name without them', async () => {
+it('a region whose name was stored with the quotes of an env file reopens under the unquoted name', async () => {
   const location = await temporary()
   const quoted = await open({ region: '"eu"', location })
   const { id } = await quoted.create({ user: 'ada' })

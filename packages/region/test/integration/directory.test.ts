@@ -36,20 +36,20 @@ const expectOneRegion = async (first: Region, second: Region): Promise<void> => 
   expect((await second.increment(id, '/n')).data).toEqual({ n: 3 })
 }
 
-describe('[PROC-1] two processes form one region', () => {
-  it("if their directory's path is too long for a Unix socket", async () => {
+describe('[PROC-1] two processes in one directory', () => {
+  it("two processes form one region even if their directory's path is too long for a Unix socket", async () => {
     const location = join(await place(), 'x'.repeat(200))
     await expectOneRegion(await enter(location), await enter(location))
   })
 
-  it('if the random id of a process has only digits', async () => {
+  it('two processes form one region even if the random id of one has only digits', async () => {
     const location = await place()
     const digits = (count: number) => systemRandom.bytes(count).map((byte) => (byte % 10) * 16 + (byte % 7))
     const ports = { random: { bytes: digits } }
     await expectOneRegion(await enter(location, { ports }), await enter(location, { ports }))
   })
 
-  it('if they reach the directory by different paths, as in two containers', async () => {
+  it('two processes form one region even if they reach the directory by different paths, as in containers', async () => {
     const location = await place()
     await mkdir(location)
     const link = await place()
@@ -59,7 +59,7 @@ describe('[PROC-1] two processes form one region', () => {
 })
 
 describe('[PROC-3] a directory of a replica', () => {
-  it('keeps all sessions when a region opens it, and when a replica opens it again', async () => {
+  it("a replica's directory keeps all sessions when a region opens it, and when a replica opens it again", async () => {
     const location = await place()
     const options = { region: 'eu', location, subjectKey: SUBJECT_KEY }
     const replica = await openReplica(options)
@@ -75,7 +75,7 @@ describe('[PROC-3] a directory of a replica', () => {
     expect((await back.endSubject('ada')).ended).toBe(31)
   })
 
-  it('is refused to a region while the replica has it open, with a remedy in the error', async () => {
+  it('a region cannot open a directory that a replica has open, and the error names a remedy', async () => {
     const location = await place()
     opened.add(await openReplica({ region: 'eu', location }))
     const clock = { ...systemClock, monotonic: () => systemClock.monotonic() * 100 }
@@ -83,7 +83,7 @@ describe('[PROC-3] a directory of a replica', () => {
     expect(error).toMatch(/^STORE_LOCKED: .* process \(\d+\) has had it since .* open it with `openRegion`/)
   })
 
-  it('is refused to a replica while a region has it open', async () => {
+  it('a replica cannot open a directory that a region has open', async () => {
     const location = await place()
     await enter(location)
     await refuses(openReplica({ region: 'eu', location }), 'STORE_LOCKED')
@@ -91,7 +91,7 @@ describe('[PROC-3] a directory of a replica', () => {
 })
 
 describe('[PROC-3] a directory of several shards', () => {
-  it('is refused to a replica, also if an earlier version created it', async () => {
+  it('a replica cannot open a directory of several shards, even if an earlier version created it', async () => {
     const location = await place()
     await (await enter(location, { shards: 4 })).close()
     // Earlier versions compare this name with that of their region.
@@ -105,7 +105,7 @@ describe('[PROC-3] a directory of several shards', () => {
 
 describe('[PROC-2] the socket of a process that seems dead', () => {
   it.skipIf(process.platform !== 'linux')(
-    'is treated as dead only after the process has exited, not while it is too busy to accept connections',
+    'a process counts as dead only after it has exited, not while it is too busy to accept connections',
     async () => {
       const path = join(await temporary(), 'paused.sock')
       const program = `require('net').createServer().listen({ path: process.argv[1], backlog: 1 }, () => console.log())`
@@ -120,7 +120,7 @@ describe('[PROC-2] the socket of a process that seems dead', () => {
     },
   )
 
-  it('is kept while its process may be about to listen', async () => {
+  it('a socket that refuses connections is kept while its process may be about to listen', async () => {
     const location = await place()
     const sockets = join(location, 'processes')
     await mkdir(sockets, { recursive: true })
@@ -132,7 +132,7 @@ describe('[PROC-2] the socket of a process that seems dead', () => {
     expect((await readdir(sockets)).filter((name) => /^0.\.sock/.test(name))).toEqual(['0a.sock'])
   })
 
-  it('is never removed by a process without shards, which may run on another machine', async () => {
+  it("a process without shards never removes another's socket, because it may be on another machine", async () => {
     const location = await place()
     opened.add(await openReplica({ region: 'eu', location }))
     const socket = join(location, 'processes', '0b.sock')
@@ -146,21 +146,24 @@ describe('[PROC-2] the socket of a process that seems dead', () => {
 })
 
 describe('[PROC-1] processes whose socket files are deleted', () => {
-  it.each(['', 'x'.repeat(200)])('recreate them, so that a new process can find them (case %#)', async (more) => {
-    const location = join(await place(), more)
-    const [owner, other] = [await enter(location), await enter(location)]
-    const before = await readdir(join(location, 'processes'))
-    await rm(join(location, 'processes'), { recursive: true })
-    await Promise.all([owner.refresh(), other.refresh()])
-    expect(await readdir(join(location, 'processes'))).toEqual(before)
-    const late = await enter(location)
-    expect(late.status().processes).toHaveLength(3)
-    await expectOneRegion(owner, late)
-  })
+  it.each(['', 'x'.repeat(200)])(
+    'processes recreate their deleted socket files, so that a new process can find them (case %#)',
+    async (more) => {
+      const location = join(await place(), more)
+      const [owner, other] = [await enter(location), await enter(location)]
+      const before = await readdir(join(location, 'processes'))
+      await rm(join(location, 'processes'), { recursive: true })
+      await Promise.all([owner.refresh(), other.refresh()])
+      expect(await readdir(join(location, 'processes'))).toEqual(before)
+      const late = await enter(location)
+      expect(late.status().processes).toHaveLength(3)
+      await expectOneRegion(owner, late)
+    },
+  )
 })
 
 describe('[RUN-4] a region whose processes cannot be listed', () => {
-  it('fails to open at once, and the error names the file', async () => {
+  it('opening a region fails at once if its processes cannot be listed, and the error names the file', async () => {
     const location = await place()
     await mkdir(join(location, 'processes', 'owner-of-0'), { recursive: true })
     const stopped = { ...systemClock, monotonic: () => 0 }
@@ -169,7 +172,7 @@ describe('[RUN-4] a region whose processes cannot be listed', () => {
 })
 
 describe('[FAULT-2] a directory that is deleted while it is open', () => {
-  it('causes a fault, and the process does not use a new directory of the same name', async () => {
+  it('a process whose directory is deleted reports a fault, and does not use a new one of the same name', async () => {
     const location = await place()
     const old = await enter(location)
     const faults: string[] = []
@@ -189,7 +192,7 @@ describe('[FAULT-2] a directory that is deleted while it is open', () => {
 })
 
 describe('[REGION-1] the directory of a region', () => {
-  it('is refused to another region, whether or not it is open', async () => {
+  it('a region cannot open the directory of another region, whether or not that one is running', async () => {
     const location = await place()
     const region = await enter(location)
     await refuses(enter(location, { region: 'us' }), 'STORE_FOREIGN')
@@ -197,7 +200,7 @@ describe('[REGION-1] the directory of a region', () => {
     await refuses(enter(location, { region: 'us' }), 'STORE_FOREIGN')
   })
 
-  it('cannot be a file', async () => {
+  it('a region cannot be opened at the path of a file', async () => {
     const location = await place()
     await writeFile(location, '')
     await refuses(enter(location), 'STORE_FAILED')
@@ -207,8 +210,8 @@ describe('[REGION-1] the directory of a region', () => {
 const small = mountSmall(100 * 2 ** 20)
 if (small === undefined) console.warn('skipped: full and read-only disks; this process may not mount a file system')
 
-describe.skipIf(small === undefined)('[FAULT-4] every member of a region', () => {
-  it('reports a full disk, keeps reading, and writes again when there is space', async () => {
+describe.skipIf(small === undefined)('[FAULT-4] a full or read-only disk', () => {
+  it('on a full disk, every process fails writes but keeps reading, and writes again once there is space', async () => {
     const location = join(small!.directory, 'full')
     const [first, second] = [await enter(location), await enter(location)]
     const { id } = await second.create({ n: 1 })
@@ -225,7 +228,7 @@ describe.skipIf(small === undefined)('[FAULT-4] every member of a region', () =>
     expect((await first.get(id))?.data.n).toBe(2)
   })
 
-  it('[LOCK-2] opens a shard later if it could not record itself as the owner while the disk was full', async () => {
+  it('[LOCK-2] a shard can be opened later if a full disk prevented recording its owner', async () => {
     const location = join(small!.directory, 'takeover')
     const filling: StorageEngine = {
       open: (...place) => levelEngine.open(...place).finally(() => small!.fill(0)),
@@ -235,7 +238,7 @@ describe.skipIf(small === undefined)('[FAULT-4] every member of a region', () =>
     expect(await (await enter(location)).count()).toBe(0)
   })
 
-  it('[LOCK-2] locks a directory later if it could not lock it while the disk was full', async () => {
+  it('[LOCK-2] a directory can be locked later if a full disk prevented locking it', async () => {
     const location = join(small!.directory, 'lock')
     await mkdir(location)
     small!.fill(0)
@@ -244,7 +247,7 @@ describe.skipIf(small === undefined)('[FAULT-4] every member of a region', () =>
     await (await levelEngine.open(location, 'eu')).close()
   })
 
-  it('fails at once in a read-only directory', async () => {
+  it('opening a region in a read-only directory fails at once', async () => {
     const location = join(small!.directory, 'read-only')
     await (await enter(location)).close()
     const remount = (mode: string) => execFileSync('mount', ['-o', `remount,${mode}`, small!.directory])

@@ -40,7 +40,7 @@ const place = async () => {
 }
 
 describe('[REGION-3] a new region', () => {
-  it('logs once that it starts empty, however many shards, processes and restarts it has', async () => {
+  it('a new region logs once that it starts empty, however many shards, processes and restarts it has', async () => {
     const { location, enter } = await place()
     const workers = await Promise.all([enter({ shards: 2 }), enter({ shards: 2 })])
     for (const worker of workers) await worker.close()
@@ -52,32 +52,38 @@ describe('[REGION-3] a new region', () => {
     { location: ':memory:' },
     { expectEmpty: true },
     { secret: SECRET, peers: { us: null } },
-  ])('does not log its empty start if it is in memory, expects to be empty, or has peers: %j', async (options) => {
-    const region = await (await place()).enter(options)
-    await region.get(lostId())
-    await region.refresh()
-    expect([...said, ...warned]).toEqual([])
-  })
+  ])(
+    'a new region does not log its empty start if it is in memory, expects to be empty, or has peers: %j',
+    async (options) => {
+      const region = await (await place()).enter(options)
+      await region.get(lostId())
+      await region.refresh()
+      expect([...said, ...warned]).toEqual([])
+    },
+  )
 
-  it.each([lostId(), CHOSEN])('warns once about an unknown cookie, but not about an ended session', async (id) => {
-    const { enter } = await place()
-    const region = await enter({ ports: { clock: hurried } })
-    const ended = await region.create({})
-    await region.end(ended.id)
-    await region.get(ended.id)
-    await region.get('rate-limit:127.0.0.1')
-    await region.refresh()
-    expect(warned).toEqual([])
-    await region.get(id)
-    await until(() => warned.length > 0, 'the warning')
-    await region.close()
-    const restarted = await enter()
-    await restarted.get(lostId())
-    await restarted.refresh()
-    expect(warned).toEqual([expect.stringContaining('movedFrom')])
-  })
+  it.each([lostId(), CHOSEN])(
+    'a new region warns once about an unknown cookie, but not about an ended session',
+    async (id) => {
+      const { enter } = await place()
+      const region = await enter({ ports: { clock: hurried } })
+      const ended = await region.create({})
+      await region.end(ended.id)
+      await region.get(ended.id)
+      await region.get('rate-limit:127.0.0.1')
+      await region.refresh()
+      expect(warned).toEqual([])
+      await region.get(id)
+      await until(() => warned.length > 0, 'the warning')
+      await region.close()
+      const restarted = await enter()
+      await restarted.get(lostId())
+      await restarted.refresh()
+      expect(warned).toEqual([expect.stringContaining('movedFrom')])
+    },
+  )
 
-  it('does not warn about an unknown id that the app then creates, as it does when it adopts a session', async () => {
+  it('a new region does not warn about an unknown id under which the app then creates a session', async () => {
     const region = await (await place()).enter({ ports: { clock: hurried } })
     const isLive = vi.spyOn(region, 'isLive')
     await region.get(CHOSEN)
@@ -87,7 +93,7 @@ describe('[REGION-3] a new region', () => {
     expect(warned).toEqual([])
   })
 
-  it('does not warn about an unknown cookie once its session may have been purged', async () => {
+  it('a new region does not warn about an unknown cookie once its session may have been purged', async () => {
     const { enter } = await place()
     const clock = { ...systemClock, now: () => systemClock.now() - 3_600_000 }
     await (await enter({ ports: { clock } })).close()

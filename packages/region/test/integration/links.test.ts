@@ -37,7 +37,7 @@ const readAll = async (ids: readonly string[], at: ManyProcesses): Promise<void>
 }
 
 describe('links of a region with several shards', () => {
-  it('connect each shard to the same shard of the peer, whichever process is dialed', async () => {
+  it('each shard links to the same shard of the peer, whichever of its processes is dialed', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'], { shards: SHARDS })
     for (const region of [eu, eu, us, us]) await region.join()
     for (const region of [eu, us]) {
@@ -48,7 +48,7 @@ describe('links of a region with several shards', () => {
     await readAll(await writeAll(us.processes[1]!), eu)
   })
 
-  it('[CATCH-4] show missed logins and logouts to the first calls in every process of a restarted region', async () => {
+  it('[CATCH-4] after a restart, the first calls in every process see the logins and logouts that the region missed', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'], { shards: SHARDS, consistency: { timeout: '30s' } })
     const other = await eu.join()
     const before = await us.join()
@@ -66,7 +66,7 @@ describe('links of a region with several shards', () => {
     expect([await foundAtStart(), await foundAtStart()]).toEqual([begun, begun])
   })
 
-  it('reconnect when a process exits, while calls wait for them', async () => {
+  it('links reconnect when a process exits, and calls wait for them meanwhile', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'], {
       shards: SHARDS,
       consistency: { read: 'majority', write: 'majority', timeout: '30s' },
@@ -100,7 +100,7 @@ const replicaOf = async (region: string) => {
 }
 
 describe('links between a region and a standalone replica', () => {
-  it.each(['eu', 'us'])('connect the replica to a region of one shard when %s dials', async (dialer) => {
+  it.each(['eu', 'us'])('a standalone replica links to a region of one shard when %s dials', async (dialer) => {
     const { eu } = await regionsOf(opened, ['eu'])
     const { url, open } = await replicaOf('us')
     const peers = { us: dialer === 'eu' ? url : null }
@@ -113,28 +113,34 @@ describe('links between a region and a standalone replica', () => {
     await until(async () => (await replica.get(id))?.data.seen, 'the change in us')
   })
 
-  it.each(['eu', 'us'])('refuse a region of several shards when %s dials', async (dialer) => {
-    const { eu } = await regionsOf(opened, ['eu'], { shards: SHARDS })
-    const { url, open } = await replicaOf('us')
-    const replica = await open({ eu: dialer === 'us' ? eu.proxy.url : null })
-    const faults: string[] = []
-    replica.on('fault', ({ message }) => faults.push(message))
-    const process = await eu.join({ peers: { us: dialer === 'eu' ? url : null } })
-    process.on('fault', ({ message }) => faults.push(message))
-    const [dialed, dialing] = dialer === 'us' ? [SHARDS, 1] : [1, SHARDS]
-    const why = `the dialed region has ${dialed} shards, the dialing one ${dialing}. Set the same \`shards\``
-    const errorOf = (status: ReplicaStatus) => Object.values(status.links)[0]!.lastError
-    for (const status of [() => replica.status(), () => process.status().shards[0]!.replica!]) {
-      // The first attempts may be made before the other side listens.
-      const error = await until(() => errorOf(status())?.code === 'OPTIONS_DIFFER' && errorOf(status()), 'the refusal')
-      expect(error.why).toBe(`OPTIONS_DIFFER: ${why}`)
-    }
-    await until(() => faults.includes(`OPTIONS_DIFFER: no link with "eu", because ${why}`), 'the fault')
-  })
+  it.each(['eu', 'us'])(
+    'a standalone replica cannot link to a region of several shards when %s dials',
+    async (dialer) => {
+      const { eu } = await regionsOf(opened, ['eu'], { shards: SHARDS })
+      const { url, open } = await replicaOf('us')
+      const replica = await open({ eu: dialer === 'us' ? eu.proxy.url : null })
+      const faults: string[] = []
+      replica.on('fault', ({ message }) => faults.push(message))
+      const process = await eu.join({ peers: { us: dialer === 'eu' ? url : null } })
+      process.on('fault', ({ message }) => faults.push(message))
+      const [dialed, dialing] = dialer === 'us' ? [SHARDS, 1] : [1, SHARDS]
+      const why = `the dialed region has ${dialed} shards, the dialing one ${dialing}. Set the same \`shards\``
+      const errorOf = (status: ReplicaStatus) => Object.values(status.links)[0]!.lastError
+      for (const status of [() => replica.status(), () => process.status().shards[0]!.replica!]) {
+        // The first attempts may be made before the other side listens.
+        const error = await until(
+          () => errorOf(status())?.code === 'OPTIONS_DIFFER' && errorOf(status()),
+          'the refusal',
+        )
+        expect(error.why).toBe(`OPTIONS_DIFFER: ${why}`)
+      }
+      await until(() => faults.includes(`OPTIONS_DIFFER: no link with "eu", because ${why}`), 'the fault')
+    },
+  )
 })
 
 describe('processes that listen on the same port', () => {
-  it('take over the port when the process that holds it closes', async () => {
+  it('a process takes over the shared link port when the process that holds it closes', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'])
     const port = await freePort()
     for (const _ of [1, 2]) await eu.join({ listen: { port }, peers: { us: null } })
@@ -146,7 +152,7 @@ describe('processes that listen on the same port', () => {
     expect((await until(() => at.get(id), 'the session')).data).toEqual({ from: 'eu' })
   })
 
-  it('fail if another program has the port, even when other processes run the region', async () => {
+  it('a process fails to start if another program has its link port, even while others run the region', async () => {
     const server = createServer().listen(0, '127.0.0.1')
     await once(server, 'listening')
     const { port } = server.address() as AddressInfo

@@ -37,7 +37,7 @@ const start = async () => {
 describe('[MOVE-10] a process with movedFrom', () => {
   const OUTDATED = /movedFrom: the region in .* has not moved to this location/
 
-  it('refuses a location that was filled by a rehearsal of the move', async () => {
+  it('a process with movedFrom refuses a location that was filled by a rehearsal of the move', async () => {
     const { open, copy, move, old, id } = await start()
     await old.close()
     copy('old', 'rehearsal')
@@ -46,7 +46,7 @@ describe('[MOVE-10] a process with movedFrom', () => {
     expect(await (await open('old')).get(id)).toBeDefined()
   })
 
-  it('refuses a copy of a region that has moved before, but accepts another path to that region', async () => {
+  it('a process refuses a location that is a copy of its movedFrom, but accepts another path to the same directory', async () => {
     const { at, open, copy, move, old, id } = await start()
     await old.close()
     await move('new', 'old')
@@ -56,7 +56,7 @@ describe('[MOVE-10] a process with movedFrom', () => {
     expect(await (await open('link', 'new')).get(id)).toBeDefined()
   })
 
-  it('fills a location only from the directory that reserved it, and keeps others from opening it meanwhile', async () => {
+  it('a reserved location is filled only from the directory that reserved it, and cannot be opened meanwhile', async () => {
     const { at, open, copy, old, id } = await start()
     const next = await open('new', 'old')
     copy('old', 'twin')
@@ -69,7 +69,7 @@ describe('[MOVE-10] a process with movedFrom', () => {
     await expect(open('new', 'twin')).rejects.toThrow(OUTDATED)
   })
 
-  it('finishes a move whose location an earlier version has reserved', async () => {
+  it('a process finishes a move whose new location was reserved by an earlier version', async () => {
     const { at, open, old, id } = await start()
     await (await open('new', 'old')).close()
     const { source, ...arrival } = JSON.parse(readFileSync(at('new/arrival.note'), 'utf8'))
@@ -82,7 +82,7 @@ describe('[MOVE-10] a process with movedFrom', () => {
     expect(await next.get(id)).toBeDefined()
   })
 
-  it('[MOVE-5] detects that location and movedFrom are one directory, even after a split', async () => {
+  it('[MOVE-5] a process detects that location and movedFrom are the same directory, even after a split', async () => {
     const { at, open, old } = await start()
     await old.close()
     const split = await open('old', undefined, { shards: 2 })

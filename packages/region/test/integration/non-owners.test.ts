@@ -43,7 +43,7 @@ const expectStaying = async (regions: readonly Region[], counts: readonly number
 }
 
 describe('[GUEST-1] a CLI command that joins a region', () => {
-  it("runs no shard while an app is running, and uses the app's settings for its calls", async () => {
+  it("a command runs no shard while an app is running, and its calls use the app's settings", async () => {
     const { enter, visit } = await directory()
     const sink = memorySink()
     const app = await enter({ ...APP, events: [sink] })
@@ -54,7 +54,7 @@ describe('[GUEST-1] a CLI command that joins a region', () => {
     await until(() => sink.events.length >= made.length, 'the events')
   })
 
-  it("runs the shards with the app's last session lifetimes while no app runs, and hands them to an app that starts", async () => {
+  it("without an app, a command runs the shards with the app's session lifetimes, until an app starts", async () => {
     const { enter, visit } = await directory()
     await (await enter(APP)).close()
     const command = await visit()
@@ -68,7 +68,7 @@ describe('[GUEST-1] a CLI command that joins a region', () => {
 })
 
 describe('[GUEST-1] a process whose settings differ from those of its region', () => {
-  it('runs no shard, reports which options differ, and takes over when the others have left', async () => {
+  it('a process with different settings reports them, and runs no shard until the others have left', async () => {
     const { enter } = await directory()
     const app = await enter(APP)
     let aheadMs = 0
@@ -84,7 +84,7 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
     await untilRunning([script], [4])
   })
 
-  it('gets its share of the shards once most processes have its settings', async () => {
+  it('a process with different settings gets its share of the shards once most processes have its settings', async () => {
     const { enter } = await directory()
     const changed = { ...APP, session: { idleTimeout: '2d' } } as const
     const [old, first] = [await enter(APP), await enter(changed)]
@@ -94,12 +94,12 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
     expect((await old.create({})).livesForMs).toBeGreaterThan(47 * HOUR_MS)
   })
 
-  it('does not take the only shard from its owner, however many processes share its settings', async () => {
+  it('a process with different settings does not take the only shard, however many processes share them', async () => {
     const { enter } = await directory()
     await expectStaying([await enter({ session: APP.session }), await enter(), await enter()], [1, 0, 0])
   })
 
-  it('causes no handover before it has published its settings', async () => {
+  it('a starting process causes no handover before it has published its settings', async () => {
     const { location, enter } = await directory()
     let stoppedAt: number | undefined
     const clock = { ...systemClock, now: () => stoppedAt ?? systemClock.now() }
@@ -122,7 +122,7 @@ describe('[GUEST-1] a process whose settings differ from those of its region', (
     ['subjectKey', { subjectKey: 'another key of all subjects' }],
     ['subjectKey', { subjectKey: undefined, secret: 'a secret that is the key by default' }],
     ['encryption', { encryption: { active: 'a', keys: { a: new Uint8Array(32).fill(7) } } }],
-  ])('is refused if its %s differs, and causes no handover', async (option, other) => {
+  ])("a process is refused, and causes no handover, if its %s differs from the region's", async (option, other) => {
     const { enter } = await directory()
     const app = await enter(APP)
     const before = [...app.replicas.values()]

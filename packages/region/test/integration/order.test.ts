@@ -25,7 +25,7 @@ it.each([
   { shards: 4, members: 2 },
   { shards: 4, members: 3 },
 ])(
-  '[NET-16] [PROC-2] calls keep their order while $shards shards move between $members members',
+  '[NET-16] [PROC-2] calls keep their order while $shards shards move between $members processes',
   async ({ shards, members }) => {
     const location = await mkdtemp(join(tmpdir(), 'sojourn-order-'))
     const regions: Region[] = []

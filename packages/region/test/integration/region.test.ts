@@ -26,8 +26,8 @@ const runs = (region: Region): number => region.status().shards.filter(({ replic
 
 const COUNTS = [1, 4]
 
-describe.each(COUNTS)('[PROC-1] every process of a region with %i shards', (shards) => {
-  it('can make every call on the sessions of all processes', async () => {
+describe.each(COUNTS)('[PROC-1] a region with %i shards', (shards) => {
+  it('every process can make every call on the sessions of all processes', async () => {
     const join = newRegion(shards)
     const [a, b] = [await join(), await join()]
     const ids: string[] = []
@@ -50,7 +50,7 @@ describe.each(COUNTS)('[PROC-1] every process of a region with %i shards', (shar
     expect(await b.get(ids[3]!)).toBeUndefined()
   })
 
-  it('finds a session under the new handle that a login gave it', async () => {
+  it('every process finds a session under the new handle that a login gave it', async () => {
     const join = newRegion(shards)
     const [a, b] = [await join(), await join()]
     for (let n = 0; n < 8; n++) {
@@ -63,14 +63,14 @@ describe.each(COUNTS)('[PROC-1] every process of a region with %i shards', (shar
   })
 })
 
-describe('[SUBJ-2] the limit of sessions per subject holds over all shards', () => {
+describe('[SUBJ-2] the limit of sessions per subject', () => {
   const handlesOf = async (region: Region): Promise<string[]> => {
     const handles: string[] = []
     for await (const { handle } of region.sessionsOf('ada')) handles.push(handle)
     return handles
   }
 
-  it('when it ends the oldest logins', async () => {
+  it('maxPerSubject holds across all shards when it ends the oldest logins', async () => {
     const region = await newRegion(4, { maxPerSubject: 3 })()
     const made: string[] = []
     for (let n = 0; n < 9; n++) {
@@ -83,7 +83,7 @@ describe('[SUBJ-2] the limit of sessions per subject holds over all shards', () 
     expect(await handlesOf(region)).toEqual(made.slice(-3))
   })
 
-  it('when it refuses further logins', async () => {
+  it('maxPerSubject holds across all shards when it refuses further logins', async () => {
     const region = await newRegion(4, { maxPerSubject: 3, atLimit: 'refuse' })()
     for (let n = 0; n < 3; n++) await region.create({ n }, { subject: 'ada' })
     await expect(region.create({}, { subject: 'ada' })).rejects.toMatchObject({ code: 'SUBJECT_LIMIT' })
@@ -97,8 +97,8 @@ it('openRegion refuses a lease of a few milliseconds, within which no shard coul
   await expect(opening).rejects.toThrow("processes.lease is 3; give a number with a unit, such as '3s'")
 })
 
-describe('[PROC-2] a shard moves without a failed call', () => {
-  it.each(COUNTS)('when a process closes, with %i shards', async (shards) => {
+describe('[PROC-2] the handover of shards', () => {
+  it.each(COUNTS)('no call fails when a process closes and hands over its shards (%i shards)', async (shards) => {
     const join = newRegion(shards)
     const [first, second] = [await join(), await join()]
     const { id } = await first.create({ n: 0 })
@@ -120,7 +120,7 @@ describe('[PROC-2] a shard moves without a failed call', () => {
     expect((await second.get(id))?.data).toEqual({ n: made })
   })
 
-  it('when a process joins and takes its share', async () => {
+  it('no call fails when a process joins and takes its share of the shards', async () => {
     const join = newRegion(4)
     const first = await join()
     const ids = await Promise.all(Array.from({ length: 16 }, async (_, n) => (await first.create({ n })).id))

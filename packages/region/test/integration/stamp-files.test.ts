@@ -37,7 +37,7 @@ it.each([
   ['deleted', rmSync],
   ['replaced by a copy', replaceByCopy],
 ])(
-  '[GUAR-2] no process returns an outdated session after the version stamp file was %s, even a process that starts later',
+  '[GUAR-2] no process, even a new one, returns an outdated session after the file of version stamps was %s',
   async (_, change) => {
     const location = await temporary()
     const [owner, early] = [await enter(location), await enter(location)]
@@ -55,7 +55,7 @@ it.each([
 )
 
 it.skipIf(!disk)(
-  '[GUAR-2] processes fall back to granted copies if the disk has no space for version stamps',
+  '[GUAR-2] cached sessions are invalidated by messages instead if the disk has no space for version stamps',
   async () => {
     const location = join(disk!.directory, 'eu')
     const [owner, reader] = [await enter(location), await enter(location)]

@@ -18,7 +18,7 @@ describe('[CATCH-4] a region of several processes that has just started', () => 
     ['marks', []],
     ['grants', ['first', 'second']],
   ])(
-    'lets no process cache copies by %s until it has caught up, and reports that in every process',
+    'a region that has just started caches no sessions until it has caught up with its peers (with %s)',
     async (_, earlier) => {
       const [{ region: owner }, { region }] = await openTwo(1, earlier)
       const { id } = await owner.create({})
@@ -38,7 +38,7 @@ describe('[CATCH-4] a region of several processes that has just started', () => 
     },
   )
 
-  it('stays caught up during a takeover, and does not wait again for a peer that is down', async () => {
+  it('a region stays caught up during a takeover, and does not wait again for a peer that is down', async () => {
     const [first, { region }] = await openTwo(2)
     await world.after(10_000)
     expect([region.replicas.size, await region.isCaughtUp()]).toEqual([1, true])

@@ -23,25 +23,28 @@ const countWithoutOldKey = async (world: MovingWorld, location: string) => {
 }
 
 describe('[PROC-7] rekey', () => {
-  it.each([0, 4, 8, 12, 16, 20, 24, 28, 32])('covers all shards if it is called at step %i of a split', async (at) => {
-    const world = start(`split ${at}`)
-    const old = await world.open('eu-1', { location: 'dir', encryption: OLD })
-    await fill(old)
-    const next = await world.open('eu-2', { ...old.options, shards: 2 })
-    await world.stop(old)
-    let steps = 0
-    let rekeying: Promise<void> | undefined
-    world.stepping = () => {
-      if (steps++ === at) rekeying = world.after(0).then(() => next.region.rekey(BOTH))
-      return undefined
-    }
-    await world.until(() => rekeying !== undefined || next.region.status().shards.length === 2)
-    await (rekeying ?? next.region.rekey(BOTH))
-    expect(await countWithoutOldKey(world, 'dir')).toBe(12)
-  })
+  it.each([0, 4, 8, 12, 16, 20, 24, 28, 32])(
+    'rekey covers all shards if it is called at step %i of a split',
+    async (at) => {
+      const world = start(`split ${at}`)
+      const old = await world.open('eu-1', { location: 'dir', encryption: OLD })
+      await fill(old)
+      const next = await world.open('eu-2', { ...old.options, shards: 2 })
+      await world.stop(old)
+      let steps = 0
+      let rekeying: Promise<void> | undefined
+      world.stepping = () => {
+        if (steps++ === at) rekeying = world.after(0).then(() => next.region.rekey(BOTH))
+        return undefined
+      }
+      await world.until(() => rekeying !== undefined || next.region.status().shards.length === 2)
+      await (rekeying ?? next.region.rekey(BOTH))
+      expect(await countWithoutOldKey(world, 'dir')).toBe(12)
+    },
+  )
 
   it.each([0, 2, 10, 30, 60])(
-    'covers a shard that is handed to a process that has already finished its own rekey (%i ms into the handover)',
+    'rekey covers a shard that is handed to a process whose own rekey has finished (%i ms into the handover)',
     async (ms) => {
       const world = start(`handover ${ms}`)
       const first = await world.open('eu-1', { location: 'dir', shards: 2, encryption: OLD })
@@ -55,7 +58,7 @@ describe('[PROC-7] rekey', () => {
     },
   )
 
-  it('rejects if a shard has no owner, and says to keep the old keys', async () => {
+  it('rekey rejects if a shard has no owner, and says to keep the old keys', async () => {
     const world = start('no owner')
     const owner = await world.open('eu-1', { location: 'dir', encryption: OLD })
     const other = await world.open('eu-2', { location: 'dir', encryption: OLD })
@@ -66,7 +69,7 @@ describe('[PROC-7] rekey', () => {
 })
 
 describe('[PROC-7] a process without shards', () => {
-  it('validates peers and keys like a replica, and applies its peers when it takes over', async () => {
+  it('a process without shards validates peers and keys, and applies its peers when it takes a shard over', async () => {
     const world = start('checks')
     const options = { location: 'dir', secret, peers: { us: null }, consistency: { write: 2 } }
     const owner = await world.open('eu-1', options)

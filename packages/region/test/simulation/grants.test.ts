@@ -35,8 +35,8 @@ const timed = async <T>(call: Promise<T>): Promise<number> => {
   return world.time.now - start
 }
 
-describe('[GUAR-2] granted copies of sessions in other processes of a region', () => {
-  it('answer reads locally until the session changes, and no longer', async () => {
+describe('[GUAR-2] cached copies that the owner invalidates by a message', () => {
+  it('a process answers reads from its cached copy until the session changes', async () => {
     const { owner, holder, other } = await openThree('copies')
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
@@ -52,7 +52,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     }
   })
 
-  it('are invalidated even if their process tried a wrong id of the session at the same time', async () => {
+  it('a cached copy is invalidated even if its process also tried a wrong id of the session', async () => {
     const { owner, holder } = await openThree('wrong id')
     const { id } = await owner.region.rotate((await owner.region.create<Counted>({ n: 0 })).id)
     const wrong = `${id.split('.')[0]}.${'x'.repeat(22)}`
@@ -64,7 +64,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     expect(copyOf(holder, id)).toBeUndefined()
   })
 
-  it('delay the answer to a change while their process is paused, and are not used when it resumes', async () => {
+  it('a change waits for the cached copy in a paused process to expire, and that copy is not used again', async () => {
     const { owner, holder, other } = await openThree('paused')
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
@@ -83,7 +83,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     expect((await holder.region.get<Counted>(id))?.data).toEqual({ n: 1 })
   })
 
-  it('delay a read that sees a change before the journal has it', async () => {
+  it('a read that sees a change not yet in the journal waits until cached copies are invalidated', async () => {
     const { owner, holder } = await openThree('pending')
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
@@ -98,7 +98,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     await write
   })
 
-  it('delay the answer to a change even if the connection closes before the invalidation is confirmed', async () => {
+  it('a change still waits for a cached copy if the connection closes before the invalidation is confirmed', async () => {
     const { owner, holder } = await openThree('lost')
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
@@ -112,7 +112,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
     world.join('owner', 'holder')
   })
 
-  it('are no longer shown once the next owner of their shard has answered a change', async () => {
+  it('a cached copy is no longer used once the next owner of its shard has answered a change', async () => {
     const { owner, holder, other } = await openThree('taken over')
     const { id } = await owner.region.create<Counted>({ n: 0 })
     await holder.region.get(id)
@@ -190,18 +190,21 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
   /** The processes without version stamps. */
   const VERSIONS = [[], ['owner', 'holder', 'other'], ['holder'], ['other'], ['owner']]
 
-  it.each([false, true])('never show an older state than an earlier answer (owners die: %s)', async (mayDie) => {
-    for (let n = 0; n < runs(25); n++) {
-      const seed = `shaken ${mayDie} ${n}`
-      const { stale, copies, answered, lateMs } = await shake(seed, mayDie, VERSIONS[n % VERSIONS.length]!)
-      if (!mayDie) expect({ seed, isLate: lateMs > 7_000 }).toEqual({ seed, isLate: false })
-      expect({ seed, stale }).toEqual({ seed, stale: [] })
-      expect(Math.min(copies, answered)).toBeGreaterThan(10)
-      await world.close()
-    }
-  })
+  it.each([false, true])(
+    'no process shows an older state than an earlier answer, despite pauses and partitions (owners die: %s)',
+    async (mayDie) => {
+      for (let n = 0; n < runs(25); n++) {
+        const seed = `shaken ${mayDie} ${n}`
+        const { stale, copies, answered, lateMs } = await shake(seed, mayDie, VERSIONS[n % VERSIONS.length]!)
+        if (!mayDie) expect({ seed, isLate: lateMs > 7_000 }).toEqual({ seed, isLate: false })
+        expect({ seed, stale }).toEqual({ seed, stale: [] })
+        expect(Math.min(copies, answered)).toBeGreaterThan(10)
+        await world.close()
+      }
+    },
+  )
 
-  it('lose no increment of an update function, whichever processes run it', async () => {
+  it('an update function loses no increment, whichever processes run it on their cached copies', async () => {
     const all = Object.values(await openThree('counted'))
     const { id } = await all[0]!.region.create<Counted>({ n: 0 })
     const count = async ({ region }: VirtualProcess) => {
@@ -212,7 +215,7 @@ describe('[GUAR-2] granted copies of sessions in other processes of a region', (
   })
 })
 
-describe('[GUAR-2] [PROC-21] copies that are validated by version stamps', () => {
+describe('[GUAR-2] [PROC-21] cached copies that are validated by version stamps', () => {
   /** Three processes, of which the holder has a copy of a session. */
   const withCopy = async (seed: string, earlier: readonly string[] = []) => {
     const three = await openThree(seed, earlier)
@@ -231,15 +234,18 @@ describe('[GUAR-2] [PROC-21] copies that are validated by version stamps', () =>
     ['a new secret', (region, id) => region.rotate(id)],
     ['a cutoff', (region) => region.endSubject('ada')],
     ['an end of all', (region) => region.endAll()],
-  ])('are invalidated by %s, without waiting for a paused process', async (name, change) => {
-    const { holder, other, id } = await withCopy(name)
-    holder.process.pause()
-    expect(await timed(change(other.region, id))).toBeLessThan(20)
-    expect(copyOf(holder, id)).toBeUndefined()
-    holder.process.resume()
-  })
+  ])(
+    '%s invalidates a cached copy by its version stamp, without waiting for a paused process',
+    async (name, change) => {
+      const { holder, other, id } = await withCopy(name)
+      holder.process.pause()
+      expect(await timed(change(other.region, id))).toBeLessThan(20)
+      expect(copyOf(holder, id)).toBeUndefined()
+      holder.process.resume()
+    },
+  )
 
-  it('receive a limited number of changes from other processes without a call', async () => {
+  it('an owner pushes only the next three changes to a process that makes no further call about the session', async () => {
     const { owner, holder, id } = await withCopy('pushed')
     const followed: boolean[] = []
     for (let n = 1; n <= 4; n++) {
@@ -252,7 +258,7 @@ describe('[GUAR-2] [PROC-21] copies that are validated by version stamps', () =>
     expect(followed).toEqual([true, true, true, false])
   })
 
-  it('apply no further change after they have missed one', async () => {
+  it('a cached copy that has missed a change does not apply later pushed changes', async () => {
     const { owner, holder, id } = await withCopy('missed')
     await owner.region.update(id, { list: [1] })
     await owner.region.update(id, { n: 1 })
@@ -260,7 +266,7 @@ describe('[GUAR-2] [PROC-21] copies that are validated by version stamps', () =>
     expect((await holder.region.get(id))?.data).toMatchObject({ n: 1, list: [1] })
   })
 
-  it('are invalidated before a read shows a change that is not in the journal yet', async () => {
+  it('a version stamp changes before a read shows a write that was not yet in the journal', async () => {
     const { owner, holder, id } = await withCopy('pending')
     const write = owner.region.update(id, { n: 1 })
     expect((await owner.region.get<Counted>(id))?.data.n).toBe(1)
@@ -273,27 +279,33 @@ describe('[GUAR-2] [PROC-21] copies that are validated by version stamps', () =>
     ['by expiry if the file was deleted', [], true, GRANT_MS],
     ['by expiry if the next owner has no version stamps', ['other'], false, GRANT_MS],
     ['by expiry if their process has no version stamps', ['holder'], false, GRANT_MS],
-  ])("are invalidated %s when their shard's owner dies", async (name, earlier, isDeleted, waitMs) => {
-    const { owner, holder, other, id } = await withCopy(name, earlier)
-    holder.process.pause()
-    if (isDeleted) world.marks.deleteAll()
-    owner.process.kill(true)
-    await other.region.count()
-    const took = await timed(other.region.update(id, { n: 1 }))
-    expect(Math.abs(took - waitMs)).toBeLessThan(50)
-    expect(copyOf(holder, id)).toBeUndefined()
-    holder.process.resume()
-  })
+  ])(
+    "when a shard's owner dies, copies with version stamps are invalidated %s",
+    async (name, earlier, isDeleted, waitMs) => {
+      const { owner, holder, other, id } = await withCopy(name, earlier)
+      holder.process.pause()
+      if (isDeleted) world.marks.deleteAll()
+      owner.process.kill(true)
+      await other.region.count()
+      const took = await timed(other.region.update(id, { n: 1 }))
+      expect(Math.abs(took - waitMs)).toBeLessThan(50)
+      expect(copyOf(holder, id)).toBeUndefined()
+      holder.process.resume()
+    },
+  )
 
-  it.each(['full', 'broken'] as const)('are replaced by granted copies on a %s disk', async (state) => {
-    const { owner, holder, id } = await withCopy(state)
-    world.marks.state = state
-    const took = await timed(owner.region.update(id, { n: 1 }))
-    expect(took > GRANT_MS / 2).toBe(state === 'broken')
-    expect((await holder.region.get<Counted>(id))?.data.n).toBe(1)
-    await world.after(GRANT_MS)
-    await holder.region.get(id)
-    // A file that stays would tell the next owner that nothing was granted.
-    expect(copyOf(holder, id)?.n).toBe(state === 'full' ? 1 : undefined)
-  })
+  it.each(['full', 'broken'] as const)(
+    'no process reads a stale copy when version stamps cannot be written to a %s disk',
+    async (state) => {
+      const { owner, holder, id } = await withCopy(state)
+      world.marks.state = state
+      const took = await timed(owner.region.update(id, { n: 1 }))
+      expect(took > GRANT_MS / 2).toBe(state === 'broken')
+      expect((await holder.region.get<Counted>(id))?.data.n).toBe(1)
+      await world.after(GRANT_MS)
+      await holder.region.get(id)
+      // A file that stays would tell the next owner that nothing was granted.
+      expect(copyOf(holder, id)?.n).toBe(state === 'full' ? 1 : undefined)
+    },
+  )
 })

@@ -5,7 +5,7 @@ import { expectClean, worldSeeds } from '../../../../test/support/simulation/cle
 
 describe('simulated worlds whose regions move and split', () => {
   it.each(worldSeeds(10))(
-    '[SIM-11] [MOVE-2] [MOVE-3] [MOVE-4] [MOVE-6] [MOVE-7] break no rule, from seed $first on',
+    '[SIM-11] [MOVE-2] [MOVE-3] [MOVE-4] [MOVE-6] [MOVE-7] simulated worlds whose regions move break no rule, from seed $first on',
     async ({ seeds }) => {
       for (const seed of seeds) {
         const result = await runPlan(PLANS.moves(seed))
@@ -17,7 +17,7 @@ describe('simulated worlds whose regions move and split', () => {
     },
   )
 
-  it('[SIM-11] cover every kind of move, rollbacks, and faults at the commit point', () => {
+  it('[SIM-11] the simulated moves cover every kind of move, rollbacks, and faults at the commit point', () => {
     const FEATURES = [
       /"storage":"directory","later":\["database"/,
       /"storage":"database","later":\["directory"/,
@@ -32,7 +32,7 @@ describe('simulated worlds whose regions move and split', () => {
     expect(FEATURES.filter((feature) => !plans.some((plan) => feature.test(plan)))).toEqual([])
   })
 
-  it('[SIM-11] cover outdated copies, standbys that lag, and calls to the whole region at the switch', () => {
+  it('[SIM-11] the simulated moves cover outdated copies, lagging standbys, and region-wide calls during the switch', () => {
     const FEATURES = [
       ...['seeded', 'rehearsed', 'rival', 'failover'].map((kind) => new RegExp(`"mishap":\\{"kind":"${kind}"`)),
       ...['rekey', 'peer-change', 'listeners-throw'].map(
@@ -43,7 +43,7 @@ describe('simulated worlds whose regions move and split', () => {
     expect(FEATURES.filter((feature) => !plans.some((plan) => feature.test(plan)))).toEqual([])
   })
 
-  it('[SIM-2] replay the same history from a seed, even with a fault at a step of a move', async () => {
+  it('[SIM-2] a simulated move replays the same history from its seed, even with a fault at one of its steps', async () => {
     const plan = aimedAt('stay-without-the-note', movePlanOf(1))
     const [one, two] = [await runPlan(plan), await runPlan(plan)]
     expectClean(one)

@@ -33,18 +33,21 @@ const replace = async (world: MovingWorld, old: Running, options: Options): Prom
 const reasonsAt = ({ region }: Running) => region.status().move?.reasons.join() ?? ''
 
 describe('a region that moves while it serves', () => {
-  it.each(NAMES)('[MOVE-1] [MOVE-2] [MOVE-4] completes each kind of move without a failed call: %s', async (move) => {
-    const { load } = await moveWithFault(move, 'kill', undefined)
-    expect(load.failures).toEqual([])
-    expect(load.longestMs).toBeLessThan(1_000)
-  })
+  it.each(NAMES)(
+    '[MOVE-1] [MOVE-2] [MOVE-4] a serving region completes each kind of move without a failed call: %s',
+    async (move) => {
+      const { load } = await moveWithFault(move, 'kill', undefined)
+      expect(load.failures).toEqual([])
+      expect(load.longestMs).toBeLessThan(1_000)
+    },
+  )
 
   // test/long/move-steps.test.ts has every step.
-  it.each(FAULTS)('[MOVE-3] runs in exactly one location after a fault: %s', async (fault) => {
+  it.each(FAULTS)('[MOVE-3] a region runs in exactly one location after a fault during its move: %s', async (fault) => {
     for (let run = 0; run < runs(5); run++) await moveWithFault(NAMES[(run + fault.length) % 4]!, fault, 14 + run * 3)
   })
 
-  it('[MOVE-4] erases the old shards of a split whose storage was full right after the decision', async () => {
+  it('[MOVE-4] a split erases the old shards even if the storage was full right after the decision', async () => {
     const { world, load } = start('full')
     const a = await world.open('eu-1', { location: 'dir' })
     await load.fill(a.region, 5)
@@ -56,7 +59,7 @@ describe('a region that moves while it serves', () => {
     await load.check(b.region)
   })
 
-  it('[MOVE-1] waits for a process that still has the old options, and does not move if the new options are reverted', async () => {
+  it('[MOVE-1] a move waits for a process that still has the old options, and is cancelled if the options are reverted', async () => {
     const { world, load } = start('back')
     const before = { location: 'dir' }
     const a = await world.open('eu-1', before)
@@ -74,7 +77,7 @@ describe('a region that moves while it serves', () => {
     await load.check(a.region)
   })
 
-  it('[MOVE-4] can move repeatedly, even with a stale movedFrom, and back to a location that was deleted', async () => {
+  it('[MOVE-4] a region can move repeatedly, even with a stale movedFrom, and back to a location that was deleted', async () => {
     const { world, load } = start('chain')
     let running = await world.open('eu-1', { location: 'dir' })
     await load.fill(running.region, 10)
@@ -103,7 +106,7 @@ describe('a region that moves while it serves', () => {
     await load.check(running.region)
   })
 
-  it('[MOVE-5] refuses wrong options, and waits for disk space', async () => {
+  it('[MOVE-5] a move refuses wrong options, and waits for disk space', async () => {
     const { world, load } = start('wrong')
     await world.stop(await world.open('us-1', { location: 'other' }))
     const a = await world.open('eu-1', { location: 'dir', shards: 2 })
@@ -132,7 +135,7 @@ describe('a region that moves while it serves', () => {
     await load.check(b.region)
   })
 
-  it('[MOVE-6] keeps logins, cutoffs, positions, keys, expiries and undelivered events', async () => {
+  it('[MOVE-6] a move preserves logins, logouts, write positions, encryption, expiries and undelivered events', async () => {
     const { world } = start('keeps')
     const sink = memorySink()
     const encryption = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
@@ -169,7 +172,7 @@ describe('a region that moves while it serves', () => {
     await expect(world.open('eu-2', { location: 'db', secret })).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
   })
 
-  it('[MOVE-2] [NET-16] keeps the order of calls that are not awaited, also for a command that follows a split', async () => {
+  it('[MOVE-2] [NET-16] calls that are not awaited keep their order during a split, also those of a command', async () => {
     const { world } = start('order')
     const a = await world.open('eu-1', { location: 'db', shards: 2 })
     const command = await world.open('eu-5', { location: 'db' }, true)
@@ -194,7 +197,7 @@ describe('a move with an unusual history', () => {
     keys: Object.fromEntries(ids.map((id) => [id, new Uint8Array(32).fill(id.length)])),
   })
 
-  it('[MOVE-6] [PROC-7] replaces a cancelled copy whose key has been removed', async () => {
+  it('[MOVE-6] [PROC-7] a move replaces the copy of a cancelled move whose encryption key has been removed', async () => {
     const { world, load } = start('removed key')
     const moving = { location: 'db', movedFrom: 'dir', shards: 2 }
     const old = await world.open('eu-1', { location: 'dir', encryption: ringOf('former') })
@@ -214,7 +217,7 @@ describe('a move with an unusual history', () => {
     await load.check(next.region)
   })
 
-  it('[MOVE-10] accepts an unresponsive movedFrom only if the location was filled from it', async () => {
+  it('[MOVE-10] a process accepts a movedFrom that does not answer only if the location was filled from it', async () => {
     const { world, load } = start('silent')
     await world.stop(await world.open('eu-1', { location: 'db-real', shards: 1 }))
     const old = await world.open('eu-2', { location: 'db-rehearsal', shards: 1 })
@@ -230,7 +233,7 @@ describe('a move with an unusual history', () => {
   })
 
   it.each(['set again', 'released'])(
-    '[MOVE-4] reports that movedFrom was removed while the old location is still kept, until it is %s',
+    '[MOVE-4] a region reports a movedFrom that was removed before the old location is erased, until it is %s',
     async (remedy) => {
       const { world, load } = start(remedy)
       const old = await world.open('eu-1', { location: 'dir', erasureInterval: '30s' })
@@ -273,7 +276,7 @@ describe('a move to a database that may lose writes', () => {
     return { world, load, old, next: await world.open('eu-2', { ...moved, ...options }) }
   }
 
-  it('[MOVE-11] keeps the sessions in the old location until `erasureInterval` has passed', async () => {
+  it('[MOVE-11] after a move to a database, the old location keeps its sessions until `erasureInterval` has passed', async () => {
     const { world, old, next } = await waiting('kept', { erasureInterval: '30s' })
     await world.stop(old)
     await world.until(() => next.region.move?.keptUntil !== undefined)
@@ -287,7 +290,7 @@ describe('a move to a database that may lose writes', () => {
   })
 
   it.each(['the copy', 'the last attempt'])(
-    '[MOVE-3] [MOVE-11] is refused, and can be undone, if the database reverts to before %s',
+    '[MOVE-3] [MOVE-11] a move can be undone, and its new database is refused, if that database reverts to before %s',
     async (moment) => {
       const { world, load, old, next } = await waiting(moment, { erasureInterval: '30s' })
       let goBack = await snapshot(world)
@@ -327,7 +330,7 @@ describe('a move to a database that may lose writes', () => {
     },
   )
 
-  it('[MOVE-4] reserves the database again if it is emptied before the switch', async () => {
+  it('[MOVE-4] a move reserves the new database again if it is emptied before the switch', async () => {
     const { world, load } = start('emptied')
     const old = await world.open('eu-1', { location: 'dir' })
     await load.fill(old.region, 5)
@@ -345,7 +348,7 @@ describe('a move to a database that may lose writes', () => {
     await load.check(next.region)
   })
 
-  it('[MOVE-1] shows the error of a failing step in its status', async () => {
+  it('[MOVE-1] the status of a move shows the error of a failing step', async () => {
     const { world, load, old, next } = await waiting('stalled')
     const { notes } = world.places.get('dir') as Directory
     await world.after(1_000)
@@ -387,7 +390,7 @@ describe('linked regions', () => {
     return { world, load, all, linked, check }
   }
 
-  it('[MOVE-7] split together, from 1 to 4 to 16 shards, without sending their sessions again', async () => {
+  it('[MOVE-7] linked regions split together, from 1 to 4 to 16 shards, without sending their sessions again', async () => {
     const { world, load, all, linked, check } = await link('linked', { read: 'majority', write: 'majority' })
     load.start(2, 100)
     for (const shards of [4, 16]) {
@@ -407,7 +410,7 @@ describe('linked regions', () => {
     expect(totals.filter(({ fullCatchUps }) => fullCatchUps > 0)).toEqual([])
   })
 
-  it('[MOVE-7] postpone a split while a region is down, and a region that crashes at the switch completes it later', async () => {
+  it('[MOVE-7] linked regions postpone a split while one is down, and one that crashes at the switch splits later', async () => {
     const { world, load, all, check } = await link('crash')
     load.start(2, 100)
     const ap = { ...all[2]!.options, shards: 4 }

@@ -22,14 +22,14 @@ describe('[GUAR-1] a write that a full disk refuses', () => {
   it.each<[string, (region: Region, id: string) => Promise<unknown>, unknown]>([
     ['get', async (region, id) => (await region.get(id))?.data, { n: 1 }],
     ['list', listed, [{ n: 1 }]],
-  ])('is never visible to a concurrent %s', async (_, read, before) => {
+  ])('a write that a full disk refuses is never visible to a concurrent %s', async (_, read, before) => {
     const { world, owner, id } = await start()
     world.disks[0]!.fullParts.add('journal')
     const [write, seen] = await Promise.allSettled([owner.region.increment(id, '/n'), read(owner.region, id)])
     expect([write, seen]).toMatchObject([{ reason: { code: 'STORE_FAILED' } }, { value: before }])
   })
 
-  it('creates no session, and leaves its id free', async () => {
+  it('a create that a full disk refuses leaves no session behind, and its id stays free', async () => {
     const { world, owner } = await start()
     const { region } = owner
     const id = 'the second session'

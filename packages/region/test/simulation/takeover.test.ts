@@ -42,12 +42,15 @@ describe("[PROC-6] a write whose answer is lost when its shard's owner dies", ()
     ['increment', (region, id) => region.increment(id, '/n')],
     ['update', (region, id) => region.update<Counted>(id, (draft) => void draft.n++)],
     ['replace', (region, id) => region.replace(id, { n: 6 }, { base: { n: 5 }, counters: ['/n'] })],
-  ])('is retried at the next owner and applied exactly once: %s', async (_, write) => {
-    const { answer, id, region } = await lostAtKill(write)
-    expect([answer.data, (await region.get(id))?.data]).toEqual([{ n: 6 }, { n: 6 }])
-  })
+  ])(
+    'a write whose answer is lost with its owner is retried at the next owner and applied once: %s',
+    async (_, write) => {
+      const { answer, id, region } = await lostAtKill(write)
+      expect([answer.data, (await region.get(id))?.data]).toEqual([{ n: 6 }, { n: 6 }])
+    },
+  )
 
-  it('does not rerun an update function on its own result when a third process takes over', async () => {
+  it('a retried update does not rerun its function on its own result when a third process takes over', async () => {
     world = new VirtualProcesses('own change')
     world.failing.add('caller')
     const [owner, { region }] = [await world.open('owner'), await world.open('caller'), await world.open('third')]
@@ -60,14 +63,14 @@ describe("[PROC-6] a write whose answer is lost when its shard's owner dies", ()
     expect([taken, data.coupons, world.owner]).toEqual(['b', ['a'], 'third'])
   })
 
-  it('is not repeated if it changed nothing, because that could undo a later write', async () => {
+  it('a retry does not apply a write again that changed nothing, because that could undo a later write', async () => {
     const { id, region } = await lostAtKill((region, id) =>
       Promise.all([region.update(id, { n: 5 }), region.update(id, { n: 6 })]),
     )
     expect((await region.get(id))?.data).toEqual({ n: 6 })
   })
 
-  it('creates only one session', async () => {
+  it('a create that is retried at the next owner makes only one session', async () => {
     const { answer, region } = await lostAtKill((region) => region.create({ n: 1 }, { subject: 'ada' }))
     expect((await region.get(answer.id))?.data).toEqual({ n: 1 })
     expect(await listOf(region.sessionsOf('ada'))).toHaveLength(1)
@@ -77,7 +80,7 @@ describe("[PROC-6] a write whose answer is lost when its shard's owner dies", ()
     it.each<[string, (region: Region, id: string) => Promise<Session>]>([
       ['elevate', (region, id) => region.elevate(id, { subject: 'ada' })],
       ['rotate', (region, id) => region.rotate(id)],
-    ])('returns a valid id from %s', async (_, write) => {
+    ])('%s returns a valid new id when it is retried at the next owner', async (_, write) => {
       const { answer, id, region } = await lostAtKill(write, options)
       expect(await region.count()).toBe(1)
       expect((await region.get(answer.id))?.data).toEqual({ n: 5 })
@@ -86,7 +89,7 @@ describe("[PROC-6] a write whose answer is lost when its shard's owner dies", ()
   })
 
   it.each(Array.from({ length: runs(10) }, (_, seed) => seed))(
-    'is applied exactly once, at whatever moment the owners die (seed %i)',
+    'each write is applied exactly once, at whatever moment the owners die (seed %i)',
     async (seed) => {
       const random = new Prng(`takeover ${seed}`)
       // Checkpoints drop the journal between the writes.
@@ -143,8 +146,8 @@ const openTwo = async (session = {}) => {
   return { a, b }
 }
 
-describe('while the owner of some shards is paused', () => {
-  it('[NET-2] a failed logout reports that it may have been applied', async () => {
+describe('a paused owner', () => {
+  it("[NET-2] a logout that fails while a shard's owner is paused reports that it may have been applied", async () => {
     const { a, b } = await openTwo()
     const { id } = await b.region.create({})
     await a.region.get(id)
@@ -155,7 +158,7 @@ describe('while the owner of some shards is paused', () => {
   })
 
   it.each(['resumes', 'dies'])(
-    '[SUBJ-2] the login limit is enforced again once that owner resumes or the owner of the logins dies (one %s)',
+    "[SUBJ-2] the login limit is restored after a paused owner resumes, even if the logins' owner is gone (case: %s)",
     async (how) => {
       const { a, b } = await openTwo({ maxPerSubject: 2 })
       b.process.pause()
@@ -179,7 +182,7 @@ it('[PROC-2] reading a session list fails after the region has closed', async ()
   expect(faults).toEqual([])
 })
 
-it('[PROC-2] a process that cannot open shards leaves them to the other processes, which back off from handing it any', async () => {
+it('[PROC-2] a process that cannot open shards leaves them to the others, which back off from handing it more', async () => {
   world = new VirtualProcesses('failing', { shards: 4 })
   const { region } = await world.open('a')
   const ids = await Promise.all([0, 1, 2, 3].map(async () => (await region.create<Counted>({ n: 0 })).id))

@@ -60,7 +60,7 @@ const relay = (refusalOf?: Connection['refusalOf']) => {
 const frame = (size: number) => new Uint8Array(size).fill(7)
 
 describe('a relayed link', () => {
-  it('begins with a header that has the token, the shard and any reason for refusal', () => {
+  it('a relayed link begins with a header that has the token, the shard and any reason for refusal', () => {
     const { owners, link } = relay((region) => `the certificate is not for ${region}`)
     expect(owners).toEqual([])
     link.received(GREETING)
@@ -75,7 +75,7 @@ describe('a relayed link', () => {
     link.closed('over')
   })
 
-  it('applies backpressure in both directions', () => {
+  it('a relayed link applies backpressure in both directions', () => {
     const { peer, owners, link } = relay()
     link.received(GREETING)
     const { handler, connection, sent } = owners[0]!
@@ -106,7 +106,7 @@ describe('a relayed link', () => {
     expect(connection.close).toHaveBeenCalledOnce()
   })
 
-  it('counts as authenticated when the owner of its shard confirms that', () => {
+  it('a relayed link counts as authenticated when the owner of its shard says so', () => {
     const { peer, owners, link } = relay()
     link.received(GREETING)
     const { handler } = owners[0]!
@@ -119,7 +119,7 @@ describe('a relayed link', () => {
     link.closed('over')
   })
 
-  it('waits for the next owner of a shard that moves', async () => {
+  it('a relayed link waits for the next owner of a shard that is being handed over', async () => {
     const { peer, owners, link, change } = relay()
     link.received(GREETING)
     owners[0]!.handler.closed('connect ENOENT', undefined, 'other')
@@ -140,7 +140,7 @@ describe('a relayed link', () => {
     expect(peer.connection.close).toHaveBeenCalledWith('LINK_SECRET: the region "us" does not know the secret')
   })
 
-  it('closes when either side closes', () => {
+  it('a relayed link closes when either side closes', () => {
     for (const end of ['peer', 'owner']) {
       const { peer, owners, link } = relay()
       link.received(GREETING)
@@ -156,7 +156,7 @@ describe('a relayed link', () => {
     }
   })
 
-  it('accepts only one frame before the owner has answered', () => {
+  it('a relayed link accepts only one frame before the owner has answered', () => {
     const { peer, link, owners } = relay()
     link.received(GREETING)
     link.received(GREETING)

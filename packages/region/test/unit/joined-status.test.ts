@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest'
 import { endedSessionsOf, joinStatuses } from '../../src/admin/joined-status.js'
 
-test('[MOVE-6] the merged status counts a cutoff once, although every shard stores it', () => {
+test("[MOVE-6] the merged status counts a subject's cutoff once, although every shard stores it", () => {
   const shard = (ended: number) => ({ ...joinStatuses('eu', []), tombstones: ended + 4, cutoffs: 4 })
   const processes = [joinStatuses('eu', [shard(1), shard(2), shard(0)]), joinStatuses('eu', [shard(3), shard(14)])]
   expect(processes.map(endedSessionsOf)).toEqual([3, 17])

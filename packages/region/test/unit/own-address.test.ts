@@ -18,13 +18,13 @@ describe('[PROC-20] the address of a process', () => {
     [undefined, ['169.254.172.2', '10.0.2.7'], '10.0.2.7'],
     ['::1', [], '127.0.0.1'],
   ])(
-    'is its source address toward the database, or else a routable interface: %s among %j gives %s',
+    'a process uses its source address toward the database, or else a routable interface: %s among %j gives %s',
     (source, all, chosen) => {
       expect(ownAddress(source, interfaces(...all))).toBe(chosen)
     },
   )
 
-  it('comes from the route to the first server that is not a Unix socket', async () => {
+  it('a process takes its address from the route to the first database server that is not a Unix socket', async () => {
     const source = (location: string) => postgresEngine().sourceAddress!(location, systemClock)
     expect(await source('postgres://%2Frun,127.0.0.1:1/shop')).toBe('127.0.0.1')
     expect(await source('postgres://%2Frun/shop')).toBeUndefined()
@@ -36,11 +36,12 @@ describe('[PROC-20] the address of a process', () => {
     ['10.0.2.7:42', 'ws://10.0.2.7:42'],
     ['[fdaa::3]:42', 'ws://[fdaa::3]:42'],
     ['fdaa::3', 'ws://[fdaa::3]:41'],
-  ])('can be overridden by processes.advertise, which defaults to the listening port: %s', (advertise, url) =>
-    expect(advertisedUrl('ws://[::]:41', advertise)).toBe(url),
+  ])(
+    'processes.advertise overrides the address of a process, and its port defaults to the listening port: %s',
+    (advertise, url) => expect(advertisedUrl('ws://[::]:41', advertise)).toBe(url),
   )
 
-  it.each(['', 'ws://a:1', 'a:0', 'a:65536', 'a b'])('is refused if processes.advertise is invalid: %j', (text) =>
+  it.each(['', 'ws://a:1', 'a:0', 'a:65536', 'a b'])('an invalid processes.advertise is refused: %j', (text) =>
     expect(isValidAdvertise(text)).toBe(false),
   )
 })

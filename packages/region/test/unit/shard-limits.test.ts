@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { limitsOfShard } from '../../src/shards/shares.js'
 
 describe('[PROC-5] the shards of a process', () => {
-  it('share its memory evenly, and each has enough for the largest session', () => {
+  it('the shards of a process share its memory evenly, and each has enough for the largest session', () => {
     expect(limitsOfShard(DEFAULT_LIMITS, 1)).toEqual(DEFAULT_LIMITS)
     const { maxCacheBytes, maxUncheckpointedBytes, maxSessionBytes } = limitsOfShard(DEFAULT_LIMITS, 16)
     expect(maxCacheBytes).toBe(DEFAULT_LIMITS.maxCacheBytes / 16)
@@ -13,7 +13,7 @@ describe('[PROC-5] the shards of a process', () => {
     expect(limitsOfShard(DEFAULT_LIMITS, 256).maxUncheckpointedBytes).toBeGreaterThan(DEFAULT_LIMITS.maxRecordBytes)
   })
 
-  it('keep a limit that the app has set below their minimum', () => {
+  it('a shard keeps a limit that the app has set below the minimum for shards', () => {
     expect(limitsOfShard({ ...DEFAULT_LIMITS, maxUncheckpointedBytes: 1_000 }, 4).maxUncheckpointedBytes).toBe(1_000)
   })
 })

@@ -8,7 +8,7 @@ const [OLD, NEW] = [{}, {}]
 const touch = (id: unknown): CallPosition => ({ call: new Call('touch', [id]) })
 const get = (id: string) => new Call('get', [id])
 
-it('[NET-16] an unconfirmed shard owner is sent one call per session at a time, and a confirmed one is sent all calls', () => {
+it("[NET-16] a shard's owner gets one call per session at a time until it has answered, and then all calls at once", () => {
   const order = new ShardOrder()
   const [first, second, third, other] = [touch('a'), touch('a'), touch('a'), touch('b')]
   expect([first, second, third, other].map((call) => order.admit(call, NEW))).toEqual([true, false, false, true])

@@ -53,7 +53,7 @@ describe('[PROC-4] the state machine of a shard', () => {
       'opening, open, paused, leaving lost, leaving lost',
     ],
     ['can be lost while it leaves', 'take, opened, give, other', 'opening, open, leaving, leaving lost'],
-  ])('passes through the expected states for each sequence of events: the shard %s', (_, events, states) =>
+  ])('a shard goes through the expected states when it %s', (_, events, states) =>
     expect(transcript(events)).toBe(states),
   )
 })
@@ -79,7 +79,7 @@ describe('[PROC-2] a process that balances shards', () => {
     ['keeps its shards during a switch', 'pppp', {}, [], []],
     ['keeps its shards while they come back', 'aaaa', { wants: 'keep' }, [], []],
     ['gives four shards away at a time when it closes', '.apaaaab', { wants: 'none' }, [], [1, 2, 3, 4]],
-  ])('decides from the roster which shards to take and to give away: it %s', (_, shards, outlook, take, give) => {
+  ])('a process that balances shards %s', (_, shards, outlook, take, give) => {
     const owners = [...shards].map((shard) => ({ a, p: a, b })[shard])
     const runners = { members: [a!, b!], owners }
     const states = [...shards].map((shard) => STATES[shard]!)

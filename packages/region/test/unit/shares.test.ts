@@ -11,7 +11,7 @@ const rosterOf = (owners: string): Roster => ({
 })
 
 describe('[PROC-2] a process that divides shards evenly', () => {
-  it('takes only free shards that no other process takes', () => {
+  it('a process takes only those free shards that no other process takes', () => {
     const takes = (owners: string, former: readonly [number, string][] = []) => {
       const free = [...owners].flatMap((owner, shard) => (owner === '.' ? shard : []))
       return members.map(({ id }) => shardsToTake(id, free, rosterOf(owners), new Map(former)))
@@ -32,14 +32,14 @@ describe('[PROC-2] a process that divides shards evenly', () => {
     ).toEqual([[], [0], [1]])
   })
 
-  it('expects more shards while it has fewer than its fair share', () => {
+  it('a process expects more shards while it has fewer than its fair share', () => {
     const expects = (owners: string) => members.map(({ id }) => isBelowShare(id, rosterOf(owners)))
     expect(expects('aaabbb')).toEqual([false, false, true])
     expect(expects('aaab')).toEqual([false, false, true])
     expect(expects('aa')).toEqual([false, false, false])
   })
 
-  it('gives a shard away while another process has two fewer', () => {
+  it('a process gives a shard away while another process has two fewer', () => {
     const gives = (owners: string) => members.map(({ id }) => hasSurplus(id, rosterOf(owners)))
     expect(gives('aabb')).toEqual([true, false, false])
     expect(gives('abbc')).toEqual([false, false, false])
