@@ -211,10 +211,11 @@ export class Route {
   #scheduleFailback(): void {
     this.#task.cancel()
     const { urls, random, failbackMs } = this.#settings
-    const currentIndex = this.#current ? urls.indexOf(this.#current.url) : 0
-    if (currentIndex <= 0) return
+    // The addresses before this index are nearer than the current server.
+    const at = this.#current ? urls.indexOf(this.#current.url) : 0
+    if (at <= 0) return
     const delayMs = jitteredDelay(failbackMs, random, MIN_JITTER_SHARE)
-    this.#task.after(delayMs, () => this.#tryFailback(urls.slice(0, currentIndex)))
+    this.#task.after(delayMs, () => this.#tryFailback(urls.slice(0, at)))
   }
 
   #tryFailback(urls: readonly string[]): void {

@@ -1,6 +1,7 @@
 /**
- * Keeps a process in its region, wherever the region is stored (ADR 52). At the start it finds the current location,
- * and joins it as a `Membership`. When a move *switches* to a new location, it replaces that, and erases the old one.
+ * Keeps a process in its region, wherever the region is stored (ADR 52). At the start, it finds the current location
+ * and joins it as a `Membership`. When a move *switches* the region to a new location, it replaces that membership, and
+ * erases the old location. `Region` sends every call through it.
  */
 import {
   backoffMs,

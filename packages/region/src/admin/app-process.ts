@@ -27,6 +27,7 @@ export class AppProcess {
     })
   }
 
+  /** Returns the region's only instance, and creates it at the first call. */
   static of(region: Region, role: Role = 'app'): AppProcess {
     const appProcess = appProcesses.get(region) ?? new AppProcess(region, role)
     appProcesses.set(region, appProcess)

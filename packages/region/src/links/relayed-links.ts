@@ -1,4 +1,4 @@
-/** Receives a link from another region that a sibling process relays (`incoming-link.ts`). A header precedes it. */
+/** Receives a link from another region when another process of this region relays it (see `incoming-link.ts`). */
 import type { Connection } from '@sojourn/core/internal'
 import { type SocketConnection, type SocketHandler, tryParseJson } from '@sojourn/net'
 import type { ProcessSockets } from '../process-sockets.js'

@@ -85,8 +85,10 @@ export class SwitchAttempt {
       host.leaving?.()
       return pausing
     }).finally(() => quorumWait.timer.cancel())
-    const lingers = target.destination.shards > current.shards.count && copies.some(({ copier }) => copier.hasPeers)
-    await forEachCopy(({ copier }) => Promise.all([copier.drain(), lingers && sleep(settings.clock, LINGER_MS, true)]))
+    const mustLinger = target.destination.shards > current.shards.count && copies.some(({ copier }) => copier.hasPeers)
+    await forEachCopy(({ copier }) =>
+      Promise.all([copier.drain(), mustLinger && sleep(settings.clock, LINGER_MS, true)]),
+    )
     await forEachCopy(({ copier }) => copier.freeze(this.id))
     this.#state = 'frozen'
     return copies.map(({ source }) => source.number)

@@ -102,6 +102,7 @@ const completeArrival = (settings: RegionSettings, location: StorageLocation, de
     return { ...notes, arrived: departure }
   })
 
+/** True if the region has moved here from another location, which is neither erased nor released by an operator. */
 export const isOriginUnerased = (history: readonly UsedLocation[]): boolean =>
   history[0]!.arrived !== undefined && !history[0]!.isCleared && !history.some(({ isReleased }) => isReleased)
 

@@ -176,6 +176,7 @@ export class Move {
     if (this.#destination === undefined || this.#task.isClosed || this.#followingMove) return
     const isEmptied = (await this.#target?.isReserved()) === false
     if (this.#task.isClosed || this.#followingMove) return
+    // Somebody has emptied the target. Unless a switch is under way, leave it, so that it is reserved again below.
     if (isEmptied && this.#attempt?.isOver !== false) await this.#leaveTarget()
     if (this.#target === undefined && !this.#joinFailures.isBackingOff)
       await this.#joinTarget(this.#destination).catch((error: unknown) => this.#joinFailures.recordFailure(error))

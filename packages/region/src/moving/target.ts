@@ -123,7 +123,7 @@ export class MoveTarget {
     this.renewal = keepLeases(this.storage, settings)
   }
 
-  /** Reserves the destination and connects to it. @param target see `FoundLocation.target` @throws INVALID_OPTION */
+  /** Reserves and joins the destination. @param target see `FoundLocation.target` @throws the errors of `reserve` */
   static async join(context: MoveContext, destination: MoveDestination, target?: StorageLocation): Promise<MoveTarget> {
     const arrival = await reserve(context, destination)
     const membership = await context.join({ location: destination.location, arrival, target })

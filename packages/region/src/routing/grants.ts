@@ -12,7 +12,7 @@ import { VersionStamps, Watches } from '@sojourn/gateway'
 import type { HeldState, Replica } from '@sojourn/replica'
 import { GRANT_MS } from '@sojourn/wire'
 
-type Shard = Pick<Replica, 'on' | 'off' | 'states'>
+type ShardReplica = Pick<Replica, 'on' | 'off' | 'states'>
 
 export class Grants {
   /** Tracks which process has which granted copy, and the revocations that are not confirmed yet. */
@@ -58,7 +58,7 @@ export class Grants {
   }
 
   /** Returns the session's state before a write, if the change will be pushed to other processes as a difference. */
-  #stateIfSubscribed(shard: Shard, call: Call): HeldState | undefined {
+  #stateIfSubscribed(shard: ShardReplica, call: Call): HeldState | undefined {
     const { changes, returns } = call.declaration
     const key =
       changes && this.versionStamps.hasGrants && (returns === 'session' || returns === 'session?')
@@ -67,7 +67,7 @@ export class Grants {
     return key !== undefined && this.versionStamps.isFollowed(key) ? shard.states.latest(key) : undefined
   }
 
-  #deliverResult(shard: Shard, call: Call, value: unknown, before: HeldState | undefined): unknown {
+  #deliverResult(shard: ShardReplica, call: Call, value: unknown, before: HeldState | undefined): unknown {
     const consistent = this.#whenConsistent(shard, call, value)
     if (consistent) return consistent.then(() => value)
     const after = before && shard.states.latest(call.key!)
@@ -75,14 +75,14 @@ export class Grants {
     return value
   }
 
-  #deliverError(shard: Shard, call: Call, error: unknown): Promise<never> {
+  #deliverError(shard: ShardReplica, call: Call, error: unknown): Promise<never> {
     const consistent = this.#whenConsistent(shard, call, undefined)
     if (consistent === undefined) throw error
     return consistent.then(() => Promise.reject(error))
   }
 
   /** Resolves when no process can show an older state than the answer. Undefined if that is already so. */
-  #whenConsistent(shard: Shard, call: Call, value: unknown): Promise<unknown> | undefined {
+  #whenConsistent(shard: ShardReplica, call: Call, value: unknown): Promise<unknown> | undefined {
     const { watches, versionStamps: stamps } = this
     const { revocations } = watches
     if (watches.count === 0 && revocations.size === 0 && this.#untrackedExpiries.size === 0 && !stamps.hasGrants)
@@ -118,7 +118,7 @@ export class Grants {
    * Called when this process has opened a shard. Tells the stamp file once no copy from the previous owner is left.
    * @param hasCopies true if such copies may be in use. They are untracked, so changes wait until all have expired
    */
-  onShardOpened(shardNumber: number, shard: Shard, hasCopies: boolean): void {
+  onShardOpened(shardNumber: number, shard: ShardReplica, hasCopies: boolean): void {
     if (!hasCopies) {
       this.versionStamps.settle(shardNumber, true)
       return

@@ -238,7 +238,9 @@ export class Router {
     }
   }
 
-  /** Past the deadline, a call waits only behind calls to a confirmed owner, which have their own timeouts. */
+  /**
+   * Fails at the deadline, unless only calls to a confirmed owner are ahead. Those have their own timeouts.
+   */
   async #waitForEarlierCalls(shard: number, position: CallPosition, deadline: number): Promise<void> {
     const { timeoutMs } = this.#settings
     const order = this.#orderByShard[shard]!
@@ -279,7 +281,7 @@ export class Router {
     }
     const { declaration, options } = routed.call
     const isIdempotent = declaration.repeat === 'freely' || declaration.repeat === 'anywhere'
-    // An unmet quorum is worth a retry only at another owner. Other writes need an id, and an owner that checks ids.
+    // Retry an idempotent call, but after an unmet quorum only at a new owner. Any other write needs a write id.
     const mayRetry = isIdempotent
       ? !isQuorumUnmet || owner !== this.#ownerOf(routed.shard)
       : isOwnerGone(error) && writeIdOf(options) !== undefined && (owner instanceof OwnShard || owner?.isRouting)

@@ -2,7 +2,7 @@
  * A *fingerprint* is a short hash of a setting that all processes of a region must share. Each process appends its
  * fingerprints to its address in the *roster*, the shared list of processes, so that the others can detect differences:
  *
- *     <address>/?role=app&secret=1a2b/?<latest data format>/?<desired shards>[x]
+ *     <address>/?role=app&secret=1a2b/?<latest data format>/?<desired shards>[x, if it wants to move]
  */
 import { hash } from 'node:crypto'
 import { defaultsOf, type Member } from '@sojourn/core/internal'

@@ -64,17 +64,17 @@ const shardCounts = ({ members, owners }: Roster): Map<string, number> => {
  * @param previousOwners the previous owner of each shard. It is passed over, because it may be about to exit
  */
 export const shardsToTake = (
-  id: string,
+  processId: string,
   free: readonly number[],
   roster: Roster,
   previousOwners: ReadonlyMap<number, string>,
 ): readonly number[] => {
   const counts = shardCounts(roster)
   return free.filter((shard) => {
-    const others = [...counts].filter(([processId]) => processId !== previousOwners.get(shard))
-    const [taker, count] = others.reduce((least, entry) => (entry[1] < least[1] ? entry : least), [id, Infinity])
+    const others = [...counts].filter(([otherId]) => otherId !== previousOwners.get(shard))
+    const [taker, count] = others.reduce((least, entry) => (entry[1] < least[1] ? entry : least), [processId, Infinity])
     counts.set(taker, count + 1)
-    return taker === id
+    return taker === processId
   })
 }
 
