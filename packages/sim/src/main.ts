@@ -16,7 +16,7 @@ import { addTotals, emptyTotals, formatProgress, formatTotals, type Totals } fro
 import type { Plan, Step } from './world/plan.js'
 import type { RunResult } from './world/result.js'
 import { formatSeconds } from './world/trace.js'
-import { flagOf, PLANS, STORIES, type StoryKind, type WorldKind } from './worlds.js'
+import { flagOf, PLANS, UNPLANNED_WORLDS, type UnplannedWorldKind, type WorldKind } from './worlds.js'
 
 const USAGE = `Runs the real replicas in simulated worlds, and judges what they did.
 
@@ -87,29 +87,30 @@ interface WorldReport {
   readonly totals: RunResult['totals']
 }
 
+/** Runs the mode that the arguments select, and returns the exit code. */
 const main = async (): Promise<number> => {
   const { values } = parseArgs({ options: OPTIONS })
   if (values.help) {
     process.stdout.write(USAGE)
     return 0
   }
-  const from = parseCount(values.from, 'from', values.soak ? 1 + (Math.floor(performance.timeOrigin) % 1e9) : 1)
+  const firstSeed = parseCount(values.from, 'from', values.soak ? 1 + (Math.floor(performance.timeOrigin) % 1e9) : 1)
   if (values.mutations) return runMutations(parseCount(values.jobs, 'jobs', availableParallelism()))
-  if (values.plan !== undefined) return replayStored(values.plan, parseCount(values.seeds, 'seeds', 1))
-  const story = (['logins', 'events', 'directories'] as const).find((kind) => values[kind])
-  if (story)
+  if (values.plan !== undefined) return replayStoredPlan(values.plan, parseCount(values.seeds, 'seeds', 1))
+  const unplannedKind = (['logins', 'events', 'directories'] as const).find((kind) => values[kind])
+  if (unplannedKind)
     return values.seed === undefined
-      ? playStories(story, from, parseCount(values.seeds, 'seeds', 1_000))
-      : replayStory(story, parseCount(values.seed, 'seed', 1))
-  const kind: WorldKind = (['clients', 'processes', 'moves'] as const).find((each) => values[each]) ?? 'regions'
-  const plan = PLANS[kind]
-  if (values.seed !== undefined) return printResult(await runPlan(plan(parseCount(values.seed, 'seed', 1))))
-  const seeds = values.soak ? Number.POSITIVE_INFINITY : parseCount(values.seeds, 'seeds', 1_000)
-  const jobs = Math.min(parseCount(values.jobs, 'jobs', availableParallelism()), seeds)
+      ? runUnplannedWorlds(unplannedKind, firstSeed, parseCount(values.seeds, 'seeds', 1_000))
+      : replayUnplannedWorld(unplannedKind, parseCount(values.seed, 'seed', 1))
+  const kind: WorldKind = (['clients', 'processes', 'moves'] as const).find((flag) => values[flag]) ?? 'regions'
+  const drawPlan = PLANS[kind]
+  if (values.seed !== undefined) return printResult(await runPlan(drawPlan(parseCount(values.seed, 'seed', 1))))
+  const seedCount = values.soak ? Number.POSITIVE_INFINITY : parseCount(values.seeds, 'seeds', 1_000)
+  const jobs = Math.min(parseCount(values.jobs, 'jobs', availableParallelism()), seedCount)
   const totals = emptyTotals()
   const startedAt = performance.now()
-  const failed = await runOnWorkers(
-    { from, seeds, jobs, kind, keepGoing: values['keep-going'] ?? false },
+  const failedSeeds = await runOnWorkers(
+    { from: firstSeed, seeds: seedCount, jobs, kind, keepGoing: values['keep-going'] ?? false },
     totals,
     () => {
       if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${formatProgress(totals, performance.now() - startedAt)}`)
@@ -120,15 +121,15 @@ const main = async (): Promise<number> => {
   const wallMs = performance.now() - startedAt
   if (process.stderr.isTTY) process.stderr.write('\n')
   process.stdout.write(`${values.table ? formatTotals(totals, wallMs) : formatProgress(totals, wallMs)}\n`)
-  if (failed.length === 0) {
+  if (failedSeeds.length === 0) {
     process.stdout.write('no rule was broken\n')
     return 0
   }
-  process.stdout.write(`seeds that broke a rule: ${failed.sort((a, b) => a - b).join(' ')}\n\n`)
-  const shrunken = await explainFailure(plan(failed[0]!), values['no-shrink'] ?? false)
+  process.stdout.write(`seeds that broke a rule: ${failedSeeds.sort((a, b) => a - b).join(' ')}\n\n`)
+  const shrunkenRun = await explainFailure(drawPlan(failedSeeds[0]!), values['no-shrink'] ?? false)
   if (values.save !== undefined) {
-    const stored = { found: '', breaks: shrunken.violations[0]!.rule, bug: [], plan: shrunken.plan }
-    writeFileSync(values.save, JSON.stringify(stored satisfies FoundWorld))
+    const foundWorld = { found: '', breaks: shrunkenRun.violations[0]!.rule, bug: [], plan: shrunkenRun.plan }
+    writeFileSync(values.save, JSON.stringify(foundWorld satisfies FoundWorld))
   }
   return 1
 }
@@ -151,17 +152,18 @@ const runOnWorkers = async (
   totals: Totals,
   onProgress: () => void,
 ): Promise<number[]> => {
-  const failed: number[] = []
+  const failedSeeds: number[] = []
   await new Promise<void>((resolve, reject) => {
-    const workers = Array.from({ length: jobs }, (_, job) => {
+    // The workers take turns: with three workers, the first runs the seeds `from`, `from + 3`, and so on.
+    const workers = Array.from({ length: jobs }, (_, workerIndex) => {
       const worker = new Worker(new URL(import.meta.url), {
-        workerData: { first: from + job, step: jobs, end: from + seeds, kind },
+        workerData: { first: from + workerIndex, step: jobs, end: from + seeds, kind },
       })
       worker.on('message', (report: WorldReport) => {
         addTotals(totals, report)
-        if (report.hasFailed) failed.push(report.seed)
+        if (report.hasFailed) failedSeeds.push(report.seed)
         onProgress()
-        if (report.hasFailed && !keepGoing) for (const each of workers) void each.terminate()
+        if (report.hasFailed && !keepGoing) for (const other of workers) void other.terminate()
       })
       worker.on('error', reject)
       return worker
@@ -172,46 +174,45 @@ const runOnWorkers = async (
         if (--runningWorkers === 0) resolve()
       })
   })
-  return failed
+  return failedSeeds
 }
 
+/** Tries every seeded bug (a deliberate edit of the product), and prints which rule detected it. */
 const runMutations = async (jobs: number): Promise<number> => {
-  const { table, allCaught } = await tryMutations(jobs, ({ name, within }, caught) =>
+  const { table, allCaught } = await tryMutations(jobs, ({ name, within }, detection) =>
     process.stderr.write(
-      `${name}: ${caught ? `${caught.rule} at seed ${caught.seed}: ${caught.what}` : `not noticed within ${within} seeds`}\n`,
+      `${name}: ${detection ? `${detection.rule} at seed ${detection.seed}: ${detection.what}` : `not noticed within ${within} seeds`}\n`,
     ),
   )
   process.stdout.write(`${table}\n`)
   return allCaught ? 0 : 1
 }
 
-/** Runs stories: worlds that draw their steps while they run. They are small, so one thread is enough. */
-const playStories = async (kind: StoryKind, from: number, seeds: number): Promise<number> => {
+/** Runs worlds that draw their steps as they go, and so have no plan to shrink. One thread is enough for them. */
+const runUnplannedWorlds = async (kind: UnplannedWorldKind, from: number, seeds: number): Promise<number> => {
   for (let seed = from; seed < from + seeds; seed++) {
-    const { violations } = await STORIES[kind](seed)
-    if (violations.length > 0) return replayStory(kind, seed)
+    const { violations } = await UNPLANNED_WORLDS[kind](seed)
+    if (violations.length > 0) return replayUnplannedWorld(kind, seed)
     if ((seed - from + 1) % 100 === 0) process.stderr.write(`${seed - from + 1} worlds of ${kind}\n`)
   }
   process.stdout.write(`${seeds} worlds of ${kind}: no rule was broken\n`)
   return 0
 }
 
-const replayStory = async (kind: StoryKind, seed: number): Promise<number> => {
-  const { violations, transcript } = await STORIES[kind](seed)
+const replayUnplannedWorld = async (kind: UnplannedWorldKind, seed: number): Promise<number> => {
+  const { violations, transcript } = await UNPLANNED_WORLDS[kind](seed)
   process.stdout.write(`${transcript.join('\n')}\n\n`)
   process.stdout.write(violations.length === 0 ? 'no rule was broken\n' : `${formatViolations({ violations })}\n`)
   if (violations.length > 0) process.stdout.write(`replay: npm run sim -- --${kind} --seed ${seed}\n`)
   return violations.length === 0 ? 0 : 1
 }
 
-/**
- * Replays a stored plan under up to `schedules` seeds. The seed decides latencies and event order, but not the steps.
- */
-const replayStored = async (file: string, schedules: number): Promise<number> => {
+/** Replays a stored plan with up to `schedules` seeds, until one fails. A seed changes the timing, not the steps. */
+const replayStoredPlan = async (file: string, schedules: number): Promise<number> => {
   const { plan } = JSON.parse(readFileSync(file, 'utf8')) as FoundWorld
   let result = await runPlan(plan)
-  for (let next = 1; next < schedules && result.violations.length === 0; next++)
-    result = await runPlan({ ...plan, seed: plan.seed + next })
+  for (let attempt = 1; attempt < schedules && result.violations.length === 0; attempt++)
+    result = await runPlan({ ...plan, seed: plan.seed + attempt })
   return printResult(result)
 }
 
@@ -225,14 +226,16 @@ const printResult = (result: RunResult): number => {
 /** Reruns and shrinks a failing plan, and prints its steps, transcript and violations. */
 const explainFailure = async (plan: Plan, skipShrinking: boolean): Promise<RunResult> => {
   const { seed } = plan
-  const found = await runPlan(plan)
-  process.stdout.write(`seed ${seed}: ${found.plan.faults.join(' ') || 'no faults'}\n${formatViolations(found)}\n\n`)
+  const fullRun = await runPlan(plan)
+  process.stdout.write(
+    `seed ${seed}: ${fullRun.plan.faults.join(' ') || 'no faults'}\n${formatViolations(fullRun)}\n\n`,
+  )
   const onProgress = (runs: number, steps: number) => {
     if (process.stderr.isTTY) process.stderr.write(`\r\x1b[Kshrinking: ${runs} worlds tried, ${steps} steps`)
   }
-  const result = skipShrinking ? found : await shrink(found, { maxRuns: 400, progress: onProgress })
+  const result = skipShrinking ? fullRun : await shrink(fullRun, { maxRuns: 400, progress: onProgress })
   if (process.stderr.isTTY) process.stderr.write('\r\x1b[K')
-  process.stdout.write(`schedule, ${result.plan.steps.length} of ${found.plan.steps.length} steps:\n`)
+  process.stdout.write(`schedule, ${result.plan.steps.length} of ${fullRun.plan.steps.length} steps:\n`)
   for (const step of result.plan.steps) process.stdout.write(`  ${formatStep(step)}\n`)
   process.stdout.write(`\ntranscript:\n${result.transcript.join('\n')}\n\n${formatViolations(result)}\n`)
   process.stdout.write(`\nreplay the whole of it: npm run sim -- ${flagOf(plan)}--seed ${seed}\n`)
@@ -245,20 +248,20 @@ const formatViolations = ({ violations }: Pick<RunResult, 'violations'>): string
     .map(({ rule, what }) => `[${rule}] ${what}`)
     .join('\n') + (violations.length > 5 ? `\nand ${violations.length - 5} more` : '')
 
-const formatStep = ({ at, do: what, ...rest }: Step): string => `${formatSeconds(at)} ${what} ${JSON.stringify(rest)}`
+const formatStep = ({ at, do: kind, ...rest }: Step): string => `${formatSeconds(at)} ${kind} ${JSON.stringify(rest)}`
 
 if (isMainThread) {
   process.exitCode = await main().catch((error: unknown) => {
-    const code =
+    const exitCode =
       error instanceof UsageError || String((error as { code?: unknown }).code).startsWith('ERR_PARSE_ARGS') ? 2 : 1
     process.stderr.write(
-      `${code === 2 ? (error as Error).message : (error as Error).stack}\n${code === 2 ? `\n${USAGE}` : ''}`,
+      `${exitCode === 2 ? (error as Error).message : (error as Error).stack}\n${exitCode === 2 ? `\n${USAGE}` : ''}`,
     )
-    return code
+    return exitCode
   })
 } else {
-  const { first, step, end, kind } = workerData as { first: number; step: number; end: number; kind: WorldKind }
-  for (let seed = first; seed < end; seed += step) {
+  const { first, step: stride, end, kind } = workerData as { first: number; step: number; end: number; kind: WorldKind }
+  for (let seed = first; seed < end; seed += stride) {
     const { violations, totals } = await runPlan(PLANS[kind](seed))
     parentPort!.postMessage({ seed, hasFailed: violations.length > 0, totals } satisfies WorldReport)
   }

@@ -1,6 +1,9 @@
 /**
- * Runs one world (a simulated run of real regions) through its phases: play the plan's calls and faults, heal
- * everything, wait for the regions to converge, let all sessions expire, and check the history against SPEC.md.
+ * Runs one world (a simulated run of real regions) from its plan (the timed list of calls and faults):
+ * 1. Play the plan.
+ * 2. Repair all faults, and wait until the regions agree. Their sessions are then the *settled* state.
+ * 3. Let all sessions expire, to see if anything is left behind.
+ * 4. Check the recorded history against the rules of SPEC.md.
  */
 
 import { MoveWorld } from './moves/world.js'
@@ -62,8 +65,8 @@ const play = async (world: World): Promise<Pick<RunResult, 'violations'> & { rea
   const settledStates = await world.readStates()
   trace.report('world', disagreement ? `=== no agreement: ${disagreement}` : `=== agreed after ${rounds} rounds`)
 
-  const expires = disagreement === undefined && (plan.processes?.expires ?? true)
-  const statesAfterExpiry = expires ? await expireEverything(world) : undefined
+  const waitsForExpiry = disagreement === undefined && (plan.processes?.expires ?? true)
+  const statesAfterExpiry = waitsForExpiry ? await expireEverything(world) : undefined
   return {
     violations: checkHistory(world.history({ settledStates, disagreement, statesAfterExpiry })),
     rounds: rounds ?? MAX_ROUNDS,

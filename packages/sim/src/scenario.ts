@@ -62,7 +62,7 @@ class Scenario {
   readonly #regionNames: readonly string[]
   /** The current id by session name. */
   readonly #ids = new Map<string, string>()
-  /** Data that a slow request read, by `region session`. */
+  /** The data that each `read` command returned, for a later `save`. Keyed by `region session`. */
   readonly #readData = new Map<string, Data>()
 
   private constructor(world: RegionWorld, names: readonly string[]) {
@@ -102,8 +102,10 @@ class Scenario {
 
   /** Returns the output of the command. */
   async run(command: string): Promise<string[]> {
-    const call = /^(\w+): (\w+) (\w+)\s*(.*)$/.exec(command)
-    if (call) return [await this.#call(this.#region(call[1]!), call[2]!, call[3]!, call[4]!.trim())]
+    // A call has the form `region: verb session operands`.
+    const callMatch = /^(\w+): (\w+) (\w+)\s*(.*)$/.exec(command)
+    if (callMatch)
+      return [await this.#call(this.#regionNamed(callMatch[1]!), callMatch[2]!, callMatch[3]!, callMatch[4]!.trim())]
     const [verb, ...words] = command.split(/\s+/)
     const { time, faults } = this.#world
     switch (verb) {
@@ -125,33 +127,34 @@ class Scenario {
         this.#world.network.block(words[0]!, words[1]!)
         return []
       case 'start':
-        this.#region(words[0]!).start()
+        this.#regionNamed(words[0]!).start()
         await time.advance(100)
         return []
       case 'resume':
-        this.#region(words[0]!).resume()
+        this.#regionNamed(words[0]!).resume()
         await time.advance(100)
         return []
       case 'copy':
-        this.#region(words[0]!).machine.disk.takeBackup()
+        this.#regionNamed(words[0]!).machine.disk.takeBackup()
         return []
       case 'restore':
-        this.#region(words[0]!).machine.disk.restore()
+        this.#regionNamed(words[0]!).machine.disk.restore()
         return []
       case 'disk':
         for (const part of ['journal', 'rows'] as const)
-          this.#region(words[0]!).machine.disk.fullParts[words[1] === 'full' ? 'add' : 'delete'](part)
+          this.#regionNamed(words[0]!).machine.disk.fullParts[words[1] === 'full' ? 'add' : 'delete'](part)
         return []
       case 'clock': {
         const ms = parseDuration(words[1]!.slice(1) as Duration, 'clock')
-        this.#region(words[0]!).machine.clock.step(words[1]!.startsWith('-') ? -ms : ms)
+        this.#regionNamed(words[0]!).machine.clock.step(words[1]!.startsWith('-') ? -ms : ms)
         return []
       }
       case 'kill':
       case 'power':
       case 'pause':
       case 'wipe':
-        this.#region(words[0]!)
+        this.#regionNamed(words[0]!)
+        // The duration is endless in effect, so that the region stays down or paused until a later command.
         faults.inject({ do: 'fault', at: 0, fault: verb satisfies FaultKind, region: words[0]!, ms: 1e12 })
         await time.advance(100)
         return []
@@ -160,7 +163,7 @@ class Scenario {
     }
   }
 
-  #region(name: string): SimulatedRegion {
+  #regionNamed(name: string): SimulatedRegion {
     const region = this.#world.regions.get(name)
     if (!region) throw new ScenarioError(`no region is called ${name}; there are ${this.#regionNames.join(', ')}`)
     return region
@@ -172,7 +175,7 @@ class Scenario {
   }
 
   async #showSession(name: string, session: string): Promise<string> {
-    const { replica } = this.#region(name)
+    const { replica } = this.#regionNamed(name)
     if (!replica) return `${name}: down`
     return `${name}: ${await this.#describeOutcome(replica.get<Data>(this.#idOf(session)))}`
   }
@@ -185,11 +188,11 @@ class Scenario {
 
   async #call({ name, replica }: SimulatedRegion, verb: string, session: string, text: string): Promise<string> {
     if (!replica) return 'nobody answers: the region is down'
-    const level = /\s*@(\w+)$/.exec(text)
-    const rest = level ? text.slice(0, level.index).trim() : text
-    const consistency = (level?.[1] ?? 'local') as 'local'
-    const work = this.#startCall(replica, name, verb, session, rest, consistency)
-    return this.#describeOutcome(work)
+    const levelMatch = /\s*@(\w+)$/.exec(text)
+    const operands = levelMatch ? text.slice(0, levelMatch.index).trim() : text
+    const consistency = (levelMatch?.[1] ?? 'local') as 'local'
+    const pendingCall = this.#startCall(replica, name, verb, session, operands, consistency)
+    return this.#describeOutcome(pendingCall)
   }
 
   async #startCall(
@@ -197,42 +200,46 @@ class Scenario {
     region: string,
     verb: string,
     session: string,
-    rest: string,
+    operands: string,
     level: 'local',
   ): Promise<unknown> {
-    const [pointer = '', ...words] = rest.split(/\s+/)
+    const [pointer = '', ...words] = operands.split(/\s+/)
     const value = words.join(' ')
-    const write = { write: level }
+    const options = { write: level }
     switch (verb) {
       case 'create': {
-        const created = await replica.create<Data>(JSON.parse(rest || '{}'), write)
+        const created = await replica.create<Data>(JSON.parse(operands || '{}'), options)
         this.#ids.set(session, created.id)
         return created
       }
       case 'get':
         return replica.get(this.#idOf(session), { read: level })
       case 'read': {
-        const found = await replica.get<Data>(this.#idOf(session))
-        if (found) this.#readData.set(`${region} ${session}`, found.data)
-        return found
+        const readSession = await replica.get<Data>(this.#idOf(session))
+        if (readSession) this.#readData.set(`${region} ${session}`, readSession.data)
+        return readSession
       }
       case 'save': {
         const base = this.#readData.get(`${region} ${session}`)
         if (!base) throw new ScenarioError(`${region} has not read ${session}`)
-        return replica.replace(this.#idOf(session), withValue(base, pointer, JSON.parse(value)), { ...write, base })
+        return replica.replace(this.#idOf(session), withValue(base, pointer, JSON.parse(value)), { ...options, base })
       }
       case 'set':
-        return replica.update<Data>(this.#idOf(session), (draft) => withValue(draft, pointer, JSON.parse(value)), write)
+        return replica.update<Data>(
+          this.#idOf(session),
+          (draft) => withValue(draft, pointer, JSON.parse(value)),
+          options,
+        )
       case 'remove':
-        return replica.update<Data>(this.#idOf(session), (draft) => withValue(draft, pointer, undefined), write)
+        return replica.update<Data>(this.#idOf(session), (draft) => withValue(draft, pointer, undefined), options)
       case 'increment':
-        return replica.increment(this.#idOf(session), pointer, Number(value || 1), write)
+        return replica.increment(this.#idOf(session), pointer, Number(value || 1), options)
       case 'touch':
-        return replica.touch(this.#idOf(session), write)
+        return replica.touch(this.#idOf(session), options)
       case 'end':
-        return replica.end(this.#idOf(session), write)
+        return replica.end(this.#idOf(session), options)
       case 'rotate': {
-        const created = await replica.rotate(this.#idOf(session), write)
+        const created = await replica.rotate(this.#idOf(session), options)
         this.#ids.set(pointer, created.id)
         return created
       }
@@ -242,9 +249,9 @@ class Scenario {
   }
 
   /** Runs the world until a call has ended, and returns its line of output. */
-  async #describeOutcome(work: Promise<unknown>): Promise<string> {
+  async #describeOutcome(pendingCall: Promise<unknown>): Promise<string> {
     try {
-      const value = await this.#world.runUntilDone(work)
+      const value = await this.#world.runUntilDone(pendingCall)
       if (value === undefined) return 'absent'
       if (value === true) return 'ended; it was alive here'
       if (value === false) return 'it was not alive here'
@@ -252,8 +259,8 @@ class Scenario {
     } catch (error) {
       if (!isSojournError(error)) throw error
       if (error.code !== 'QUORUM_UNMET') return error.code
-      const applied = error.mayHaveApplied ? '; the write is kept here, and will spread' : ''
-      return `QUORUM_UNMET: ${error.got} of ${error.need} regions (${error.regions?.join(', ')})${applied}`
+      const appliedHint = error.mayHaveApplied ? '; the write is kept here, and will spread' : ''
+      return `QUORUM_UNMET: ${error.got} of ${error.need} regions (${error.regions?.join(', ')})${appliedHint}`
     }
   }
 }
@@ -262,14 +269,14 @@ class Scenario {
 const withValue = (data: Data, pointer: string, value: unknown): Data => {
   const copy = structuredClone(data)
   const path = pointer.split('/').slice(1)
-  const last = path.pop()
-  if (last === undefined) throw new ScenarioError(`${pointer} is no pointer such as /cart/x`)
+  const fieldName = path.pop()
+  if (fieldName === undefined) throw new ScenarioError(`${pointer} is no pointer such as /cart/x`)
   let parent: Data = copy
   for (const name of path) {
     parent[name] ??= {}
     parent = parent[name] as Data
   }
-  if (value === undefined) delete parent[last]
-  else parent[last] = value
+  if (value === undefined) delete parent[fieldName]
+  else parent[fieldName] = value
   return copy
 }

@@ -17,39 +17,48 @@ export interface ShrinkOptions {
  * Removes steps from a failing plan while it still breaks the same rule: halves, quarters, and so on down to single
  * steps (delta debugging: Zeller and Hildebrandt, TSE 2002).
  */
-export const shrink = async (failed: RunResult, { maxRuns, progress }: ShrinkOptions): Promise<RunResult> => {
-  const rule = failed.violations[0]!.rule
-  let smallest = failed
+export const shrink = async (
+  failedRun: RunResult,
+  { maxRuns, progress: onProgress }: ShrinkOptions,
+): Promise<RunResult> => {
+  const rule = failedRun.violations[0]!.rule
+  let smallestRun = failedRun
   let runs = 0
   const keepIfStillFailing = async (plan: Plan): Promise<boolean> => {
     runs++
-    progress?.(runs, plan.steps.length)
+    onProgress?.(runs, plan.steps.length)
     const result = await runPlan(plan)
     if (!result.violations.some((violation) => violation.rule === rule)) return false
-    smallest = result
+    smallestRun = result
     return true
   }
   for (
-    let chunkSize = Math.ceil(smallest.plan.steps.length / 2);
+    let chunkSize = Math.ceil(smallestRun.plan.steps.length / 2);
     chunkSize >= 1 && runs < maxRuns;
     chunkSize = nextChunkSize(chunkSize)
   ) {
-    for (let at = 0; at < smallest.plan.steps.length && runs < maxRuns; ) {
-      const { steps } = smallest.plan
-      const remaining: readonly Step[] = [...steps.slice(0, at), ...steps.slice(at + chunkSize)]
+    // After a chunk is removed, the next one moves into its place, so the position advances only if the chunk stays.
+    for (let chunkStart = 0; chunkStart < smallestRun.plan.steps.length && runs < maxRuns; ) {
+      const { steps } = smallestRun.plan
+      const remainingSteps: readonly Step[] = [...steps.slice(0, chunkStart), ...steps.slice(chunkStart + chunkSize)]
       if (
-        remaining.length === 0 ||
-        !(await keepIfStillFailing({ ...smallest.plan, steps: remaining, faults: faultsIn(remaining, smallest.plan) }))
+        remainingSteps.length === 0 ||
+        !(await keepIfStillFailing({
+          ...smallestRun.plan,
+          steps: remainingSteps,
+          faults: faultsIn(remainingSteps, smallestRun.plan),
+        }))
       )
-        at += chunkSize
+        chunkStart += chunkSize
     }
   }
-  return smallest
+  return smallestRun
 }
 
 const nextChunkSize = (chunkSize: number): number => (chunkSize === 1 ? 0 : Math.ceil(chunkSize / 2))
 
+/** Returns those of the plan's kinds of faults that still occur in `steps`. */
 const faultsIn = (steps: readonly Step[], plan: Plan): Plan['faults'] => {
-  const remaining = new Set(steps.flatMap((step) => (step.do === 'fault' ? [step.fault] : [])))
-  return plan.faults.filter((fault) => remaining.has(fault))
+  const usedFaults = new Set(steps.flatMap((step) => (step.do === 'fault' ? [step.fault] : [])))
+  return plan.faults.filter((fault) => usedFaults.has(fault))
 }

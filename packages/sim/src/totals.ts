@@ -5,6 +5,7 @@ export interface Totals {
   seeds: number
   simulatedMs: number
   operations: number
+  /** The number of network frames that were sent. */
   frames: number
   faults: { [fault: string]: number }
   /** Counts of notable events, by description. Despite the name, every kind of world adds its own. */
@@ -37,7 +38,7 @@ const formatCount = (value: number): string => Math.round(value).toLocaleString(
 
 /** Formats the totals as one progress line. */
 export const formatProgress = (sum: Totals, wallMs: number): string => {
-  const faults = Object.values(sum.faults).reduce((all, count) => all + count, 0)
+  const faults = Object.values(sum.faults).reduce((total, count) => total + count, 0)
   return `${formatCount(sum.seeds)} seeds, ${(sum.simulatedMs / 3_600_000).toFixed(1)} h simulated, ${formatCount(sum.operations)} operations, ${formatCount(faults)} faults, ${formatCount(sum.simulatedMs / Math.max(1, wallMs))}× real time`
 }
 
@@ -51,7 +52,7 @@ export const formatTotals = (sum: Totals, wallMs: number): string =>
     `| operations of clients | ${formatCount(sum.operations)} |`,
     ...Object.entries(sum.clients).map(([label, count]) => `| – ${label} | ${formatCount(count)} |`),
     `| frames | ${formatCount(sum.frames)} |`,
-    `| faults | ${formatCount(Object.values(sum.faults).reduce((all, count) => all + count, 0))} |`,
+    `| faults | ${formatCount(Object.values(sum.faults).reduce((total, count) => total + count, 0))} |`,
     ...Object.entries(sum.faults)
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([fault, count]) => `| – ${fault} | ${formatCount(count)} |`),

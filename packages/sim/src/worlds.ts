@@ -1,6 +1,6 @@
 /**
- * The kinds of random worlds (simulated runs) that `npm run sim` and the tests can choose from. Most kinds draw a
- * complete plan of calls and faults from a seed; *stories* draw their steps while they run.
+ * The kinds of random worlds (simulated runs) that `npm run sim` and the tests can choose from. Most kinds first draw a
+ * *plan*, a complete list of timed calls and faults, from a seed. The unplanned kinds draw each step while they run.
  */
 import { clientPlanOf } from './clients/swarm.js'
 import { runDirectories } from './directories/world.js'
@@ -13,7 +13,10 @@ import { processPlanOf } from './processes/swarm.js'
 import type { Plan } from './world/plan.js'
 import { planOf } from './world/swarm.js'
 
-/** The plans that are used to detect seeded bugs. New kinds of faults go into `PLANS`, so known seeds stay valid. */
+/**
+ * The generators that must detect the seeded bugs (deliberate edits of the product). Each bug is known to show within
+ * certain seeds, so add new kinds of faults to `PLANS` instead, which leaves these plans as they are.
+ */
 export const BASIC_PLANS = {
   regions: planOf,
   clients: clientPlanOf,
@@ -30,10 +33,10 @@ export const PLANS: typeof BASIC_PLANS = {
 
 export type WorldKind = keyof typeof PLANS
 
-/** Small worlds that draw their steps while they run. */
-export const STORIES = { logins: runLogins, events: runEvents, directories: runDirectories } as const
+/** For each unplanned kind, the function that runs the world of a seed. */
+export const UNPLANNED_WORLDS = { logins: runLogins, events: runEvents, directories: runDirectories } as const
 
-export type StoryKind = keyof typeof STORIES
+export type UnplannedWorldKind = keyof typeof UNPLANNED_WORLDS
 
 /** Returns the flag of `npm run sim` that selects this plan's kind of world. */
 export const flagOf = ({ clients, processes }: Plan): string =>

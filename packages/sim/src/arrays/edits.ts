@@ -16,7 +16,10 @@ const EDITS_THAT_NEED_MERGE: readonly ArrayEdit[] = ['splice', 'sort', 'reverse'
 export const newElements = (stepNumber: number, length: number): ListElement[] =>
   Array.from({ length }, (_, index) => ({ id: `e${stepNumber}.${index}`, count: 0 }))
 
-/** Sets `left` and `right` to one value. The varying number of fields between them shifts the operations' ids. */
+/**
+ * Sets `left` and `right` to one value, so that a checker can see if two writes have each won one field. A varying
+ * number of fields in between gives the operations of concurrent writes different ids.
+ */
 const setPair = (draft: Draft, stepNumber: number): void => {
   draft.left = `p${stepNumber}`
   for (let index = 0; index < stepNumber % 4; index++) draft[`middle${index}`] = `p${stepNumber}`
@@ -24,42 +27,44 @@ const setPair = (draft: Draft, stepNumber: number): void => {
 }
 
 /**
- * Applies an edit. `isDeclared` is true if the call lists the array in `merge`. Only `clear` replaces the array: other
- * assignments use `merge`, or keep one of its objects.
+ * Applies an edit. The step's number selects the position and the number of elements. `isDeclared` is true if the call
+ * lists the array in `merge`. Only `clear` may replace the array, so an assignment that would do so becomes another
+ * edit.
  */
 const applyEdit = (draft: Draft, edit: ArrayEdit, stepNumber: number, isDeclared: boolean): void => {
   const { list } = draft
-  const added = newElements(stepNumber, 1 + (stepNumber % 3))
+  const addedElements = newElements(stepNumber, 1 + (stepNumber % 3))
   const position = (stepNumber >> 2) % Math.max(1, list.length)
-  const chosen = list[position]
+  const chosenElement = list[position]
   if (edit === 'pair') setPair(draft, stepNumber)
-  else if (edit === 'unshift') list.unshift(...added)
-  else if (edit === 'splice') list.splice(position, stepNumber % 2, ...added)
-  else if (edit === 'spread' && (isDeclared || list.length > 0)) draft.list = [...list, ...added]
-  else if (edit === 'filter' && (isDeclared || list.length > 1)) draft.list = list.filter((each) => each !== chosen)
+  else if (edit === 'unshift') list.unshift(...addedElements)
+  else if (edit === 'splice') list.splice(position, stepNumber % 2, ...addedElements)
+  else if (edit === 'spread' && (isDeclared || list.length > 0)) draft.list = [...list, ...addedElements]
+  else if (edit === 'filter' && (isDeclared || list.length > 1))
+    draft.list = list.filter((element) => element !== chosenElement)
   else if (edit === 'pop' || edit === 'filter') list.pop()
   else if (edit === 'clear') draft.list = []
   else if (edit === 'sort') list.sort((a, b) => (a.id < b.id ? -1 : 1))
   else if (edit === 'reverse') list.reverse()
-  else if (edit === 'note' && chosen) chosen.note = `m${stepNumber}`
-  else if (edit === 'count' && chosen) chosen.count += 1
-  else list.push(...added)
+  else if (edit === 'note' && chosenElement) chosenElement.note = `m${stepNumber}`
+  else if (edit === 'count' && chosenElement) chosenElement.count += 1
+  else list.push(...addedElements)
 }
 
 /** Applies an edit, and records its effect by comparing the array before and after. */
 const applyAndRecordEdit = (draft: Draft, op: Operation, edit: ArrayEdit, isDeclared: boolean): void => {
-  const before = new Map(draft.list.map((element) => [element.id, { ...element }]))
+  const elementsBefore = new Map(draft.list.map((element) => [element.id, { ...element }]))
   applyEdit(draft, edit, op.n, isDeclared)
-  const after = new Set(draft.list.map(({ id }) => id))
-  const changed = draft.list.find(({ id, note, count }) => {
-    const old = before.get(id)
-    return old !== undefined && (old.note !== note || old.count !== count)
+  const idsAfter = new Set(draft.list.map(({ id }) => id))
+  const changedElement = draft.list.find(({ id, note, count }) => {
+    const oldElement = elementsBefore.get(id)
+    return oldElement !== undefined && (oldElement.note !== note || oldElement.count !== count)
   })
   const effect: ArrayEffect = {
-    read: [...before.keys()],
-    inserted: [...after].filter((id) => !before.has(id)),
-    removed: [...before.keys()].filter((id) => !after.has(id)),
-    changed: changed && before.get(changed.id),
+    read: [...elementsBefore.keys()],
+    inserted: [...idsAfter].filter((id) => !elementsBefore.has(id)),
+    removed: [...elementsBefore.keys()].filter((id) => !idsAfter.has(id)),
+    changed: changedElement && elementsBefore.get(changedElement.id),
     isDeclared,
   }
   op.array!.attempts.push(effect)
@@ -89,8 +94,8 @@ export const editArray = (
       },
       { ...options, ...(isDeclared && MERGE_OPTION) },
     )
-  const next = structuredClone(base) as Draft
-  applyAndRecordEdit(next, op, edit, true)
+  const changedCopy = structuredClone(base) as Draft
+  applyAndRecordEdit(changedCopy, op, edit, true)
   const replaceOptions: ReplaceOptions = { ...options, base, ...MERGE_OPTION, counters: ['/list/*/count'] }
-  return api.replace<SessionData>(id, next, replaceOptions)
+  return api.replace<SessionData>(id, changedCopy, replaceOptions)
 }

@@ -15,7 +15,7 @@ import {
 
 /** The first step number of array edits. */
 const FIRST_STEP = 50_001
-/** The slot of the first session that lives through an upgrade. Steps name their session by a numbered slot. */
+/** The first of two slots (numbered places for sessions) whose sessions live through an upgrade. */
 const FIRST_SLOT = 300
 const FIRST_FAILOVER_STEP = 60_001
 const FAILOVER_SLOT = 310
@@ -32,17 +32,17 @@ export const withArrays = (plan: Plan): Plan => {
     random.chance(0.3) && !plan.faults.includes('membership') ? drawOldFormatRegions(random, plan) : []
   const upgrades = oldFormatRegions.flatMap((region) => drawUpgrades(random, plan, region))
   const failover = random.chance(0.3) ? drawFailover(random, plan) : []
-  const edits = new EditGenerator(random, calls)
-  const added = [
-    ...Array.from({ length: random.int(4, 12) }, () => edits.drawBurst(random.pick(calls))).flat(),
-    ...(upgrades.length > 0 ? edits.drawAroundUpgrades(upgrades) : []),
+  const generator = new EditGenerator(random, calls)
+  const addedSteps = [
+    ...Array.from({ length: random.int(4, 12) }, () => generator.drawBurst(random.pick(calls))).flat(),
+    ...(upgrades.length > 0 ? generator.drawAroundUpgrades(upgrades) : []),
     ...upgrades,
     ...failover,
   ]
   const steps: Step[] = [
-    // Two creations under one id would have different arrays.
+    // Gives new sessions an array, except under a chosen id: two creations of one session would have different arrays.
     ...plan.steps.map((step) => (step.do === 'create' && !step.ownId ? { ...step, elements: step.n % 4 } : step)),
-    ...added.filter(({ at }) => at < plan.endsAt),
+    ...addedSteps.filter(({ at }) => at < plan.endsAt),
   ]
   return { ...plan, held: oldFormatRegions, steps: steps.sort((a, b) => a.at - b.at) }
 }
@@ -59,25 +59,25 @@ const drawUpgrades = (random: Prng, { endsAt, processes }: Plan, region: string)
   }))
 }
 
-/** A user changes a field several times in a region that is cut off, and later once in another region. */
+/** Tests that the later write wins: a user changes a field three times in a cut-off region, and then once elsewhere. */
 const drawFailover = (random: Prng, { regions, wires, processes, endsAt }: Plan): Step[] => {
-  let n = FIRST_FAILOVER_STEP
-  const [from, to] = random.shuffled(regions) as [string, string]
+  let nextStepNumber = FIRST_FAILOVER_STEP
+  const [firstRegion, secondRegion] = random.shuffled(regions) as [string, string]
   const at = random.between(3_000, endsAt - 2 * FAILOVER_MS)
-  const call = (kind: OperationStep['do'], region: string, afterMs: number): OperationStep => ({
-    ...{ do: kind, at: at + afterMs, n: n++, client: 'f0', region, slot: FAILOVER_SLOT },
+  const callStep = (kind: OperationStep['do'], region: string, afterMs: number): OperationStep => ({
+    ...{ do: kind, at: at + afterMs, n: nextStepNumber++, client: 'f0', region, slot: FAILOVER_SLOT },
     ...(kind === 'create' ? { write: 'all', elements: 1 } : kind === 'set' && { field: 'f2' }),
   })
-  const cut = { at, region: from, ms: FAILOVER_MS, reset: true }
-  const ways = Object.keys(wires).filter((way) => way.split('>').includes(from))
+  const cut = { at, region: firstRegion, ms: FAILOVER_MS, reset: true }
+  const ways = Object.keys(wires).filter((way) => way.split('>').includes(firstRegion))
   return [
-    call('create', from, -500),
+    callStep('create', firstRegion, -500),
     processes
       ? { ...cut, do: 'process-fault', fault: 'regions-apart', process: 0 }
       : { ...cut, do: 'fault', fault: 'partition', ways },
-    ...[100, 200, 300].map((ms) => call('set', from, ms)),
-    call('set', to, FAILOVER_MS - 500),
-    ...[2_000, 4_000].map((ms) => call('get', to, FAILOVER_MS + ms)),
+    ...[100, 200, 300].map((ms) => callStep('set', firstRegion, ms)),
+    callStep('set', secondRegion, FAILOVER_MS - 500),
+    ...[2_000, 4_000].map((ms) => callStep('get', secondRegion, FAILOVER_MS + ms)),
   ]
 }
 
@@ -85,15 +85,15 @@ class EditGenerator {
   readonly #random: Prng
   /** The other calls of the plan, whose users, regions and sessions the edits share. */
   readonly #calls: readonly OperationStep[]
-  readonly #kinds: readonly ArrayEdit[]
+  readonly #editKinds: readonly ArrayEdit[]
   #nextStepNumber = FIRST_STEP
 
   constructor(random: Prng, calls: readonly OperationStep[]) {
     this.#random = random
     this.#calls = calls
     // Omits some edits in some plans: after a reordering the order cannot be checked, nor insertions after `clear`.
-    const omitted = [...(random.chance(0.5) ? ['sort', 'reverse'] : []), ...(random.chance(0.7) ? ['clear'] : [])]
-    this.#kinds = ARRAY_EDITS.filter((edit) => !omitted.includes(edit) && random.chance(0.8))
+    const omittedEdits = [...(random.chance(0.5) ? ['sort', 'reverse'] : []), ...(random.chance(0.7) ? ['clear'] : [])]
+    this.#editKinds = ARRAY_EDITS.filter((edit) => !omittedEdits.includes(edit) && random.chance(0.8))
   }
 
   #drawEdit(slot: number, at: number, overrides: Partial<OperationStep> = {}): OperationStep {
@@ -111,7 +111,7 @@ class EditGenerator {
         ...(app && { app }),
         ...(write && { write }),
       },
-      edit: random.pick(this.#kinds.length > 0 ? this.#kinds : ARRAY_EDITS),
+      edit: random.pick(this.#editKinds.length > 0 ? this.#editKinds : ARRAY_EDITS),
       isSlow: random.chance(0.3),
       isDeclared: random.chance(0.3),
       ...overrides,

@@ -5,13 +5,13 @@
 
 import { runPlan } from '../run.js'
 import type { Violation } from '../world/history.js'
-import { BASIC_PLANS, STORIES, type StoryKind, type WorldKind } from '../worlds.js'
+import { BASIC_PLANS, UNPLANNED_WORLDS, type UnplannedWorldKind, type WorldKind } from '../worlds.js'
 import { aimedAt, seedsFor } from './aims.js'
 
 const [maxSeed = '100', kind] = process.argv.slice(2)
 const bug = process.env.SOJOURN_SIM_MUTATION!
 const runSeed = (seed: number): Promise<{ readonly violations: readonly Violation[] }> =>
-  STORIES[kind as StoryKind]?.(seed) ?? runPlan(aimedAt(bug, BASIC_PLANS[kind as WorldKind](seed)))
+  UNPLANNED_WORLDS[kind as UnplannedWorldKind]?.(seed) ?? runPlan(aimedAt(bug, BASIC_PLANS[kind as WorldKind](seed)))
 const report = (detection: { seed: number; rule: string; what: string } | undefined) =>
   process.stdout.write(`${JSON.stringify(detection ?? null)}\n`)
 
@@ -25,9 +25,9 @@ for (seed of seedsFor(bug, Number(maxSeed))) {
   const { violations } = await runSeed(seed).catch((error: unknown) => ({
     violations: [{ rule: 'crash', what: error instanceof Error ? error.message : String(error) }],
   }))
-  const [first] = violations
-  if (first === undefined) continue
-  report({ seed, ...first })
+  const [firstViolation] = violations
+  if (firstViolation === undefined) continue
+  report({ seed, ...firstViolation })
   process.exit(0)
 }
 report(undefined)

@@ -55,18 +55,18 @@ export const tryMutations = async (
   jobs: number,
   onResult: (mutation: SeededBug, detection: Detection | undefined) => void,
 ): Promise<{ readonly table: string; readonly allCaught: boolean }> => {
-  const queue = [...ALL_MUTATIONS]
-  const results = new Map<string, Detection | undefined>()
-  const drainQueue = async () => {
-    for (let next = queue.shift(); next; next = queue.shift()) {
-      const detection = await tryMutation(next)
-      results.set(next.name, detection)
-      onResult(next, detection)
+  const queuedBugs = [...ALL_MUTATIONS]
+  const detectionByBug = new Map<string, Detection | undefined>()
+  const runQueuedBugs = async () => {
+    for (let bug = queuedBugs.shift(); bug; bug = queuedBugs.shift()) {
+      const detection = await tryMutation(bug)
+      detectionByBug.set(bug.name, detection)
+      onResult(bug, detection)
     }
   }
-  await Promise.all(Array.from({ length: jobs }, drainQueue))
+  await Promise.all(Array.from({ length: jobs }, runQueuedBugs))
   const rows = ALL_MUTATIONS.map(({ name, what, within }) => {
-    const detection = results.get(name)
+    const detection = detectionByBug.get(name)
     const rule = detection && (detection.rule === 'crash' ? 'an unhandled error' : `\`[${detection.rule}]\``)
     return `| ${name} | ${what} | ${rule ?? '**nobody**'} | ${detection?.seed ?? '–'} | ${within} |`
   })
@@ -74,6 +74,6 @@ export const tryMutations = async (
     table: ['| bug | what it does | noticed by | at seed | must be within |', '|---|---|---|---:|---:|', ...rows].join(
       '\n',
     ),
-    allCaught: ![...results.values()].includes(undefined),
+    allCaught: ![...detectionByBug.values()].includes(undefined),
   }
 }

@@ -4,7 +4,7 @@
  * renaming code can make one stale; test/unit/mutations.test.ts reports that.
  */
 import type { Plan } from '../world/plan.js'
-import type { StoryKind, WorldKind } from '../worlds.js'
+import type { UnplannedWorldKind, WorldKind } from '../worlds.js'
 
 export interface SourceEdit {
   /** The path of a compiled file, relative to `packages/`. */
@@ -16,17 +16,18 @@ export interface SourceEdit {
 
 export interface SeededBug {
   readonly name: string
-  /** The mistake, described as its author would see it. */
+  /** One sentence that says what the product does wrong with this bug. */
   readonly what: string
   readonly edits: readonly SourceEdit[]
   /** A checker must detect the bug with one of the seeds from 1 to this number. */
   readonly within: number
   /** The kind of simulated run that must detect it. Default: `regions`. */
-  readonly worlds?: WorldKind | StoryKind
+  readonly worlds?: WorldKind | UnplannedWorldKind
 }
 
 /**
- * The shrunken plan of a run that found a real bug. A seed would not do, because its plan changes with the generator.
+ * A stored regression test: the shrunken plan (calls and faults) of a run that found a real bug. Its seed alone would
+ * not do, because the plan of a seed changes whenever the generator does.
  */
 export interface FoundWorld {
   /** The bug, in one sentence. */
@@ -51,9 +52,13 @@ export const mutation = (
 /**
  * The bugs in replicas and stores. Each is applied alone, and a checker must detect it.
  *
- * Digests, restarts and the order of links repair some bugs before a checker notices, so those have their own tests
- * instead: an older row that is taken for the record, a sum that keeps a former version, a change without its base, a
- * catch-up that is acknowledged in part, and a region that waits for a hanging peer.
+ * Some bugs are repaired by digests, restarts or the order of links before a checker can notice them, so they have
+ * their own tests instead:
+ * - An older row is mistaken for the current record.
+ * - A checksum still includes a former version of a record.
+ * - A change arrives without the change that it builds on.
+ * - A catch-up is acknowledged in part.
+ * - A region waits for a peer that hangs.
  */
 export const MUTATIONS: readonly SeededBug[] = [
   mutation(

@@ -1,8 +1,10 @@
 /**
- * Checks that logins, read-your-writes positions and cutoffs (`endSubject`) still work after a region has moved
- * [MOVE-6] [CUT-1]. A login must stay readable, a read must reflect the position that it passed, and a login that a
- * cutoff ended must stay ended. Runs that lost data are skipped. A position is the token that a write returns, and that
- * a later read passes as `after`.
+ * Checks that logins still work after a region has moved to other storage [MOVE-6] [CUT-1]:
+ * - A login stays readable.
+ * - A read reflects its *position*: the token that an earlier write returned, and that the read passes as `after`.
+ * - A login stays ended after a *cutoff*: a call of `endSubject`, which ends all earlier logins of a user.
+ *
+ * Runs that lost data are skipped.
  */
 
 import type { AccountCall, Device } from '../moves/history.js'
@@ -18,7 +20,7 @@ export const checkAccounts: Checker = function* (history) {
     if (device === undefined) continue
     const isSettled = from >= moves.settledAt && disagreement === undefined
     const description = `${step.call} of ${device.name} in ${step.region} at ${from.toFixed(0)} ms`
-    if (until !== undefined && code === undefined) yield* wrongAnswers(history, call, device, isSettled, description)
+    if (until !== undefined && code === undefined) yield* checkAnswer(history, call, device, isSettled, description)
     else if (isSettled) yield violation('MOVE-6', `${description} came to ${code ?? 'nothing'}, after all had settled`)
   }
 }
@@ -26,7 +28,7 @@ export const checkAccounts: Checker = function* (history) {
 /**
  * Checks one answered call: a missing session needs an explanation, and a returned one must be current and not cut off.
  */
-const wrongAnswers = function* (
+const checkAnswer = function* (
   history: History,
   call: AccountCall,
   device: Device,
@@ -35,29 +37,36 @@ const wrongAnswers = function* (
 ) {
   const { step, count, minCount, from, until } = call
   const cutoffs = history.moves!.accountCalls.filter(
-    (each) => each.step.call === 'cutoff' && each.step.subject === device.subject && each.from <= until!,
+    (otherCall) =>
+      otherCall.step.call === 'cutoff' && otherCall.step.subject === device.subject && otherCall.from <= until!,
   )
   if (count === undefined) {
+    // A missing login is explained by a cutoff that may be later than it, by the session limit, or by its age. A cutoff
+    // that failed may have been applied at any time.
     const mayHaveEnded =
-      cutoffs.some((each) => (each.until ?? until!) + 2 * history.maxClockErrorMs >= device.from || each.code) ||
+      cutoffs.some(
+        (candidate) => (candidate.until ?? until!) + 2 * history.maxClockErrorMs >= device.from || candidate.code,
+      ) ||
       history.options?.maxPerSubject !== undefined ||
       until! - device.from > ACCOUNT_LIFETIME_MS - 2 * history.maxClockErrorMs
+    // A write in another region may arrive there before the login does. A read must wait for its position instead.
     if (!mayHaveEnded && (step.call === 'read' || step.region === device.region))
       yield violation('MOVE-6', `${description} finds no session`)
     return
   }
   if (step.call === 'read' && count < minCount!)
     yield violation('MOVE-6', `${description} shows the count ${count}, and its position is that of ${minCount}`)
-  const cutoff = cutoffs.find(
-    (each) =>
-      each.until! < from &&
-      each.code === undefined &&
-      each.wallLow > device.wallHigh + 1 &&
-      (isSettled || each.step.region === step.region),
+  // Looks for a cutoff that succeeded before this call, is certainly later than the login, and has reached this region.
+  const missedCutoff = cutoffs.find(
+    (candidate) =>
+      candidate.until! < from &&
+      candidate.code === undefined &&
+      candidate.wallLow > device.wallHigh + 1 &&
+      (isSettled || candidate.step.region === step.region),
   )
-  if (cutoff)
+  if (missedCutoff)
     yield violation(
       'CUT-1',
-      `${description} shows a login of ${device.until.toFixed(0)} ms, which ${cutoff.step.region} has ended at ${cutoff.until!.toFixed(0)} ms`,
+      `${description} shows a login of ${device.until.toFixed(0)} ms, which ${missedCutoff.step.region} has ended at ${missedCutoff.until!.toFixed(0)} ms`,
     )
 }

@@ -3,7 +3,7 @@
  * unless the simulated faults destroyed all the copies that the write's consistency level required.
  */
 import {
-  dataMismatches,
+  findDataMismatches,
   isApplied,
   mayBePurged,
   mustRemain,
@@ -20,26 +20,27 @@ export const checkAcknowledgedWrites: Checker = function* (history) {
       if (finalSession === undefined) continue
       const log = sessionLogOf(history, session)
       const requiredWrites = log.writes.filter((op) => mustRemain(history, op) && !mayBePurged(history, op, wall))
-      for (const { kind, what } of dataMismatches(log, finalSession.data, requiredWrites, possibleWrites(log)))
+      for (const { kind, what } of findDataMismatches(log, finalSession.data, requiredWrites, possibleWrites(log)))
         if (kind === 'lost') yield violation('KEEP-1', `in ${region}, at the end, ${what}`)
     }
-  yield* missingSessions(history)
+  yield* findMissingSessions(history)
 }
 
 /** Reports sessions that are missing although they were created, and can neither have ended nor expired. */
-const missingSessions: Checker = function* (history) {
+const findMissingSessions: Checker = function* (history) {
   for (const { region, sessions, wall } of history.settledStates ?? [])
     for (const session of history.sessions) {
       if (sessions.has(session.name)) continue
       const log = sessionLogOf(history, session)
       if (log.possibleEnds(Number.POSITIVE_INFINITY).length > 0) continue
-      // Processes read by the id that the user has. That id may be invalid after a rotation that was not answered, or
-      // that [KEEP-1] allows to be lost.
+      // In regions of several processes, the final reads use the last id that the user got. That id may be invalid
+      // after a rotation that was not answered, or that [KEEP-1] allows to be lost.
       const mayBeLost = (op: Operation) => op.outcome === 'crashed' || (isApplied(op) && !mustRemain(history, op))
       if (history.openings && log.calls.some((op) => op.kind === 'rotate' && mayBeLost(op))) continue
       // A renewal by a clock that was hours behind may have expired at once.
       if (log.calls.some(({ hadWrongClock }) => hadWrongClock)) continue
-      const proofOfLife = log.calls.find(
+      // Looks for a surviving write whose answer gave the session a deadline that is still ahead on every clock.
+      const provingWrite = log.calls.find(
         (op) =>
           op.seen &&
           mustRemain(history, op) &&
@@ -53,10 +54,10 @@ const missingSessions: Checker = function* (history) {
               (other.returnedAt ?? Number.POSITIVE_INFINITY) + 2 * history.maxClockErrorMs <= op.invokedAt,
           ),
       )
-      if (proofOfLife)
+      if (provingWrite)
         yield violation(
           'KEEP-1',
-          `in ${region}, at the end, ${session.name} is missing, which ${proofOfLife.kind} in ${proofOfLife.region} had live until ${proofOfLife.seen!.expiresAt}; it is ${wall}`,
+          `in ${region}, at the end, ${session.name} is missing, which ${provingWrite.kind} in ${provingWrite.region} had live until ${provingWrite.seen!.expiresAt}; it is ${wall}`,
         )
     }
 }

@@ -5,7 +5,7 @@
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
-export const adminCalls: Checker = function* ({ adminCalls: history }) {
+export const checkAdminCalls: Checker = function* ({ adminCalls: history }) {
   for (const { storeName, shard, at } of history?.oldKeys ?? [])
     yield violation(
       'CRYPT-4',

@@ -31,10 +31,10 @@ const PROTOCOL_ERRORS: ReadonlySet<string> = new Set([
 
 export const checkAnswers: Checker = function* ({ operations, clients }) {
   if (clients === undefined) return
-  const servedByKey = new Map<string, ServedCall[]>()
+  const servedCallsByKey = new Map<string, ServedCall[]>()
   for (const servedCall of clients.servedCalls) {
-    const key = lookupKey(servedCall.region, servedCall.incarnation, servedCall.id)
-    servedByKey.set(key, [...(servedByKey.get(key) ?? []), servedCall])
+    const key = lookupKeyOf(servedCall.region, servedCall.incarnation, servedCall.id)
+    servedCallsByKey.set(key, [...(servedCallsByKey.get(key) ?? []), servedCall])
   }
   for (const op of operations) {
     if (op.app === undefined) continue
@@ -42,7 +42,7 @@ export const checkAnswers: Checker = function* ({ operations, clients }) {
       yield violation('NET-1', `${op.kind} of ${op.app} at ${op.invokedAt.toFixed(0)} ms came to ${op.code}`)
     if (op.seen === undefined || op.isCached) continue
     const answerText = canonicalText(op.seen)
-    const candidates = servedByKey.get(lookupKey(op.region, op.incarnation, op.usedId ?? op.madeId)) ?? []
+    const candidates = servedCallsByKey.get(lookupKeyOf(op.region, op.incarnation, op.usedId ?? op.madeId)) ?? []
     if (!candidates.some((servedCall) => isAnswerTo(servedCall, op) && servedCall.answerText === answerText))
       yield violation(
         'NET-1',
@@ -51,10 +51,10 @@ export const checkAnswers: Checker = function* ({ operations, clients }) {
   }
 }
 
-const lookupKey = (region: string, incarnation: number, id: string | undefined): string =>
+const lookupKeyOf = (region: string, incarnation: number, id: string | undefined): string =>
   `${region} ${incarnation} ${id}`
 
-/** Returns true if a replica call matches a client call in kind, time and step number (`n`). */
+/** Returns true if a replica call matches a client call in kind, in time, and in the number `n` that marks its data. */
 const isAnswerTo = ({ kind, n, until }: ServedCall, op: Operation): boolean =>
   REPLICA_CALLS[op.kind]!.includes(kind) &&
   until !== undefined &&

@@ -35,8 +35,8 @@ export const checkArrays: Checker = function* (history) {
       requiredWrites: requiredWrites.filter((op) => isEdit(op) && isInNewFormat(history, op)),
     }
     for (const { rule, what } of [
-      ...inventedElements(view),
-      ...(mergingSessions.has(session) ? mergeViolations(history, view) : []),
+      ...findInventedElements(view),
+      ...(mergingSessions.has(session) ? findMergeViolations(history, view) : []),
     ])
       yield violation(rule, `${where} has [${list.map(({ id }) => id).join(' ')}]: ${what}`)
   }
@@ -46,21 +46,24 @@ export const checkArrays: Checker = function* (history) {
 const isEdit = ({ kind, array }: Operation): boolean => kind === 'array' && array!.edit !== 'pair'
 
 /**
- * Returns true if no edit can be concurrent with a write of the whole array. Older formats and clients make such
- * writes, and they do not merge.
+ * Returns true if all edits of a session's array must merge. The old storage format and old clients write an array as
+ * one value, which overwrites concurrent edits. Such writes must have reached every region before any other edit began.
  */
 const alwaysMerges = (history: History, session: TrackedSession): boolean => {
   if (history.clients?.hasOldProtocol) return false
   const edits = sessionLogOf(history, session).writes.filter((op) => isEdit(op) && op.outcome !== 'absent')
-  const isReplicatedBefore = (whole: Operation, edit: Operation) =>
-    whole.outcome === 'ok' &&
-    whole.need === whole.members &&
-    whole.returnedAt! + MAX_STALE_MS < (edit.array!.base ?? edit).invokedAt &&
+  const isReplicatedBefore = (wholeWrite: Operation, edit: Operation) =>
+    wholeWrite.outcome === 'ok' &&
+    wholeWrite.need === wholeWrite.members &&
+    wholeWrite.returnedAt! + MAX_STALE_MS < (edit.array!.base ?? edit).invokedAt &&
     history.losses.length === 0
-  const [mergingEdits, whole] = [true, false].map((isNew) => edits.filter((op) => isInNewFormat(history, op) === isNew))
+  const [mergingEdits, wholeWrites] = [true, false].map((usesNewFormat) =>
+    edits.filter((op) => isInNewFormat(history, op) === usesNewFormat),
+  )
   return (
-    whole!.length === 0 ||
-    (mergingEdits!.length > 0 && whole!.every((w) => mergingEdits!.every((op) => isReplicatedBefore(w, op))))
+    wholeWrites!.length === 0 ||
+    (mergingEdits!.length > 0 &&
+      wholeWrites!.every((wholeWrite) => mergingEdits!.every((op) => isReplicatedBefore(wholeWrite, op))))
   )
 }
 
@@ -78,17 +81,17 @@ const hasEdited = (op: Operation, edit: string, id: string): boolean =>
   op.array?.edit === edit && attemptsOf(op).some(({ changed }) => changed?.id === id)
 
 /** True if another write may have replaced the element as one value. */
-const mayBeOverwritten = ({ allowedWrites }: ArrayView, id: string, except?: Operation): boolean =>
+const mayBeOverwritten = ({ allowedWrites }: ArrayView, id: string, ignoredWrite?: Operation): boolean =>
   allowedWrites.some(
-    (op) => op !== except && attemptsOf(op).some((effect) => effect.changed?.id === id && !effect.isDeclared),
+    (op) => op !== ignoredWrite && attemptsOf(op).some((effect) => effect.changed?.id === id && !effect.isDeclared),
   )
 
 /** Reports duplicate elements, and elements or values that nobody wrote. These rules hold in every storage format. */
-const inventedElements = function* ({ list, allowedWrites }: ArrayView): Iterable<Violation> {
-  const inserted = new Set(allowedWrites.flatMap(attemptsOf).flatMap((effect) => effect.inserted))
+const findInventedElements = function* ({ list, allowedWrites }: ArrayView): Iterable<Violation> {
+  const insertedIds = new Set(allowedWrites.flatMap(attemptsOf).flatMap((effect) => effect.inserted))
   for (const [position, { id, note, count }] of list.entries()) {
-    if (list.findIndex((each) => each.id === id) < position) yield violation('LIST-3', `${id} appears twice`)
-    if (!inserted.has(id)) yield violation('LIST-1', `nobody inserted ${id}`)
+    if (list.findIndex((element) => element.id === id) < position) yield violation('LIST-3', `${id} appears twice`)
+    if (!insertedIds.has(id)) yield violation('LIST-1', `nobody inserted ${id}`)
     if (note !== undefined && !allowedWrites.some((op) => note === `m${op.n}` && hasEdited(op, 'note', id)))
       yield violation('LIST-3', `nobody gave ${id} the note ${note}`)
     const maxCount = allowedWrites.filter((op) => hasEdited(op, 'count', id)).length
@@ -96,8 +99,11 @@ const inventedElements = function* ({ list, allowedWrites }: ArrayView): Iterabl
   }
 }
 
-/** Returns true if the region that made a write still held all the data that its caller had read. */
-const regionHeldReadData = (history: History, op: Operation): boolean => {
+/**
+ * Returns true if the region that applied a write still had the data that its caller had read. Otherwise, the edit may
+ * refer to elements that the region does not know, and need not take effect.
+ */
+const regionHadReadData = (history: History, op: Operation): boolean => {
   const base = op.array!.base ?? op
   if (op.foundElsewhere || base.region !== op.region) return false
   if (base === op && op.app === undefined && op.process === undefined) return true
@@ -105,53 +111,56 @@ const regionHeldReadData = (history: History, op: Operation): boolean => {
 }
 
 /** Reports lost insertions, removed elements that are back, and lost changes of fields. */
-const mergeViolations = function* (history: History, view: ArrayView): Iterable<Violation> {
+const findMergeViolations = function* (history: History, view: ArrayView): Iterable<Violation> {
   const { list, requiredWrites, allowedWrites } = view
   const elementsById = new Map(list.map((element) => [element.id, element]))
-  const removed = new Set(allowedWrites.flatMap(attemptsOf).flatMap((effect) => effect.removed))
-  const editsOnHeldData = requiredWrites.filter((op) => regionHeldReadData(history, op))
+  const allRemovedIds = new Set(allowedWrites.flatMap(attemptsOf).flatMap((effect) => effect.removed))
+  const editsOfKnownElements = requiredWrites.filter((op) => regionHadReadData(history, op))
   // Replacing the array drops concurrent insertions.
   const isReplaced = allowedWrites.some(({ array }) => array?.edit === 'clear')
   for (const op of isReplaced ? [] : [...allowedWrites.filter(({ kind }) => kind === 'create'), ...requiredWrites])
     for (const id of attemptsOf(op)[0]!.inserted)
-      if (!elementsById.has(id) && !removed.has(id)) yield violation('LIST-1', `${id} is missing, which nobody removed`)
-  for (const op of editsOnHeldData) {
+      if (!elementsById.has(id) && !allRemovedIds.has(id))
+        yield violation('LIST-1', `${id} is missing, which nobody removed`)
+  for (const op of editsOfKnownElements) {
     const { removed: removedIds, changed } = attemptsOf(op)[0]!
     for (const id of removedIds)
       if (elementsById.has(id)) yield violation('LIST-2', `${id} is back, which step ${op.n} removed`)
-    const current = changed && elementsById.get(changed.id)
+    const currentElement = changed && elementsById.get(changed.id)
     if (
-      current &&
+      currentElement &&
       op.array!.edit === 'note' &&
-      current.note === changed.note &&
-      !mayBeOverwritten(view, current.id, op)
+      currentElement.note === changed.note &&
+      !mayBeOverwritten(view, currentElement.id, op)
     )
-      yield violation('LIST-3', `${current.id} lacks the note of step ${op.n}`)
+      yield violation('LIST-3', `${currentElement.id} lacks the note of step ${op.n}`)
   }
   for (const { id, count } of list) {
-    // A draft assigns the number, which may replace concurrent increments.
+    // `update` assigns the new count, which may overwrite concurrent increments. Only slow requests declare a counter.
     if (allowedWrites.some((op) => hasEdited(op, 'count', id) && !op.array!.base) || mayBeOverwritten(view, id))
       continue
-    const minCount = editsOnHeldData.filter((op) => hasEdited(op, 'count', id)).length
+    const minCount = editsOfKnownElements.filter((op) => hasEdited(op, 'count', id)).length
     if (count < minCount) yield violation('LIST-3', `${id} has the count ${count} after ${minCount} increments`)
   }
   if (!allowedWrites.some(({ array }) => array?.edit === 'sort' || array?.edit === 'reverse'))
-    yield* orderViolations(view)
+    yield* findOrderViolations(view)
 }
 
 /**
- * Checks that the elements of one write keep their order, and that only a writer that read them inserts between them.
+ * Checks that the elements of one insertion keep their order, and that nobody who has not read them inserts in between.
  */
-const orderViolations = function* ({ list, allowedWrites }: ArrayView): Iterable<Violation> {
+const findOrderViolations = function* ({ list, allowedWrites }: ArrayView): Iterable<Violation> {
   const effects = allowedWrites.flatMap(attemptsOf)
   const ids = list.map(({ id }) => id)
   for (const { inserted } of effects) {
     const positions = inserted.map((id) => ids.indexOf(id)).filter((position) => position >= 0)
     if (positions.some((position, index) => position < (positions[index - 1] ?? 0)))
       yield violation('LIST-1', `${inserted.join(' ')} have changed their order`)
-    const hasRead = (id: string) =>
-      effects.some((effect) => effect.inserted.includes(id) && effect.read.some((each) => inserted.includes(each)))
-    const intruder = ids.slice(positions[0], positions.at(-1) ?? 0).find((id) => !inserted.includes(id) && !hasRead(id))
-    if (intruder) yield violation('LIST-1', `${intruder} has come between ${inserted.join(' ')}`)
+    const wasInsertedKnowingly = (id: string) =>
+      effects.some((effect) => effect.inserted.includes(id) && effect.read.some((readId) => inserted.includes(readId)))
+    const intruderId = ids
+      .slice(positions[0], positions.at(-1) ?? 0)
+      .find((id) => !inserted.includes(id) && !wasInsertedKnowingly(id))
+    if (intruderId) yield violation('LIST-1', `${intruderId} has come between ${inserted.join(' ')}`)
   }
 }

@@ -9,9 +9,7 @@ import type { Checker, FaultWindow, History, Operation } from '../world/history.
 const RECOVERY_MS = 30_000
 /** The longest additional delay that a hanging peer may cause. */
 const STALL_MS = 500
-/**
- * The number of network and disk delays allowed for an answer: a round trip with a disk write, repeated after a stall.
- */
+/** An answer may need this many network or disk delays: a round trip with a disk write, repeated after a stall. */
 const MAX_DELAYS = 8
 
 /** Only calls that need at most a majority, and whose timeout is long enough, are checked. */
@@ -20,11 +18,11 @@ export const checkAvailability: Checker = function* (history) {
   for (const op of operations) {
     if (op.code !== 'QUORUM_UNMET' || op.need > Math.floor(op.members / 2) + 1) continue
     if (op.timeoutMs < STALL_MS + MAX_DELAYS * maxHealthyDelayMs) continue
-    const healthy = healthyRegionsFor(op, history)
-    if (healthy.length >= op.need)
+    const healthyRegions = healthyRegionsFor(op, history)
+    if (healthyRegions.length >= op.need)
       yield violation(
         'QUO-6',
-        `${op.kind} at ${op.level} in ${op.region} at ${op.invokedAt.toFixed(0)} ms was unmet, though all was well in and between ${healthy.join(', ')}`,
+        `${op.kind} at ${op.level} in ${op.region} at ${op.invokedAt.toFixed(0)} ms was unmet, though all was well in and between ${healthyRegions.join(', ')}`,
       )
   }
 }
@@ -42,21 +40,21 @@ const healthyRegionsFor = (op: Operation, { faultWindows, incarnations }: Histor
     (region) => !recentFaults.some((faultWindow) => faultWindow.region === region),
   )
   if (!candidates.includes(op.region)) return []
-  let largest: readonly string[] = []
-  for (const set of subsets(candidates))
+  let largestSet: readonly string[] = []
+  for (const regionSet of subsetsOf(candidates))
     if (
-      set.includes(op.region) &&
-      set.length > largest.length &&
-      !recentFaults.some((faultWindow) => isBetween(faultWindow, set))
+      regionSet.includes(op.region) &&
+      regionSet.length > largestSet.length &&
+      !recentFaults.some((faultWindow) => affectsLinksWithin(faultWindow, regionSet))
     )
-      largest = set
-  return largest
+      largestSet = regionSet
+  return largestSet
 }
 
-/** Returns all subsets of a list. */
-const subsets = (all: readonly string[]): string[][] =>
-  Array.from({ length: 2 ** all.length }, (_, bits) => all.filter((_, index) => (bits >> index) & 1))
+/** Returns all subsets of a list. The bits of a counter select the members of each. */
+const subsetsOf = (regions: readonly string[]): string[][] =>
+  Array.from({ length: 2 ** regions.length }, (_, bits) => regions.filter((_, index) => (bits >> index) & 1))
 
 /** Returns true if the fault affects a network direction between two regions of the set. */
-const isBetween = ({ ways }: FaultWindow, set: readonly string[]): boolean =>
-  ways.some((way) => way.split('>').every((end) => set.includes(end)))
+const affectsLinksWithin = ({ ways }: FaultWindow, regionSet: readonly string[]): boolean =>
+  ways.some((way) => way.split('>').every((machine) => regionSet.includes(machine)))

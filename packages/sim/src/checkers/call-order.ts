@@ -1,6 +1,7 @@
 /**
- * Checks that calls which one caller makes without awaiting them take effect as if it had awaited each [NET-16]. It
- * replays each such batch on a sequential model, and compares the model's answers with the real ones.
+ * Checks that calls which one caller makes without awaiting them take effect as if it had awaited each [NET-16]. Such a
+ * list of calls is a *batch* (see processes/batches.ts). For example, `create`, `update`, `end`, `get` must find no
+ * session in the `get`. The checker replays each batch on a sequential model, and compares the answers.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { BatchCall } from '../processes/plan.js'
@@ -10,7 +11,7 @@ import type { Batch, BatchReply, Checker, History, OptionsHistory, SessionData }
 interface ModelSession {
   readonly data: SessionData
   readonly isLogin: boolean
-  /** True after `elevate`, whose new id the other calls do not have. */
+  /** True after `elevate`, which gives the session a new id. The later calls of the batch still use the old one. */
   readonly hasNewId: boolean
 }
 
@@ -18,26 +19,27 @@ interface ModelSession {
 type Model = readonly (ModelSession | undefined)[]
 
 /** The reply to a call that found no session. `was` says whether the session existed. */
-const ABSENT: BatchReply = { was: false }
+const NO_SESSION_REPLY: BatchReply = { was: false }
 
 /**
  * Returns the model after one call, and the expected answer.
- * @param at the index of the call in its batch
+ * @param index the index of the call in its batch
  */
-const applyCall = (model: Model, call: BatchCall, at: number): [Model, BatchReply] => {
-  if (call.do === 'endSubject') return [model.map((each) => (each?.isLogin ? undefined : each)), { was: true }]
+const applyCall = (model: Model, call: BatchCall, index: number): [Model, BatchReply] => {
+  if (call.do === 'endSubject')
+    return [model.map((modelSession) => (modelSession?.isLogin ? undefined : modelSession)), { was: true }]
   const withSession = (
-    next: ModelSession | undefined,
-    reply: BatchReply = { data: next!.data },
-  ): [Model, BatchReply] => [Object.assign([...model], { [call.session]: next }), reply]
+    nextSession: ModelSession | undefined,
+    reply: BatchReply = { data: nextSession!.data },
+  ): [Model, BatchReply] => [Object.assign([...model], { [call.session]: nextSession }), reply]
   if (call.do === 'create') return withSession({ data: {}, isLogin: false, hasNewId: false })
   if (call.do === 'login') return withSession({ data: {}, isLogin: true, hasNewId: false })
   const current = model[call.session]
-  if (current === undefined || current.hasNewId) return [model, ABSENT]
+  if (current === undefined || current.hasNewId) return [model, NO_SESSION_REPLY]
   const { data } = current
   switch (call.do) {
     case 'update':
-      return withSession({ ...current, data: { ...data, [call.field]: `${at}` } })
+      return withSession({ ...current, data: { ...data, [call.field]: `${index}` } })
     case 'increment':
       return withSession({ ...current, data: { ...data, n: (data.n ?? 0) + 1 } })
     case 'elevate':
@@ -50,41 +52,49 @@ const applyCall = (model: Model, call: BatchCall, at: number): [Model, BatchRepl
 }
 
 /** Returns the answer that a read of the session would get from the model. */
-const expectedRead = (model: Model, session: number): BatchReply =>
-  model[session] ? { data: model[session].data } : ABSENT
+const expectedReadOf = (model: Model, session: number): BatchReply =>
+  model[session] ? { data: model[session].data } : NO_SESSION_REPLY
 
 /** Describes the first answer that no sequential caller would get. */
-const firstMismatch = (batch: Batch, options: OptionsHistory, mayBeRetried: boolean): string | undefined => {
+const describeFirstMismatch = (batch: Batch, options: OptionsHistory, mayBeRetried: boolean): string | undefined => {
   const { step, replies, finalReads } = batch
-  const limit = (options.refusesLogins && options.maxPerSubject) || Number.POSITIVE_INFINITY
+  const loginLimit = (options.refusesLogins && options.maxPerSubject) || Number.POSITIVE_INFINITY
   // Calls on different sessions do not wait for each other, so with too many logins, any of them may be refused.
-  const hasTooManyLogins = step.calls.filter((call) => call.do === 'login' || call.do === 'elevate').length > limit
-  const steps: [Model, BatchReply][] = []
-  for (const [at, call] of step.calls.entries()) {
-    const model = steps.at(-1)?.[0] ?? []
-    steps.push(hasTooManyLogins && 'code' in replies[at]! ? [model, replies[at]] : applyCall(model, call, at))
+  const hasTooManyLogins = step.calls.filter((call) => call.do === 'login' || call.do === 'elevate').length > loginLimit
+  // For each call: the model after it, and the expected answer.
+  const modelSteps: [Model, BatchReply][] = []
+  for (const [index, call] of step.calls.entries()) {
+    const model = modelSteps.at(-1)?.[0] ?? []
+    modelSteps.push(
+      hasTooManyLogins && 'code' in replies[index]! ? [model, replies[index]] : applyCall(model, call, index),
+    )
   }
-  const describeMismatch = (description: string, reply: BatchReply, allowed: readonly BatchReply[]) =>
-    allowed.some((each) => isDeepStrictEqual(each, reply))
+  const describeMismatch = (description: string, reply: BatchReply, allowedReplies: readonly BatchReply[]) =>
+    allowedReplies.some((allowedReply) => isDeepStrictEqual(allowedReply, reply))
       ? []
-      : `${description} came to ${JSON.stringify(reply)}, not ${JSON.stringify(allowed[0])}`
-  const callMismatches = step.calls.flatMap((call, at) => {
-    const [, expected] = steps[at]!
+      : `${description} came to ${JSON.stringify(reply)}, not ${JSON.stringify(allowedReplies[0])}`
+  const callMismatches = step.calls.flatMap((call, index) => {
+    const [, expected] = modelSteps[index]!
     if (call.do === 'endSubject') return []
     // [PROC-6] An end that is retried at the shard's next owner finds the session already ended.
-    if (call.do === 'end' && mayBeRetried) return describeMismatch(`call ${at} (end)`, replies[at]!, [expected, ABSENT])
+    if (call.do === 'end' && mayBeRetried)
+      return describeMismatch(`call ${index} (end)`, replies[index]!, [expected, NO_SESSION_REPLY])
     // The session in an answer may include later writes, and a read may also reflect a later end.
-    const laterReads = steps
-      .slice(at + 1)
-      .map(([model]) => (model[call.session]?.hasNewId ? ABSENT : expectedRead(model, call.session)))
-    const allowed = 'data' in expected ? laterReads.filter((each) => 'data' in each || call.do === 'get') : []
-    return describeMismatch(`call ${at} (${call.do})`, replies[at]!, [expected, ...allowed])
+    const laterReads = modelSteps
+      .slice(index + 1)
+      .map(([model]) => (model[call.session]?.hasNewId ? NO_SESSION_REPLY : expectedReadOf(model, call.session)))
+    const alternatives =
+      'data' in expected ? laterReads.filter((laterRead) => 'data' in laterRead || call.do === 'get') : []
+    return describeMismatch(`call ${index} (${call.do})`, replies[index]!, [expected, ...alternatives])
   })
-  const [finalModel] = steps.at(-1)!
-  if (finalModel.filter((each) => each?.isLogin).length > limit) return `more than ${limit} logins were accepted`
+  const [finalModel] = modelSteps.at(-1)!
+  if (finalModel.filter((modelSession) => modelSession?.isLogin).length > loginLimit)
+    return `more than ${loginLimit} logins were accepted`
   return [
     ...callMismatches,
-    ...finalReads.flatMap((reply, at) => describeMismatch(`session ${at}`, reply, [expectedRead(finalModel, at)])),
+    ...finalReads.flatMap((reply, session) =>
+      describeMismatch(`session ${session}`, reply, [expectedReadOf(finalModel, session)]),
+    ),
   ][0]
 }
 
@@ -103,9 +113,10 @@ const isCheckable = ({ losses }: History, { step, from, until, replies, finalRea
 export const checkCallOrder: Checker = function* (history) {
   for (const batch of history.options?.batches ?? []) {
     const { step, from, until } = batch
+    // Batches that share their subject (`isCrowd`) affect each other, so they have no sequential model.
     if (step.isCrowd || !isCheckable(history, batch)) continue
     const hasNewOwner = history.openings!.some(({ region, at }) => region === step.region && at > from && at <= until)
-    const description = firstMismatch(batch, history.options!, hasNewOwner)
+    const description = describeFirstMismatch(batch, history.options!, hasNewOwner)
     if (description)
       yield violation(
         'NET-16',

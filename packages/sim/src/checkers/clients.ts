@@ -27,6 +27,6 @@ export const checkClients: Checker = function* ({ operations, clients }) {
     if (inFlight > 0) yield violation('NET-2', `${inFlight} calls of ${app} wait though all is well`)
   }
   for (const { region, usage } of clients.leftovers)
-    for (const [description, value] of Object.entries(usage))
-      if (value > 0) yield violation('BUDGET-1', `${region} keeps ${value} ${description} for clients that are gone`)
+    for (const [label, value] of Object.entries(usage))
+      if (value > 0) yield violation('BUDGET-1', `${region} keeps ${value} ${label} for clients that are gone`)
 }

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
-import { showData } from '../world/users.js'
+import { formatData } from '../world/users.js'
 
 export const checkConvergence: Checker = function* ({ settledStates, disagreement, operations, unexpectedErrors }) {
   for (const description of unexpectedErrors) yield violation('CONV-5', `unexpected: ${description}`)
@@ -20,10 +20,11 @@ export const checkConvergence: Checker = function* ({ settledStates, disagreemen
       const expiresAt = (inFirst ?? inOther)!.expiresAt
       if ((inFirst === undefined) !== (inOther === undefined) && isRoughlyBetween(expiresAt, first.wall, other.wall))
         continue
-      const show = (seen: typeof inFirst) => (seen ? `${showData(seen.data)} until ${seen.expiresAt}` : 'nothing')
+      const describeSession = (observation: typeof inFirst) =>
+        observation ? `${formatData(observation.data)} until ${observation.expiresAt}` : 'nothing'
       yield violation(
         'CONV-5',
-        `${name} differs: ${first.region} holds ${show(inFirst)}, ${other.region} holds ${show(inOther)}`,
+        `${name} differs: ${first.region} holds ${describeSession(inFirst)}, ${other.region} holds ${describeSession(inOther)}`,
       )
     }
   }

@@ -28,11 +28,14 @@ export const checkExpiry: Checker = function* (history) {
   for (const { region, sessions, wall } of history.settledStates ?? [])
     for (const [name, seen] of sessions)
       if (seen.expiresAt <= wall - 1_000) yield violation('EXP-1', `${name} is listed in ${region} past its deadline`)
-  yield* expiredEarly(history)
+  yield* findEarlyExpiries(history)
 }
 
-/** Reports calls that found no session although it had neither ended nor reached its deadline. */
-const expiredEarly: Checker = function* (history) {
+/**
+ * Reports calls that found no session although it had neither ended nor reached its deadline. The checker does not know
+ * which renewals a region had received, so it takes the earliest deadline that the region could have had.
+ */
+const findEarlyExpiries: Checker = function* (history) {
   const { maxClockErrorMs } = history
   for (const session of history.sessions) {
     const log = sessionLogOf(history, session)
@@ -42,7 +45,7 @@ const expiredEarly: Checker = function* (history) {
       if (op.outcome !== 'absent' || op.kind === 'create' || op.kind === 'end') continue
       if (log.possibleEnds(op.returnedAt!, op.usedId).length > 0) continue
       const observer = observerOf(op)
-      // The rotation that created this id may not have arrived.
+      // The rotation that created this id may not have reached the region yet.
       const rotation = log.rotationThatCreated(op.usedId)
       const isRotationInQuorum = op.kind === 'get' && rotation && isSeenByQuorum(history, observer, rotation)
       if (rotation && !isRotationInQuorum && !isSeenLocally(history, observer, rotation)) continue
@@ -56,12 +59,17 @@ const expiredEarly: Checker = function* (history) {
       // Of two renewals, the later timestamp sets the deadline, and a clock that is behind gives an earlier timestamp.
       const earliestVisibleDeadline = Math.min(...visibleWrites.map(({ seen }) => seen!.expiresAt))
       const latestVisibleDeadline = visibleWrites.reduce((max, { seen }) => Math.max(max, seen!.expiresAt), 0)
-      const others = log.calls.filter(
+      const otherAnswers = log.calls.filter(
         (other) => other.seen && other.invokedAt <= op.returnedAt! && !visibleWrites.includes(other),
       )
-      const lowerBound = Math.min(latestVisibleDeadline, ...others.map(({ seen }) => seen!.expiresAt))
+      const earliestPossibleDeadline = Math.min(
+        latestVisibleDeadline,
+        ...otherAnswers.map(({ seen }) => seen!.expiresAt),
+      )
       // Of two creations under one id, the stricter limit applies, which a region may not have received yet.
-      const deadline = session.ownId ? lowerBound : Math.max(earliestVisibleDeadline, lowerBound)
+      const deadline = session.ownId
+        ? earliestPossibleDeadline
+        : Math.max(earliestVisibleDeadline, earliestPossibleDeadline)
       if (visibleWrites.length > 0 && op.wallHigh < deadline - 2 * maxClockErrorMs)
         yield violation(
           'EXP-1',

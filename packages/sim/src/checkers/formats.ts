@@ -1,11 +1,11 @@
 /**
- * Checks that no store switches to the new storage format while some region is still limited to the old one by
- * `maxFormat` [FORMAT-1]. Other checkers use `isInNewFormat` for rules that only the new format guarantees.
+ * Checks that no store switches to the new storage format (5) while `maxFormat` still limits some region to the old one
+ * (4) [FORMAT-1]. Other checkers use `isInNewFormat` for rules that only the new format guarantees.
  */
 import { violation } from '../world/expectations.js'
 import type { Checker, History, Operation } from '../world/history.js'
 
-export const formats: Checker = function* ({ samples, formats }) {
+export const checkFormats: Checker = function* ({ samples, formats }) {
   const prematureSample = samples.find(({ at, format }) => format === 5 && at < (formats?.oldFormatUntil ?? 0))
   if (prematureSample)
     yield violation(
@@ -18,7 +18,10 @@ export const formats: Checker = function* ({ samples, formats }) {
  * Returns true if all stores had the new format during a call. A store that loses data may return to the old format.
  */
 export const isInNewFormat = ({ formats, losses }: History, { invokedAt, returnedAt }: Operation): boolean => {
-  const seenAt = formats?.newFormatSampleTimes.findLast((at) => at < invokedAt)
+  const lastConfirmedAt = formats?.newFormatSampleTimes.findLast((at) => at < invokedAt)
   const until = returnedAt ?? Number.POSITIVE_INFINITY
-  return seenAt !== undefined && !losses.some(({ at, key }) => key === undefined && at >= seenAt && at <= until)
+  return (
+    lastConfirmedAt !== undefined &&
+    !losses.some(({ at, key }) => key === undefined && at >= lastConfirmedAt && at <= until)
+  )
 }

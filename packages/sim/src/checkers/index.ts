@@ -5,7 +5,7 @@
 import type { Checker } from '../world/history.js'
 import { checkAccounts } from './accounts.js'
 import { checkAcknowledgedWrites } from './acknowledged-writes.js'
-import { adminCalls } from './admin-calls.js'
+import { checkAdminCalls } from './admin-calls.js'
 import { checkAnswers } from './answers.js'
 import { checkArrays } from './arrays.js'
 import { checkAvailability } from './availability.js'
@@ -14,7 +14,7 @@ import { checkCallOrder } from './call-order.js'
 import { checkClients } from './clients.js'
 import { checkConvergence } from './convergence.js'
 import { checkExpiry } from './expiry.js'
-import { formats } from './formats.js'
+import { checkFormats } from './formats.js'
 import { checkLaterWrites } from './later-writes.js'
 import { checkMajorityReads } from './majority-reads.js'
 import { checkMerges } from './merges.js'
@@ -32,7 +32,7 @@ import { checkUniqueness } from './uniqueness.js'
 
 /** The checkers share no code with the product, so that a bug cannot hide in both. */
 export const CHECKERS: readonly Checker[] = [
-  adminCalls,
+  checkAdminCalls,
   checkConvergence,
   checkAcknowledgedWrites,
   checkResurrection,
@@ -44,7 +44,7 @@ export const CHECKERS: readonly Checker[] = [
   checkObjects,
   checkArrays,
   checkLaterWrites,
-  formats,
+  checkFormats,
   checkSessionGuarantees,
   checkUniqueness,
   checkProcesses,

@@ -13,17 +13,18 @@ const LOGICAL_CLOCK_MARGIN_MS = 100
 export const checkLaterWrites: Checker = function* (history) {
   const usesNewFormat = (op: Operation) => isInNewFormat(history, op)
   for (const { where, session, data, requiredWrites, allowedWrites } of observedDataIn(history)) {
+    // Every `pair` edit sets `left` and `right` to one value, so they differ only if two writes have each won a field.
     if (data.left !== data.right && allowedWrites.every((op) => op.array?.edit !== 'pair' || usesNewFormat(op)))
       yield violation('LATER-1', `${where} has left ${data.left} and right ${data.right}, which every write sets alike`)
     if (sessionLogOf(history, session).calls.some(({ hadWrongClock }) => hadWrongClock)) continue
     for (const visibleWrite of allowedWrites.filter((op) => op.field && data[op.field] === op.value && isApplied(op))) {
-      const later = requiredWrites.find(
+      const laterWrite = requiredWrites.find(
         (op) => op.field === visibleWrite.field && isLater(history, op, visibleWrite) && usesNewFormat(op),
       )
-      if (later)
+      if (laterWrite)
         yield violation(
           'LATER-1',
-          `${where} has ${visibleWrite.field} ${visibleWrite.value} of ${visibleWrite.returnedAt!.toFixed(0)} ms, not ${later.value} of ${later.invokedAt.toFixed(0)} ms`,
+          `${where} has ${visibleWrite.field} ${visibleWrite.value} of ${visibleWrite.returnedAt!.toFixed(0)} ms, not ${laterWrite.value} of ${laterWrite.invokedAt.toFixed(0)} ms`,
         )
     }
   }

@@ -14,49 +14,51 @@ const MARGIN_MS = 1
 export const checkNearCache: Checker = function* (history) {
   const { operations, clients } = history
   if (clients === undefined) return
+  // The times at which each start of a server gave each distinct answer.
   const answerTimes = new Map<string, number[]>()
   for (const { region, incarnation, id, answerText, until } of clients.servedCalls) {
     if (answerText === undefined || until === undefined) continue
     const answerKey = `${region} ${incarnation} ${id} ${answerText}`
     answerTimes.set(answerKey, [...(answerTimes.get(answerKey) ?? []), until])
   }
-  const commits = commitsByKey(clients.commits)
+  const commitTimes = indexCommitTimes(clients.commits)
   for (const op of operations) {
     if (!op.isCached || op.seen === undefined) continue
     const answerText = canonicalText(op.seen)
     const servedTimes = (answerTimes.get(`${op.region} ${op.incarnation} ${op.usedId} ${answerText}`) ?? []).filter(
       (at) => at <= op.invokedAt,
     )
-    const where = `the near cache of ${op.app} at ${op.invokedAt.toFixed(0)} ms gives ${op.session.name} as ${answerText}`
-    if (servedTimes.length === 0) yield violation('NET-5', `${where}, which ${op.region} never said`)
+    const description = `the near cache of ${op.app} at ${op.invokedAt.toFixed(0)} ms gives ${op.session.name} as ${answerText}`
+    if (servedTimes.length === 0) yield violation('NET-5', `${description}, which ${op.region} never said`)
     else {
       const lastServedAt = Math.max(...servedTimes)
-      const changedAt = commits
+      // The cached answer is too old if the session changed after the server last gave it, and before `asOf`.
+      const changedAt = commitTimes
         .get(`${op.region} ${op.incarnation} ${keyOf(op.usedId!)}`)
         ?.find((at) => at > lastServedAt + MARGIN_MS && at < op.asOf! - MARGIN_MS)
       if (changedAt !== undefined)
-        yield violation('NET-5', `${where}, which changed in ${op.region} at ${changedAt.toFixed(0)} ms`)
+        yield violation('NET-5', `${description}, which changed in ${op.region} at ${changedAt.toFixed(0)} ms`)
     }
-    yield* cachedAfterEnd(history, op, where)
+    yield* findCachedAfterEnd(history, op, description)
   }
 }
 
-/** Indexes the times of commits by region, process and session key. */
-const commitsByKey = (commits: readonly CommitRecord[]): Map<string, number[]> => {
-  const byKey = new Map<string, number[]>()
+/** Indexes the times of commits by region, start of its process, and session key. */
+const indexCommitTimes = (commits: readonly CommitRecord[]): Map<string, number[]> => {
+  const timesByKey = new Map<string, number[]>()
   for (const { at, region, incarnation, keys } of commits)
     for (const key of keys) {
-      const name = `${region} ${incarnation} ${key}`
-      byKey.set(name, [...(byKey.get(name) ?? []), at])
+      const indexKey = `${region} ${incarnation} ${key}`
+      timesByKey.set(indexKey, [...(timesByKey.get(indexKey) ?? []), at])
     }
-  return byKey
+  return timesByKey
 }
 
 /**
  * Reports a cached answer for a session whose end the same connection had already reported. An `end` that found no
  * session, or used a superseded id, does not count.
  */
-const cachedAfterEnd = function* (history: History, op: Operation, where: string) {
+const findCachedAfterEnd = function* (history: History, op: Operation, description: string) {
   const endingCall = sessionLogOf(history, op.session).calls.find(
     (other) =>
       ((other.kind === 'end' && other.wasAlive === true) ||
@@ -66,5 +68,5 @@ const cachedAfterEnd = function* (history: History, op: Operation, where: string
       other.returnedAt! < op.invokedAt,
   )
   if (endingCall)
-    yield violation('NET-5', `${where}, whose end it had heard of at ${endingCall.returnedAt!.toFixed(0)} ms`)
+    yield violation('NET-5', `${description}, whose end it had heard of at ${endingCall.returnedAt!.toFixed(0)} ms`)
 }

@@ -10,13 +10,13 @@ export const checkObjects: Checker = function* (history) {
   // Older protocol versions cannot mark an object as new.
   if (history.clients?.hasOldProtocol) return
   for (const { op, seen } of answersWithData(history))
-    yield* mixedUserViolations(seen.data, `${op.kind} in ${op.region}: ${op.session.name}`)
+    yield* findMixedUser(seen.data, `${op.kind} in ${op.region}: ${op.session.name}`)
   for (const { region, sessions } of history.settledStates ?? [])
-    for (const [name, { data }] of sessions) yield* mixedUserViolations(data, `in ${region}, at the end, ${name}`)
+    for (const [name, { data }] of sessions) yield* findMixedUser(data, `in ${region}, at the end, ${name}`)
 }
 
-/** Reports a field of `user` that belongs to another user. `seen` is set by an edit, all others by an assignment. */
-const mixedUserViolations = function* ({ user }: SessionData, where: string): Iterable<Violation> {
+/** Reports a field of `user` that belongs to another user. Only the field `seen` is set by an edit. */
+const findMixedUser = function* ({ user }: SessionData, where: string): Iterable<Violation> {
   const foreignField = Object.entries(user ?? {}).find(([, value]) => value !== user!.name)
   if (foreignField === undefined) return
   const [field] = foreignField

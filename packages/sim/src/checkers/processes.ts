@@ -14,27 +14,27 @@ import type { Checker, History, Observation, Operation, ShardOpening, TrackedSes
 
 export const checkProcesses: Checker = function* (history) {
   if (history.openings === undefined) return
-  yield* writesOfFormerOwners(history.openings)
+  yield* findWritesOfFormerOwners(history.openings)
   const answers = answersWithData(history)
   for (const session of history.sessions) {
     const sessionAnswers = answers.filter(({ op }) => op.session === session)
-    yield* staleAnswers(history, session, sessionAnswers)
-    yield* unseenUpdates(history, session)
+    yield* findStaleAnswers(history, session, sessionAnswers)
+    yield* findLostUpdates(history, session)
   }
 }
 
 /** Reports writes that a shard accepted from its former owner after another process had opened it. */
-const writesOfFormerOwners = function* (openings: readonly ShardOpening[]) {
+const findWritesOfFormerOwners = function* (openings: readonly ShardOpening[]) {
   const lastOpenings = new Map<string, ShardOpening>()
   for (const opening of openings) {
     const { storeName, shard, incarnation, at } = opening
     const name = `shard ${shard} of ${storeName}`
-    const former = lastOpenings.get(name)
+    const formerOpening = lastOpenings.get(name)
     lastOpenings.set(name, opening)
-    if (former?.lastWriteAt !== undefined && former.lastWriteAt > at)
+    if (formerOpening?.lastWriteAt !== undefined && formerOpening.lastWriteAt > at)
       yield violation(
         'PROC-4',
-        `${name} was opened by process ${incarnation} at ${at.toFixed(0)} ms, and accepted a write of process ${former.incarnation} at ${former.lastWriteAt.toFixed(0)} ms`,
+        `${name} was opened by process ${incarnation} at ${at.toFixed(0)} ms, and accepted a write of process ${formerOpening.incarnation} at ${formerOpening.lastWriteAt.toFixed(0)} ms`,
       )
   }
 }
@@ -46,13 +46,13 @@ interface Answer {
 }
 
 /** Reports two updates in one region that both replaced the same value: the later one did not see the earlier one. */
-const unseenUpdates = function* (history: History, session: TrackedSession) {
-  const readers = new Map<string, Operation>()
+const findLostUpdates = function* (history: History, session: TrackedSession) {
+  const updateByReadValue = new Map<string, Operation>()
   for (const op of sessionLogOf(history, session).writes) {
     if (op.kind !== 'set' || !isApplied(op) || op.found === undefined) continue
     const readKey = `${op.region} ${op.field} ${op.found}`
-    const other = readers.get(readKey)
-    readers.set(readKey, op)
+    const other = updateByReadValue.get(readKey)
+    updateByReadValue.set(readKey, op)
     if (other && !isLostBetween(history, other, op) && !isLostBetween(history, op, other))
       yield violation(
         'PROC-1',
@@ -62,7 +62,7 @@ const unseenUpdates = function* (history: History, session: TrackedSession) {
 }
 
 /** Reports calls that lack data which an earlier answer of the same region had already shown. */
-const staleAnswers = function* (history: History, session: TrackedSession, answers: readonly Answer[]) {
+const findStaleAnswers = function* (history: History, session: TrackedSession, answers: readonly Answer[]) {
   const log = sessionLogOf(history, session)
   for (const op of log.calls) {
     if (op.returnedAt === undefined || (op.seen === undefined && op.outcome !== 'absent')) continue
@@ -96,11 +96,11 @@ const describeMissingData = (
   op: Operation,
   { data }: Observation,
 ): string | undefined => {
-  const { n = 0, cart = {} } = seen.data
-  if ((data.n ?? 0) < n) return `n is ${data.n ?? 0}, not ${n}`
-  const dropped = new Set(log.calls.filter(({ kind }) => kind === 'drop').map(({ found }) => found))
-  const item = Object.keys(cart).find((name) => !(name in (data.cart ?? {})) && !dropped.has(name))
-  if (item !== undefined) return `the cart of ${op.session.name} lacks ${item}`
+  const { n: earlierCount = 0, cart: earlierCart = {} } = seen.data
+  if ((data.n ?? 0) < earlierCount) return `n is ${data.n ?? 0}, not ${earlierCount}`
+  const droppedItems = new Set(log.calls.filter(({ kind }) => kind === 'drop').map(({ found }) => found))
+  const missingItem = Object.keys(earlierCart).find((name) => !(name in (data.cart ?? {})) && !droppedItems.has(name))
+  if (missingItem !== undefined) return `the cart of ${op.session.name} lacks ${missingItem}`
   for (const field of ['f0', 'f1', 'f2'] as const) {
     const writer = log.writes.find(({ value, kind }) => value === seen.data[field] && kind !== 'add')
     if (writer && log.valuesReplacedBy([writer], field).has(data[field]))
@@ -114,14 +114,14 @@ const describeMissingSession = (
   history: History,
   log: SessionLog,
   { op, seen }: Answer,
-  later: Operation,
+  laterCall: Operation,
 ): string | undefined => {
   const mayHaveEnded =
     // Of two creations under one id, the stricter limit applies.
-    later.session.ownId ||
-    later.kind === 'end' ||
-    later.usedId !== op.usedId ||
-    log.possibleEnds(later.returnedAt!, later.usedId).length > 0 ||
-    later.wallHigh >= seen.expiresAt - 2 * history.maxClockErrorMs
-  return mayHaveEnded ? undefined : `${later.session.name} is missing`
+    laterCall.session.ownId ||
+    laterCall.kind === 'end' ||
+    laterCall.usedId !== op.usedId ||
+    log.possibleEnds(laterCall.returnedAt!, laterCall.usedId).length > 0 ||
+    laterCall.wallHigh >= seen.expiresAt - 2 * history.maxClockErrorMs
+  return mayHaveEnded ? undefined : `${laterCall.session.name} is missing`
 }

@@ -10,34 +10,35 @@ import { keyOf } from '../world/users.js'
 
 export const checkRegionOptions: Checker = function* (history) {
   if (history.options === undefined) return
-  yield* exceededLimits(history)
-  yield* missingEvents(history)
-  yield* nonOwnersWithShards(history)
-  yield* sessionsRevivedByRestore(history)
+  yield* findExceededLimits(history)
+  yield* findMissingEvents(history)
+  yield* findNonOwnersWithShards(history)
+  yield* findRevivalsAfterRestore(history)
 }
 
 /**
  * Reports regions in which, after settling, the subject that all batches share has more than `maxPerSubject` sessions.
  */
-const exceededLimits = function* ({ options, disagreement }: History) {
+const findExceededLimits = function* ({ options, disagreement }: History) {
   const { maxPerSubject = Number.POSITIVE_INFINITY, sharedSubjectHandles } = options!
-  for (const [region, { length }] of Object.entries(disagreement ? {} : sharedSubjectHandles))
-    if (length > maxPerSubject)
-      yield violation('SUBJ-2', `a subject has ${length} sessions in ${region}, and ${maxPerSubject} are allowed`)
+  for (const [region, { length: sessionCount }] of Object.entries(disagreement ? {} : sharedSubjectHandles))
+    if (sessionCount > maxPerSubject)
+      yield violation('SUBJ-2', `a subject has ${sessionCount} sessions in ${region}, and ${maxPerSubject} are allowed`)
 }
 
 /**
- * Creations and ends must reach their region's sink, unless the region lost data or a non-owner without the sink ran a
- * shard.
+ * Reports creations and ends that did not reach their region's sink. A region is skipped if it lost data, or if a
+ * non-owner, which has no sink, ran one of its shards.
  */
-const missingEvents = function* ({ options, operations, openings, losses, disagreement }: History) {
+const findMissingEvents = function* ({ options, operations, openings, losses, disagreement }: History) {
   for (const [region, events] of Object.entries((!disagreement && options!.events) || {})) {
     if (losses.some((loss) => loss.region === region)) continue
     if (openings!.some((opening) => opening.region === region && isNonOwner(opening.role))) continue
     for (const op of operations) {
       if (op.region !== region || op.outcome !== 'ok' || op.session.ownId) continue
-      const event = op.kind === 'create' ? `created ${keyOf(op.madeId!)}` : op.wasAlive && `ended ${keyOf(op.usedId!)}`
-      if (event && !events.has(event))
+      const expectedEvent =
+        op.kind === 'create' ? `created ${keyOf(op.madeId!)}` : op.wasAlive && `ended ${keyOf(op.usedId!)}`
+      if (expectedEvent && !events.has(expectedEvent))
         yield violation(
           'EVENT-1',
           `${op.kind} ${op.session.name} in ${region} at ${op.invokedAt.toFixed(0)} ms has no event`,
@@ -47,10 +48,10 @@ const missingEvents = function* ({ options, operations, openings, losses, disagr
 }
 
 /**
- * A non-owner may run a shard only while no app is available. Apps are available before the first fault and at the end,
- * but a script may keep a shard that it took over.
+ * Reports non-owners that ran a shard although an app was available. Apps are available before the first fault and at
+ * the end. A command must then have returned its shards, but a script may keep them.
  */
-const nonOwnersWithShards = function* ({ openings, faultWindows, disagreement }: History) {
+const findNonOwnersWithShards = function* ({ openings, faultWindows, disagreement }: History) {
   const lastOpenings = new Map(openings!.map((opening) => [`${opening.region} ${opening.shard}`, opening]))
   for (const opening of openings!.filter(({ role }) => isNonOwner(role))) {
     const { region, shard, role, at } = opening
@@ -64,10 +65,10 @@ const nonOwnersWithShards = function* ({ openings, faultWindows, disagreement }:
 /**
  * Reports sessions that a restored region returns although all regions had acknowledged their end before the restore.
  */
-const sessionsRevivedByRestore = function* ({ losses, operations }: History) {
+const findRevivalsAfterRestore = function* ({ losses, operations }: History) {
   for (const { region, at } of losses.filter(({ cause }) => cause === 'restore')) {
     if (losses.some((loss) => loss.region !== region)) continue
-    const ends = operations.filter(
+    const replicatedEnds = operations.filter(
       (op) => op.kind === 'end' && op.outcome === 'ok' && op.wasAlive && op.need === op.members && op.returnedAt! < at,
     )
     for (const op of operations)
@@ -76,7 +77,7 @@ const sessionsRevivedByRestore = function* ({ losses, operations }: History) {
         op.invokedAt > at &&
         op.seen &&
         !op.session.ownId &&
-        ends.some(({ session }) => session === op.session)
+        replicatedEnds.some(({ session }) => session === op.session)
       )
         yield violation(
           'BACKUP-3',

@@ -19,26 +19,26 @@ export const checkResurrection: Checker = function* (history) {
     for (const op of log.calls) {
       if (!foundLiveSession(op)) continue
       const observer = observerOf(op)
-      const end = log
+      const visibleEnd = log
         .certainEnds(Number.POSITIVE_INFINITY, op.usedId)
         .find(
           (candidate) =>
             isSeenLocally(history, observer, candidate) ||
             (op.kind === 'get' && isSeenByQuorum(history, observer, candidate)),
         )
-      if (end)
+      if (visibleEnd)
         yield violation(
           'END-1',
-          `${op.kind} by ${op.client} in ${op.region} at ${op.invokedAt.toFixed(0)} ms shows ${session.name}, which ${end.kind} had ended in ${end.region} at ${end.returnedAt!.toFixed(0)} ms`,
+          `${op.kind} by ${op.client} in ${op.region} at ${op.invokedAt.toFixed(0)} ms shows ${session.name}, which ${visibleEnd.kind} had ended in ${visibleEnd.region} at ${visibleEnd.returnedAt!.toFixed(0)} ms`,
         )
     }
     const ends = log.certainEnds(Number.POSITIVE_INFINITY)
     for (const { region, sessions } of history.settledStates ?? []) {
-      const end = sessions.has(session.name) ? ends.find((op) => mustRemain(history, op)) : undefined
-      if (end)
+      const durableEnd = sessions.has(session.name) ? ends.find((op) => mustRemain(history, op)) : undefined
+      if (durableEnd)
         yield violation(
           'END-1',
-          `${session.name} shows in ${region} at the end; it was ended in ${end.region} by ${end.kind}`,
+          `${session.name} shows in ${region} at the end; it was ended in ${durableEnd.region} by ${durableEnd.kind}`,
         )
     }
     const wasCreated = session.base !== undefined || log.calls.some(({ kind }) => kind === 'create')

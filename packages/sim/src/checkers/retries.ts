@@ -6,7 +6,7 @@
 import { isApplied, violation } from '../world/expectations.js'
 import type { Checker, History, Operation, ServedCall } from '../world/history.js'
 
-/** Writes whose content identifies their step. */
+/** The kinds of writes whose data contains the number of their step. */
 const IDENTIFIABLE_WRITES: ReadonlySet<string> = new Set(['create', 'set', 'save', 'add', 'increment'])
 
 /** The longest time that an answer may take on a healthy connection. */
@@ -17,43 +17,43 @@ const RECOVERY_MS = 15_000
 export const checkRetries: Checker = function* (history) {
   const { operations, clients } = history
   if (clients === undefined) return
-  const servedByStep = new Map<number, ServedCall[]>()
+  const servedCallsByStep = new Map<number, ServedCall[]>()
   for (const servedCall of clients.servedCalls) {
     if (servedCall.n === undefined || servedCall.kind === 'get') continue
-    servedByStep.set(servedCall.n, [...(servedByStep.get(servedCall.n) ?? []), servedCall])
+    servedCallsByStep.set(servedCall.n, [...(servedCallsByStep.get(servedCall.n) ?? []), servedCall])
   }
   for (const op of operations) {
     if (op.app === undefined) continue
     if (IDENTIFIABLE_WRITES.has(op.kind)) {
-      const servedCalls = servedByStep.get(op.n) ?? []
-      yield* writeViolations(op, servedCalls)
-      yield* neverAnswered(history, op, servedCalls[0])
-      yield* neverSent(history, op)
-      yield* forgottenAnswer(history, op, servedCalls[0])
-    } else if (op.kind === 'end') yield* endViolations(op, operations, clients.servedCalls)
+      const servedCalls = servedCallsByStep.get(op.n) ?? []
+      yield* checkWriteOutcome(op, servedCalls)
+      yield* checkTimedOutWrite(history, op, servedCalls[0])
+      yield* checkUnsentWrite(history, op)
+      yield* checkReplyCache(history, op, servedCalls[0])
+    } else if (op.kind === 'end') yield* checkRefusedEnd(op, operations, clients.servedCalls)
   }
 }
 
 const describeCall = (op: Operation): string =>
   `${op.kind} ${op.session.name} of ${op.app} at ${op.invokedAt.toFixed(0)} ms`
 
-const describeServed = (servedCalls: readonly ServedCall[]): string =>
+const describeServedCalls = (servedCalls: readonly ServedCall[]): string =>
   servedCalls.map(({ region, incarnation, from }) => `${region} (${incarnation}) at ${from.toFixed(0)} ms`).join(', ')
 
-/** A write must reach a replica at most once, and the client's outcome must match the replica's. */
-const writeViolations = function* (op: Operation, servedCalls: readonly ServedCall[]) {
-  const applied = servedCalls.filter(({ outcome }) => outcome === 'ok')
+/** Checks that a write reached a replica at most once, and that the client reported the replica's outcome. */
+const checkWriteOutcome = function* (op: Operation, servedCalls: readonly ServedCall[]) {
+  const appliedCalls = servedCalls.filter(({ outcome }) => outcome === 'ok')
   if (servedCalls.length > 1)
-    yield violation('NET-3', `${describeCall(op)} was carried out again: ${describeServed(servedCalls)}`)
+    yield violation('NET-3', `${describeCall(op)} was carried out again: ${describeServedCalls(servedCalls)}`)
   if (op.outcome === 'refused' || op.outcome === 'absent') {
-    if (applied.length > 0)
+    if (appliedCalls.length > 0)
       yield violation(
         'NET-2',
-        `${describeCall(op)} came to ${op.code ?? op.outcome}, and was done: ${describeServed(applied)}`,
+        `${describeCall(op)} came to ${op.code ?? op.outcome}, and was done: ${describeServedCalls(appliedCalls)}`,
       )
   } else if (
     isApplied(op) &&
-    !applied.some(({ region, incarnation }) => region === op.region && incarnation === op.incarnation)
+    !appliedCalls.some(({ region, incarnation }) => region === op.region && incarnation === op.incarnation)
   )
     yield violation('NET-2', `${describeCall(op)} came to ${op.outcome} in ${op.region}, which did not do it`)
 }
@@ -62,39 +62,52 @@ const writeViolations = function* (op: Operation, servedCalls: readonly ServedCa
  * Reports an `end` that the client reported as refused although a server applied it. An `end` carries no step number,
  * so only sessions with a single `end` call are checked.
  */
-const endViolations = function* (op: Operation, operations: readonly Operation[], servedCalls: readonly ServedCall[]) {
+const checkRefusedEnd = function* (
+  op: Operation,
+  operations: readonly Operation[],
+  servedCalls: readonly ServedCall[],
+) {
   if (op.outcome !== 'refused') return
   const isOnlyEnd = operations.every((other) => other === op || other.kind !== 'end' || other.session !== op.session)
-  const applied = servedCalls.filter(({ kind, id, outcome }) => kind === 'end' && id === op.usedId && outcome === 'ok')
-  if (isOnlyEnd && applied.length > 0)
-    yield violation('NET-2', `${describeCall(op)} came to ${op.code}, and was done: ${describeServed(applied)}`)
+  const appliedCalls = servedCalls.filter(
+    ({ kind, id, outcome }) => kind === 'end' && id === op.usedId && outcome === 'ok',
+  )
+  if (isOnlyEnd && appliedCalls.length > 0)
+    yield violation(
+      'NET-2',
+      `${describeCall(op)} came to ${op.code}, and was done: ${describeServedCalls(appliedCalls)}`,
+    )
 }
 
 /**
  * Reports a write that failed with `CONNECTION_LOST` although the client had reconnected to the server that applied it,
  * and that server's reply cache was large enough to keep the answer.
  */
-const forgottenAnswer = function* ({ clients }: History, op: Operation, applied: ServedCall | undefined) {
-  if (op.code !== 'CONNECTION_LOST' || applied === undefined || !clients!.withFullReplyCache.includes(applied.region))
+const checkReplyCache = function* ({ clients }: History, op: Operation, servedCall: ServedCall | undefined) {
+  if (
+    op.code !== 'CONNECTION_LOST' ||
+    servedCall === undefined ||
+    !clients!.withFullReplyCache.includes(servedCall.region)
+  )
     return
   const hasReconnected = clients!.connections.some(
     ({ app, region, incarnation, from, until }) =>
       app === op.app &&
-      region === applied.region &&
-      incarnation === applied.incarnation &&
-      from > applied.from &&
+      region === servedCall.region &&
+      incarnation === servedCall.incarnation &&
+      from > servedCall.from &&
       from <= op.returnedAt! &&
       (until ?? Number.POSITIVE_INFINITY) > op.returnedAt!,
   )
   if (hasReconnected)
     yield violation(
       'NET-3',
-      `${describeCall(op)} was done: ${describeServed([applied])}, which had forgotten it when it was asked again`,
+      `${describeCall(op)} was done: ${describeServedCalls([servedCall])}, which had forgotten it when it was asked again`,
     )
 }
 
 /** Reports a write that the client called possibly applied, although it never had a connection to send it on. */
-const neverSent = function* ({ clients }: History, op: Operation) {
+const checkUnsentWrite = function* ({ clients }: History, op: Operation) {
   if (op.outcome !== 'crashed' || op.code === undefined) return
   const wasConnected = clients!.connections.some(
     ({ app, from, until }) => app === op.app && from <= op.returnedAt! && (until ?? op.invokedAt) >= op.invokedAt,
@@ -105,29 +118,35 @@ const neverSent = function* ({ clients }: History, op: Operation) {
 /**
  * Reports a write that was applied and still timed out, although its client had a healthy connection to that server.
  */
-const neverAnswered = function* ({ clients, faultWindows }: History, op: Operation, applied: ServedCall | undefined) {
-  if (op.code !== 'TIMEOUT' || applied?.until === undefined) return
+const checkTimedOutWrite = function* (
+  { clients, faultWindows }: History,
+  op: Operation,
+  servedCall: ServedCall | undefined,
+) {
+  if (op.code !== 'TIMEOUT' || servedCall?.until === undefined) return
   const until = op.returnedAt!
   const connection = clients!.connections.find(
-    (each) =>
-      each.app === op.app &&
-      each.region === applied.region &&
-      each.incarnation === applied.incarnation &&
-      (each.until ?? until) >= until &&
-      Math.max(each.from, applied.until!) + MAX_ANSWER_MS < until,
+    (candidate) =>
+      candidate.app === op.app &&
+      candidate.region === servedCall.region &&
+      candidate.incarnation === servedCall.incarnation &&
+      (candidate.until ?? until) >= until &&
+      Math.max(candidate.from, servedCall.until!) + MAX_ANSWER_MS < until,
   )
   if (connection === undefined) return
-  const overlaps = (fault: { readonly from: number; readonly until: number }) =>
-    fault.from <= until && fault.until + RECOVERY_MS >= Math.max(connection.from, applied.until!)
+  const mayDelayAnswer = (fault: { readonly from: number; readonly until: number }) =>
+    fault.from <= until && fault.until + RECOVERY_MS >= Math.max(connection.from, servedCall.until!)
   if (
     clients!.faultWindows.some(
-      (faultWindow) => (faultWindow.app === op.app || faultWindow.region === applied.region) && overlaps(faultWindow),
+      (faultWindow) =>
+        (faultWindow.app === op.app || faultWindow.region === servedCall.region) && mayDelayAnswer(faultWindow),
     )
   )
     return
-  if (faultWindows.some((faultWindow) => faultWindow.region === applied.region && overlaps(faultWindow))) return
+  if (faultWindows.some((faultWindow) => faultWindow.region === servedCall.region && mayDelayAnswer(faultWindow)))
+    return
   yield violation(
     'NET-3',
-    `${describeCall(op)} was done: ${describeServed([applied])}; its client was connected there, and never answered`,
+    `${describeCall(op)} was done: ${describeServedCalls([servedCall])}; its client was connected there, and never answered`,
   )
 }

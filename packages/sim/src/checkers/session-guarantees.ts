@@ -4,10 +4,10 @@
  */
 import {
   answersWithData,
+  findMissingWrites,
   isLostBetween,
   isSeenLocally,
   mayBePurged,
-  missingWrites,
   violation,
 } from '../world/expectations.js'
 import type { Checker, Operation } from '../world/history.js'
@@ -15,17 +15,17 @@ import type { Checker, Operation } from '../world/history.js'
 export const checkSessionGuarantees: Checker = function* (history) {
   for (const answer of answersWithData(history)) {
     const { kind, client, region, invokedAt } = answer.op
-    for (const description of missingWrites(history, answer, isSeenLocally))
+    for (const description of findMissingWrites(history, answer, isSeenLocally))
       yield violation('GUAR-1', `${kind} by ${client} in ${region} at ${invokedAt.toFixed(0)} ms: ${description}`)
   }
-  yield* nonMonotonicReads(history)
+  yield* findNonMonotonicReads(history)
 }
 
 /** Reports a counter that decreases between two reads in one process. */
-const nonMonotonicReads: Checker = function* (history) {
+const findNonMonotonicReads: Checker = function* (history) {
   const lastAnswers = new Map<string, Operation>()
-  const inOrder = answersWithData(history).sort((a, b) => a.op.returnedAt! - b.op.returnedAt!)
-  for (const { op, seen } of inOrder) {
+  const answersByTime = answersWithData(history).sort((a, b) => a.op.returnedAt! - b.op.returnedAt!)
+  for (const { op, seen } of answersByTime) {
     const processAndSession = `${op.region} ${op.incarnation} ${op.session.name}`
     const previous = lastAnswers.get(processAndSession)
     lastAnswers.set(processAndSession, op)

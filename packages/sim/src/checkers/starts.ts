@@ -2,7 +2,7 @@
  * Checks that a region that has just started does not answer from stale data [CATCH-4]. Its first calls must reflect
  * the writes and ends that other regions acknowledged before the start.
  */
-import { isApplied, missingWrites, mustRemain, sessionLogOf, violation } from '../world/expectations.js'
+import { findMissingWrites, isApplied, mustRemain, sessionLogOf, violation } from '../world/expectations.js'
 import type { Checker, History, Operation } from '../world/history.js'
 import { keyOf } from '../world/users.js'
 
@@ -13,30 +13,31 @@ const MAX_DELAY_MS = 100
 /** Only calls this soon after a start are checked. Other checkers cover later ones. */
 const STARTUP_WINDOW_MS = 10_000
 
-/** Only a start or takeover without other faults around it is checked. */
+/** Checks only those starts, and takeovers of a shard, that have no other fault around them. */
 export const checkStarts: Checker = function* (history) {
   if (history.moves || history.maxHealthyDelayMs > MAX_DELAY_MS) return
   for (const op of history.operations) {
     if (op.kind === 'create' || op.isCached || (op.seen === undefined && op.outcome !== 'absent')) continue
-    const startedAt = lastStartTime(history, op)
+    const startedAt = lastStartTimeOf(history, op)
     if (op.invokedAt > startedAt + STARTUP_WINDOW_MS || !hasNoOtherFaults(history, op, startedAt)) continue
     const description = describeMissedWrite(history, op, startedAt)
     if (description) {
-      const since = `${(op.invokedAt - startedAt).toFixed(0)} ms after its start`
+      const sinceStart = `${(op.invokedAt - startedAt).toFixed(0)} ms after its start`
       yield violation(
         'CATCH-4',
-        `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms, ${since}: ${description}`,
+        `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms, ${sinceStart}: ${description}`,
       )
     }
   }
 }
 
 /** Returns the time at which the region last opened the session's store or shard. */
-const lastStartTime = ({ incarnations, openings }: History, { region, invokedAt, session }: Operation): number => {
+const lastStartTimeOf = ({ incarnations, openings }: History, { region, invokedAt, session }: Operation): number => {
   const shardCount = 1 + Math.max(0, ...(openings ?? []).map(({ shard }) => shard))
+  // The shards divide the range of keys evenly, so the first byte of the key selects the shard.
   const shard = Math.floor((Number.parseInt(keyOf(session.id ?? '').slice(0, 2), 16) * shardCount) / 256)
-  const candidates = openings?.filter((each) => each.shard === shard) ?? incarnations
-  return candidates.findLast((each) => each.region === region && each.at <= invokedAt)?.at ?? Number.NEGATIVE_INFINITY
+  const starts = openings?.filter((opening) => opening.shard === shard) ?? incarnations
+  return starts.findLast((start) => start.region === region && start.at <= invokedAt)?.at ?? Number.NEGATIVE_INFINITY
 }
 
 /** True if the only recent fault was the stop before this start. */
@@ -48,11 +49,11 @@ const hasNoOtherFaults = ({ faultWindows }: History, op: Operation, startedAt: n
 
 /** Describes an earlier write or end of another region that the call's answer does not reflect, if any. */
 const describeMissedWrite = (history: History, op: Operation, startedAt: number): string | undefined => {
-  const isEarlier = (other: Operation) =>
+  const isRequiredAfterStart = (other: Operation) =>
     other.region !== op.region && isApplied(other) && other.returnedAt! < startedAt && mustRemain(history, other)
   const log = sessionLogOf(history, op.session)
   if (op.seen === undefined) {
-    const creation = log.calls.find((other) => other.madeId === op.usedId && isEarlier(other))
+    const creation = log.calls.find((other) => other.madeId === op.usedId && isRequiredAfterStart(other))
     const mayHaveEnded =
       op.kind === 'end' ||
       op.session.ownId ||
@@ -61,9 +62,11 @@ const describeMissedWrite = (history: History, op: Operation, startedAt: number)
       op.wallHigh >= (creation?.seen?.expiresAt ?? 0) - 2 * history.maxClockErrorMs
     return mayHaveEnded ? undefined : `${op.session.name} is missing, which ${creation!.region} had made`
   }
-  const end = log.certainEnds(startedAt, op.usedId).find(isEarlier)
+  const end = log.certainEnds(startedAt, op.usedId).find(isRequiredAfterStart)
   if (end && isApplied(op)) return `${op.session.name} shows, which ${end.kind} had ended in ${end.region}`
   if (op.kind === 'rotate') return undefined
-  const [firstMissing] = missingWrites(history, { op, seen: op.seen }, (_history, _observer, write) => isEarlier(write))
+  const [firstMissing] = findMissingWrites(history, { op, seen: op.seen }, (_history, _observer, write) =>
+    isRequiredAfterStart(write),
+  )
   return firstMissing
 }

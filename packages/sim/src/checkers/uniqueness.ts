@@ -10,32 +10,36 @@ import { violation } from '../world/expectations.js'
 import type { Checker } from '../world/history.js'
 
 export const checkUniqueness: Checker = function* ({ changes, incarnations, samples }) {
-  const hashes = new Map<string, string>()
+  // An actor's number must always stand for the same change.
+  const hashByChangeId = new Map<string, string>()
   for (const bytes of changes) {
     const { actor, seq, hash } = decodeChange(bytes)
-    const name = `${actor} ${seq}`
-    const knownHash = hashes.get(name)
+    const changeId = `${actor} ${seq}`
+    const knownHash = hashByChangeId.get(changeId)
     if (knownHash !== undefined && knownHash !== hash)
       yield violation('UNIQ-1', `actor ${actor} numbered two changes ${seq}`)
-    hashes.set(name, hash!)
+    hashByChangeId.set(changeId, hash!)
   }
-  const owners = new Map<string, string>()
+  // Each feed belongs to one start of one region.
+  const ownerByFeed = new Map<string, string>()
   for (const { feed, region, incarnation } of incarnations) {
-    const owner = owners.get(feed)
+    const owner = ownerByFeed.get(feed)
     if (owner !== undefined) yield violation('UNIQ-1', `${owner} and ${region} ${incarnation} call their feeds ${feed}`)
-    owners.set(feed, `${region} ${incarnation}`)
+    ownerByFeed.set(feed, `${region} ${incarnation}`)
   }
-  const heads = new Map<string, number>()
+  // A feed's head, the number of its commits, never decreases.
+  const headByFeed = new Map<string, number>()
   for (const { feed, head, region } of samples) {
-    if (head < (heads.get(feed) ?? 0)) yield violation('UNIQ-1', `the feed of ${region} ran backwards, to ${head}`)
-    heads.set(feed, head)
+    if (head < (headByFeed.get(feed) ?? 0)) yield violation('UNIQ-1', `the feed of ${region} ran backwards, to ${head}`)
+    headByFeed.set(feed, head)
   }
+  // No region has more commits of a feed than the feed's owner had at the same time.
   const samplesByFeed = new Map<string, { at: number; head: number }[]>()
   for (const { at, feed, head } of samples) samplesByFeed.set(feed, [...(samplesByFeed.get(feed) ?? []), { at, head }])
   for (const { at, region, vector } of samples)
     for (const [feed, reportedHead] of Object.entries(vector)) {
-      const owner = samplesByFeed.get(feed)?.find((sample) => sample.at === at)
-      if (owner && reportedHead > owner.head)
-        yield violation('UNIQ-1', `${region} claims ${reportedHead} commits of a feed that has ${owner.head}`)
+      const ownerSample = samplesByFeed.get(feed)?.find((sample) => sample.at === at)
+      if (ownerSample && reportedHead > ownerSample.head)
+        yield violation('UNIQ-1', `${region} claims ${reportedHead} commits of a feed that has ${ownerSample.head}`)
     }
 }

@@ -29,9 +29,11 @@ export const observedDataIn = function* (history: History): Iterable<ObservedDat
   for (const { op, seen } of answersWithData(history)) {
     const { session } = op
     const [log, observer] = [sessionLogOf(history, session), observerOf(op)]
-    const isSeen = (write: Operation) =>
+    const mustBeVisible = (write: Operation) =>
       isSeenLocally(history, observer, write) || (op.kind === 'get' && isSeenByQuorum(history, observer, write))
-    const requiredWrites = log.writes.filter((write) => isSeen(write) && !mayBePurged(history, write, observer.wall))
+    const requiredWrites = log.writes.filter(
+      (write) => mustBeVisible(write) && !mayBePurged(history, write, observer.wall),
+    )
     const where = `${op.kind} in ${op.region} at ${op.invokedAt.toFixed(0)} ms: ${session.name}`
     yield { where, session, data: seen.data, requiredWrites, allowedWrites: possibleWrites(log, op.returnedAt) }
   }

@@ -57,7 +57,7 @@ export class App {
   #pausedMs = 0
   #pausedAt: number | undefined
   /** The calls that the clients of earlier processes retried. */
-  #retriedCalls = 0
+  #earlierRetriedCalls = 0
 
   constructor(machine: HostMachine, plan: AppPlan, host: AppHost) {
     this.name = machine.name
@@ -86,7 +86,8 @@ export class App {
   }
 
   /**
-   * The largest error of the client's estimate of server time. It syncs on pings, and uses its own clock in between.
+   * The largest error of the client's estimate of server time. The client corrects the estimate at each ping, and
+   * relies on its own clock in between, which drifts by up to 1%. The server's clock may drift as much, or jump.
    */
   get #clockSlackMs(): number {
     return this.#host.hasClockFaults ? this.maxStaleMs + 2 * MAX_CLOCK_ERROR_MS : this.maxStaleMs * 0.03 + 5
@@ -154,9 +155,9 @@ export class App {
   }
 
   #serverOf({ number, dialed }: NumberedConnection): AnsweringServer | undefined {
-    const far = dialed.remote as ReplicaProcess | undefined
-    if (far === undefined) return undefined
-    const { machine: region, incarnation } = far
+    const serverProcess = dialed.remote as ReplicaProcess | undefined
+    if (serverProcess === undefined) return undefined
+    const { machine: region, incarnation } = serverProcess
     return { region, incarnation, connection: number, members: this.#host.memberCountOf(region) }
   }
 
@@ -166,6 +167,7 @@ export class App {
     if (client === undefined || process === undefined) return undefined
     const { wallClocks } = this.#host
     return {
+      // The region, its start and its clock are placeholders. They are filled in when a server answers.
       region: '',
       incarnation: 0,
       members,
@@ -188,7 +190,7 @@ export class App {
 
   /** The number of calls that the app's clients have retried after a lost connection. */
   get retriedCalls(): number {
-    return this.#retriedCalls + (this.#client?.status().totals.repeated ?? 0)
+    return this.#earlierRetriedCalls + (this.#client?.status().totals.repeated ?? 0)
   }
 
   get pausedMs(): number {
@@ -216,7 +218,7 @@ export class App {
     if (process === undefined) return
     this.#pausedMs = this.pausedMs
     this.#pausedAt = undefined
-    this.#retriedCalls = this.retriedCalls
+    this.#earlierRetriedCalls = this.retriedCalls
     process.kill(true)
     this.#process = undefined
     this.#client = undefined

@@ -90,13 +90,13 @@ const stepNumberIn = (name: CallName, args: readonly unknown[]): number | undefi
     : undefined
 }
 
-/** Finds the step that wrote this data: every value contains the number of its step. */
+/** Finds the step that wrote this data. Step 17, for example, writes the value `v17` or the cart item `i17`. */
 const stepNumberInData = (data: object): number | undefined => {
   const { f0, f1, f2, cart } = data as { readonly [name: string]: unknown }
   const values = [f0, f1, f2, ...Object.keys((cart as object | undefined) ?? {})]
   for (const value of values) {
-    const [, n] = (typeof value === 'string' && /^[vi](\d+)$/.exec(value)) || []
-    if (n !== undefined) return Number(n)
+    const [, digits] = (typeof value === 'string' && /^[vi](\d+)$/.exec(value)) || []
+    if (digits !== undefined) return Number(digits)
   }
   return undefined
 }

@@ -5,7 +5,7 @@
 import type { LinkChange } from '@sojourn/client'
 import type { Replica } from '@sojourn/replica'
 import type { ClientsStatus } from '@sojourn/server'
-import { endsOf } from '../machine/network.js'
+import { splitWay } from '../machine/network.js'
 import type { ReplicaProcess } from '../machine/process.js'
 import { MachineClock } from '../machine/time.js'
 import type { SimulatedRegion } from '../regions/region.js'
@@ -59,10 +59,10 @@ export class Clients {
   #settledApps: readonly AppState[] = []
   #leftovers: readonly ListenerState[] = []
 
-  constructor(world: World, clients: ClientsPlan, regions: ReadonlyMap<string, SimulatedRegion>) {
+  constructor(world: World, clientsPlan: ClientsPlan, regions: ReadonlyMap<string, SimulatedRegion>) {
     this.#world = world
     this.#regions = regions
-    this.#plan = clients
+    this.#plan = clientsPlan
     const { plan, time, network, trace, users } = world
     const random = world.random.fork('clients')
     this.#hasReliableFrames = plan.steps.every(
@@ -70,11 +70,11 @@ export class Clients {
         (step.do !== 'client-fault' || step.fault !== 'app-duplication') &&
         (step.do !== 'fault' || (step.fault !== 'loss' && step.fault !== 'duplication')),
     )
-    for (const [way, wire] of Object.entries(clients.wires)) network.setWire(...endsOf(way), wire)
-    for (const [name, app] of Object.entries(clients.apps)) {
-      const clock = new MachineClock(time, app.clock)
-      clock.setRate(1 + app.drift)
-      const instance = new App({ name, clock, time, network }, app, {
+    for (const [way, wire] of Object.entries(clientsPlan.wires)) network.setWire(...splitWay(way), wire)
+    for (const [name, appPlan] of Object.entries(clientsPlan.apps)) {
+      const clock = new MachineClock(time, appPlan.clock)
+      clock.setRate(1 + appPlan.drift)
+      const app = new App({ name, clock, time, network }, appPlan, {
         random: random.fork('apps'),
         nextConnection: () => ++this.#connectionCount,
         memberCountOf: (region) => regions.get(region)!.members.length,
@@ -90,7 +90,7 @@ export class Clients {
           users.onAppExit(appName)
         },
       })
-      this.apps.set(name, instance)
+      this.apps.set(name, app)
     }
     this.faults = new ClientFaults(world, this.apps, regions)
   }
@@ -98,7 +98,7 @@ export class Clients {
   #recordLinkChange(app: string, state: LinkChange['state'], region = ''): void {
     if (state === 'refused') return
     const lastConnection = this.#connectionLog.findLast((connection) => connection.app === app)
-    // If a new connection replaces an old one, the old one goes down last.
+    // When a client changes its server, the old connection closes after the new one has opened. Ignores that close.
     if (state === 'down' && lastConnection?.region !== region) return
     this.#recordDisconnect(app)
     const incarnation = this.#regions.get(region)!.incarnation
@@ -157,7 +157,10 @@ export class Clients {
     })
   }
 
-  /** Waits for clients to return to their nearest server, reads every session twice through each, and closes them. */
+  /**
+   * Waits for the clients to return to their nearest server, reads every session through each, and closes them. Each
+   * session is read twice, so that the second answer can come from the near cache.
+   */
   async settle(): Promise<void> {
     const { time, users } = this.#world
     await time.advance(SETTLE_MS)
@@ -196,13 +199,13 @@ export class Clients {
     })
   }
 
-  /** Counts of the events that these runs are meant to exercise. */
-  get counts(): { readonly [message: string]: number } {
+  /** How often each situation that these runs are meant to exercise has occurred, for the totals. */
+  get counts(): { readonly [label: string]: number } {
     const appCalls = this.#world.users.operations.filter(({ app }) => app !== undefined)
-    const countFailures = (reason: string) => appCalls.filter(({ code }) => code === reason).length
+    const countFailures = (errorCode: string) => appCalls.filter(({ code }) => code === errorCode).length
     const statuses = this.#listeners.flatMap(({ status }) => status ?? [])
     const sum = (countOf: (status: ClientsStatus) => number) =>
-      statuses.reduce((all, status) => all + countOf(status), 0)
+      statuses.reduce((total, status) => total + countOf(status), 0)
     return {
       'calls through clients': appCalls.length,
       'answers of near caches': appCalls.filter(({ isCached }) => isCached).length,
@@ -210,11 +213,11 @@ export class Clients {
       'calls that came to CONNECTION_LOST': countFailures('CONNECTION_LOST'),
       'calls that came to OVERLOADED': countFailures('OVERLOADED'),
       'connections of clients': this.#connectionLog.length,
-      'calls asked again': [...this.apps.values()].reduce((all, { retriedCalls }) => all + retriedCalls, 0),
+      'calls asked again': [...this.apps.values()].reduce((total, { retriedCalls }) => total + retriedCalls, 0),
       'writes answered from memory': sum(({ totals }) => totals.answeredFromMemory),
       'changes sent to near caches': sum(({ totals }) => totals.invalidations),
       'times that a budget was full': sum(({ exceeded }) =>
-        Object.values(exceeded).reduce((all, each) => all + each, 0),
+        Object.values(exceeded).reduce((total, count) => total + count, 0),
       ),
     }
   }

@@ -14,7 +14,7 @@ import type { App } from './app.js'
 /** Time for a process to end after its client was closed. */
 const RESTART_MS = 1_000
 
-/** A pending crash of a server: the number of answers until it, and whether it comes before the last one is sent. */
+/** A planned crash of a server, at the answer that brings `answersLeft` to 0: either just before or just after it. */
 interface PendingCrash {
   answersLeft: number
   readonly isBeforeSend: boolean
@@ -26,7 +26,7 @@ export class ClientFaults {
   readonly #apps: ReadonlyMap<string, App>
   readonly #regions: ReadonlyMap<string, SimulatedRegion>
   readonly #repairs: Repairs
-  readonly #wires: WireFaults
+  readonly #wireFaults: WireFaults
   readonly #pendingCrashes = new Map<string, PendingCrash>()
   readonly faultWindows: AppFaultWindow[] = []
   readonly injected = new Map<ClientFaultKind, number>()
@@ -36,7 +36,7 @@ export class ClientFaults {
     this.#apps = apps
     this.#regions = regions
     this.#repairs = new Repairs(world.time)
-    this.#wires = new WireFaults(world.network, world.plan.clients!.wires, this.#repairs)
+    this.#wireFaults = new WireFaults(world.network, world.plan.clients!.wires, this.#repairs)
   }
 
   inject(step: ClientFaultStep): void {
@@ -58,19 +58,19 @@ export class ClientFaults {
     const { fault, region, ms, amount = 0 } = step
     switch (fault) {
       case 'app-cut':
-        this.#wires.cut(waysOf(step), step.reset ?? false, ms)
+        this.#wireFaults.cut(waysOf(step), step.reset ?? false, ms)
         return true
       case 'app-reset':
         network.reset(app.name, region)
         return true
       case 'app-slow':
-        this.#wires.degrade(waysOf(step), ms, (wire) => ({ ...wire, bytesPerMs: amount }))
+        this.#wireFaults.degrade(waysOf(step), ms, (wire) => ({ ...wire, bytesPerMs: amount }))
         return true
       case 'app-spike':
-        this.#wires.degrade(waysOf(step), ms, (wire) => ({ ...wire, latencyMs: wire.latencyMs + amount }))
+        this.#wireFaults.degrade(waysOf(step), ms, (wire) => ({ ...wire, latencyMs: wire.latencyMs + amount }))
         return true
       case 'app-duplication':
-        this.#wires.degrade(waysOf(step), ms, (wire) => ({ ...wire, duplication: amount }))
+        this.#wireFaults.degrade(waysOf(step), ms, (wire) => ({ ...wire, duplication: amount }))
         return true
       case 'app-pause':
         if (!app.pause()) return false

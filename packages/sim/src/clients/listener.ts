@@ -106,10 +106,10 @@ export class RegionListener {
   }
 
   /** The memory that the server uses for clients, with its limits. */
-  get memoryUse(): { readonly [message: string]: readonly [value: number, bound: number] } | undefined {
+  get memoryUse(): { readonly [label: string]: readonly [value: number, bound: number] } | undefined {
     const status = this.status
     if (status === undefined) return undefined
-    const { kept, connections, unauthenticated, remembered, watched } = status
+    const { kept: usedBytes, connections, unauthenticated, remembered, watched } = status
     const limits = { ...DEFAULT_CLIENT_LIMITS, ...this.#options.plan.limits }
     const maxClients = limits.maxConnections + limits.maxAwayClients
     return {
@@ -117,11 +117,11 @@ export class RegionListener {
       handshakes: [unauthenticated.connections, limits.maxHandshakes],
       'remembered answers': [remembered, maxClients * limits.maxRemembered],
       'watched sessions': [watched, limits.maxConnections * limits.maxWatched],
-      'bytes of remembered answers': [kept.replies, limits.maxRememberedBytesInAll],
-      'bytes of requests': [kept.requests, limits.maxInFlightBytesInAll],
-      'bytes of watches': [kept.watches, limits.maxWatchedBytesInAll],
-      'bytes of answers': [kept.answers, limits.maxBufferedBytesInAll],
-      'bytes of frames': [kept.frames, limits.maxFrameBytesInAll],
+      'bytes of remembered answers': [usedBytes.replies, limits.maxRememberedBytesInAll],
+      'bytes of requests': [usedBytes.requests, limits.maxInFlightBytesInAll],
+      'bytes of watches': [usedBytes.watches, limits.maxWatchedBytesInAll],
+      'bytes of answers': [usedBytes.answers, limits.maxBufferedBytesInAll],
+      'bytes of frames': [usedBytes.frames, limits.maxFrameBytesInAll],
     }
   }
 }

@@ -8,7 +8,7 @@ import type { ListenForSockets } from '@sojourn/server'
 
 /** Observes the frames that a server sends, so that a fault can kill it at one of them. */
 export interface SendHook {
-  /** Called before and after a frame is sent to a client. */
+  /** Called twice for each frame to a client: before it is sent, with `isSent` false, and afterwards. */
   readonly onSend: (isSent: boolean) => void
 }
 
@@ -21,6 +21,7 @@ export interface ListeningProcess {
 /** Simulated listeners never count unauthenticated connections. */
 const NO_UNAUTHENTICATED = { connections: 0, evicted: 0 }
 
+/** Returns the function with which a server in this process listens for connections. */
 export const simulatedSockets =
   (process: ListeningProcess, { onSend }: SendHook): ListenForSockets =>
   async ({ host, port, maxFrameBytes, unauthenticated }, accept) => {
@@ -111,6 +112,7 @@ class SimulatedSocket implements SocketConnection {
     this.#connection.close('')
   }
 
+  /** Returns the network's handler for this socket, which forwards events to the server's `handler`. */
   attach(handler: SocketHandler, onClose: () => void): ConnectionHandler {
     this.#handler = handler
     return {

@@ -27,58 +27,58 @@ import { drawLevels, drawWeights, type OperationWeights } from '../world/workloa
 const FIRST_STEP = 10_001
 
 /**
- * Faults that the old link protocol cannot handle. Without digests it cannot repair rows, nor rejoin regions that
- * switched their format in its absence.
+ * Faults that the old protocol between regions cannot handle. It has no digests with which to find corrupted rows, and
+ * a region that uses it cannot rejoin regions that switched their storage format in its absence.
  */
-const NEEDS_NEW_LINKS: ReadonlySet<string> = new Set(['rot', 'old-row', 'membership'])
+const FAULTS_THAT_NEED_NEW_LINKS: ReadonlySet<string> = new Set(['rot', 'old-row', 'membership'])
 
 /** Returns the plan of a seed, with apps. */
 export const clientPlanOf = (seed: number): Plan => {
   const random = new Prng(`clients ${seed}`)
-  const base = withOldLinks(random, regionPlanOf(seed))
-  const names = ['app-1', 'app-2', 'app-3', 'app-4'].slice(0, random.int(1, 4))
+  const basePlan = withOldLinks(random, regionPlanOf(seed))
+  const appNames = ['app-1', 'app-2', 'app-3', 'app-4'].slice(0, random.int(1, 4))
   const hasOldClients = random.chance(0.15)
   const hasOldServers = random.chance(0.15)
-  const apps = Object.fromEntries(names.map((name) => [name, drawApp(random, base.regions, hasOldClients)]))
-  const listeners = Object.fromEntries(base.regions.map((name) => [name, drawListener(random, hasOldServers)]))
+  const apps = Object.fromEntries(appNames.map((name) => [name, drawApp(random, basePlan.regions, hasOldClients)]))
+  const listeners = Object.fromEntries(basePlan.regions.map((name) => [name, drawListener(random, hasOldServers)]))
   const clients: ClientsPlan = {
     apps,
     doors: listeners,
-    wires: drawWires(random, names, base.regions),
+    wires: drawWires(random, appNames, basePlan.regions),
     speaksOld: hasOldClients || hasOldServers,
   }
-  const faults = drawFaults(random, base, apps)
-  const operations = drawOperations(random, base, names, faults)
-  const silences = drawSilences(new Prng(`silences ${seed}`), base, apps)
-  const failbacks = drawFailbacks(new Prng(`returns ${seed}`), base, apps)
-  const steps = [...base.steps, ...operations, ...faults, ...silences, ...failbacks]
-  return withArrays({ ...base, clients, steps: steps.sort((a, b) => a.at - b.at) })
+  const faults = drawFaults(random, basePlan, apps)
+  const operations = drawOperations(random, basePlan, appNames, faults)
+  const silences = drawSilences(new Prng(`silences ${seed}`), basePlan, apps)
+  const failbacks = drawFailbacks(new Prng(`returns ${seed}`), basePlan, apps)
+  const steps = [...basePlan.steps, ...operations, ...faults, ...silences, ...failbacks]
+  return withArrays({ ...basePlan, clients, steps: steps.sort((a, b) => a.at - b.at) })
 }
 
-/** Some worlds use the older link protocol, as during an upgrade. */
+/** Limits some regions to the old protocol between regions, as during an upgrade, in one of five plans. */
 const withOldLinks = (random: Prng, plan: Plan): Plan => {
   if (!random.chance(0.2)) return plan
-  const old = plan.regions.filter(() => random.chance(0.6))
-  if (old.length === 0) return plan
+  const oldRegions = plan.regions.filter(() => random.chance(0.6))
+  if (oldRegions.length === 0) return plan
   return {
     ...plan,
     options: Object.fromEntries(
       plan.regions.map((name) => {
         const options = plan.options[name]!
-        return [name, old.includes(name) ? { ...options, links: { ...options.links, maxVersion: 1 } } : options]
+        return [name, oldRegions.includes(name) ? { ...options, links: { ...options.links, maxVersion: 1 } } : options]
       }),
     ),
-    faults: plan.faults.filter((fault) => !NEEDS_NEW_LINKS.has(fault)),
-    steps: plan.steps.filter((step) => step.do !== 'fault' || !NEEDS_NEW_LINKS.has(step.fault)),
+    faults: plan.faults.filter((fault) => !FAULTS_THAT_NEED_NEW_LINKS.has(fault)),
+    steps: plan.steps.filter((step) => step.do !== 'fault' || !FAULTS_THAT_NEED_NEW_LINKS.has(step.fault)),
   }
 }
 
 const drawApp = (random: Prng, regions: readonly string[], mayBeOld: boolean): AppPlan => {
   const heartbeat = random.pick([300, 1_000])
-  const order = random.shuffled(regions)
+  const nearestFirst = random.shuffled(regions)
   return {
     // Some apps know only one server.
-    regions: random.chance(0.15) ? order.slice(0, 1) : order,
+    regions: random.chance(0.15) ? nearestFirst.slice(0, 1) : nearestFirst,
     clock: random.between(-1, 1) * MAX_CLOCK_ERROR_MS,
     drift: random.chance(0.3) ? random.pick([-0.01, 0.01]) : 0,
     options: {
@@ -129,11 +129,11 @@ const drawListener = (random: Prng, mayBeOld: boolean): ListenerPlan => ({
 const drawWires = (random: Prng, apps: readonly string[], regions: readonly string[]): Record<string, Wire> => {
   const wires: Record<string, Wire> = {}
   for (const app of apps) {
-    const mean = random.pick([0.3, 2, 30])
+    const meanLatencyMs = random.pick([0.3, 2, 30])
     for (const region of regions)
       for (const way of [`${app}>${region}`, `${region}>${app}`])
         wires[way] = {
-          latencyMs: random.between(0.5, 2) * mean,
+          latencyMs: random.between(0.5, 2) * meanLatencyMs,
           jitterMs: random.pick([0, 1, 10]),
           bytesPerMs: random.pick([50, 12_000]),
           loss: 0,
@@ -145,12 +145,12 @@ const drawWires = (random: Prng, apps: readonly string[], regions: readonly stri
 
 const drawFaults = (random: Prng, { regions, endsAt }: Plan, apps: ClientsPlan['apps']): ClientFaultStep[] => {
   if (random.chance(0.08)) return []
-  const density = random.pick([0.3, 0.6])
+  const kindProbability = random.pick([0.3, 0.6])
   const drawnSteps: ClientFaultStep[] = []
   for (const fault of CLIENT_FAULTS) {
-    if (!random.chance(density)) continue
-    const count = random.int(1, 5)
-    for (let i = 0; i < count; i++) {
+    if (!random.chance(kindProbability)) continue
+    const occurrences = random.int(1, 5)
+    for (let i = 0; i < occurrences; i++) {
       const app = random.pick(Object.keys(apps))
       drawnSteps.push({
         do: 'client-fault',
@@ -199,7 +199,7 @@ const APP_WEIGHTS: OperationWeights = {
   end: 3,
 }
 
-/** A burst's session is created this long before the burst. */
+/** The session of a burst (a group of calls at about the same time) is created this long before the burst. */
 const LEAD_MS = 250
 
 /** Calls of one app, or of all, at about the same time. */
@@ -215,7 +215,7 @@ interface Burst {
   readonly isMostlyReads: boolean
 }
 
-/** Calls come in bursts, mostly just before a fault, which is when retries and caches can fail. */
+/** Draws the calls of apps. They come in bursts, mostly just before a fault, when retries and caches can go wrong. */
 const drawOperations = (
   random: Prng,
   plan: Plan,
@@ -224,19 +224,19 @@ const drawOperations = (
 ): OperationStep[] => {
   const weights = drawWeights(random, APP_WEIGHTS)
   const levels = drawLevels(random)
-  const slots = random.pick([1, 2, 6])
-  const count = random.int(80, 260)
+  const slotCount = random.pick([1, 2, 6])
+  const stepCount = random.int(80, 260)
   const burstSize = random.pick([6, 15, 30])
   const drawnSteps: OperationStep[] = []
   let burst: Burst = { at: 400, spreadMs: 0, app: undefined, slot: undefined, isMostlyReads: false }
-  for (let i = 0; i < count; i++) {
-    const startsBurst = i >= slots && i % burstSize === 0
-    if (startsBurst) burst = drawBurst(random, plan, apps, slots, faults)
+  for (let i = 0; i < stepCount; i++) {
+    const startsBurst = i >= slotCount && i % burstSize === 0
+    if (startsBurst) burst = drawBurst(random, plan, apps, slotCount, faults)
     // Each burst creates a session, because those of the previous burst have mostly expired.
-    const isCreation = i < slots || (startsBurst && random.chance(0.95))
+    const isCreation = i < slotCount || (startsBurst && random.chance(0.95))
     const kind = isCreation ? 'create' : burst.isMostlyReads && random.chance(0.7) ? 'get' : random.weighted(weights)
     const app = burst.app ?? random.pick(apps)
-    const slot = i < slots ? i : (burst.slot ?? random.int(0, slots - 1))
+    const slot = i < slotCount ? i : (burst.slot ?? random.int(0, slotCount - 1))
     const at = Math.min(plan.endsAt, startsBurst ? burst.at - LEAD_MS : burst.at + random.between(0, burst.spreadMs))
     drawnSteps.push(drawOperation(random, { kind, at, n: FIRST_STEP + i, app, slot, levels }))
   }
@@ -247,22 +247,22 @@ const drawBurst = (
   random: Prng,
   { endsAt, steps }: Plan,
   apps: readonly string[],
-  slots: number,
+  slotCount: number,
   faults: readonly ClientFaultStep[],
 ): Burst => {
   const spreadMs = random.pick([3, 30, 300, 3_000])
-  const slot = random.chance(0.9) ? random.int(0, slots - 1) : undefined
+  const slot = random.chance(0.9) ? random.int(0, slotCount - 1) : undefined
   const onlyApp = random.chance(0.5) ? random.pick(apps) : undefined
   const isMostlyReads = random.chance(0.4)
   const regionFaults = steps.filter(({ do: kind }) => kind === 'fault')
   // Starts the burst so that the fault falls within it.
-  const before = (at: number) => Math.max(400 + LEAD_MS, at - random.between(0, spreadMs))
+  const startBefore = (at: number) => Math.max(400 + LEAD_MS, at - random.between(0, spreadMs))
   if (faults.length > 0 && random.chance(0.6)) {
     const { at, app } = random.pick(faults)
-    return { at: before(at), spreadMs, slot, isMostlyReads, app: random.chance(0.8) ? app : onlyApp }
+    return { at: startBefore(at), spreadMs, slot, isMostlyReads, app: random.chance(0.8) ? app : onlyApp }
   }
   if (regionFaults.length > 0 && random.chance(0.5)) {
-    return { at: before(random.pick(regionFaults).at), spreadMs, slot, isMostlyReads, app: onlyApp }
+    return { at: startBefore(random.pick(regionFaults).at), spreadMs, slot, isMostlyReads, app: onlyApp }
   }
   return { at: random.between(400 + LEAD_MS, endsAt), spreadMs, slot, isMostlyReads, app: onlyApp }
 }
@@ -300,25 +300,25 @@ const drawOperation = (random: Prng, { kind, at, n, app, slot, levels }: Operati
 const FIRST_SILENCE_STEP = 20_001
 
 /**
- * In some worlds, an app reads a session and then receives nothing more over an open connection, while others write
- * and it keeps reading. This tests the maximum age of near caches.
+ * Draws silences, which test the maximum age of near caches. An app reads a session, and then receives nothing more
+ * over its open connection. Meanwhile, another app changes the session, and the first one keeps reading.
  */
 const drawSilences = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps']): Step[] => {
   if (!random.chance(0.25)) return []
-  const names = Object.keys(apps)
-  const readers = names.filter((name) => apps[name]!.options.nearCache !== false)
+  const appNames = Object.keys(apps)
+  const cachingApps = appNames.filter((name) => apps[name]!.options.nearCache !== false)
   const drawnSteps: Step[] = []
-  for (let episode = 0; episode < 4 && readers.length > 0 && names.length > 1; episode++) {
-    const app = random.pick(readers)
-    const other = random.pick(names.filter((name) => name !== app))
+  for (let episode = 0; episode < 4 && cachingApps.length > 0 && appNames.length > 1; episode++) {
+    const app = random.pick(cachingApps)
+    const writerApp = random.pick(appNames.filter((name) => name !== app))
     const at = random.between(2_000, endsAt)
-    const call = (caller: string, kind: OperationKind, when: number): void => {
+    const addCall = (caller: string, kind: OperationKind, when: number): void => {
       const n = FIRST_SILENCE_STEP + drawnSteps.length + 100 * episode
-      const drawn = { kind, at: Math.min(endsAt, when), n, app: caller, slot: 0, levels: { local: 1 } }
-      drawnSteps.push(drawOperation(random, drawn))
+      const draft = { kind, at: Math.min(endsAt, when), n, app: caller, slot: 0, levels: { local: 1 } }
+      drawnSteps.push(drawOperation(random, draft))
     }
-    call(app, 'create', at - 700)
-    for (const before of [200, 100]) call(app, 'get', at - before)
+    addCall(app, 'create', at - 700)
+    for (const leadMs of [200, 100]) addCall(app, 'get', at - leadMs)
     const [region] = apps[app]!.regions
     drawnSteps.push({
       do: 'client-fault',
@@ -330,8 +330,8 @@ const drawSilences = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps'])
       ways: 'from',
       amount: 0,
     })
-    for (let write = 0; write < 3; write++) call(other, 'set', at + random.between(50, 400))
-    for (let read = 0; read < 12; read++) call(app, 'get', at + random.between(400, 6_000))
+    for (let write = 0; write < 3; write++) addCall(writerApp, 'set', at + random.between(50, 400))
+    for (let read = 0; read < 12; read++) addCall(app, 'get', at + random.between(400, 6_000))
   }
   return drawnSteps
 }
@@ -340,27 +340,27 @@ const drawSilences = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps'])
 const FIRST_FAILBACK_STEP = 30_001
 
 /**
- * In some worlds, each app keeps reading a session while it fails over and returns to its nearest server. Then it ends
- * the session, and closes before the answer arrives. Random faults rarely hit either moment.
+ * Draws failbacks: each app keeps reading a session while it fails over and returns to its nearest server. Then it ends
+ * a session, and closes before the answer arrives. Random faults rarely hit either moment.
  */
 const drawFailbacks = (random: Prng, { endsAt }: Plan, apps: ClientsPlan['apps']): Step[] => {
   if (!random.chance(0.4)) return []
   const drawnSteps: Step[] = []
   for (const [app, { regions }] of Object.entries(apps)) {
     const start = random.between(500, Math.max(500, endsAt - 8_000))
-    const at = (ms: number) => Math.min(endsAt, start + ms)
-    const call = (kind: OperationKind, ms: number) => {
+    const timeAfter = (ms: number) => Math.min(endsAt, start + ms)
+    const addCall = (kind: OperationKind, ms: number) => {
       const n = FIRST_FAILBACK_STEP + drawnSteps.length
-      drawnSteps.push(drawOperation(random, { kind, at: at(ms), n, app, slot: 0, levels: { local: 1 } }))
+      drawnSteps.push(drawOperation(random, { kind, at: timeAfter(ms), n, app, slot: 0, levels: { local: 1 } }))
     }
     const fault = { do: 'client-fault', app, region: regions[0]!, ms: 2_000, ways: 'both', reset: true } as const
-    drawnSteps.push({ ...fault, fault: 'app-cut', at: at(0) })
-    call('create', 1_500)
-    for (let ms = 1_750; ms < 6_000; ms += 250) call('get', ms)
-    call('create', 6_000)
-    call('end', 6_500)
-    drawnSteps.push({ ...fault, fault: 'app-close', at: at(6_500.2), ms: 100 })
-    for (const ms of [7_200, 7_600]) call('get', ms)
+    drawnSteps.push({ ...fault, fault: 'app-cut', at: timeAfter(0) })
+    addCall('create', 1_500)
+    for (let ms = 1_750; ms < 6_000; ms += 250) addCall('get', ms)
+    addCall('create', 6_000)
+    addCall('end', 6_500)
+    drawnSteps.push({ ...fault, fault: 'app-close', at: timeAfter(6_500.2), ms: 100 })
+    for (const ms of [7_200, 7_600]) addCall('get', ms)
   }
   return drawnSteps
 }

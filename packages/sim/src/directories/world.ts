@@ -1,7 +1,7 @@
 /**
- * A randomized test on a real directory. It opens the directory in every way (replica, app, command, server) and by
- * every path, and splits, backs up and restores it. Each opening must either be refused or show exactly the live
- * sessions [PROC-3] [BACKUP-3].
+ * A randomized test on a real directory, not a simulated one. It opens the directory in every way (replica, app,
+ * command, server) and by every path, and splits it into more shards, backs it up and restores it. Each opening must
+ * either be refused or show exactly the live sessions [PROC-3] [BACKUP-3].
  */
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -22,7 +22,7 @@ import type { StoryResult } from '../logins/world.js'
 import { Prng } from '../machine/prng.js'
 import type { Violation } from '../world/history.js'
 
-const STEPS = 10
+const STEP_COUNT = 10
 const SPLIT_TIMEOUT_MS = 120_000
 const COMMON_OPTIONS = { region: 'eu', fsync: 'never' } as const
 const OWNER_OPTIONS = { ...COMMON_OPTIONS, expectEmpty: true }
@@ -32,8 +32,8 @@ const OPENERS = {
   replica: (location: string) => openReplica({ ...COMMON_OPTIONS, location }),
   app: (location: string, shards?: number) => openRegion({ ...OWNER_OPTIONS, location, shards }),
   command: (location: string) => visitRegion({ ...COMMON_OPTIONS, location }),
-  server: (data: string, shards?: number) =>
-    hostRegion({ ...OWNER_OPTIONS, location: dataPathsIn(data).store, shards }, { awaitsRestored: true }),
+  server: (dataDirectory: string, shards?: number) =>
+    hostRegion({ ...OWNER_OPTIONS, location: dataPathsIn(dataDirectory).store, shards }, { awaitsRestored: true }),
 }
 type OpenerKind = keyof typeof OPENERS
 
@@ -55,8 +55,7 @@ class DirectoryWorld {
   readonly #random: Prng
   readonly #root: string
   #shards: number
-  /** For each session id, true if the session is live. */
-  readonly #sessions = new Map<string, boolean>()
+  readonly #isLiveById = new Map<string, boolean>()
   #backup: { readonly rows: (readonly Row[])[]; readonly ids: ReadonlySet<string>; readonly shards: number } | undefined
   /** The paths that lead to the sessions. The first is the data directory. */
   #paths: readonly string[] = ['data']
@@ -72,10 +71,10 @@ class DirectoryWorld {
 
   async play(): Promise<void> {
     const random = this.#random
-    const first = random.pick(['app', 'server'] as const)
-    await this.#mustOpen(first)
-    if (first === 'server') this.#usePathsOf('data')
-    for (let step = 0; step < STEPS && this.violations.length === 0; step++)
+    const firstOpener = random.pick(['app', 'server'] as const)
+    await this.#mustOpen(firstOpener)
+    if (firstOpener === 'server') this.#usePathsOf('data')
+    for (let step = 0; step < STEP_COUNT && this.violations.length === 0; step++)
       if (this.#backup && random.chance(0.2)) await this.#restore()
       else
         await this.#tryOpen(
@@ -88,9 +87,9 @@ class DirectoryWorld {
   }
 
   /** Switches to the paths of a server's data directory, including a symbolic link to its store. */
-  #usePathsOf(data: string): void {
-    symlinkSync(join(this.#root, data, 'store'), join(this.#root, `${data}-link`))
-    this.#paths = [data, `${data}/store`, `${data}-link`]
+  #usePathsOf(dataDirectory: string): void {
+    symlinkSync(join(this.#root, dataDirectory, 'store'), join(this.#root, `${dataDirectory}-link`))
+    this.#paths = [dataDirectory, `${dataDirectory}/store`, `${dataDirectory}-link`]
   }
 
   async #mustOpen(opener: OpenerKind): Promise<void> {
@@ -121,7 +120,7 @@ class DirectoryWorld {
   /** Stands in for the peers of a restored region, which report the sessions that have ended. */
   async #catchUp(region: Region): Promise<void> {
     if (!(await isRestored(region.storage))) return
-    for (const [id, isLive] of this.#sessions) if (!isLive) await region.end(id)
+    for (const [id, isLive] of this.#isLiveById) if (!isLive) await region.end(id)
     await forgetRestored(region.storage)
     this.#needsCatchUp = false
   }
@@ -145,7 +144,7 @@ class DirectoryWorld {
   }
 
   async #checkSessions(opened: Region | Replica, description: string): Promise<void> {
-    for (const [id, isLive] of this.#sessions) {
+    for (const [id, isLive] of this.#isLiveById) {
       if (((await opened.get(id)) !== undefined) === isLive) continue
       const rule = this.#needsCatchUp && !isLive ? 'BACKUP-3' : 'PROC-3'
       this.violations.push({
@@ -156,34 +155,35 @@ class DirectoryWorld {
     }
   }
 
+  /** Creates two sessions, sometimes takes a backup, and ends one of them. A restore would bring that one back. */
   async #writeAndMaybeBackUp(opened: Region | Replica): Promise<void> {
-    const [ending, staying] = [await opened.create({}), await opened.create({})]
-    this.#sessions.set(ending.id, false).set(staying.id, true)
+    const [sessionToEnd, sessionToKeep] = [await opened.create({}), await opened.create({})]
+    this.#isLiveById.set(sessionToEnd.id, false).set(sessionToKeep.id, true)
     if (this.#random.chance(0.5)) {
       const rows: (readonly Row[])[] = []
       for (const replica of 'replicas' in opened ? opened.replicas.values() : [opened])
         for await (const chunk of replica.rows()) rows.push(chunk)
-      this.#backup = { rows, ids: new Set(this.#sessions.keys()), shards: this.#shards }
+      this.#backup = { rows, ids: new Set(this.#isLiveById.keys()), shards: this.#shards }
     }
-    await opened.end(ending.id)
+    await opened.end(sessionToEnd.id)
   }
 
   /** Fills a new data directory as `sojourn restore` does. */
   async #restore(): Promise<void> {
     const { rows, ids, shards } = this.#backup!
-    const data = `restored-${++this.#restoreCount}`
-    mkdirSync(join(this.#root, data))
-    const { store, restoredMarker } = dataPathsIn(join(this.#root, data))
+    const dataDirectory = `restored-${++this.#restoreCount}`
+    mkdirSync(join(this.#root, dataDirectory))
+    const { store, restoredMarker } = dataPathsIn(join(this.#root, dataDirectory))
     const chunks = async function* () {
       yield* rows
     }
     this.#shards = this.#random.pick([1, 2])
-    const copy = { region: 'eu', shards, newShards: this.#shards, takenAt: 0 }
-    await fillRegion(store, chunks(), { ...copy, around: (engine) => engine })
+    const backupInfo = { region: 'eu', shards, newShards: this.#shards, takenAt: 0 }
+    await fillRegion(store, chunks(), { ...backupInfo, around: (engine) => engine })
     writeFileSync(restoredMarker!, '{"takenAt":0}')
-    for (const id of this.#sessions.keys()) if (!ids.has(id)) this.#sessions.delete(id)
-    this.#usePathsOf(data)
+    for (const id of this.#isLiveById.keys()) if (!ids.has(id)) this.#isLiveById.delete(id)
+    this.#usePathsOf(dataDirectory)
     this.#needsCatchUp = true
-    this.transcript.push(`the backup is restored into ${data}, with ${this.#shards} shards`)
+    this.transcript.push(`the backup is restored into ${dataDirectory}, with ${this.#shards} shards`)
   }
 }

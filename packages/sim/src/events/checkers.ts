@@ -1,12 +1,15 @@
 /**
- * Checks the events that sinks received in a simulated run against the calls that users made. Every acknowledged
- * transition is delivered [EVENT-1], none is invented [EVENT-2], an end is final [EVENT-3], another region delivers the
- * events of a silent one [EVENT-4], expiries and revivals are reported [EVENT-5], and events carry only the allowed
- * data [EVENT-7].
+ * Checks the events that sinks received in a simulated run against the calls that users made. A *transition* is a
+ * change in the life of a session, such as its creation, an update or its end. Each one must produce an event.
+ * - Every acknowledged transition is delivered [EVENT-1], none is invented [EVENT-2], and an end is final [EVENT-3].
+ * - If a region falls silent, another one delivers its events [EVENT-4].
+ * - Expiries and revivals are reported [EVENT-5], and events carry only the allowed data [EVENT-7].
  */
 import type { Violation } from '../world/history.js'
 
-/** The sink that all regions share. Each region also has a sink under its own name, which receives all that it sees. */
+/**
+ * The sink that all regions share. Each region also has its own sink, which gets every transition that it learns of.
+ */
 export const SHARED_SINK = 'shared'
 
 /** An event as a sink received it. */
@@ -36,7 +39,7 @@ export interface TransitionAttempt {
   readonly region: string
   /** Undefined for a creation that was not answered. */
   handle: string | undefined
-  /** The value that an update wrote. */
+  /** The number of the step, which creations and updates write into the session. */
   readonly step: number
   isAcknowledged: boolean
 }
@@ -53,9 +56,9 @@ export interface EventHistory {
 }
 
 /** Of two concurrent renewals, the later one wins, and its deadline may be earlier by this much. */
-const GRANULARITY_MS = 1_250
+const DEADLINE_TOLERANCE_MS = 1_250
 
-const CAUSED_BY_CALLS = ['created', 'updated', 'elevated', 'rotated', 'ended']
+const KINDS_CAUSED_BY_CALLS = ['created', 'updated', 'elevated', 'rotated', 'ended']
 
 const groupBy = <T>(items: readonly T[], nameOf: (item: T) => string): Map<string, T[]> => {
   const groups = new Map<string, T[]>()
@@ -64,6 +67,7 @@ const groupBy = <T>(items: readonly T[], nameOf: (item: T) => string): Map<strin
 }
 
 const transitionOf = ({ kind, handle }: TransitionAttempt | ReceivedEvent): string => `${kind} of ${handle}`
+/** Counts events without their repeated deliveries. */
 const countDistinct = (events: readonly ReceivedEvent[] = []): number => new Set(events.map(({ id }) => id)).size
 const sharedSinkEvents = ({ received }: EventHistory): ReceivedEvent[] =>
   received.filter(({ sink }) => sink === SHARED_SINK)
@@ -77,30 +81,31 @@ const streamsOf = ({ received, victim }: EventHistory) =>
   )
 
 /** [EVENT-1] Every acknowledged transition reaches the shared sink, and an update does so with its data. */
-const atLeastOnce = function* (history: EventHistory): Iterable<Violation> {
-  const delivered = groupBy(sharedSinkEvents(history), transitionOf)
+const checkAtLeastOnce = function* (history: EventHistory): Iterable<Violation> {
+  const eventsByTransition = groupBy(sharedSinkEvents(history), transitionOf)
   const durableAttempts = history.attempts.filter(
     ({ isAcknowledged, region }) => isAcknowledged && region !== history.victim,
   )
-  for (const [name, calls] of groupBy(durableAttempts, transitionOf)) {
-    const count = countDistinct(delivered.get(name))
+  for (const [transition, calls] of groupBy(durableAttempts, transitionOf)) {
+    const count = countDistinct(eventsByTransition.get(transition))
     if (count < calls.length)
-      yield { rule: 'EVENT-1', what: `${name}: ${calls.length} were acknowledged, ${count} delivered` }
+      yield { rule: 'EVENT-1', what: `${transition}: ${calls.length} were acknowledged, ${count} delivered` }
     for (const { kind, step } of calls)
-      if (kind === 'updated' && !delivered.get(name)?.some(({ data }) => data.session?.step === step))
-        yield { rule: 'EVENT-1', what: `${name}: no event has the data of step ${step}` }
+      if (kind === 'updated' && !eventsByTransition.get(transition)?.some(({ data }) => data.session?.step === step))
+        yield { rule: 'EVENT-1', what: `${transition}: no event has the data of step ${step}` }
   }
 }
 
 /** [EVENT-2] [EVENT-7] Every event has a cause, comes no earlier than it, and carries only the allowed data. */
-const nothingInvented = function* ({ attempts, received }: EventHistory): Iterable<Violation> {
+const checkNothingInvented = function* ({ attempts, received }: EventHistory): Iterable<Violation> {
   const calls = groupBy(attempts, transitionOf)
-  const unanswered = attempts.filter(({ handle }) => handle === undefined).map(({ step }) => step)
-  for (const [name, events] of groupBy(received, transitionOf)) {
+  const unansweredSteps = attempts.filter(({ handle }) => handle === undefined).map(({ step }) => step)
+  for (const [transition, events] of groupBy(received, transitionOf)) {
     const { kind, data } = events[0]!
-    const callCount = calls.get(name)?.length ?? Number(unanswered.includes(data.session?.step as number))
-    if ((CAUSED_BY_CALLS.includes(kind) || kind === 'gap') && countDistinct(events) > callCount)
-      yield { rule: 'EVENT-2', what: `${name}: ${callCount} calls, but ${countDistinct(events)} ids` }
+    // A creation that was not answered has no known handle, so its event is matched by the step in its data.
+    const callCount = calls.get(transition)?.length ?? Number(unansweredSteps.includes(data.session?.step as number))
+    if ((KINDS_CAUSED_BY_CALLS.includes(kind) || kind === 'gap') && countDistinct(events) > callCount)
+      yield { rule: 'EVENT-2', what: `${transition}: ${callCount} calls, but ${countDistinct(events)} ids` }
   }
   for (const event of received) {
     if (event.kind === 'expired' && event.at < deadlineOf(event))
@@ -113,27 +118,28 @@ const nothingInvented = function* ({ attempts, received }: EventHistory): Iterab
 }
 
 /** [EVENT-3] No new event of a session follows its last `ended` event. */
-const endedIsFinal = function* (history: EventHistory): Iterable<Violation> {
-  for (const [name, events] of streamsOf(history)) {
-    const end = events.findLastIndex(({ kind }) => kind === 'ended')
-    if (end >= 0 && countDistinct(events) > countDistinct(events.slice(0, end + 1)))
-      yield { rule: 'EVENT-3', what: `${name}: a new event follows the last end` }
+const checkEndIsFinal = function* (history: EventHistory): Iterable<Violation> {
+  for (const [stream, events] of streamsOf(history)) {
+    const lastEndIndex = events.findLastIndex(({ kind }) => kind === 'ended')
+    if (lastEndIndex >= 0 && countDistinct(events) > countDistinct(events.slice(0, lastEndIndex + 1)))
+      yield { rule: 'EVENT-3', what: `${stream}: a new event follows the last end` }
   }
 }
 
 /** [EVENT-4] Every transition that any region saw reaches the shared sink, and without faults only once. */
-const deliveredDespiteSilence = function* (history: EventHistory): Iterable<Violation> {
-  const shared = sharedSinkEvents(history)
-  const ids = new Set(shared.map(({ id }) => id))
-  // A region that first saw a session in a catch-up has its state instead of its transitions.
-  const summarized = new Set(shared.filter(({ kind }) => kind === 'state').map(({ handle }) => handle))
+const checkTakeover = function* (history: EventHistory): Iterable<Violation> {
+  const sharedEvents = sharedSinkEvents(history)
+  const deliveredIds = new Set(sharedEvents.map(({ id }) => id))
+  // A region that first learned of a session in a catch-up delivers one `state` event instead of its transitions.
+  const handlesWithState = new Set(sharedEvents.filter(({ kind }) => kind === 'state').map(({ handle }) => handle))
   for (const event of history.received) {
     const { id, kind, region, handle } = event
-    if (region === history.victim || !CAUSED_BY_CALLS.includes(kind) || ids.has(id)) continue
-    if (kind === 'created' || kind === 'ended' || !summarized.has(handle))
+    if (region === history.victim || !KINDS_CAUSED_BY_CALLS.includes(kind) || deliveredIds.has(id)) continue
+    if (kind === 'created' || kind === 'ended' || !handlesWithState.has(handle))
       yield { rule: 'EVENT-4', what: `${region} has ${transitionOf(event)}, but no region delivered it` }
   }
-  const repeats = [...groupBy(shared, ({ id }) => id).values()].filter(
+  // An `ended` event may be repeated even without faults, see [EVENT-3].
+  const repeats = [...groupBy(sharedEvents, ({ id }) => id).values()].filter(
     ([first, second]) => second && first!.kind !== 'ended',
   )
   if (history.isCalm && repeats.length > 0)
@@ -143,26 +149,28 @@ const deliveredDespiteSilence = function* (history: EventHistory): Iterable<Viol
 /**
  * [EVENT-5] Every session ends with an `ended` or `expired` event, and one that lives on after an expiry is revived.
  */
-const expiriesAreReported = function* (history: EventHistory): Iterable<Violation> {
-  const delivered = groupBy(sharedSinkEvents(history), transitionOf)
-  for (const [name, events] of streamsOf(history)) {
+const checkExpiries = function* (history: EventHistory): Iterable<Violation> {
+  const eventsByTransition = groupBy(sharedSinkEvents(history), transitionOf)
+  for (const [stream, events] of streamsOf(history)) {
     const { handle } = events[0]!
     const deadline = history.survivors.get(handle)
     const lastDeadline = deadline ?? Math.max(...events.map(deadlineOf).filter(Number.isFinite))
     if (
-      !delivered.has(`ended of ${handle}`) &&
-      !delivered.get(`expired of ${handle}`)?.some((each) => deadlineOf(each) >= lastDeadline - GRANULARITY_MS)
+      !eventsByTransition.has(`ended of ${handle}`) &&
+      !eventsByTransition
+        .get(`expired of ${handle}`)
+        ?.some((event) => deadlineOf(event) >= lastDeadline - DEADLINE_TOLERANCE_MS)
     )
-      yield { rule: 'EVENT-5', what: `${name}: the session is over, but no event says so` }
-    const prematureExpiry = events.findLast((each) => each.kind === 'expired' && deadlineOf(each) < (deadline ?? 0))
-    const isRevival = (each: ReceivedEvent) => each.kind === 'revived' || each.data.state === 'live'
-    if (prematureExpiry && !events.some((each) => isRevival(each) && deadlineOf(each) > deadlineOf(prematureExpiry)))
-      yield { rule: 'EVENT-5', what: `${name}: it expired and lived on, but was not revived` }
+      yield { rule: 'EVENT-5', what: `${stream}: the session is over, but no event says so` }
+    const prematureExpiry = events.findLast((event) => event.kind === 'expired' && deadlineOf(event) < (deadline ?? 0))
+    const isRevival = (event: ReceivedEvent) => event.kind === 'revived' || event.data.state === 'live'
+    if (prematureExpiry && !events.some((event) => isRevival(event) && deadlineOf(event) > deadlineOf(prematureExpiry)))
+      yield { rule: 'EVENT-5', what: `${stream}: it expired and lived on, but was not revived` }
   }
 }
 
 /** Runs all checks of events, and returns their violations. */
 export const checkEvents = (history: EventHistory): Violation[] =>
-  [atLeastOnce, nothingInvented, endedIsFinal, deliveredDespiteSilence, expiriesAreReported].flatMap((check) => [
+  [checkAtLeastOnce, checkNothingInvented, checkEndIsFinal, checkTakeover, checkExpiries].flatMap((check) => [
     ...check(history),
   ])

@@ -13,13 +13,17 @@ import { RegionWorld } from '../regions/world.js'
 import type { FaultKind, PlannedOptions } from '../world/plan.js'
 import { checkEvents, type ReceivedEvent, SHARED_SINK, type TransitionAttempt } from './checkers.js'
 
-const STEPS = 120
+const STEP_COUNT = 120
 const IDLE_MS = 25_000
+/** How long a region may be silent before the others deliver its events. */
 const TAKEOVER_MS = 6_000
+/** The calls, named by the event that each causes (except `touch`). Repeated entries are drawn more often. */
 const CALLS = ['created', 'created', 'updated', 'updated', 'updated', 'elevated', 'rotated', 'ended', 'touch', 'touch']
-/** Repeated entries, here and in `CALLS`, are drawn more often. */
+/** `cut` starts a partition, and `heal` ends all of them. `sink` cuts a region off from the shared sink. */
 const FAULTS = ['kill', 'crash-in-call', 'restart', 'pause', 'disk-full', 'cut', 'cut', 'heal', 'sink', 'sink'] as const
-/** Faults that lose data. Only the victim suffers them. */
+/**
+ * Faults that lose data, which only the victim suffers. `gone` never returns; `removed` is also dropped by its peers.
+ */
 const DATA_LOSS_FAULTS = ['power', 'wipe', 'restore', 'gone', 'removed'] as const
 
 const hasRepaired = (replica: Replica): boolean => Object.values(replica.status().totals.repaired).some(Boolean)
@@ -30,6 +34,7 @@ export const runEvents = (seed: number): Promise<StoryResult> => new EventWorld(
 class EventWorld {
   readonly #random: Prng
   readonly #world: RegionWorld
+  /** True if the run has no faults. */
   readonly #isCalm: boolean
   readonly #victim: string | undefined
   /** True if the victim loses nothing until the end, and then stops answering. */
@@ -57,7 +62,7 @@ class EventWorld {
 
   #optionsOf(region: string): PlannedOptions {
     const random = this.#random
-    const sinks = () => [SHARED_SINK, region].map((name) => this.#createSink(name, region))
+    const newSinks = () => [SHARED_SINK, region].map((name) => this.#createSink(name, region))
     const maxBatchEvents = random.pick([1, 3, 100])
     return {
       purgeGrace: random.pick([5_000, 60_000]),
@@ -66,11 +71,12 @@ class EventWorld {
       limits: { checkpointBytes: random.pick([500, 100_000]), maxRecentBytes: random.pick([2_000, 100_000]) },
       // A getter, so that each process gets its own sinks.
       get events() {
-        return { sinks: sinks(), takeoverAfter: TAKEOVER_MS, timeout: 2_000, maxRetryDelay: 1_000, maxBatchEvents }
+        return { sinks: newSinks(), takeoverAfter: TAKEOVER_MS, timeout: 2_000, maxRetryDelay: 1_000, maxBatchEvents }
       },
     }
   }
 
+  /** Creates a sink that records its events. During faults, one batch in 20 breaks off halfway, and one in 20 hangs. */
   #createSink(name: string, region: string): EventSink {
     const { time, regions } = this.#world
     let clock: Clock
@@ -83,8 +89,8 @@ class EventWorld {
         const { id, subject: handle = '', data } = event
         const at = regions.get(region)!.machine.clock.wall
         const isPartial = id.endsWith(PARTIAL_SUFFIX)
-        const transition = isPartial ? id.slice(0, -PARTIAL_SUFFIX.length) : id
-        this.#received.push({ sink: name, region, at, id: transition, isPartial, kind: eventKind(event), handle, data })
+        const baseId = isPartial ? id.slice(0, -PARTIAL_SUFFIX.length) : id
+        this.#received.push({ sink: name, region, at, id: baseId, isPartial, kind: eventKind(event), handle, data })
         this.#world.trace.report(region, `${name} gets ${eventKind(event)} of ${handle}: ${id} ${data.expiresAt ?? ''}`)
       }
       if (behavior === 'half') throw new Error('the connection broke')
@@ -100,7 +106,7 @@ class EventWorld {
     const world = this.#world
     world.start()
     await world.time.advance(3_000)
-    for (let step = 0; step < STEPS; step++) {
+    for (let step = 0; step < STEP_COUNT; step++) {
       const region = this.#random.pick([...world.members])
       if (!this.#isCalm && this.#random.chance(0.2)) this.#injectFault(region)
       else world.regions.get(region)!.call(() => void this.#attemptTransition(region, step))
@@ -123,12 +129,13 @@ class EventWorld {
   }
 
   /**
-   * Leaves a session's expiry to a region that has gone silent. Random faults rarely do: a restart removes that region.
+   * Lets the victim create a session and then vanish, so that another region must report the expiry. Random faults
+   * rarely get there, because the other regions drop a vanished peer when they restart.
    */
   async #silenceVictim(): Promise<void> {
     const { regions, members, time, trace } = this.#world
     const victim = regions.get(this.#victim!)!
-    victim.call(() => void this.#attemptTransition(this.#victim!, STEPS, 'created'))
+    victim.call(() => void this.#attemptTransition(this.#victim!, STEP_COUNT, 'created'))
     await time.advance(2_000)
     members.delete(this.#victim!)
     victim.kill(false)
@@ -179,6 +186,7 @@ class EventWorld {
     trace.report(region, `*** ${fault}`)
   }
 
+  /** Makes a random call, and records it as an attempt, unless it certainly had no effect. */
   async #attemptTransition(region: string, step: number, forcedKind?: string): Promise<void> {
     const { regions, trace } = this.#world
     const { replica } = regions.get(region)!

@@ -1,8 +1,11 @@
 /**
  * A world (one simulated run) in which users log in, rotate ids and end sessions, while regions are cut off and killed.
- * It keeps a model of every session, and checks superseded ids [CRED-1] [CRED-2], cutoffs, which end all earlier logins
- * of a subject [CUT-1] [CUT-2], and the listing and limit of a subject's sessions [SUBJ-1] [SUBJ-2]. Clocks are
- * accurate, so the time of a call determines the expected result.
+ * It keeps a model of every session, and checks these rules against it:
+ * - An id stops working once a login or rotation has *superseded* it with a new one [CRED-1] [CRED-2].
+ * - A *cutoff* (`endSubject`, `endOthers`) ends all earlier logins of a subject, in every region [CUT-1] [CUT-2].
+ * - The sessions of a subject are listed completely, and stay within their limit [SUBJ-1] [SUBJ-2].
+ *
+ * Clocks are accurate, so the time of a call determines the expected result.
  */
 import type { Session, SubjectSession } from '@sojourn/core/internal'
 import { isSojournError, type Replica } from '@sojourn/replica'
@@ -15,7 +18,7 @@ import { keyOf } from '../world/users.js'
 import { planOfLogins, REGIONS } from './plan.js'
 
 const SUBJECTS = ['ada', 'bob', 'eve'] as const
-const STEPS = 60
+const STEP_COUNT = 60
 
 /** An id that a user knows for a session. */
 interface KnownId {
@@ -48,7 +51,7 @@ interface Cutoff {
   readonly except: readonly string[]
 }
 
-/** The result of a story: a world that draws its steps while it runs, and so has no plan to store. */
+/** The result of a world that draws its steps while it runs, and so has no plan to store. */
 export interface StoryResult {
   readonly seed: number
   readonly violations: readonly Violation[]
@@ -82,13 +85,13 @@ class LoginWorld {
     return this.#world.time.now
   }
 
-  #log(what: string): void {
-    this.transcript.push(`${(this.#now / 1_000).toFixed(3).padStart(9)} ${what}`)
+  #log(message: string): void {
+    this.transcript.push(`${(this.#now / 1_000).toFixed(3).padStart(9)} ${message}`)
   }
 
-  #reportViolation(rule: string, what: string): void {
-    this.#log(`!!! [${rule}] ${what}`)
-    this.violations.push({ rule, what })
+  #reportViolation(rule: string, message: string): void {
+    this.#log(`!!! [${rule}] ${message}`)
+    this.violations.push({ rule, what: message })
   }
 
   #replica(region: string): Replica | undefined {
@@ -98,9 +101,9 @@ class LoginWorld {
   async play(): Promise<void> {
     for (const region of this.#world.regions.values()) region.start()
     await this.#world.time.advance(3_000)
-    for (let step = 0; step < STEPS; step++) {
+    for (let step = 0; step < STEP_COUNT; step++) {
       await this.#takeRandomStep()
-      // Calls never share a millisecond, because equal stamps would have no order.
+      // Calls never share a millisecond, because equal timestamps would have no order.
       await this.#world.time.advance(this.#random.pick([2, 5, 50, 400, 3_000]))
     }
     await this.#settle()
@@ -117,14 +120,14 @@ class LoginWorld {
   async #takeRandomStep(): Promise<void> {
     const region = this.#random.pick([...REGIONS])
     const replica = this.#replica(region)
-    const what = this.#random.pick([
+    const action = this.#random.pick([
       ...['create', 'create', 'login', 'login', 'login', 'rotate', 'rotate', 'rotate', 'look', 'look', 'look'],
       ...['endSubject', 'endOthers', 'end', 'list', 'cut', 'heal', 'kill'],
     ])
-    if (what === 'cut') this.#isolate(region)
-    else if (what === 'heal') this.#world.network.unblockAll()
-    else if (what === 'kill') this.#killAndRestart(region)
-    else if (replica) await this.#call(what, region, replica)
+    if (action === 'cut') this.#isolate(region)
+    else if (action === 'heal') this.#world.network.unblockAll()
+    else if (action === 'kill') this.#killAndRestart(region)
+    else if (replica) await this.#call(action, region, replica)
   }
 
   #isolate(region: string): void {
@@ -133,45 +136,45 @@ class LoginWorld {
   }
 
   #killAndRestart(region: string): void {
-    const machine = this.#world.regions.get(region)!
-    if (machine.replica) machine.kill(true)
-    machine.start()
+    const simulatedRegion = this.#world.regions.get(region)!
+    if (simulatedRegion.replica) simulatedRegion.kill(true)
+    simulatedRegion.start()
     this.#log(`${region} is killed, and starts again`)
   }
 
   /** Makes a call, and reports an error that the faults do not explain. */
-  async #call(what: string, region: string, replica: Replica): Promise<void> {
+  async #call(action: string, region: string, replica: Replica): Promise<void> {
     try {
-      await this.#world.runUntilDone(this.#perform(what, region, replica))
+      await this.#world.runUntilDone(this.#perform(action, region, replica))
     } catch (error) {
       if (!isSojournError(error)) throw error
-      this.#log(`${region} ${what}: ${error.code}`)
+      this.#log(`${region} ${action}: ${error.code}`)
       if (!['SESSION_NOT_FOUND', 'SUBJECT_LIMIT', 'REPLICA_CLOSED', 'STORE_FAILED'].includes(error.code))
-        this.#reportViolation('SUBJ-1', `${what} in ${region} came to ${error.message}`)
+        this.#reportViolation('SUBJ-1', `${action} in ${region} came to ${error.message}`)
     }
   }
 
-  async #perform(what: string, region: string, replica: Replica): Promise<void> {
+  async #perform(action: string, region: string, replica: Replica): Promise<void> {
     const subject = this.#random.pick([...SUBJECTS])
     const knownId = this.#pickKnownId()
-    if (what === 'create') {
-      const login = this.#random.chance(0.5) ? subject : undefined
+    if (action === 'create') {
+      const loginSubject = this.#random.chance(0.5) ? subject : undefined
       this.#recordSession(
         region,
-        await replica.create({ n: 0 }, login === undefined ? {} : { subject: login }),
-        login,
+        await replica.create({ n: 0 }, loginSubject === undefined ? {} : { subject: loginSubject }),
+        loginSubject,
         this.#now,
       )
-    } else if (what === 'list') await this.#checkListedAreLive(region, replica, subject)
-    else if (what === 'endSubject') await this.#endSubject(region, replica, subject)
+    } else if (action === 'list') await this.#checkListedAreLive(region, replica, subject)
+    else if (action === 'endSubject') await this.#endSubject(region, replica, subject)
     else if (knownId === undefined) return
-    else if (what === 'login') await this.#login(region, replica, knownId, subject)
-    else if (what === 'rotate') await this.#rotate(region, replica, knownId)
-    else if (what === 'endOthers') await this.#endOthers(region, replica, knownId)
-    else if (what === 'end') {
-      const ended = await replica.end(knownId.id)
-      this.#log(`${region} end ${knownId.session.handle.slice(0, 6)}: ${ended}`)
-      if (ended) knownId.session.hasEnded = true
+    else if (action === 'login') await this.#login(region, replica, knownId, subject)
+    else if (action === 'rotate') await this.#rotate(region, replica, knownId)
+    else if (action === 'endOthers') await this.#endOthers(region, replica, knownId)
+    else if (action === 'end') {
+      const wasAlive = await replica.end(knownId.id)
+      this.#log(`${region} end ${knownId.session.handle.slice(0, 6)}: ${wasAlive}`)
+      if (wasAlive) knownId.session.hasEnded = true
       else knownId.session.mayHaveEnded = true
     } else await this.#checkRead(region, replica, knownId)
   }
@@ -203,16 +206,16 @@ class LoginWorld {
     session.hasUncertainLogin = true
     const result = await replica.elevate(knownId.id, { subject, device: region })
     this.#log(`${region} login of ${subject} in ${session.handle.slice(0, 6)} gives ${result.handle.slice(0, 6)}`)
+    // The login has ended the session, and created another one in its place.
     if (result.handle !== session.handle) {
       session.hasEnded = true
       this.#recordSession(region, result, subject, at)
       return
     }
-    // Of concurrent logins in two regions, one wins. The result is certain only if this region had seen all earlier
-    // ones.
+    // Of concurrent logins, only one wins. So the result is uncertain if this region may have missed an earlier change.
     session.hasUncertainLogin = session.login !== undefined || this.#hasSupersededId(session)
     session.login = { subject, region, at }
-    for (const old of session.ids) this.#supersede(old, region, at)
+    for (const oldId of session.ids) this.#supersede(oldId, region, at)
     session.ids.push({ id: result.id, session, invalidFrom: Number.POSITIVE_INFINITY, supersededIn: undefined })
   }
 
@@ -221,10 +224,10 @@ class LoginWorld {
     return ids.some(({ supersededIn }) => supersededIn !== undefined)
   }
 
-  #supersede(old: KnownId, region: string, at: number): void {
-    if (at >= old.invalidFrom) return
-    old.invalidFrom = at
-    old.supersededIn = region
+  #supersede(oldId: KnownId, region: string, at: number): void {
+    if (at >= oldId.invalidFrom) return
+    oldId.invalidFrom = at
+    oldId.supersededIn = region
   }
 
   async #rotate(region: string, replica: Replica, knownId: KnownId): Promise<void> {
@@ -239,12 +242,13 @@ class LoginWorld {
     session.ids.push({ id: result.id, session, invalidFrom: Number.POSITIVE_INFINITY, supersededIn: undefined })
   }
 
+  /** Reads a session under a known id, which must fail if this region has superseded the id or cut the login off. */
   async #checkRead(region: string, replica: Replica, knownId: KnownId): Promise<void> {
     const { session } = knownId
     const startedAt = this.#now
-    const found = await replica.get(knownId.id)
-    this.#log(`${region} get ${session.handle.slice(0, 6)}: ${found ? 'shown' : 'absent'}`)
-    if (!found) return
+    const foundSession = await replica.get(knownId.id)
+    this.#log(`${region} get ${session.handle.slice(0, 6)}: ${foundSession ? 'shown' : 'absent'}`)
+    if (!foundSession) return
     if (knownId.invalidFrom < startedAt && knownId.supersededIn === region)
       this.#reportViolation('CRED-1', `${region} shows ${session.handle} under an id that was superseded there`)
     const cutoff = this.#cutoffOf(session)
@@ -252,9 +256,10 @@ class LoginWorld {
       cutoff?.region === region &&
       cutoff.at < startedAt &&
       !session.hasUncertainLogin &&
-      found.subject === cutoff.subject
+      foundSession.subject === cutoff.subject
     )
       this.#reportViolation('CUT-1', `${region} shows ${session.handle}, which it had cut off`)
+    // An id has the form `locator.secret`. A wrong, missing or shortened secret must not open the session.
     const [locator, secret] = knownId.id.split('.')
     for (const forgedId of [`${locator}.${'A'.repeat(22)}`, locator!, `${locator}.${secret!.slice(0, 21)}`])
       if (await replica.get(forgedId))
@@ -271,14 +276,19 @@ class LoginWorld {
 
   async #endSubject(region: string, replica: Replica, subject: string): Promise<void> {
     const at = this.#now
-    const listed = await collect(replica.sessionsOf(subject))
-    const except = this.#random.chance(0.3) ? listed.slice(0, 1).map(({ handle }) => handle) : []
+    const listedSessions = await collectSorted(replica.sessionsOf(subject))
+    const except = this.#random.chance(0.3) ? listedSessions.slice(0, 1).map(({ handle }) => handle) : []
     const receipt = await replica.endSubject(subject, { except, reason: 'revoked' })
     this.#log(`${region} endSubject ${subject}, ${except.length} exceptions: ${JSON.stringify(receipt)}`)
     if (receipt.regions[region] !== 'held') this.#reportViolation('CUT-1', `${region} does not hold its own cutoff`)
     this.#cutoffs.push({ subject, at, region, except })
-    const remaining = await collect(replica.sessionsOf(subject))
-    if (remaining.some(({ handle }) => listed.some((one) => one.handle === handle) && !except.includes(handle)))
+    const remainingSessions = await collectSorted(replica.sessionsOf(subject))
+    if (
+      remainingSessions.some(
+        ({ handle }) =>
+          listedSessions.some((listedSession) => listedSession.handle === handle) && !except.includes(handle),
+      )
+    )
       this.#reportViolation('CUT-1', `${region} lists a session of ${subject} after it ended them`)
   }
 
@@ -290,24 +300,23 @@ class LoginWorld {
     const receipt = await replica.endOthers(knownId.id, { reason: 'revoked' })
     this.#log(`${region} endOthers of ${session.handle.slice(0, 6)}: ${JSON.stringify(receipt)}`)
     this.#cutoffs.push({ subject, at, region, except: [session.handle] })
-    const isSure = !session.hasUncertainLogin && !session.mayHaveEnded && !this.#mayBeReused(session)
-    const isDisplaced = this.#mayBeDisplaced(region, session)
+    const isStateCertain = !session.hasUncertainLogin && !session.mayHaveEnded && !this.#mayBeReused(session)
+    const mayBeEvicted = this.#mayBeEvicted(region, session)
     const mayHaveEnded =
-      knownId.invalidFrom <= this.#now || session.hasEnded || !isSure || isDisplaced || this.#cutoffOf(session)
+      knownId.invalidFrom <= this.#now || session.hasEnded || !isStateCertain || mayBeEvicted || this.#cutoffOf(session)
     if (!mayHaveEnded && !(await replica.get(knownId.id)))
       this.#reportViolation('CUT-1', `${region} ended the session that ended the others`)
   }
 
   async #checkListedAreLive(region: string, replica: Replica, subject: string): Promise<void> {
-    const listed = await collect(replica.sessionsOf(subject))
-    this.#log(`${region} lists ${listed.length} sessions of ${subject}`)
-    for (const { handle } of listed)
+    const listedSessions = await collectSorted(replica.sessionsOf(subject))
+    this.#log(`${region} lists ${listedSessions.length} sessions of ${subject}`)
+    for (const { handle } of listedSessions)
       if (!(await replica.isLive(handle)))
         this.#reportViolation('SUBJ-1', `${region} lists ${handle}, which does not live there`)
   }
 
-  // Checks the state after all regions have settled.
-
+  /** Checks the state after all regions have converged. */
   async #checkSettled(): Promise<void> {
     const now = this.#now
     const listings = new Map<string, string>()
@@ -318,39 +327,43 @@ class LoginWorld {
     }
   }
 
+  /**
+   * Checks that a region lists the same sessions of a subject as the first region, within the limit, and omits none.
+   */
   async #checkListing(
     region: string,
     replica: Replica,
     subject: string,
     firstListings: Map<string, string>,
   ): Promise<void> {
-    const listed = await this.#world.runUntilDone(collect(replica.sessionsOf(subject)))
-    const listing = listed.map(({ handle, device }) => `${handle} ${device ?? ''}`).join('\n')
-    const other = firstListings.get(subject)
-    if (other === undefined) firstListings.set(subject, listing)
-    else if (other !== listing)
+    const listedSessions = await this.#world.runUntilDone(collectSorted(replica.sessionsOf(subject)))
+    const listing = listedSessions.map(({ handle, device }) => `${handle} ${device ?? ''}`).join('\n')
+    const firstListing = firstListings.get(subject)
+    if (firstListing === undefined) firstListings.set(subject, listing)
+    else if (firstListing !== listing)
       this.#reportViolation('CUT-2', `${region} lists other sessions of ${subject} than ${REGIONS[0]}`)
     const { maxPerSubject } = this.#plan.options[region]!.session!
-    if (maxPerSubject !== undefined && listed.length > maxPerSubject)
-      this.#reportViolation('SUBJ-2', `${subject} has ${listed.length} sessions in ${region}`)
-    // Finds the subject's visible sessions by reading all records.
-    const scanned = new Set<string>()
+    if (maxPerSubject !== undefined && listedSessions.length > maxPerSubject)
+      this.#reportViolation('SUBJ-2', `${subject} has ${listedSessions.length} sessions in ${region}`)
+    // Finds the subject's live sessions independently of the listing, by reading every known id.
+    const readableHandles = new Set<string>()
     for (const { ids } of this.#sessions)
       for (const { id } of ids) {
-        const found = await this.#world.runUntilDone(replica.get(id))
-        if (found?.subject === subject) scanned.add(found.handle)
+        const foundSession = await this.#world.runUntilDone(replica.get(id))
+        if (foundSession?.subject === subject) readableHandles.add(foundSession.handle)
       }
-    const handles = new Set(listed.map(({ handle }) => handle))
-    for (const handle of scanned)
-      if (!handles.has(handle)) this.#reportViolation('SUBJ-1', `${region} does not list ${handle} of ${subject}`)
+    const listedHandles = new Set(listedSessions.map(({ handle }) => handle))
+    for (const handle of readableHandles)
+      if (!listedHandles.has(handle)) this.#reportViolation('SUBJ-1', `${region} does not list ${handle} of ${subject}`)
   }
 
+  /** Checks that a session cannot be read under a superseded id, nor after its end or a cutoff. */
   async #checkSession(region: string, replica: Replica, session: KnownSession, now: number): Promise<void> {
     const { handle, ids } = session
     const cutoff = this.#cutoffOf(session)
     for (const knownId of ids) {
-      const found = await this.#world.runUntilDone(replica.get(knownId.id))
-      if (!found) continue
+      const foundSession = await this.#world.runUntilDone(replica.get(knownId.id))
+      if (!foundSession) continue
       if (knownId.invalidFrom < now && !session.hasUncertainLogin)
         this.#reportViolation(
           'CRED-2',
@@ -377,7 +390,7 @@ class LoginWorld {
   }
 
   /** True if the session may have been ended by `maxPerSubject`, which ends the oldest logins first. */
-  #mayBeDisplaced(region: string, session: KnownSession): boolean {
+  #mayBeEvicted(region: string, session: KnownSession): boolean {
     const { maxPerSubject } = this.#plan.options[region]!.session!
     return maxPerSubject !== undefined && session.login !== undefined && !this.#isLatestLogin(session)
   }
@@ -390,12 +403,12 @@ class LoginWorld {
     cutoff: Cutoff | undefined,
   ): Promise<void> {
     const { login, ids, handle } = session
-    const isDisplaced = this.#mayBeDisplaced(region, session)
+    const mayBeEvicted = this.#mayBeEvicted(region, session)
     if (
       session.hasEnded ||
       session.mayHaveEnded ||
       session.hasUncertainLogin ||
-      isDisplaced ||
+      mayBeEvicted ||
       this.#mayBeReused(session) ||
       cutoff
     )
@@ -410,8 +423,8 @@ class LoginWorld {
   }
 }
 
-const collect = async (list: AsyncIterable<SubjectSession>): Promise<SubjectSession[]> => {
-  const all: SubjectSession[] = []
-  for await (const each of list) all.push(each)
-  return all.sort((a, b) => (a.handle < b.handle ? -1 : 1))
+const collectSorted = async (list: AsyncIterable<SubjectSession>): Promise<SubjectSession[]> => {
+  const sessions: SubjectSession[] = []
+  for await (const session of list) sessions.push(session)
+  return sessions.sort((a, b) => (a.handle < b.handle ? -1 : 1))
 }

@@ -36,13 +36,13 @@ export interface DiskSpeed {
 /** The time from which writes may be lost, in simulated milliseconds; undefined if none are. */
 export type LostFrom = number | undefined
 
-/** The parts that can be full separately. */
+/** The two parts of a store. A fault can fill each one separately. */
 export type DiskPart = 'journal' | 'rows'
 
-const hex = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')
-const unhex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
+const toHex = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')
+const fromHex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
 
-/** The key of the row that holds the store's state, in hexadecimal. */
+/** The key of the row that holds the store's state: the letter `s`, in hexadecimal. */
 const STATE_ROW = '73'
 
 /** An empty journal entry, as another owner of the journal would append it. */
@@ -57,20 +57,21 @@ export class Disk {
   readonly #random: Prng
   /** The rows that reads return. */
   #rows: RowMap = new Map()
-  /** The previous value of each row. */
+  /** The previous value of each row, for {@link revertRow}. */
   #previousValues = new Map<string, Uint8Array | undefined>()
   /** The synced rows. A power failure keeps these, plus a random number of the later batches. */
   #durableRows: RowMap = new Map()
-  #unsynced: UnsyncedBatch[] = []
-  /** The first entry has the number `#droppedEntries + 1`. */
+  #unsyncedBatches: UnsyncedBatch[] = []
+  /** The first entry has the number `#droppedEntryCount + 1`. */
   #journal: StoredEntry[] = []
-  #droppedEntries = 0
+  #droppedEntryCount = 0
   /** A power failure keeps the journal up to this entry. */
   #durableThrough = 0
   /** Writes in progress, oldest first. If the process dies, each may be applied or not. */
-  #inFlight: { readonly apply: () => void }[] = []
+  #writesInProgress: { readonly apply: () => void }[] = []
   /** The time at which the last queued operation completes. */
   #idleAt = 0
+  /** The process that has the store open. */
   #lockedBy: Endpoint | undefined
   /** The owner that was fenced by {@link fenceOwner}. Its next append must be refused. */
   #fencedOwner: Endpoint | undefined
@@ -78,7 +79,7 @@ export class Disk {
   readonly speed: DiskSpeed
   /** The parts that refuse writes. */
   readonly fullParts = new Set<DiskPart>()
-  /** True if opening takes the store over from its owner, as in a shared database. Otherwise, it is refused. */
+  /** True if a second process takes the store over when it opens it, as in a database. Otherwise, it is refused. */
   isShared = false
   /** Writes wait until this time, as on a disk that hangs. */
   stalledUntil = 0
@@ -91,33 +92,33 @@ export class Disk {
   }
 
   /** Returns the storage engine through which one process uses this disk. */
-  engine(host: Endpoint): StorageEngine {
+  engine(process: Endpoint): StorageEngine {
     return {
       open: async (location) => {
         if (this.#lockedBy && !this.isShared) throw new SojournError('STORE_LOCKED', location)
-        this.#lockedBy = host
+        this.#lockedBy = process
         this.#fencedOwner = undefined
-        return this.#storage(host)
+        return this.#storageFor(process)
       },
     }
   }
 
-  #storage(host: Endpoint): Storage {
+  #storageFor(process: Endpoint): Storage {
     return {
       place: 'the same disk',
-      journal: this.#journalOf(host),
-      rows: this.#rowsOf(host),
+      journal: this.#journalFor(process),
+      rows: this.#rowsFor(process),
       close: async () => {
-        if (this.#lockedBy === host) this.#lockedBy = undefined
+        if (this.#lockedBy === process) this.#lockedBy = undefined
       },
     }
   }
 
   get #head(): number {
-    return this.#droppedEntries + this.#journal.length
+    return this.#droppedEntryCount + this.#journal.length
   }
 
-  #journalOf(host: Endpoint): Journal {
+  #journalFor(process: Endpoint): Journal {
     const disk = this
     return {
       get head() {
@@ -126,40 +127,41 @@ export class Disk {
       get bytes() {
         return disk.#journal.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0)
       },
-      append: (after, bytes) => this.#append(host, after, new Uint8Array(bytes)),
+      append: (after, bytes) => this.#append(process, after, new Uint8Array(bytes)),
       sync: () => {
         const through = this.#head
-        return this.#enqueue(host, 'journal', this.#random.exponential(this.speed.syncMs), () => {
+        return this.#enqueue(process, 'journal', this.#random.exponential(this.speed.syncMs), () => {
           this.#durableThrough = Math.max(this.#durableThrough, Math.min(through, this.#head))
         })
       },
-      read: (after) => this.#read(host, after),
+      read: (after) => this.#read(process, after),
       readsAnytime: true,
       drop: (through) =>
-        this.#enqueue(host, 'journal', 0, () => {
+        this.#enqueue(process, 'journal', 0, () => {
           // Drops whole segments, as files do, so some entries stay.
           const dropCount = Math.max(
             0,
-            Math.min(through, this.#durableThrough) - this.#droppedEntries - this.#random.int(0, 3),
+            Math.min(through, this.#durableThrough) - this.#droppedEntryCount - this.#random.int(0, 3),
           )
           this.#journal.splice(0, dropCount)
-          this.#droppedEntries += dropCount
+          this.#droppedEntryCount += dropCount
         }),
     }
   }
 
-  #append(host: Endpoint, after: number, bytes: Uint8Array): Promise<void> | undefined {
+  /** Appends an entry behind number `after`. Returns undefined if it completed synchronously, as on a local file. */
+  #append(process: Endpoint, after: number, bytes: Uint8Array): Promise<void> | undefined {
     const apply = () => {
       if (after !== this.#head)
         throw new SojournError('STORE_FENCED', `the journal ends at entry ${this.#head}, not at ${after}`)
-      if (this.#lockedBy !== host) throw new SojournError('STORE_FENCED', 'another owner')
-      if (this.#fencedOwner === host) throw new Error('it went on after what another owner has appended')
+      if (this.#lockedBy !== process) throw new SojournError('STORE_FENCED', 'another owner')
+      if (this.#fencedOwner === process) throw new Error('it went on after what another owner has appended')
       this.totals.appends++
       this.#journal.push({ bytes, at: this.#time.now })
     }
-    const isIdle = this.#inFlight.length === 0 && this.stalledUntil <= this.#time.now
-    if (this.speed.appendMs > 0 || !isIdle || !host.isAlive())
-      return this.#enqueue(host, 'journal', this.#random.exponential(Math.max(this.speed.appendMs, 0.01)), apply)
+    const isIdle = this.#writesInProgress.length === 0 && this.stalledUntil <= this.#time.now
+    if (this.speed.appendMs > 0 || !isIdle || !process.isAlive())
+      return this.#enqueue(process, 'journal', this.#random.exponential(Math.max(this.speed.appendMs, 0.01)), apply)
     if (this.fullParts.has('journal')) throw this.#diskFullError()
     apply()
     return undefined
@@ -170,94 +172,97 @@ export class Disk {
     return new SojournError('STORE_FAILED', 'no space left on device')
   }
 
-  /** Queues an operation behind the earlier ones, and applies it after `takesMs`. */
-  #enqueue(host: Endpoint, part: DiskPart, durationMs: number, apply: () => void): Promise<void> {
-    if (!host.isAlive()) return new Promise(() => {})
-    this.#inFlight.push({ apply })
+  /**
+   * Queues an operation behind the earlier ones, and applies it after `durationMs`. Never settles if the process dies.
+   */
+  #enqueue(process: Endpoint, part: DiskPart, durationMs: number, apply: () => void): Promise<void> {
+    if (!process.isAlive()) return new Promise(() => {})
+    this.#writesInProgress.push({ apply })
     this.#idleAt = Math.max(this.#idleAt, this.#time.now, this.stalledUntil) + durationMs
     return new Promise((resolve, reject) => {
       this.#time.schedule(this.#idleAt - this.#time.now, () => {
-        if (!host.isAlive()) return
-        this.#inFlight.shift()
+        if (!process.isAlive()) return
+        this.#writesInProgress.shift()
         try {
           if (this.fullParts.has(part)) throw this.#diskFullError()
           apply()
-          host.deliver(resolve)
+          process.deliver(resolve)
         } catch (error) {
-          host.deliver(() => reject(error))
+          process.deliver(() => reject(error))
         }
       })
     })
   }
 
-  async *#read(host: Endpoint, after: number): AsyncIterable<readonly JournalEntry[]> {
+  async *#read(process: Endpoint, after: number): AsyncIterable<readonly JournalEntry[]> {
     const entries = this.#journal
-      .map(({ bytes }, index) => ({ number: this.#droppedEntries + index + 1, bytes }))
+      .map(({ bytes }, index) => ({ number: this.#droppedEntryCount + index + 1, bytes }))
       .filter(({ number }) => number > after)
     while (entries.length > 0) {
       yield entries.splice(0, this.#random.int(1, 16))
-      await this.#shortDelay(host)
+      await this.#shortDelay(process)
     }
   }
 
-  #shortDelay(host: Endpoint): Promise<void> {
-    return new Promise((resolve) => this.#time.schedule(this.#random.between(0, 0.5), () => host.deliver(resolve)))
+  /** Waits briefly between two chunks of a read, so that other events can run in between. */
+  #shortDelay(process: Endpoint): Promise<void> {
+    return new Promise((resolve) => this.#time.schedule(this.#random.between(0, 0.5), () => process.deliver(resolve)))
   }
 
-  #rowsOf(host: Endpoint): Rows {
+  #rowsFor(process: Endpoint): Rows {
     return {
-      get: (key) => this.#get(host, hex(key)),
+      get: (key) => this.#get(process, toHex(key)),
       write: (writes, sync) => {
-        const kept = [...writes]
+        const batch = [...writes]
         const { writeMs, syncMs } = this.speed
         const durationMs = this.#random.exponential(writeMs) + (sync ? this.#random.exponential(syncMs) : 0)
-        return this.#enqueue(host, 'rows', durationMs, () => {
-          if (this.#lockedBy !== host || this.#fencedOwner === host)
+        return this.#enqueue(process, 'rows', durationMs, () => {
+          if (this.#lockedBy !== process || this.#fencedOwner === process)
             throw new SojournError('STORE_FENCED', 'another owner')
-          this.#applyBatch(kept)
+          this.#applyBatch(batch)
           if (sync) this.#sync()
         })
       },
-      scan: () => this.#scan(host),
+      scan: () => this.#scan(process),
     }
   }
 
-  #get(host: Endpoint, key: string): Uint8Array | undefined | Promise<Uint8Array | undefined> {
+  #get(process: Endpoint, key: string): Uint8Array | undefined | Promise<Uint8Array | undefined> {
     const { readMs = 0 } = this.speed
     if (readMs === 0) return this.#rows.get(key)
     return new Promise((resolve) =>
-      this.#time.schedule(this.#random.exponential(readMs), () => host.deliver(() => resolve(this.#rows.get(key)))),
+      this.#time.schedule(this.#random.exponential(readMs), () => process.deliver(() => resolve(this.#rows.get(key)))),
     )
   }
 
   #applyBatch(writes: readonly RowWrite[]): void {
     this.totals.batches++
     for (const write of writes) {
-      const key = hex(write.key)
+      const key = toHex(write.key)
       this.#previousValues.set(key, this.#rows.get(key))
       if (write.type === 'put') this.#rows.set(key, new Uint8Array(write.value))
       else this.#rows.delete(key)
     }
-    this.#unsynced.push({ writes, at: this.#time.now })
+    this.#unsyncedBatches.push({ writes, at: this.#time.now })
   }
 
   #sync(): void {
-    for (const { writes } of this.#unsynced) applyTo(this.#durableRows, writes)
-    this.#unsynced = []
+    for (const { writes } of this.#unsyncedBatches) applyWrites(this.#durableRows, writes)
+    this.#unsyncedBatches = []
   }
 
-  async *#scan(host: Endpoint): AsyncIterable<readonly Row[]> {
-    const rows: Row[] = [...this.#rows.keys()].sort().map((key) => [unhex(key), this.#rows.get(key)!])
+  async *#scan(process: Endpoint): AsyncIterable<readonly Row[]> {
+    const rows: Row[] = [...this.#rows.keys()].sort().map((key) => [fromHex(key), this.#rows.get(key)!])
     while (rows.length > 0) {
       yield rows.splice(0, this.#random.int(1, 64))
-      await this.#shortDelay(host)
+      await this.#shortDelay(process)
     }
   }
 
   /** Handles the death of a process: applies a random prefix of its writes in progress, and releases its lock. */
-  handleCrash(host: Endpoint): void {
-    if (this.#lockedBy !== host) return
-    for (const { apply } of this.#inFlight) {
+  handleCrash(process: Endpoint): void {
+    if (this.#lockedBy !== process) return
+    for (const { apply } of this.#writesInProgress) {
       if (this.fullParts.size > 0 || this.#random.chance(0.5)) break
       try {
         apply()
@@ -266,21 +271,21 @@ export class Disk {
       }
     }
     this.#lockedBy = undefined
-    this.#inFlight = []
+    this.#writesInProgress = []
     this.#idleAt = this.#time.now
   }
 
   /** Simulates a power failure, which loses a random suffix of the unsynced writes. Call {@link handleCrash} first. */
   losePower(): LostFrom {
-    const kept = this.#random.int(0, this.#unsynced.length)
-    for (const { writes } of this.#unsynced.slice(0, kept)) applyTo(this.#durableRows, writes)
-    this.#unsynced = []
+    const survivingBatchCount = this.#random.int(0, this.#unsyncedBatches.length)
+    for (const { writes } of this.#unsyncedBatches.slice(0, survivingBatchCount)) applyWrites(this.#durableRows, writes)
+    this.#unsyncedBatches = []
     this.#rows = new Map(this.#durableRows)
     this.#previousValues.clear()
-    const through = this.#random.int(Math.max(this.#durableThrough, this.#droppedEntries), this.#head)
-    const [lost] = this.#journal.splice(through - this.#droppedEntries)
-    this.#durableThrough = through
-    return lost?.at
+    const lastKeptEntry = this.#random.int(Math.max(this.#durableThrough, this.#droppedEntryCount), this.#head)
+    const [firstLostEntry] = this.#journal.splice(lastKeptEntry - this.#droppedEntryCount)
+    this.#durableThrough = lastKeptEntry
+    return firstLostEntry?.at
   }
 
   /** Erases the disk. */
@@ -293,17 +298,17 @@ export class Disk {
   #setContents(rows: RowMap, journal: StoredEntry[], dropped: number): void {
     this.#rows = new Map(rows)
     this.#durableRows = new Map(rows)
-    this.#unsynced = []
+    this.#unsyncedBatches = []
     this.#previousValues.clear()
     this.#journal = journal.map((entry) => ({ ...entry }))
-    this.#droppedEntries = dropped
+    this.#droppedEntryCount = dropped
     this.#durableThrough = this.#head
   }
 
   /** Saves a backup of this disk, or of another, for {@link restore}. */
   takeBackup(source: Disk = this): void {
     const [rows, journal] = [new Map(source.#rows), source.#journal.map((entry) => ({ ...entry }))]
-    this.#backup = { rows, journal, dropped: source.#droppedEntries, at: this.#time.now }
+    this.#backup = { rows, journal, dropped: source.#droppedEntryCount, at: this.#time.now }
   }
 
   /** Replaces the contents with the backup. */
@@ -320,7 +325,7 @@ export class Disk {
     this.#journal.push({ bytes: EMPTY_ENTRY, at: this.#time.now })
   }
 
-  /** Flips a bit in the row of a record, and returns its key. */
+  /** Flips a bit in the row of a random session, and returns the session's key; undefined if there is none. */
   corruptRow(): string | undefined {
     const key = this.#pickRow([...this.#rows.keys()])
     const value = key && this.#rows.get(key)!
@@ -329,12 +334,12 @@ export class Disk {
     return key.slice(2)
   }
 
-  /** Restores an older value or a deleted row of a record, and returns its key. */
+  /** Gives a random session's row its previous value, even if it was deleted. Returns the session's key, if any. */
   revertRow(): string | undefined {
-    const changed = [...this.#previousValues].filter(
+    const changedRows = [...this.#previousValues].filter(
       ([key, value]) => value !== undefined && this.#rows.get(key) !== value,
     )
-    const key = this.#pickRow(changed.map(([name]) => name))
+    const key = this.#pickRow(changedRows.map(([rowKey]) => rowKey))
     if (key === undefined) return undefined
     this.#overwriteRow(key, this.#previousValues.get(key)!)
     return key.slice(2)
@@ -344,16 +349,18 @@ export class Disk {
   #overwriteRow(key: string, value: Uint8Array): void {
     this.#rows.set(key, value)
     this.#durableRows.set(key, value)
-    this.#unsynced = this.#unsynced.map(({ writes, at }) => ({
-      writes: writes.filter((write) => hex(write.key) !== key),
+    this.#unsyncedBatches = this.#unsyncedBatches.map(({ writes, at }) => ({
+      writes: writes.filter((write) => toHex(write.key) !== key),
       at,
     }))
   }
 
-  /** Picks a random row of a session record. Their keys begin with `r`, which is 72 in hexadecimal. */
+  /**
+   * Picks a random row of a session. The key of such a row is `r` (72 in hexadecimal), followed by the session's key.
+   */
   #pickRow(keys: readonly string[]): string | undefined {
-    const records = keys.filter((key) => key.startsWith('72')).sort()
-    return records.length === 0 ? undefined : this.#random.pick(records)
+    const sessionRowKeys = keys.filter((key) => key.startsWith('72')).sort()
+    return sessionRowKeys.length === 0 ? undefined : this.#random.pick(sessionRowKeys)
   }
 
   /** Damages a journal entry. Returns the time from which writes may be lost. */
@@ -372,9 +379,7 @@ export class Disk {
     return true
   }
 
-  /**
-   * Returns a copy with one random bit flipped. Readers keep the original, and `slice` of a Buffer would not copy it.
-   */
+  /** Returns a copy with one random bit flipped. The original must not change, because readers may still hold it. */
   #withFlippedBit(value: Uint8Array): Uint8Array {
     const copy = new Uint8Array(value)
     const bit = this.#random.int(0, copy.length * 8 - 1)
@@ -384,12 +389,13 @@ export class Disk {
 
   /** Loses the end of the journal, even if synced. Returns the time from which writes may be lost. */
   truncateJournal(): LostFrom {
-    const through = this.#random.int(this.#droppedEntries, this.#head)
-    const [lost] = this.#journal.splice(through - this.#droppedEntries)
-    this.#durableThrough = Math.min(this.#durableThrough, through)
-    return lost?.at
+    const lastKeptEntry = this.#random.int(this.#droppedEntryCount, this.#head)
+    const [firstLostEntry] = this.#journal.splice(lastKeptEntry - this.#droppedEntryCount)
+    this.#durableThrough = Math.min(this.#durableThrough, lastKeptEntry)
+    return firstLostEntry?.at
   }
 
+  /** The values of all rows. */
   get values(): Uint8Array[] {
     return [...this.#rows.values()]
   }
@@ -405,9 +411,9 @@ export class Disk {
   }
 }
 
-const applyTo = (rows: RowMap, writes: readonly RowWrite[]): void => {
+const applyWrites = (rows: RowMap, writes: readonly RowWrite[]): void => {
   for (const write of writes) {
-    if (write.type === 'put') rows.set(hex(write.key), new Uint8Array(write.value))
-    else rows.delete(hex(write.key))
+    if (write.type === 'put') rows.set(toHex(write.key), new Uint8Array(write.value))
+    else rows.delete(toHex(write.key))
   }
 }

@@ -6,7 +6,7 @@ import type { Clock } from '@sojourn/core/internal'
 import type { Endpoint, Network } from './network.js'
 import type { MachineClock, WorldTime } from './time.js'
 
-/** The machine, which survives its processes. */
+/** A simulated machine. It outlives its processes. */
 export interface HostMachine {
   readonly name: string
   readonly clock: MachineClock
@@ -57,12 +57,12 @@ export class SimulatedProcess implements Endpoint {
     return this.#isPaused
   }
 
-  deliver(run: () => void): void {
+  deliver(event: () => void): void {
     if (!this.#isAlive) return
-    if (this.#isPaused) this.#backlog.push(run)
+    if (this.#isPaused) this.#backlog.push(event)
     else
       try {
-        run()
+        event()
       } catch (error) {
         if (!(error instanceof ListenerError)) throw error
       }
@@ -78,7 +78,7 @@ export class SimulatedProcess implements Endpoint {
     const backlog = this.#backlog
     this.#backlog = []
     // Each event runs in its own tick, as in a real event loop.
-    for (const run of backlog) this.#hostMachine.time.schedule(0, () => this.deliver(run))
+    for (const event of backlog) this.#hostMachine.time.schedule(0, () => this.deliver(event))
   }
 
   /** Ends the process, as SIGKILL does. If the machine has no power, its connections are not closed. */

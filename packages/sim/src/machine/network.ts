@@ -1,6 +1,7 @@
 /**
- * The simulated network, which implements the transport port in virtual time. A wire is one direction between two
- * machines, written `from>to`. Each wire has its own latency, bandwidth, loss and duplication, and can be blocked.
+ * The simulated network, which implements the transport port in virtual time. A *way* is one direction between two
+ * machines, written `from>to`. Each way can be blocked, and has its own `Wire`: latency, bandwidth, loss and
+ * duplication.
  */
 import type { Connection, ConnectionHandler, ErrorCode, Transport } from '@sojourn/core/internal'
 import type { Prng } from './prng.js'
@@ -41,13 +42,14 @@ export interface NetworkTotals {
 
 /** One end of a connection. */
 interface Side {
+  /** The process that owns this end. */
   readonly host: Endpoint
   handler: ConnectionHandler | undefined
   /** The bytes that were sent, and have not yet left this side. */
   bufferedBytes: number
-  /** When the last sent byte leaves this side. */
+  /** The simulated time at which the last sent byte leaves this side. The wire's bandwidth determines it. */
   departedAt: number
-  /** When the last sent frame reaches the other side. */
+  /** The simulated time at which the last sent frame arrives. It never decreases, which keeps frames in order. */
   arrivesAt: number
   /**
    * The frames in transit, in order. A queue is needed because rounding may swap the times of two frames that are due
@@ -120,7 +122,7 @@ export class Network {
     const way = `${from}>${to}`
     const remainingBlocks = (this.#blockCounts.get(way) ?? 0) - 1
     if (remainingBlocks > 0) this.#blockCounts.set(way, remainingBlocks)
-    else this.#release(way)
+    else this.#unblockFully(way)
   }
 
   /**
@@ -128,30 +130,30 @@ export class Network {
    * @param reset also resets the connections, so that they need not time out
    */
   cut(ways: readonly string[], reset: boolean): void {
-    for (const way of ways) this.block(...endsOf(way))
-    if (reset) for (const way of ways) this.reset(...endsOf(way))
+    for (const way of ways) this.block(...splitWay(way))
+    if (reset) for (const way of ways) this.reset(...splitWay(way))
   }
 
   unblockAll(): void {
-    for (const way of [...this.#blockCounts.keys()]) this.#release(way)
+    for (const way of [...this.#blockCounts.keys()]) this.#unblockFully(way)
   }
 
-  #release(way: string): void {
+  #unblockFully(way: string): void {
     this.#blockCounts.delete(way)
-    const held = this.#heldEvents.get(way) ?? []
+    const heldEvents = this.#heldEvents.get(way) ?? []
     this.#heldEvents.delete(way)
-    for (const run of held) run()
+    for (const event of heldEvents) event()
   }
 
   /** Resets the connections between two machines. Each frame in transit may or may not arrive. */
   reset(a: string, b: string): void {
     for (const pair of [...this.#pairs]) {
-      const names = pair.sides.map(({ host }) => host.machine)
-      if (names.includes(a) && names.includes(b)) this.#reset(pair, 'the connection was reset')
+      const machines = pair.sides.map(({ host }) => host.machine)
+      if (machines.includes(a) && machines.includes(b)) this.#reset(pair, 'the connection was reset')
     }
   }
 
-  /** Resets connections that have lost a frame, because TCP would not wait for its retransmission that long. */
+  /** Resets every connection that has lost a frame. The frame is never sent again, so real TCP would have given up. */
   resetLossy(): void {
     for (const pair of [...this.#pairs]) if (pair.hasLostFrame) this.#reset(pair, 'the connection was reset')
   }
@@ -176,7 +178,7 @@ export class Network {
 
   /** Closes the sockets of a dead process, if its machine still has power. */
   closeSocketsOf(host: Endpoint): void {
-    for (const [name, listener] of this.#listeners) if (listener.host === host) this.#listeners.delete(name)
+    for (const [address, listener] of this.#listeners) if (listener.host === host) this.#listeners.delete(address)
     for (const pair of [...this.#pairs]) {
       const sideIndex = pair.sides.findIndex((side) => side.host === host)
       if (sideIndex < 0) continue
@@ -188,11 +190,11 @@ export class Network {
   transport(host: Endpoint): Transport {
     return {
       dial: (url, handler, { connectTimeoutMs }) => this.dial(host, url, handler, connectTimeoutMs),
-      listen: async (at, accept) => {
-        const address = `${host.machine}:${at.port}`
+      listen: async (listenAddress, accept) => {
+        const address = `${host.machine}:${listenAddress.port}`
         this.#listeners.set(address, { host, accept })
         return {
-          address: at,
+          address: listenAddress,
           close: async () => {
             if (this.#listeners.get(address)?.host === host) this.#listeners.delete(address)
           },
@@ -206,13 +208,13 @@ export class Network {
     const way = `${from}>${to}`
     this.#time.schedule(delayMs, () => {
       if (!this.#blockCounts.has(way)) return arrive()
-      const held = this.#heldEvents.get(way) ?? []
-      held.push(arrive)
-      this.#heldEvents.set(way, held)
+      const heldEvents = this.#heldEvents.get(way) ?? []
+      heldEvents.push(arrive)
+      this.#heldEvents.set(way, heldEvents)
     })
   }
 
-  #latency(from: string, to: string): number {
+  #drawLatencyMs(from: string, to: string): number {
     const { latencyMs, jitterMs } = this.wire(from, to)
     return latencyMs + (jitterMs > 0 ? this.#random.exponential(jitterMs) : 0)
   }
@@ -223,7 +225,7 @@ export class Network {
 
   /** Delivers a message outside any connection, such as a database statement. Such messages may overtake each other. */
   sendDatagram(from: string, to: string, arrive: () => void): void {
-    this.#transmit(from, to, this.#latency(from, to), arrive)
+    this.#transmit(from, to, this.#drawLatencyMs(from, to), arrive)
   }
 
   /**
@@ -232,56 +234,58 @@ export class Network {
    */
   dial(local: Endpoint, url: string, handler: ConnectionHandler, connectTimeoutMs: number): DialedConnection {
     const { hostname: target, host: address, pathname, search } = new URL(url)
-    const dialer: Side = newSide(local, handler)
+    const dialer: Side = createSide(local, handler)
     const connectTimer = this.#time.schedule(connectTimeoutMs, () =>
       this.#notifyClosed(dialer, 0, 'no answer', 'LINK_TIMEOUT'),
     )
-    const answer = (run: () => void) => {
+    const answerDialer = (event: () => void) => {
       connectTimer.cancel()
-      local.deliver(run)
+      local.deliver(event)
     }
     let pair: SidePair | undefined
-    this.#transmit(local.machine, target, this.#latency(local.machine, target), () => {
+    this.#transmit(local.machine, target, this.#drawLatencyMs(local.machine, target), () => {
+      // The request has reached the target machine, which refuses or accepts it. Its answer then travels back.
       const listener = this.#listeners.get(address)
       if (!listener?.host.isAlive()) {
-        const refuse = () => answer(() => this.#notifyClosed(dialer, 0, 'connection refused'))
-        this.#transmit(target, local.machine, this.#latency(target, local.machine), refuse)
+        const refuse = () => answerDialer(() => this.#notifyClosed(dialer, 0, 'connection refused'))
+        this.#transmit(target, local.machine, this.#drawLatencyMs(target, local.machine), refuse)
         return
       }
       listener.host.deliver(() => {
-        const remote = newSide(listener.host, undefined)
+        const remote = createSide(listener.host, undefined)
         const newPair: SidePair = { sides: [dialer, remote], state: 'dialing', hasLostFrame: false }
         pair = newPair
         this.#pairs.add(newPair)
         newPair.state = 'open'
-        const accepted = Object.assign(this.#connection(newPair, 1), { url: pathname + search })
-        remote.handler = listener.accept(accepted)
-        this.#transmit(target, local.machine, this.#latency(target, local.machine), () =>
-          answer(() => {
+        const acceptedConnection = Object.assign(this.#connectionOf(newPair, 1), { url: pathname + search })
+        remote.handler = listener.accept(acceptedConnection)
+        this.#transmit(target, local.machine, this.#drawLatencyMs(target, local.machine), () =>
+          answerDialer(() => {
             if (dialer.isClosed) this.#sendFin(newPair, 0, 'given up')
             else handler.opened()
           }),
         )
       })
     })
-    const connection = (): Connection | undefined => pair && this.#connection(pair, 0)
+    const currentConnection = (): Connection | undefined => pair && this.#connectionOf(pair, 0)
     return {
       get remote() {
         return pair?.sides[1].host
       },
-      send: (frame) => connection()?.send(frame),
+      send: (frame) => currentConnection()?.send(frame),
       get bufferedBytes() {
         return dialer.bufferedBytes
       },
       close: (reason) => {
         connectTimer.cancel()
-        if (pair) connection()!.close(reason)
+        if (pair) currentConnection()!.close(reason)
         else this.#notifyClosed(dialer, 1, reason)
       },
     }
   }
 
-  #connection(pair: SidePair, sideIndex: 0 | 1): Connection {
+  /** Returns the interface through which one end uses a connection: 0 is the dialer, and 1 the acceptor. */
+  #connectionOf(pair: SidePair, sideIndex: 0 | 1): Connection {
     const local = pair.sides[sideIndex]
     return {
       send: (frame) => {
@@ -305,7 +309,7 @@ export class Network {
     const { now } = this.#time
     local.bufferedBytes += frame.length
     local.departedAt = Math.max(local.departedAt, now) + frame.length / bytesPerMs
-    local.arrivesAt = Math.max(local.arrivesAt, local.departedAt + this.#latency(from, to))
+    local.arrivesAt = Math.max(local.arrivesAt, local.departedAt + this.#drawLatencyMs(from, to))
     this.totals.frames++
     this.totals.bytes += frame.length
     this.#onFrame(from, to, frame)
@@ -314,13 +318,13 @@ export class Network {
       if (local.bufferedBytes === 0) local.host.deliver(() => !local.isClosed && local.handler?.drained())
     })
     const isLost = loss > 0 && this.#random.chance(loss)
-    const copies = isLost ? 0 : duplication > 0 && this.#random.chance(duplication) ? 2 : 1
+    const copyCount = isLost ? 0 : duplication > 0 && this.#random.chance(duplication) ? 2 : 1
     if (isLost) {
       this.totals.lost++
       pair.hasLostFrame = true
     }
-    if (copies === 2) this.totals.duplicated++
-    for (let copy = 0; copy < copies; copy++) {
+    if (copyCount === 2) this.totals.duplicated++
+    for (let copy = 0; copy < copyCount; copy++) {
       local.inTransit.push(frame)
       this.#transmit(from, to, local.arrivesAt - now, () => this.#arrive(pair, sideIndex, local.inTransit.shift()!))
     }
@@ -336,7 +340,7 @@ export class Network {
     if (local.isCut) return
     if (!remote.host.isAlive()) {
       if (remote.host.hasPower())
-        this.#notifyClosed(local, this.#latency(remote.host.machine, local.host.machine), 'reset by the peer')
+        this.#notifyClosed(local, this.#drawLatencyMs(remote.host.machine, local.host.machine), 'reset by the peer')
       return
     }
     remote.host.deliver(() => {
@@ -357,14 +361,16 @@ export class Network {
   }
 }
 
-/** Splits `from>to` into its two machines. */
-export const endsOf = (way: string): [string, string] => way.split('>') as [string, string]
+/** Splits a way, `from>to`, into its two machines. */
+export const splitWay = (way: string): [string, string] => way.split('>') as [string, string]
 
 /** Returns both directions between each machine of `some` and each machine of `others`. */
 export const waysBetween = (some: readonly string[], others: readonly string[]): string[] =>
-  some.flatMap((one) => others.flatMap((other) => (one === other ? [] : [`${one}>${other}`, `${other}>${one}`])))
+  some.flatMap((machine) =>
+    others.flatMap((other) => (machine === other ? [] : [`${machine}>${other}`, `${other}>${machine}`])),
+  )
 
-const newSide = (host: Endpoint, handler: ConnectionHandler | undefined): Side => ({
+const createSide = (host: Endpoint, handler: ConnectionHandler | undefined): Side => ({
   host,
   handler,
   bufferedBytes: 0,

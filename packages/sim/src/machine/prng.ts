@@ -10,7 +10,7 @@ export class Prng implements Random {
   constructor(label: string) {
     this.#label = label
     const digest = createHash('sha256').update(label).digest()
-    this.#state = new Uint32Array([0, 4, 8, 12].map((at) => digest.readUInt32LE(at)))
+    this.#state = new Uint32Array([0, 4, 8, 12].map((offset) => digest.readUInt32LE(offset)))
   }
 
   /** Derives an independent generator. Drawing from it does not affect this one. */
@@ -18,23 +18,23 @@ export class Prng implements Random {
     return new Prng(`${this.#label}/${label}`)
   }
 
-  #next(): number {
-    const s = this.#state
-    const product = Math.imul(s[1]!, 5)
+  #nextUint32(): number {
+    const state = this.#state
+    const product = Math.imul(state[1]!, 5)
     const result = Math.imul((product << 7) | (product >>> 25), 9) >>> 0
-    const t = s[1]! << 9
-    s[2]! ^= s[0]!
-    s[3]! ^= s[1]!
-    s[1]! ^= s[2]!
-    s[0]! ^= s[3]!
-    s[2]! ^= t
-    s[3] = (s[3]! << 11) | (s[3]! >>> 21)
+    const shifted = state[1]! << 9
+    state[2]! ^= state[0]!
+    state[3]! ^= state[1]!
+    state[1]! ^= state[2]!
+    state[0]! ^= state[3]!
+    state[2]! ^= shifted
+    state[3] = (state[3]! << 11) | (state[3]! >>> 21)
     return result
   }
 
   /** Returns a number in [0, 1). */
   fraction(): number {
-    return this.#next() / 2 ** 32
+    return this.#nextUint32() / 2 ** 32
   }
 
   chance(probability: number): boolean {
@@ -80,6 +80,6 @@ export class Prng implements Random {
   }
 
   bytes(count: number): Uint8Array {
-    return Uint8Array.from({ length: count }, () => this.#next() & 0xff)
+    return Uint8Array.from({ length: count }, () => this.#nextUint32() & 0xff)
   }
 }

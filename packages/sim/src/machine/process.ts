@@ -30,14 +30,14 @@ export class ReplicaProcess extends SimulatedProcess {
     super(machine)
     this.incarnation = incarnation
     this.#machine = machine
-    const disk = machine.disk.engine(this)
+    const engine = machine.disk.engine(this)
     const transport = machine.network.transport(this)
     this.ports = {
       clock: this.clock,
       random,
       storage: {
         open: async (location) => {
-          const storage = await disk.open(location)
+          const storage = await engine.open(location)
           const { journal, rows, place } = storage
           return {
             place,
@@ -54,12 +54,13 @@ export class ReplicaProcess extends SimulatedProcess {
       transport: {
         ...transport,
         dial: (url, handler, options) => this.#withSendCount(transport.dial(url, handler, options)),
-        listen: (at, accept, options) =>
-          transport.listen(at, (connection) => accept(this.#withSendCount(connection)), options),
+        listen: (address, accept, options) =>
+          transport.listen(address, (connection) => accept(this.#withSendCount(connection)), options),
       },
     }
   }
 
+  /** Wraps a connection so that each send counts toward a pending crash. */
   #withSendCount<
     C extends { send(frame: Uint8Array): void; readonly bufferedBytes: number; close(reason: string): void },
   >(connection: C): C {
@@ -83,7 +84,7 @@ export class ReplicaProcess extends SimulatedProcess {
     }
   }
 
-  /** Schedules `crash` for the n-th port call that writes or sends, so that it can fall between any two awaits. */
+  /** Calls `crash` after this many more writes and sends, so that the crash can fall between any two awaits. */
   crashAfterCalls(calls: number, crash: () => void): void {
     this.#crashCountdown = { calls, crash }
   }

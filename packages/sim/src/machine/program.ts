@@ -1,6 +1,6 @@
 /**
- * The life cycle of a replica or region in a simulated process: start, open, pause, stop, kill and restart. A program
- * outlives its processes, like a service under a supervisor. Subclasses decide what is opened, and with which options.
+ * A *program* is a replica or region under a supervisor: it starts, pauses, stops, is killed and restarts, each time in
+ * a new simulated process. Faults and users act on programs. Subclasses decide what is opened, and with which options.
  */
 import { isSojournError, type SessionApi } from '@sojourn/core/internal'
 import type { CallTarget } from '../world/calls.js'
@@ -21,8 +21,8 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
   readonly region: string
   readonly hostMachine: HostMachine
   protected readonly world: World
-  #running: P | undefined
-  #opened: T | undefined
+  #process: P | undefined
+  #openedApi: T | undefined
   #isClosing = false
   #incarnation = 0
   #isUpgraded = false
@@ -33,7 +33,7 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
     this.world = world
   }
 
-  /** The fault codes that injected faults can explain. Any other code is reported as a bug. */
+  /** The codes of `fault` events that injected faults can explain. Any other code is reported as a bug. */
   protected abstract readonly expectedFaultCodes: ReadonlySet<string>
   /** Creates the process for the given start number. */
   protected abstract createProcess(incarnation: number): P
@@ -73,15 +73,15 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
     this.startOnceDown(UPGRADE_DELAY_MS)
   }
 
-  /** Starts the program as soon as it has finished closing. Checks every `pauseMs`. */
-  protected startOnceDown(pauseMs: number): void {
-    this.hostMachine.time.schedule(pauseMs, () =>
-      this.state === 'closing' ? this.startOnceDown(pauseMs) : this.start(),
+  /** Starts the program as soon as it has finished closing. Checks every `intervalMs`. */
+  protected startOnceDown(intervalMs: number): void {
+    this.hostMachine.time.schedule(intervalMs, () =>
+      this.state === 'closing' ? this.startOnceDown(intervalMs) : this.start(),
     )
   }
 
-  protected close(opened: T): Promise<void> {
-    return opened.close()
+  protected close(openedApi: T): Promise<void> {
+    return openedApi.close()
   }
 
   get name(): string {
@@ -93,33 +93,35 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
   }
 
   get state(): 'down' | 'opening' | 'open' | 'closing' {
-    if (this.#running === undefined) return 'down'
+    if (this.#process === undefined) return 'down'
     if (this.#isClosing) return 'closing'
-    return this.#opened ? 'open' : 'opening'
+    return this.#openedApi ? 'open' : 'opening'
   }
 
+  /** The current process; undefined while the program is down. */
   get running(): P | undefined {
-    return this.#running
+    return this.#process
   }
 
   /** The open replica or region; undefined while the program accepts no calls. */
   get opened(): T | undefined {
-    return this.#isClosing ? undefined : this.#opened
+    return this.#isClosing ? undefined : this.#openedApi
   }
 
+  /** Adds a line to the transcript. */
   report(message: string): void {
     this.world.trace.report(this.name, message)
   }
 
   start(): void {
-    if (this.#running) return
+    if (this.#process) return
     this.#incarnation = this.nextIncarnation()
     const process = this.createProcess(this.#incarnation)
-    this.#running = process
+    this.#process = process
     this.open(process).then(
       (opened) => {
-        if (this.#running !== process) return
-        this.#opened = opened
+        if (this.#process !== process) return
+        this.#openedApi = opened
         opened.on('fault', ({ code, message }) => {
           if (!process.isAlive()) return
           this.report(`fault ${code}: ${message}`)
@@ -128,7 +130,7 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
         this.onOpened(opened, process)
       },
       (error: unknown) => {
-        if (this.#running !== process) return
+        if (this.#process !== process) return
         this.kill()
         const message = `cannot open: ${error instanceof Error ? error.message : String(error)}`
         this.report(message)
@@ -150,14 +152,14 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
     running!.deliver(() => {
       const api = this.opened
       if (!api) return
-      const wall = () => this.wall
+      const readWallClocks = () => this.wall
       perform({
         region,
         incarnation,
         process: this.number,
         members: this.members.length,
         get wall() {
-          return wall()
+          return readWallClocks()
         },
         api,
         // A dead process sends nothing to its clients.
@@ -168,38 +170,38 @@ export abstract class Program<P extends SimulatedProcess, T extends OpenedApi> {
 
   /** Closes the program, as after SIGTERM, and ends its process. */
   stop(): void {
-    const [process, opened] = [this.#running, this.opened]
+    const [process, opened] = [this.#process, this.opened]
     if (!process || !opened) {
       this.kill()
       return
     }
     this.#isClosing = true
     process.deliver(() => {
-      const end = () => {
-        if (this.#running === process) this.kill()
+      const exit = () => {
+        if (this.#process === process) this.kill()
       }
-      this.close(opened).then(end, end)
+      this.close(opened).then(exit, exit)
     })
   }
 
   /** Suspends the process, as SIGSTOP does. Returns false if there is nothing to pause. */
   pause(): boolean {
-    if (!this.#running || this.#running.isPaused) return false
-    this.#running.pause()
+    if (!this.#process || this.#process.isPaused) return false
+    this.#process.pause()
     return true
   }
 
   resume(): void {
-    if (this.#running?.isPaused) this.#running.resume()
+    if (this.#process?.isPaused) this.#process.resume()
   }
 
   /** Ends the process at once, as SIGKILL or a power failure does. */
   kill(hasPower = true): void {
-    const process = this.#running
+    const process = this.#process
     if (process === undefined) return
     process.kill(hasPower)
-    this.#running = undefined
-    this.#opened = undefined
+    this.#process = undefined
+    this.#openedApi = undefined
     this.#isClosing = false
     this.onExit(process)
     this.report('down')

@@ -6,10 +6,13 @@ import type { Timer } from '@sojourn/core/internal'
 
 interface ScheduledEvent {
   readonly at: number
+  /** Breaks ties between events that are due at the same time. */
   readonly order: number
+  /** Undefined once the event is cancelled. */
   run: (() => void) | undefined
 }
 
+/** Events are queued in batches, because a tick of the real event loop costs more than most events do. */
 const EVENTS_PER_TICK = 64
 
 /** The interval at which {@link WorldTime.until} polls its condition, milliseconds. */
@@ -55,7 +58,7 @@ export class WorldTime {
     }
   }
 
-  /** Resolves after `ms` of simulated time. Somebody else must call {@link advance} meanwhile. */
+  /** Resolves after `ms` of simulated time. Time passes only while another caller runs {@link advance}. */
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => this.schedule(ms, resolve))
   }
@@ -68,21 +71,20 @@ export class WorldTime {
   /**
    * Runs all events of the next `ms`, or stops early once `shouldStop` returns true.
    *
-   * All promise callbacks run before the next event, because the replica awaits only ports, and simulated ports resolve
-   * only in events. Each event is an immediate, after which Node.js empties its promise queue. Many events share one
-   * tick of the event loop, because a tick costs more than most events do.
+   * Each event runs in its own `setImmediate` callback, after which Node.js runs all pending promise callbacks. The
+   * product awaits only simulated ports, which resolve only in events, so it has done all it can before the next event.
    */
   advance(ms: number, shouldStop: () => boolean = () => false): Promise<void> {
-    const until = this.#now + ms
+    const endTime = this.#now + ms
     return new Promise((resolve, reject) => {
       let isOver = false
-      const step = () => {
+      const runOneEvent = () => {
         if (isOver) return
-        const next = this.#heap[0]
+        const event = this.#heap[0]
         try {
           if (shouldStop()) isOver = true
-          else if (next === undefined || next.at > until) {
-            this.#now = until
+          else if (event === undefined || event.at > endTime) {
+            this.#now = endTime
             isOver = true
           } else this.#runNext()
         } catch (error) {
@@ -91,34 +93,34 @@ export class WorldTime {
         }
         if (isOver) resolve()
       }
-      const tick = () => {
+      const queueBatch = () => {
         if (isOver) return
-        for (let i = 0; i < EVENTS_PER_TICK; i++) setImmediate(step)
-        setImmediate(tick)
+        for (let i = 0; i < EVENTS_PER_TICK; i++) setImmediate(runOneEvent)
+        setImmediate(queueBatch)
       }
-      tick()
+      queueBatch()
     })
   }
 
   #runNext(): void {
-    const next = this.#pop()
-    if (next.run === undefined) return
-    this.#now = next.at
+    const event = this.#pop()
+    if (event.run === undefined) return
+    this.#now = event.at
     this.#eventCount++
-    next.run()
+    event.run()
   }
 
   #push(event: ScheduledEvent): void {
     const heap = this.#heap
-    let at = heap.length
+    let index = heap.length
     heap.push(event)
-    while (at > 0) {
-      const parent = (at - 1) >> 1
+    while (index > 0) {
+      const parent = (index - 1) >> 1
       if (!isBefore(event, heap[parent]!)) break
-      heap[at] = heap[parent]!
-      at = parent
+      heap[index] = heap[parent]!
+      index = parent
     }
-    heap[at] = event
+    heap[index] = event
   }
 
   #pop(): ScheduledEvent {
@@ -126,23 +128,23 @@ export class WorldTime {
     const top = heap[0]!
     const last = heap.pop()!
     if (heap.length === 0) return top
-    let at = 0
+    let index = 0
     for (;;) {
-      let child = 2 * at + 1
+      let child = 2 * index + 1
       if (child >= heap.length) break
       if (child + 1 < heap.length && isBefore(heap[child + 1]!, heap[child]!)) child++
       if (!isBefore(heap[child]!, last)) break
-      heap[at] = heap[child]!
-      at = child
+      heap[index] = heap[child]!
+      index = child
     }
-    heap[at] = last
+    heap[index] = last
     return top
   }
 }
 
 const isBefore = (a: ScheduledEvent, b: ScheduledEvent): boolean => a.at < b.at || (a.at === b.at && a.order < b.order)
 
-/** A machine's clocks: both drift, and the wall clock may step. */
+/** The two clocks of a machine. Both can run too fast or too slow, and the wall clock can also jump (`step`). */
 export class MachineClock {
   readonly #time: WorldTime
   /** The monotonic clock and the simulated time at the last change of the rate. */

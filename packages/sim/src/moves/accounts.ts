@@ -1,7 +1,7 @@
 /**
- * Simulated users with accounts, for runs in which regions move. They log in on several devices, carry read-your-writes
- * positions from region to region, and end all their sessions with a cutoff (`endSubject`). checkers/accounts.ts tests
- * the recorded answers.
+ * Simulated users with accounts, for runs in which regions move. They log in on several devices, and end all their
+ * sessions with a *cutoff* (`endSubject`). To read their own writes in another region, they pass the *position* that
+ * their last write returned. checkers/accounts.ts tests the recorded answers.
  */
 import { isSojournError, type Session, type SessionApi } from '@sojourn/core/internal'
 import type { CallTarget } from '../world/calls.js'
@@ -26,24 +26,24 @@ export class Accounts {
   /** The last login of each subject on each device. */
   readonly #cookies = new Map<string, Cookie>()
 
-  /** @param wallHigh returns the highest wall clock of all regions */
-  constructor(world: World, wallHigh: () => number) {
+  /** @param highestWallClock returns the highest wall clock of all regions */
+  constructor(world: World, highestWallClock: () => number) {
     this.#world = world
-    this.#highestWallClock = wallHigh
+    this.#highestWallClock = highestWallClock
   }
 
   /** The subject and device of every login, for the final reads. */
   get loggedInDevices(): Pick<AccountStep, 'subject' | 'device'>[] {
-    return [...this.#cookies.keys()].map((name) => JSON.parse(name))
+    return [...this.#cookies.keys()].map((cookieKey) => JSON.parse(cookieKey))
   }
 
   /** Makes the call of a step, records its answer, and updates the device's cookie. */
   async perform(step: AccountStep, { api, wall }: CallTarget): Promise<void> {
     const { time, trace, unexpectedErrors } = this.#world
-    const name = JSON.stringify({ subject: step.subject, device: step.device })
-    const hasSession = step.call === 'count' || step.call === 'read'
-    const cookie = hasSession ? this.#cookies.get(name) : undefined
-    if (hasSession && cookie === undefined) return
+    const cookieKey = JSON.stringify({ subject: step.subject, device: step.device })
+    const needsSession = step.call === 'count' || step.call === 'read'
+    const cookie = needsSession ? this.#cookies.get(cookieKey) : undefined
+    if (needsSession && cookie === undefined) return
     const call: AccountCall = {
       ...{ step, device: cookie?.device, minCount: cookie?.count, from: time.now, wallLow: wall[0] },
       ...{ until: undefined, code: undefined, count: undefined },
@@ -56,11 +56,11 @@ export class Accounts {
     call.until = time.now
     call.count = session ? session.data.n : undefined
     const description = `user ${step.subject} ${step.call}${step.call === 'cutoff' ? '' : ` on device ${step.device}`}`
-    trace.report(step.region, `${description} → ${call.code ?? call.count ?? (hasSession ? 'absent' : 'ok')}`)
+    trace.report(step.region, `${description} → ${call.code ?? call.count ?? (needsSession ? 'absent' : 'ok')}`)
     if (!session || step.call === 'read') return
     const lastWrite = { position: session.written, count: session.data.n }
     if (cookie) Object.assign(cookie, lastWrite)
-    else this.#cookies.set(name, { ...lastWrite, device: this.#deviceOf(call, session) })
+    else this.#cookies.set(cookieKey, { ...lastWrite, device: this.#deviceOf(call, session) })
   }
 
   #deviceOf({ step: { subject, device, region }, from, until }: AccountCall, { id }: CounterSession): Device {

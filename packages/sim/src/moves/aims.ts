@@ -1,6 +1,6 @@
 /**
- * Handwritten plans (scripts of simulated runs) for the seeded bugs in moves that random plans rarely expose. Each one
- * injects a fault at the exact phase of a move that the bug needs.
+ * Handwritten plans (scripts of simulated runs) for the seeded bugs in moves that random plans rarely expose. A seeded
+ * bug is a deliberate edit of the product. Each plan injects a fault at the exact phase of a move that its bug needs.
  */
 
 import type { ProcessFaultStep } from '../processes/plan.js'
@@ -42,7 +42,8 @@ const faultAtPhase = (
 const DEVICES = [0, 1, 2, 3, 4, 5, 6, 7, 8]
 
 const MOVES_BY_BUG: { readonly [bug: string]: TargetedMove } = {
-  // The logins reach ap after its split. The cutoff reaches eu after eu's split, because the link breaks first.
+  // During a partition, a user logs in at eu, and ap ends all of that user's logins (a cutoff). The logins reach ap
+  // only after its split, and the cutoff reaches eu after eu's split. So every new shard of ap needs the cutoff.
   'cut-off-one-successor': {
     ...{ starts: { ap: 3_000, eu: 1_000 }, shards: 1, placement: { shards: 4, location: 0 } },
     steps: [

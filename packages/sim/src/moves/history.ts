@@ -24,7 +24,7 @@ export interface LocationUse {
 export interface ProcessStart {
   readonly process: string
   readonly at: number
-  /** The kind of the rollout that supplied its options; `outdated` if another rollout has begun since. */
+  /** The kind of rollout (rolling restart) that supplied its options; `outdated` if another has begun since. */
   readonly kind: Rollout['kind'] | 'outdated'
   readonly error: { readonly code: string; readonly message: string } | undefined
 }
@@ -44,9 +44,9 @@ export interface Device {
 /** A call of a user with an account, and its result. */
 export interface AccountCall {
   readonly step: AccountStep
-  /** Undefined for a login and a cutoff. */
+  /** The login that the call uses. Undefined for a new login, and for `endSubject` (a cutoff). */
   readonly device: Device | undefined
-  /** For `read`: the counter's value at the position that the read passed. */
+  /** For `read`: the counter's value after the device's last write, which the read must reflect. */
   readonly minCount: number | undefined
   readonly from: number
   /** The lowest wall clock of the region when the call began. */
@@ -71,6 +71,6 @@ export interface MovesHistory {
   readonly leftoverRows: { readonly [region: string]: number }
   /** True if there was no fault, and no process was left with outdated options. */
   readonly isCalm: boolean
-  /** The longest time for which a range of keys had no link between two regions. Measured only without faults. */
+  /** The longest time in which two regions had no link for some keys, and which link that was. Only without faults. */
   readonly linkPause: { readonly ms: number; readonly what: string }
 }

@@ -34,8 +34,9 @@ export class LinkPauses {
           for (let range = shard * rangesPerShard; state !== 'down' && range < (shard + 1) * rangesPerShard; range++)
             this.#lastLinkedAt.set(`range ${range} from ${site.name} to ${peer}`, now)
       }
-    for (const [link, at] of this.#lastLinkedAt)
-      if (now - at > this.longest.ms) this.longest = { ms: now - at, what: `${link}, from ${at.toFixed(0)} ms` }
+    for (const [link, linkedAt] of this.#lastLinkedAt)
+      if (now - linkedAt > this.longest.ms)
+        this.longest = { ms: now - linkedAt, what: `${link}, from ${linkedAt.toFixed(0)} ms` }
     this.#time.schedule(POLL_MS, () => isOver() || this.watch(isOver))
   }
 }

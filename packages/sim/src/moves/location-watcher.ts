@@ -1,7 +1,9 @@
 /**
- * Wraps the storage of a simulated region to observe its moves. From the notes and rows that processes write, it infers
- * the phase that a move has reached, so that faults can be injected at that phase. It also records in which store each
- * replica ran and wrote, for checkers/moves.ts.
+ * Wraps the storage of a simulated region to observe its moves from outside. It infers the phase of a move (see
+ * `MOVE_PHASES`) from the rows and *notes* (small named texts beside the shards) that processes write, so that faults
+ * can be injected at an exact phase.
+ *
+ * It also records in which store each replica ran and wrote, for checkers/moves.ts.
  */
 import type { OpenedStorage, RowWrite, SharedEngine, SharedStorage } from '@sojourn/core/internal'
 import type { ShardHost } from '@sojourn/replica'
@@ -18,7 +20,7 @@ import type { MovePhase } from './plan.js'
 /** The average time to read or write a note, during which a process may die, in milliseconds. */
 const NOTE_DELAY_MS = 0.3
 
-/** The phase that writing each note marks. A note is a small named text that a store keeps beside its shards. */
+/** The phase of a move in which each note is written. */
 const PHASE_BY_NOTE: { readonly [note: string]: MovePhase } = {
   arrival: 'reserve',
   moved: 'depart',
@@ -26,6 +28,7 @@ const PHASE_BY_NOTE: { readonly [note: string]: MovePhase } = {
   cleared: 'clear',
 }
 
+/** Returns the phase in which a note is written. Each attempt to move records its result in an `outcome-` note. */
 const phaseOfNote = (name: string, text: string): MovePhase | undefined =>
   name.startsWith('outcome-') ? (text === 'stayed' ? 'stay' : 'decide') : PHASE_BY_NOTE[name]
 
@@ -90,29 +93,29 @@ export class LocationWatcher {
     if (target.containsStore(usedStores.at(-1)!)) usedStores.pop()
     this.#undoCount++
     const storeName = usedStores.at(-1)!
-    const location = locations.find((each) => each.containsStore(storeName))!
+    const location = locations.find((candidate) => candidate.containsStore(storeName))!
     location.changeNotes(storeName, (notes) => {
       for (const name of notes.keys()) if (name.startsWith('outcome-')) notes.set(name, 'stayed')
       notes.delete('moved')
     })
   }
 
-  /** Records each replica that opens. It is passed to `hostRegion`. */
+  /** The `shardHost` option of `hostRegion`. It records each replica that opens, and notices a change of store. */
   readonly shardHost = (shard: number, storage: SharedStorage): ShardHost => {
     const connection = this.#connections.get(storage)!
     const from = connection.requestedAt.get(shard)!
-    const opened = () => {
+    const onOpened = () => {
       const { usedStores } = this.#site
-      this.replicaOpenings.push(this.#useOf(connection, shard, from))
+      this.replicaOpenings.push(this.#describeUse(connection, shard, from))
       if (usedStores.includes(connection.storeName)) return
       usedStores.push(connection.storeName)
       connection.process.report(`the region runs in ${connection.storeName}`)
       this.#onPhase('run', connection.process)
     }
-    return { opened, missed() {} }
+    return { opened: onOpened, missed() {} }
   }
 
-  #useOf({ storeName, incarnation }: StoreConnection, shard: number, from: number): LocationUse {
+  #describeUse({ storeName, incarnation }: StoreConnection, shard: number, from: number): LocationUse {
     return {
       region: this.#site.name,
       undoCount: this.#undoCount,
@@ -131,19 +134,19 @@ export class LocationWatcher {
 
   #watchStorage(storage: SharedStorage, connection: StoreConnection): SharedStorage {
     const { shards, leaseMs, marks } = storage
-    const watched: SharedStorage = {
+    const watchedStorage: SharedStorage = {
       ...{ shards, leaseMs, marks, notes: this.#watchNotes(storage.notes!, connection) },
       renew: () => storage.renew(),
       close: () => storage.close(),
       open: async (shard) => {
         await this.#delay(connection.running)
         connection.requestedAt.set(shard, this.#world.time.now)
-        const opening = await storage.open(shard)
-        return opening && this.#watchShard(opening, shard, connection)
+        const shardStorage = await storage.open(shard)
+        return shardStorage && this.#watchShard(shardStorage, shard, connection)
       },
     }
-    this.#connections.set(watched, connection)
-    return watched
+    this.#connections.set(watchedStorage, connection)
+    return watchedStorage
   }
 
   #watchNotes(notes: NonNullable<SharedStorage['notes']>, connection: StoreConnection): SharedStorage['notes'] {
@@ -164,23 +167,27 @@ export class LocationWatcher {
     }
   }
 
-  #watchShard(opening: OpenedStorage, shard: number, connection: StoreConnection): OpenedStorage {
-    const { journal, rows, place: storeName, isReleased, formerOwner } = opening
+  #watchShard(shardStorage: OpenedStorage, shard: number, connection: StoreConnection): OpenedStorage {
+    const { journal, rows, place, isReleased, formerOwner } = shardStorage
     const append = (after: number, bytes: Uint8Array) => {
       const from = this.#world.time.now
-      const recordAppend = () => void this.lastAppends.set(opening, this.#useOf(connection, shard, from))
+      const recordAppend = () => void this.lastAppends.set(shardStorage, this.#describeUse(connection, shard, from))
       return journal.append(after, bytes)?.then(recordAppend) ?? recordAppend()
     }
     const write: typeof rows.write = (writes, sync) =>
       this.#reportPhaseAround(this.#phaseOfRows(connection, writes, sync), connection, () => rows.write(writes, sync))
     return {
-      ...{ place: storeName, formerOwner, ...(isReleased && { isReleased }) },
+      ...{ place, formerOwner, ...(isReleased && { isReleased }) },
       journal: Object.create(journal, { append: { value: append } }),
       rows: { ...rows, write },
-      close: () => opening.close(),
+      close: () => shardStorage.close(),
     }
   }
 
+  /**
+   * Infers the phase from the store that rows go to. In the current store, only the move marker belongs to a move. In a
+   * former store, writes erase it. In a new store, they copy rows, until a synced batch finishes the shard.
+   */
   #phaseOfRows(
     { storeName, running }: StoreConnection,
     writes: readonly RowWrite[],
@@ -198,11 +205,11 @@ export class LocationWatcher {
   #reportPhaseAround<T>(
     phase: MovePhase | undefined,
     { process, running }: StoreConnection,
-    operate: () => Promise<T>,
+    operation: () => Promise<T>,
   ): Promise<T> {
-    if (phase === undefined) return operate()
+    if (phase === undefined) return operation()
     this.#onPhase(phase, process)
-    return operate().then(async (result) => {
+    return operation().then(async (result) => {
       this.#onPhase(phase, process)
       await this.#delay(running)
       return result

@@ -9,22 +9,25 @@ import { isNonOwner, type SitePlan } from '../processes/plan.js'
 import type { Plan } from '../world/plan.js'
 import type { Mishap, Rollout } from './plan.js'
 
-/** Gives one move of one region a mishap. Plans with a rekey get none, because a copy or standby needs the old key. */
+/** Gives one move of one region a mishap. Plans that change the encryption key get none: a copy needs the old key. */
 export const withMishap = (plan: Plan): Plan => {
   const random = new Prng(`mishap ${plan.seed}`)
   const processes = plan.processes!
   if (random.chance(0.3) || processes.options?.encryption === 'ring') return plan
   const choices = Object.entries(processes.rollouts!).flatMap(([region, rollouts]) =>
-    rollouts.flatMap((rollout, at) =>
-      possibleMishaps(processes.sites[region]!, rollouts, at).map((kind) => ({ region, rollout, kind })),
+    rollouts.flatMap((rollout, index) =>
+      possibleMishapsOf(processes.sites[region]!, rollouts, index).map((kind) => ({ region, rollout, kind })),
     ),
   )
   if (choices.length === 0) return plan
   const { region, rollout, kind } = random.pick(choices)
   const site = processes.sites[region]!
   const mishap = { kind, afterMs: random.pick([0, 50, 1_000, 3_000]), maxKept: random.pick([0, 30, 1_000_000]) }
+  // These two kinds run a copy of the region, which needs a location of its own to start from.
   const spareLocations = kind === 'rehearsed' || kind === 'rival' ? [storageOf(site, rollout.placement.movedFrom!)] : []
-  const rollouts = processes.rollouts![region]!.map((each) => (each === rollout ? { ...each, mishap } : each))
+  const rollouts = processes.rollouts![region]!.map((otherRollout) =>
+    otherRollout === rollout ? { ...otherRollout, mishap } : otherRollout,
+  )
   return {
     ...plan,
     processes: {
@@ -37,11 +40,11 @@ export const withMishap = (plan: Plan): Plan => {
 
 const storageOf = ({ storage, later }: SitePlan, location: number) => [storage, ...later!][location]!
 
-/** Returns the mishaps that are possible in a rollout, which must be the first one to name its location. */
-const possibleMishaps = (site: SitePlan, rollouts: readonly Rollout[], at: number): Mishap['kind'][] => {
-  const { kind, placement, processes } = rollouts[at]!
+/** Returns the kinds of mishap that fit a rollout (rolling restart). Only the first move to a location can have one. */
+const possibleMishapsOf = (site: SitePlan, rollouts: readonly Rollout[], index: number): Mishap['kind'][] => {
+  const { kind, placement, processes } = rollouts[index]!
   const { location, movedFrom } = placement
-  const isFirstUse = rollouts.findIndex((each) => each.placement.location === location) === at
+  const isFirstUse = rollouts.findIndex((otherRollout) => otherRollout.placement.location === location) === index
   if (kind !== 'forward' || movedFrom === undefined || !isFirstUse) return []
   const isApp = (number: number) => !isNonOwner(site.processes[number]!.role)
   const isPossible: { readonly [kind in Mishap['kind']]: boolean } = {
@@ -50,5 +53,5 @@ const possibleMishaps = (site: SitePlan, rollouts: readonly Rollout[], at: numbe
     rival: processes.slice(1).some(isApp),
     failover: storageOf(site, location) === 'database',
   }
-  return (Object.keys(isPossible) as Mishap['kind'][]).filter((each) => isPossible[each])
+  return (Object.keys(isPossible) as Mishap['kind'][]).filter((mishapKind) => isPossible[mishapKind])
 }

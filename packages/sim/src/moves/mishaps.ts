@@ -1,7 +1,7 @@
 /**
- * Carries out a mishap during a simulated move: the target holds an outdated copy of the region, a copy competes for
- * it, or its database fails over. It then applies the remedy that the manual prescribes, so that both the refusal and
- * the recovery are tested.
+ * Carries out a *mishap*: a problem with the target location of a simulated move. The target holds an outdated copy of
+ * the region, a copy competes for it, or its database fails over. The operator (operator.ts) then applies the remedy
+ * that the manual prescribes, so that both the refusal and the recovery are tested.
  */
 import type { RegionProcess } from '../processes/region-process.js'
 import type { Site } from '../processes/site.js'
@@ -15,7 +15,7 @@ const TRIAL_MS = 1_500
 /** How long the database is unavailable while its standby takes over, milliseconds. */
 const FAILOVER_MS = 100
 
-/** Restarts a process with the options of a rollout. */
+/** Restarts a process with the options of a rollout (one rolling restart of the region). */
 type Restart = (process: RegionProcess, rollout: Rollout) => Promise<void>
 
 export class Mishaps {
@@ -60,7 +60,8 @@ export class Mishaps {
   }
 
   /**
-   * Fills the target with a copy of the old store, directly or by a trial move, and gives a process the new options.
+   * Fills the target with a copy of the old store, directly or by moving a copy there, and restarts one process with
+   * the new options. Unless the region has moved, it then empties the target, and restarts the process again.
    */
   async #tryOutdatedTarget(rollout: Rollout): Promise<void> {
     const { time } = this.#world
@@ -94,7 +95,7 @@ export class Mishaps {
   /** Copies the old store to the spare (last) location, and runs a process that moves it from there to the target. */
   async #withCopyProcess(
     { placement }: Rollout,
-    use: (copy: CopyProcess) => Promise<void>,
+    whileRunning: (copy: CopyProcess) => Promise<void>,
     afterMs = 0,
   ): Promise<void> {
     const { locations } = this.#site
@@ -103,12 +104,15 @@ export class Mishaps {
     const copy = new CopyProcess(this.#site, this.#world, { ...placement, movedFrom: locations.length - 1 })
     this.#site.copyProcesses.push(copy)
     copy.start()
-    await use(copy)
+    await whileRunning(copy)
     copy.stopForGood()
   }
 
   /**
-   * Stops the target's standby when the copying begins, and promotes it after the switch with only some later writes.
+   * Fails the target's database over soon after the move:
+   * 1. When the copying begins, the standby stops receiving writes.
+   * 2. After the region has switched to the target, the standby takes over with only some of those writes.
+   * 3. If the region then refuses the target, the move is undone and made again.
    */
   async #failOver(rollout: Rollout, restartAll: (rollout: Rollout) => Promise<void>): Promise<void> {
     const { time } = this.#world
@@ -116,7 +120,7 @@ export class Mishaps {
     const { placement, mishap } = rollout
     const target = locations[placement.location]!
     const database = target.database!
-    const restarting = restartAll({ ...rollout, kind: 'spoilt' })
+    const pendingRestarts = restartAll({ ...rollout, kind: 'spoilt' })
     await this.#waitForPhase('copy', 'finish')
     database.lagMs = Number.POSITIVE_INFINITY
     this.#isTargetRefused = false
@@ -130,12 +134,12 @@ export class Mishaps {
     this.#world.recordLoss(name, lostFrom && Math.max(lostFrom, switchedAt), 'failover')
     this.#world.faults.faultWindows.push({ region: name, ways: [], from: failedAt, until: failedAt + FAILOVER_MS })
     const isReopened = (shard: number) =>
-      openings.some((each) => each.storeName === target.name && each.shard === shard && each.at > failedAt)
+      openings.some((opening) => opening.storeName === target.name && opening.shard === shard && opening.at > failedAt)
     const isServingAgain = () => {
-      const running = new Set(this.#site.shards.map(({ shard }) => shard).filter(isReopened))
-      return running.size === placement.shards
+      const reopenedShards = new Set(this.#site.shards.map(({ shard }) => shard).filter(isReopened))
+      return reopenedShards.size === placement.shards
     }
-    await restarting
+    await pendingRestarts
     await time.until(() => this.#isTargetRefused || isServingAgain())
     if (this.#isTargetRefused) {
       this.#report('the move is undone, and the target is emptied')

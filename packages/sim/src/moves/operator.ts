@@ -1,7 +1,8 @@
 /**
- * The simulated operator, who moves or splits a region as docs/scaling.md prescribes. Each rollout restarts the
- * region's processes one by one with new options. The operator then waits until the move is done, and releases the old
- * location.
+ * The simulated operator, who moves or splits a region as docs/scaling.md prescribes:
+ * 1. Restart the region's processes one by one with new options. This is a *rollout*.
+ * 2. Wait until every process reports that the move is done.
+ * 3. Release the old location, if the region is keeping it in case of a failover.
  */
 import { isSojournError } from '@sojourn/core/internal'
 import { hostRegion, type Region, releaseOldLocation } from '@sojourn/region'
@@ -25,7 +26,7 @@ export class Operator {
   readonly #world: World
   readonly #watcher: LocationWatcher
   /** The rollout that supplied each process's options. */
-  readonly #rolloutOf = new Map<RegionProcess, Pick<Rollout, 'placement' | 'kind'>>()
+  readonly #rolloutByProcess = new Map<RegionProcess, Pick<Rollout, 'placement' | 'kind'>>()
   #currentRollout: Pick<Rollout, 'placement' | 'kind'>
   #isOver = false
 
@@ -36,29 +37,33 @@ export class Operator {
     this.mishaps = new Mishaps(site, world, watcher, (process, rollout) => this.#restart(process, rollout))
     this.#currentRollout = { kind: 'forward', placement: { shards: world.plan.processes!.shards, location: 0 } }
     for (const process of site.processes) {
-      this.#rolloutOf.set(process, this.#currentRollout)
+      this.#rolloutByProcess.set(process, this.#currentRollout)
       process.opener = (options, host) => this.#open(process, options, host)
     }
   }
 
   /** Opens a process's region with the options of its last rollout, and records the result. */
   async #open(process: RegionProcess, ...[options, host]: Parameters<typeof hostRegion>) {
-    const assigned = this.#rolloutOf.get(process)!
-    const { shards, keepsShards, location, movedFrom } = assigned.placement
+    const assignedRollout = this.#rolloutByProcess.get(process)!
+    const { shards, keepsShards, location, movedFrom } = assignedRollout.placement
     const { locations } = this.#site
     const running = process.running!
-    const engineOf = (number: number) => this.#watcher.engineFor(process, number)
+    const engineOf = (locationIndex: number) => this.#watcher.engineFor(process, locationIndex)
     const recordStart = (error: ProcessStart['error']) => {
       // A command adopts the number of shards that it finds, so it may open despite stale options.
       const mayOpen =
-        host.isCommand && assigned.kind === 'stale' && locations[location]!.containsStore(this.#site.usedStores.at(-1)!)
+        host.isCommand &&
+        assignedRollout.kind === 'stale' &&
+        locations[location]!.containsStore(this.#site.usedStores.at(-1)!)
       const kind =
-        mayOpen || (assigned.kind === 'forward' && assigned !== this.#currentRollout) ? 'outdated' : assigned.kind
+        mayOpen || (assignedRollout.kind === 'forward' && assignedRollout !== this.#currentRollout)
+          ? 'outdated'
+          : assignedRollout.kind
       if (!running.isAlive()) return
       this.starts.push({ process: process.name, at: this.#world.time.now, kind, error })
       if (error) this.mishaps.recordError(error)
     }
-    const withLocation = {
+    const placedOptions = {
       ...options,
       shards: keepsShards ? undefined : shards,
       location: locations[location]!.name,
@@ -70,9 +75,13 @@ export class Operator {
       },
     }
     try {
-      const region = await hostRegion(withLocation, { ...host, reportsMoves: true, shardHost: this.#watcher.shardHost })
+      const region = await hostRegion(placedOptions, {
+        ...host,
+        reportsMoves: true,
+        shardHost: this.#watcher.shardHost,
+      })
       recordStart(undefined)
-      void this.#releaseWhenKept(region, running)
+      void this.#releaseOldLocationWhenKept(region, running)
       region.on('fault', (fault) => running.isAlive() && this.mishaps.recordError(fault))
       return region.on('move', ({ state, reasons }) => process.report(`move: ${state} ${reasons.join('; ')}`))
     } catch (error) {
@@ -82,7 +91,7 @@ export class Operator {
   }
 
   /** Releases the old location as soon as a process reports that it is being kept, unless a standby lags. */
-  async #releaseWhenKept(region: Region, running: SimulatedProcess): Promise<void> {
+  async #releaseOldLocationWhenKept(region: Region, running: SimulatedProcess): Promise<void> {
     for (; running.isAlive(); await this.#world.time.sleep(RELEASE_POLL_MS))
       if (region.move?.keptUntil && !this.mishaps.isStandbyLagging)
         await releaseOldLocation(region.storage).catch(() => {})
@@ -96,23 +105,25 @@ export class Operator {
       await time.sleep(at - time.now)
       trace.report(this.#site.name, `=== rollout ${kind}: ${JSON.stringify(placement)}`)
       this.#currentRollout = rollout
-      await (mishap ? this.mishaps.runWithMishap(rollout, (each) => this.#restartAll(each)) : this.#restartAll(rollout))
+      await (mishap
+        ? this.mishaps.runWithMishap(rollout, (nextRollout) => this.#restartAll(nextRollout))
+        : this.#restartAll(rollout))
       if (kind === 'forward') await time.until(() => this.#describeUnfinishedMove() === undefined)
     }
     this.#isOver = true
   }
 
   async #restartAll(rollout: Rollout): Promise<void> {
-    for (const number of rollout.processes) {
+    for (const processNumber of rollout.processes) {
       await this.#world.time.sleep(rollout.pauseMs)
-      await this.#restart(this.#site.processes[number]!, rollout)
+      await this.#restart(this.#site.processes[processNumber]!, rollout)
     }
   }
 
   async #restart(process: RegionProcess, rollout: Rollout): Promise<void> {
     const { time, faults } = this.#world
     const from = time.now
-    this.#rolloutOf.set(process, rollout)
+    this.#rolloutByProcess.set(process, rollout)
     process.report('*** restart with other options')
     const { running } = process
     if (process.state !== 'closing') process.stop()
@@ -122,7 +133,7 @@ export class Operator {
     const earlierStartCount = this.starts.length
     process.start()
     await time.until(
-      () => this.starts.slice(earlierStartCount).some((each) => each.process === process.name),
+      () => this.starts.slice(earlierStartCount).some((start) => start.process === process.name),
       RESTART_TIMEOUT_MS,
     )
     faults.faultWindows.push({ region: this.#site.name, ways: [], from, until: time.now })
@@ -143,10 +154,11 @@ export class Operator {
   #describeUnfinishedMoveAt({ name, opened }: RegionProcess, { shards, location }: LocationPlan): string | undefined {
     if (opened === undefined) return `${name} is not open`
     const { move, roster } = opened
-    const { location: place } = opened.membership.located
+    const { location: currentLocation } = opened.membership.located
     if (move && move.state !== 'done') return `the move at ${name} is ${move.state}: ${move.reasons.join('; ')}`
     const hasArrived =
-      roster.owners.length === shards && this.#site.locations[location]!.containsStore(String(place.pathOrUrl))
-    return hasArrived ? undefined : `${name} has ${roster.owners.length} shards in ${place.pathOrUrl}`
+      roster.owners.length === shards &&
+      this.#site.locations[location]!.containsStore(String(currentLocation.pathOrUrl))
+    return hasArrived ? undefined : `${name} has ${roster.owners.length} shards in ${currentLocation.pathOrUrl}`
   }
 }

@@ -8,6 +8,7 @@ import type { Level } from '@sojourn/core/internal'
 export interface LocationPlan {
   readonly shards: number
   readonly location: number
+  /** The location that the region is to leave, as in the option `movedFrom`. */
   readonly movedFrom?: number
   /** True if the `shards` option is omitted, so that the region keeps its number of shards. */
   readonly keepsShards?: boolean
@@ -24,17 +25,22 @@ export interface Rollout {
   /** The pause before each restart, and the time for which the process is down, in milliseconds. */
   readonly pauseMs: number
   /**
-   * `forward` is over when the region has moved. A `trial` may be reverted by `back`, which a region that has already
-   * moved refuses. `stale` has the options of a store that the region has left. `spoilt` is `forward` during a mishap.
+   * - `forward`: makes the move, and is over when the region has moved.
+   * - `trial`: gives some processes the new options, and is followed by `back`.
+   * - `back`: restores the former options. A region that has already moved refuses them.
+   * - `stale`: gives a process the options of a store that the region has left, which must be refused.
+   * - `spoilt`: like `forward`, but a mishap has damaged the target, so it may be refused.
    */
   readonly kind: 'forward' | 'trial' | 'back' | 'stale' | 'spoilt'
   readonly mishap?: Mishap
 }
 
 /**
- * A problem with the target of a move. `seeded`: the target is a copy of the old store. `rehearsed`: a copy has already
- * moved there. `rival`: a copy requests the target while the move waits. `failover`: the target returns to a state from
- * before or soon after the switch.
+ * A problem with the target of a move.
+ * - `seeded`: somebody has filled the target with a copy of the old store.
+ * - `rehearsed`: a copy of the region has already moved there.
+ * - `rival`: a copy of the region requests the target while the move waits.
+ * - `failover`: the target's database returns to a state from before or soon after the switch.
  */
 export interface Mishap {
   readonly kind: 'seeded' | 'rehearsed' | 'rival' | 'failover'
@@ -44,24 +50,19 @@ export interface Mishap {
   readonly maxKept: number
 }
 
-/**
- * The phases of a move, as the storage sees them. The target is reserved (`reserve`). Each new shard receives its rows
- * (`copy`) and its state (`finish`), and the old shard gets a move marker (`mark`). The outcome is recorded, either to
- * move (`decide`) or to abort (`stay`). The old and the new store are updated (`depart`, `arrive`), and a new shard
- * opens (`run`). Finally, the old store is erased (`erase`), and that is recorded (`clear`).
- */
+/** The phases of a move, as the storage sees them. */
 export const MOVE_PHASES = [
-  'reserve',
-  'copy',
-  'finish',
-  'mark',
-  'decide',
-  'stay',
-  'depart',
-  'arrive',
-  'run',
-  'erase',
-  'clear',
+  'reserve', // the target is reserved for this region
+  'copy', // rows are copied to a new shard
+  'finish', // a new shard receives its state, which completes it
+  'mark', // an old shard gets a move marker
+  'decide', // the outcome is recorded: the region moves
+  'stay', // the other outcome: the attempt is given up
+  'depart', // the old store records that the region has left
+  'arrive', // the new store records that the region has arrived
+  'run', // the first new shard opens
+  'erase', // the rows of the old store are deleted
+  'clear', // the end of the erasure is recorded
 ] as const
 export type MovePhase = (typeof MOVE_PHASES)[number]
 
@@ -69,7 +70,8 @@ export type MovePhase = (typeof MOVE_PHASES)[number]
 export const ACCOUNT_LIFETIME_MS = 120_000
 
 /**
- * A call of a user with several devices. `count` increments a counter, and `read` passes the position of that write.
+ * A call of a user with several devices. `count` increments a counter, `read` must see the device's last write in any
+ * region, and `cutoff` calls `endSubject`, which ends the logins on all devices.
  */
 export interface AccountStep {
   readonly do: 'account'

@@ -28,16 +28,25 @@ const SHARD_SEQUENCES = [
 
 export const drawShards = (random: Prng): readonly number[] => random.pick(SHARD_SEQUENCES)
 
-/** Draws the successive placements of one region. Linked regions have equal shard counts, but move independently. */
+/**
+ * Draws the successive placements (location and shard count) of one region. Linked regions have equal shard counts, but
+ * choose their locations independently.
+ */
 export const drawPlacements = (random: Prng, shards: readonly number[]): LocationPlan[] => {
   const placements: LocationPlan[] = [{ shards: shards[0]!, location: 0 }]
-  for (const count of shards.slice(1)) {
-    const last = placements.at(-1)!
-    const isSplit = count > last.shards
-    const moved = { shards: count, location: last.location + 1, movedFrom: last.location }
-    if (!isSplit) placements.push({ ...moved, keepsShards: random.chance(0.5) })
-    else if (random.chance(0.4)) placements.push(moved)
-    else placements.push({ ...(random.chance(0.5) ? last : withoutMovedFrom(last)), shards: count, keepsShards: false })
+  for (const shardCount of shards.slice(1)) {
+    const previous = placements.at(-1)!
+    const isSplit = shardCount > previous.shards
+    const movedPlacement = { shards: shardCount, location: previous.location + 1, movedFrom: previous.location }
+    // Each stage is a move, a move with a split, or a split within the location.
+    if (!isSplit) placements.push({ ...movedPlacement, keepsShards: random.chance(0.5) })
+    else if (random.chance(0.4)) placements.push(movedPlacement)
+    else
+      placements.push({
+        ...(random.chance(0.5) ? previous : withoutMovedFrom(previous)),
+        shards: shardCount,
+        keepsShards: false,
+      })
   }
   return placements
 }
@@ -47,12 +56,12 @@ const withoutMovedFrom = ({ shards, location }: LocationPlan): LocationPlan => (
 
 /**
  * Draws the rollouts for a sequence of placements.
- * @param count the number of processes
+ * @param processCount the number of processes
  */
-export const drawRollouts = (random: Prng, placements: readonly LocationPlan[], count: number): Rollout[] => {
-  const allProcesses = Array.from({ length: count }, (_, process) => process)
+export const drawRollouts = (random: Prng, placements: readonly LocationPlan[], processCount: number): Rollout[] => {
+  const allProcesses = Array.from({ length: processCount }, (_, process) => process)
   const pauseMs = random.pick([0, 20, 300])
-  const rollout = (
+  const makeRollout = (
     at: number,
     kind: Rollout['kind'],
     placement: LocationPlan,
@@ -61,23 +70,24 @@ export const drawRollouts = (random: Prng, placements: readonly LocationPlan[], 
     ...{ at, kind, placement, processes, pauseMs },
   })
   const rollouts = placements.slice(1).flatMap((next, stage) => {
-    const [last, at] = [placements[stage]!, FIRST_STAGE_MS + stage * STAGE_MS + random.between(0, 2_000)]
-    if (random.chance(0.75)) return rollout(at, 'forward', next)
-    const trialProcesses = random.shuffled(allProcesses).slice(0, random.int(1, count))
+    const [previous, at] = [placements[stage]!, FIRST_STAGE_MS + stage * STAGE_MS + random.between(0, 2_000)]
+    if (random.chance(0.75)) return makeRollout(at, 'forward', next)
+    const trialProcesses = random.shuffled(allProcesses).slice(0, random.int(1, processCount))
     // The trial may be a different split than the final one.
-    const isOtherSplit = next.location === last.location && next.shards > 2 * last.shards && random.chance(0.5)
+    const isOtherSplit = next.location === previous.location && next.shards > 2 * previous.shards && random.chance(0.5)
     return [
-      rollout(at, 'trial', isOtherSplit ? { ...next, shards: 2 * last.shards } : next, trialProcesses),
-      rollout(at + random.pick([0, 1_500]), 'back', last, trialProcesses),
-      rollout(at + random.pick([0, 3_000]), 'forward', next),
+      makeRollout(at, 'trial', isOtherSplit ? { ...next, shards: 2 * previous.shards } : next, trialProcesses),
+      makeRollout(at + random.pick([0, 1_500]), 'back', previous, trialProcesses),
+      makeRollout(at + random.pick([0, 3_000]), 'forward', next),
     ]
   })
+  // At the end, one process tries options that are out of date, and then all restart with the final ones.
   const [finalPlacement, staleProcesses] = [placements.at(-1)!, [random.pick(allProcesses)]]
-  const former = withoutMovedFrom(random.pick(placements.slice(0, -1)))
-  const last = random.chance(0.7) ? withoutMovedFrom(finalPlacement) : finalPlacement
+  const stalePlacement = withoutMovedFrom(random.pick(placements.slice(0, -1)))
+  const finalOptions = random.chance(0.7) ? withoutMovedFrom(finalPlacement) : finalPlacement
   return [
     ...rollouts,
-    rollout(0, 'stale', former, staleProcesses),
-    rollout(0, 'forward', last, [...new Set([...staleProcesses, ...allProcesses])]),
+    makeRollout(0, 'stale', stalePlacement, staleProcesses),
+    makeRollout(0, 'forward', finalOptions, [...new Set([...staleProcesses, ...allProcesses])]),
   ]
 }

@@ -13,7 +13,7 @@ import { DEFAULT_WEIGHTS, drawLevels, drawWeights } from '../world/workload.js'
 import { ACCOUNT_LIFETIME_MS, type AccountStep, type LocationPlan, MOVE_PHASES, type MovePhase } from './plan.js'
 import { drawPlacements, drawRollouts, drawShards, FIRST_STAGE_MS, STAGE_MS } from './rollouts.js'
 
-/** The numbers of shared sessions, of users with accounts, and of devices per user. */
+/** The numbers of slots (numbered places for shared sessions), of users with accounts, and of devices per user. */
 const SLOTS = 16
 const SUBJECTS = 4
 const DEVICES = 3
@@ -23,15 +23,15 @@ const CALLS_PER_MOVE = 100
 /** Returns the plan of a seed. Options, network and disks come from the base plan of the same seed. */
 export const movePlanOf = (seed: number): Plan => {
   const random = new Prng(`plan of moves ${seed}`)
-  const base = regionPlanOf(seed)
+  const basePlan = regionPlanOf(seed)
   const shards = drawShards(random)
-  const regions = base.regions.slice(0, Number(random.weighted({ 1: 3, 2: 4, 3: 2 })))
+  const regions = basePlan.regions.slice(0, Number(random.weighted({ 1: 3, 2: 4, 3: 2 })))
   const placementsByRegion = new Map(regions.map((region) => [region, drawPlacements(random, shards)]))
-  const perRegion = <T>(draw: (region: string) => T) =>
-    Object.fromEntries(regions.map((region) => [region, draw(region)]))
+  const perRegion = <T>(drawForRegion: (region: string) => T) =>
+    Object.fromEntries(regions.map((region) => [region, drawForRegion(region)]))
   const hasExactClocks = random.chance(0.5)
   const sites = perRegion((region) =>
-    drawSite(random, placementsByRegion.get(region)!, hasExactClocks ? 0 : base.clocks[region]!),
+    drawSite(random, placementsByRegion.get(region)!, hasExactClocks ? 0 : basePlan.clocks[region]!),
   )
   const processes: ProcessesPlan = {
     ...{ sites, shards: shards[0]!, hasNotes: true, expires: random.chance(0.03) },
@@ -41,7 +41,7 @@ export const movePlanOf = (seed: number): Plan => {
     ),
   }
   const options = perRegion((region) => {
-    const { session, ...rest } = base.options[region]!
+    const { session, ...rest } = basePlan.options[region]!
     return {
       ...rest,
       session: {
@@ -51,16 +51,18 @@ export const movePlanOf = (seed: number): Plan => {
       },
     }
   })
-  const stages = shards.length - 1
-  const endsAt = FIRST_STAGE_MS + stages * STAGE_MS + 3_000
-  const steps = new StepGenerator(random, sites, placementsByRegion)
+  const moveCount = shards.length - 1
+  const endsAt = FIRST_STAGE_MS + moveCount * STAGE_MS + 3_000
+  const generator = new StepGenerator(random, sites, placementsByRegion)
   const workload = [
-    ...steps.drawInitialSessions(),
-    ...steps.drawLoad(endsAt, stages * CALLS_PER_MOVE),
-    ...steps.drawBursts(),
+    ...generator.drawInitialSessions(),
+    ...generator.drawLoad(endsAt, moveCount * CALLS_PER_MOVE),
+    ...generator.drawBursts(),
   ]
-  const all = [...workload, ...(random.chance(0.25) ? [] : steps.drawFaults(endsAt))].sort((a, b) => a.at - b.at)
-  return withOptions({ ...base, regions, options, processes, faults: [], steps: all, endsAt }, processes, 0)
+  const allSteps = [...workload, ...(random.chance(0.25) ? [] : generator.drawFaults(endsAt))].sort(
+    (a, b) => a.at - b.at,
+  )
+  return withOptions({ ...basePlan, regions, options, processes, faults: [], steps: allSteps, endsAt }, processes, 0)
 }
 
 /** Draws the storage and processes of one region. The processes of a directory share a machine, and so a clock. */
@@ -168,15 +170,17 @@ class StepGenerator {
     return times(count, () => this.#drawAnyCall(this.#random.between(FIRST_STAGE_MS, endsAt)))
   }
 
-  /** Calls `draw` for each move of each region, with a helper that builds steps triggered by that move's phases. */
-  #eachMove(
-    draw: (region: string, atPhase: AtPhase, placements: readonly [LocationPlan, LocationPlan]) => Step[],
+  /**
+   * Calls `drawForMove` for each move of each region, with a helper that builds steps triggered by that move's phases.
+   */
+  #drawForEachMove(
+    drawForMove: (region: string, atPhase: AtPhase, placements: readonly [LocationPlan, LocationPlan]) => Step[],
   ): Step[] {
     return [...this.#placementsByRegion].flatMap(([region, placements]) =>
       placements.slice(1).flatMap((next, stage) => {
         const at = FIRST_STAGE_MS + stage * STAGE_MS
         const atPhase: AtPhase = (phase, skips, steps) => ({ do: 'ambush', at, region, moment: phase, skips, steps })
-        return draw(region, atPhase, [placements[stage]!, next])
+        return drawForMove(region, atPhase, [placements[stage]!, next])
       }),
     )
   }
@@ -184,23 +188,24 @@ class StepGenerator {
   /** Draws calls during the switch, which is too brief for calls at random times to hit. */
   drawBursts(): Step[] {
     const random = this.#random
-    return this.#eachMove((region, atPhase) =>
+    return this.#drawForEachMove((region, atPhase) =>
       (['copy', 'finish', 'decide', 'run'] as const).flatMap((phase) => {
         const meanMs = random.pick([1, 10, 100])
-        const draw = () => this.#drawAnyCall(random.exponential(meanMs), random.chance(0.6) ? region : undefined)
-        return times(2, () => atPhase(phase, 0, times(4, draw)))
+        const drawCall = () => this.#drawAnyCall(random.exponential(meanMs), random.chance(0.6) ? region : undefined)
+        return times(2, () => atPhase(phase, 0, times(4, drawCall)))
       }),
     )
   }
 
   drawFaults(endsAt: number): Step[] {
     const random = this.#random
-    const density = random.pick([0.08, 0.15, 0.3])
-    return this.#eachMove((region, atPhase, placements) => {
-      const phaseFaults = MOVE_PHASES.filter((phase) => phase === 'stay' || random.chance(density)).map((phase) => {
+    const faultChance = random.pick([0.08, 0.15, 0.3])
+    return this.#drawForEachMove((region, atPhase, placements) => {
+      // `stay` is reached only when a move is given up. That is rare, so it always gets a fault.
+      const phaseFaults = MOVE_PHASES.filter((phase) => phase === 'stay' || random.chance(faultChance)).map((phase) => {
         const skips = random.int(0, phase === 'copy' ? 8 : phase === 'run' ? 0 : random.pick([1, 1, 3]))
-        const draw = (at: number) => this.#drawFault(at, region, placements)
-        return atPhase(phase, skips, [draw(0), ...(random.chance(0.25) ? [draw(random.exponential(100))] : [])])
+        const faultAt = (at: number) => this.#drawFault(at, region, placements)
+        return atPhase(phase, skips, [faultAt(0), ...(random.chance(0.25) ? [faultAt(random.exponential(100))] : [])])
       })
       const timedFaults = times(random.int(0, 1), () =>
         this.#drawFault(random.between(FIRST_STAGE_MS, endsAt), region, placements),
@@ -228,13 +233,16 @@ class StepGenerator {
     return { do: 'process-fault', at, fault, region, location, process, ms, reset: random.chance(0.5) }
   }
 
-  /** A region switches during a partition that it has not noticed, with a cutoff of logins that it has not received. */
+  /**
+   * Draws a partition that begins during a move, and that the region has not noticed when it switches. Meanwhile, a
+   * user logs in at another region, and this region ends all of that user's logins (a cutoff).
+   */
   #drawHiddenPartition(region: string, atPhase: AtPhase): TriggeredStep {
-    const other = this.#random.pick(this.#regions.filter((name) => name !== region))
+    const otherRegion = this.#random.pick(this.#regions.filter((name) => name !== region))
     const subject = SUBJECTS + ++this.#lastStepNumber
     return atPhase('copy', 0, [
       { do: 'process-fault', at: 0, fault: 'regions-apart', region, process: 0, ms: 2_500, reset: false },
-      ...times(DEVICES, (device) => this.#drawAccountCall(0, other, { call: 'login', subject, device })),
+      ...times(DEVICES, (device) => this.#drawAccountCall(0, otherRegion, { call: 'login', subject, device })),
       this.#drawAccountCall(this.#random.pick([5, 15]), region, { call: 'cutoff', subject }),
     ])
   }
@@ -246,4 +254,5 @@ class StepGenerator {
  */
 type AtPhase = (phase: MovePhase, skips: number, steps: readonly Step[]) => TriggeredStep
 
-const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at))
+const times = <T>(count: number, make: (index: number) => T): T[] =>
+  Array.from({ length: count }, (_, index) => make(index))

@@ -1,7 +1,7 @@
 /**
  * A world (one simulated run) whose regions split into more shards or move to another storage location while they
- * serve. It adds an operator to each region of several processes, and triggers faults and calls when a move reaches a
- * given phase.
+ * serve. Each region has an operator (operator.ts) that makes its moves, and a watcher (location-watcher.ts) that
+ * reports their phases. When a move reaches a phase, this class runs the faults and calls that the plan has tied to it.
  */
 
 import type { ProcessesPlan } from '../processes/plan.js'
@@ -30,10 +30,11 @@ export class MoveWorld extends ProcessWorld {
   readonly #watchers: LocationWatcher[] = []
   readonly #operators = new Map<string, Operator>()
   readonly #accounts = new Accounts(this, () => Math.max(...[...this.sites.values()].map(({ wall }) => wall[1])))
-  readonly #pauses = new LinkPauses([...this.sites.values()], this.time)
+  readonly #linkPauses = new LinkPauses([...this.sites.values()], this.time)
   /** The armed triggers, each with the number of times that its phase is still to be ignored. */
   readonly #triggers = new Map<TriggeredStep, number>()
-  readonly #counts: { [label: string]: number } = {}
+  /** The number of faults that were injected at each phase, for the totals. */
+  readonly #faultCounts: { [label: string]: number } = {}
   #isHealed = false
   #settledAt = Number.POSITIVE_INFINITY
 
@@ -61,20 +62,22 @@ export class MoveWorld extends ProcessWorld {
     const strandsProcess = (region: string) => {
       const { processes, later = [] } = this.processes.sites[region]!
       const apps = processes.flatMap(({ role }, number) => (role === 'command' ? [] : number))
-      const isWholeTrial = (each: Rollout) => each.kind === 'trial' && apps.every((app) => each.processes.includes(app))
+      // If all apps try the new options, the region may move, and then refuses the old options that follow.
+      const isWholeTrial = (rollout: Rollout) =>
+        rollout.kind === 'trial' && apps.every((app) => rollout.processes.includes(app))
       // A move does not wait for a command, so it may leave one behind.
       return (
         this.processes.rollouts![region]!.some(isWholeTrial) || (later.length > 0 && apps.length < processes.length)
       )
     }
-    const hasMishap = Object.values(this.processes.rollouts!).some((all) => all.some(({ mishap }) => mishap))
+    const hasMishap = Object.values(this.processes.rollouts!).some((rollouts) => rollouts.some(({ mishap }) => mishap))
     return !hasMishap && !this.plan.steps.some(isFault) && !this.plan.regions.some(strandsProcess)
   }
 
   override start(): void {
     super.start()
     for (const [region, operator] of this.#operators) void operator.run(this.processes.rollouts![region]!)
-    if (this.#isCalm) this.#pauses.watch(() => this.time.now >= this.#settledAt)
+    if (this.#isCalm) this.#linkPauses.watch(() => this.time.now >= this.#settledAt)
   }
 
   protected override runStep(step: Step): void {
@@ -89,10 +92,10 @@ export class MoveWorld extends ProcessWorld {
    */
   #onPhase(phase: MovePhase, { region, number }: RegionProcess): void {
     this.#operators.get(region)!.mishaps.onPhase(phase)
-    for (const [trigger, skips] of this.#isHealed ? [] : this.#triggers) {
+    for (const [trigger, remainingSkips] of this.#isHealed ? [] : this.#triggers) {
       if (trigger.moment !== phase || trigger.region !== region) continue
-      this.#triggers.set(trigger, skips - 1)
-      if (skips > 0) continue
+      this.#triggers.set(trigger, remainingSkips - 1)
+      if (remainingSkips > 0) continue
       this.#triggers.delete(trigger)
       for (const step of trigger.steps) this.time.schedule(step.at, () => this.#runTriggeredStep(step, phase, number))
     }
@@ -105,7 +108,7 @@ export class MoveWorld extends ProcessWorld {
     this.runStep(step.do === 'process-fault' ? { ...step, process: step.process ?? process } : step)
     if (this.faults.faultWindows.length === earlierFaultCount || ('fault' in step && step.fault === 'sink-down')) return
     const label = `faults at the moment "${phase}"`
-    this.#counts[label] = (this.#counts[label] ?? 0) + 1
+    this.#faultCounts[label] = (this.#faultCounts[label] ?? 0) + 1
   }
 
   override healAll(): void {
@@ -114,11 +117,11 @@ export class MoveWorld extends ProcessWorld {
   }
 
   override describeDisagreement(): string | undefined {
-    const waiting = [...this.#operators.values()].map((operator) => operator.pendingWork).find(Boolean)
+    const pendingWork = [...this.#operators.values()].map((operator) => operator.pendingWork).find(Boolean)
     const isRebalancing = [...this.sites.values()].some(
       ({ openings }) => openings.at(-1)!.at > this.time.now - HANDOVER_MS,
     )
-    return waiting ?? (isRebalancing ? 'shards are still handed over' : super.describeDisagreement())
+    return pendingWork ?? (isRebalancing ? 'shards are still handed over' : super.describeDisagreement())
   }
 
   /** Lets the regions settle, and then reads every device's session in every region, with its last position. */
@@ -135,17 +138,17 @@ export class MoveWorld extends ProcessWorld {
 
   override get totals(): Pick<RunResult['totals'], 'faults' | 'clients'> {
     const { faults, clients } = super.totals
-    const arrivals = [...this.sites.values()].flatMap(({ usedStores }) => usedStores.slice(1))
-    const splits = arrivals.filter((place) => place.includes('#')).length
+    const laterStores = [...this.sites.values()].flatMap(({ usedStores }) => usedStores.slice(1))
+    const splitCount = laterStores.filter((storeName) => storeName.includes('#')).length
     const { starts, accountCalls, isCalm } = this.#history
     const counts = {
-      'splits in a location': splits,
-      'moves to another location': arrivals.length - splits,
+      'splits in a location': splitCount,
+      'moves to another location': laterStores.length - splitCount,
       'starts that were refused, because the region had moved': starts.filter(({ error }) => isRefusal(error)).length,
       'calls with logins, positions and cutoffs': accountCalls.length,
       'worlds without faults': Number(isCalm),
     }
-    return { faults, clients: { ...clients, ...counts, ...this.#counts } }
+    return { faults, clients: { ...clients, ...counts, ...this.#faultCounts } }
   }
 
   get #history(): MovesHistory {
@@ -162,12 +165,12 @@ export class MoveWorld extends ProcessWorld {
       settledAt: this.#settledAt,
       leftoverRows: Object.fromEntries(leftoverRows),
       isCalm: this.#isCalm,
-      linkPause: this.#pauses.longest,
+      linkPause: this.#linkPauses.longest,
     }
   }
 
-  override history(end: Parameters<World['history']>[0]): History {
-    return { ...super.history(end), moves: this.#history }
+  override history(finalStates: Parameters<World['history']>[0]): History {
+    return { ...super.history(finalStates), moves: this.#history }
   }
 }
 

@@ -1,6 +1,7 @@
 /**
- * Makes administrative calls on a running simulated region: rekeys, changes of peers, and registering listeners that
- * throw. It then inspects the shards, and records those that contradict a resolved call for checkers/admin-calls.ts.
+ * Makes administrative calls on a running simulated region: rekeys (changes of the encryption key), changes of peers,
+ * and registering listeners that throw. It then inspects the shards, and records those that contradict a resolved call
+ * for checkers/admin-calls.ts.
  */
 import { isSojournError } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
@@ -12,13 +13,13 @@ import type { Location } from './location.js'
 import type { RegionProcess } from './region-process.js'
 
 /** Stores record the names of the keys that they need in plain text, so rows can be searched for this name. */
-const OLD_KEY = 'the-old-key'
+const OLD_KEY_NAME = 'the-old-key'
 const NEW_KEY = { 'the-new-key': new Uint8Array(32).fill(9) }
-const BOTH_KEYS = { [OLD_KEY]: new Uint8Array(32).fill(8), ...NEW_KEY }
+const BOTH_KEYS = { [OLD_KEY_NAME]: new Uint8Array(32).fill(8), ...NEW_KEY }
 
 /** The key rings before a rekey, during it, and after the old key was destroyed. */
-const RINGS = {
-  before: { active: OLD_KEY, keys: BOTH_KEYS },
+const KEY_RINGS = {
+  before: { active: OLD_KEY_NAME, keys: BOTH_KEYS },
   during: { active: 'the-new-key', keys: BOTH_KEYS },
   after: { active: 'the-new-key', keys: NEW_KEY },
 }
@@ -40,7 +41,7 @@ export const EVENTS = [
 const POLL_MS = 50
 const RETRY_MS = 500
 
-/** The parts of `Site` that are needed here. */
+/** The parts of a `Site` (a region of several processes) that are needed here. */
 interface AdminSite {
   readonly name: string
   readonly processes: readonly RegionProcess[]
@@ -59,7 +60,8 @@ interface PeerChange {
 export class SimulatedAdmin {
   readonly #site: AdminSite
   readonly #world: World
-  #rekeyStage: keyof typeof RINGS = 'before'
+  #rekeyStage: keyof typeof KEY_RINGS = 'before'
+  /** The reason why the last `rekey` call did not succeed. */
   #rekeyFailure = 'it has no answer'
   /** The last change of peers in each process. It is forgotten when the process ends. */
   readonly #peerChanges = new WeakMap<Region, PeerChange>()
@@ -73,8 +75,8 @@ export class SimulatedAdmin {
   }
 
   /** The `encryption` option for a process that starts now. */
-  get keyRing(): (typeof RINGS)[keyof typeof RINGS] {
-    return RINGS[this.#rekeyStage]
+  get keyRing(): (typeof KEY_RINGS)[keyof typeof KEY_RINGS] {
+    return KEY_RINGS[this.#rekeyStage]
   }
 
   /** Describes an unfinished rekey, if there is one. */
@@ -95,26 +97,26 @@ export class SimulatedAdmin {
     this.inspectKeys()
   }
 
-  /** Returns false if the call fails, or the process ends before its answer. */
+  /** Calls `rekey` in one process. Returns false if the call fails, or the process ends before its answer. */
   async #rekeyAt(process: RegionProcess): Promise<boolean> {
     const { time } = this.#world
     while (!process.opened) await time.sleep(POLL_MS)
     const { running, opened } = process
-    let isDone: boolean | undefined
+    let hasSucceeded: boolean | undefined
     running!.deliver(async () => {
-      isDone = await this.#attempt(process, 'rekey', () => opened.rekey(RINGS.during))
+      hasSucceeded = await this.#tryCall(process, 'rekey', () => opened.rekey(KEY_RINGS.during))
     })
-    await time.until(() => isDone !== undefined || !running!.isAlive())
-    return isDone === true
+    await time.until(() => hasSucceeded !== undefined || !running!.isAlive())
+    return hasSucceeded === true
   }
 
   /** Records the shards that still need the destroyed key. */
   inspectKeys(): void {
     if (this.#rekeyStage !== 'after') return
     const storeName = this.#site.usedStores.at(-1)!
-    const rowsOfShards = this.#site.locations.find((each) => each.containsStore(storeName))!.valuesIn(storeName)
+    const rowsOfShards = this.#site.locations.find((location) => location.containsStore(storeName))!.valuesIn(storeName)
     for (const [shard, rows] of rowsOfShards.entries())
-      if (rows.some((row) => Buffer.from(row).includes(OLD_KEY)))
+      if (rows.some((row) => Buffer.from(row).includes(OLD_KEY_NAME)))
         this.oldKeys.push({ storeName, shard, at: this.#world.time.now })
   }
 
@@ -129,7 +131,7 @@ export class SimulatedAdmin {
     const change: PeerChange = { isAdded, isDone: false, checkedReplicas: new WeakSet() }
     this.#peerChanges.set(region, change)
     const call = async () => (isAdded ? region.addPeer(TEST_PEER, null) : region.removePeer(TEST_PEER))
-    change.isDone = await this.#attempt(process, isAdded ? 'addPeer' : 'removePeer', call)
+    change.isDone = await this.#tryCall(process, isAdded ? 'addPeer' : 'removePeer', call)
   }
 
   /** Polls the shards, until one serves with other peers than its process has confirmed. */
@@ -149,6 +151,7 @@ export class SimulatedAdmin {
     for (const [shard, replica] of opened!.replicas) {
       if (checkedReplicas.has(replica) || !opened!.runs(firstKeyOf(shard, opened!.roster.owners.length))) continue
       checkedReplicas.add(replica)
+      // The replica must have a link to the peer exactly if the peer was added.
       if (TEST_PEER in replica.status().links !== isAdded)
         this.missedPeers.push({ process, shard, isAdded, at: this.#world.time.now })
     }
@@ -156,17 +159,17 @@ export class SimulatedAdmin {
 
   /** Adds listeners that throw. */
   addThrowingListeners(process: RegionProcess, events: readonly string[]): void {
-    const fail = () => {
+    const throwingListener = () => {
       throw new ListenerError()
     }
     process.call(() => {
       const region = process.opened!
-      void this.#attempt(process, 'on', async () => events.map((name) => region.on(name as 'fault', fail)))
+      void this.#tryCall(process, 'on', async () => events.map((name) => region.on(name as 'fault', throwingListener)))
     })
   }
 
-  /** Returns false if the call is refused. */
-  async #attempt(process: RegionProcess, name: string, call: () => Promise<unknown>): Promise<boolean> {
+  /** Makes an administrative call, and writes its result to the transcript. Returns false if the call fails. */
+  async #tryCall(process: RegionProcess, name: string, call: () => Promise<unknown>): Promise<boolean> {
     try {
       await call()
       process.report(`${name} → ok`)

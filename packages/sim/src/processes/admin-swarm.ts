@@ -11,10 +11,14 @@ import type { AdminCallKind, ProcessFaultStep } from './plan.js'
 /** The phases of a move in which shards are paused or change their owner. */
 const SWITCH_PHASES = ['finish', 'mark', 'decide', 'depart', 'arrive', 'run'] as const
 
-/** Leaves half of the plans unchanged, and also those without faults, whose calls must all succeed. */
+/**
+ * Returns the plan with such calls. Leaves half of the plans unchanged, and also those without faults, whose calls must
+ * all succeed.
+ */
 export const withAdminCalls = (plan: Plan): Plan => {
   const random = new Prng(`chores ${plan.seed}`)
   const processes = plan.processes!
+  // Searching the JSON text also finds faults that are nested in triggered steps.
   if (random.chance(0.5) || !JSON.stringify(plan.steps).includes('"process-fault"')) return plan
   const rekeyedRegions = random.chance(0.6) ? plan.regions.filter((region) => mayRekey(plan, region)) : []
   const steps = [
@@ -55,7 +59,10 @@ const drawStalledSwitch = (random: Prng, region: string): Step => {
   return { do: 'ambush', at: 0, region, moment: random.pick(['finish', 'mark']), skips: 0, steps }
 }
 
-/** Draws one call at a phase of a move, or near another fault. Listeners are registered before that moment. */
+/**
+ * Draws one call, either near a fault or as an `ambush`: a step that runs when a move reaches the phase `moment`.
+ * Listeners are registered early, so that they exist when the events occur.
+ */
 const drawAdminCall = (
   random: Prng,
   { processes, steps, endsAt }: Plan,

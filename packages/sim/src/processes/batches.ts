@@ -9,7 +9,7 @@ import type { Batch, BatchReply, SessionData } from '../world/history.js'
 import type { World } from '../world/world.js'
 import type { BatchCall, BatchStep } from './plan.js'
 
-/** The subject that several batches share, to test the limit of sessions per subject. */
+/** The subject (user) of all batches with `isCrowd`, which test the limit of sessions per subject. */
 export const SHARED_SUBJECT = 'crowd'
 
 /** Long enough that no session expires during a run. */
@@ -54,22 +54,23 @@ export class Batches {
     this.#world = world
   }
 
+  /** Makes all calls of a batch at once. After their answers, it reads each session, and records the batch. */
   async run(step: BatchStep, { api, region }: CallTarget, isAlive: () => boolean): Promise<void> {
     const { time, trace } = this.#world
     const from = time.now
-    const ids = step.calls.flatMap((call) =>
+    const sessionIds = step.calls.flatMap((call) =>
       call.do === 'create' || call.do === 'login' ? idOf(step, call.session) : [],
     )
-    const calls = step.calls.map((call, index) =>
+    const pendingReplies = step.calls.map((call, index) =>
       this.#toReply(
         makeCall(api, step, call, index).then((result) => {
-          if (call.do === 'elevate') ids[call.session] = (result as Session).id
+          if (call.do === 'elevate') sessionIds[call.session] = (result as Session).id
           return result
         }),
       ),
     )
-    const replies = await Promise.all(calls)
-    const finalReads = await Promise.all(ids.map((id) => this.#toReply(api.get(id))))
+    const replies = await Promise.all(pendingReplies)
+    const finalReads = await Promise.all(sessionIds.map((id) => this.#toReply(api.get(id))))
     if (!isAlive()) return
     this.completed.push({ step, from, until: time.now, replies, finalReads })
     trace.report(region, `errand ${step.n} → ${JSON.stringify(replies)}, then ${JSON.stringify(finalReads)}`)

@@ -20,6 +20,7 @@ interface PendingStatement {
 interface ClientConnection {
   /** The number of the server that accepted the connection. It changes with each failover. */
   readonly server: number
+  /** The statements that are on their way to the server, in order. */
   readonly inTransit: PendingStatement[]
   /** The answers that are on their way back, in order. */
   readonly answers: (() => void)[]
@@ -59,18 +60,19 @@ export class DatabaseClient {
    */
   query<T>(statement: SimulatedStatement<T>, onExecuted?: (value: T) => void): Promise<T> {
     const connection = this.#connect()
-    const inTables: SimulatedStatement<T> = (root, now) => statement(tablesOf(root, this.#split), now)
+    const statementInSplit: SimulatedStatement<T> = (root, now) => statement(tablesOf(root, this.#split), now)
     return new Promise((resolve, reject) => {
       const timer = this.#clock.after(this.#timeoutMs, () => this.#breakConnection(connection, 'no answer'))
-      const finish = (run: () => void) => {
-        if (!connection.unanswered.delete(pending)) return
+      const finish = (settle: () => void) => {
+        if (!connection.unanswered.delete(pendingStatement)) return
         timer.cancel()
-        run()
+        settle()
       }
-      const pending: PendingStatement = {
+      const pendingStatement: PendingStatement = {
         execute: () =>
-          this.#database.run(inTables, (value) => {
+          this.#database.run(statementInSplit, (value) => {
             onExecuted?.(value)
+            // Network messages may overtake each other. To keep the order, each arrival delivers the oldest answer.
             connection.answers.push(() => finish(() => resolve(value)))
             this.#transmit('back', () => {
               const answer = connection.answers.shift()!
@@ -79,8 +81,8 @@ export class DatabaseClient {
           }),
         onLost: (reason) => this.#host.deliver(() => finish(() => reject(new ConnectionLost(reason)))),
       }
-      connection.inTransit.push(pending)
-      connection.unanswered.add(pending)
+      connection.inTransit.push(pendingStatement)
+      connection.unanswered.add(pendingStatement)
       this.#transmit('there', () => this.#arrive(connection, connection.inTransit.shift()!))
     })
   }
@@ -104,20 +106,20 @@ export class DatabaseClient {
     return connection
   }
 
-  #transmit(way: 'there' | 'back', arrive: () => void): void {
+  #transmit(direction: 'there' | 'back', arrive: () => void): void {
     const { network, name } = this.#database
-    if (way === 'there') network.sendDatagram(this.#host.machine, name, arrive)
+    if (direction === 'there') network.sendDatagram(this.#host.machine, name, arrive)
     else network.sendDatagram(name, this.#host.machine, arrive)
   }
 
-  #arrive(connection: ClientConnection, pending: PendingStatement): void {
+  #arrive(connection: ClientConnection, pendingStatement: PendingStatement): void {
     // Frames that were sent before the connection broke may arrive long afterwards.
     connection.isCut ||= connection.isBroken && this.#database.random.chance(0.5)
     if (connection.isCut) return
     if (this.#database.isDown || connection.server !== this.#database.serverNumber) {
       connection.isCut = true
       this.#transmit('back', () => this.#breakConnection(connection, 'the server is gone'))
-    } else pending.execute()
+    } else pendingStatement.execute()
   }
 
   #breakConnection(connection: ClientConnection, reason: string): void {
@@ -125,7 +127,7 @@ export class DatabaseClient {
     connection.isBroken = true
     const { time, random } = this.#database
     time.schedule(random.between(0, MAX_RESET_DELAY_MS), () => {
-      for (const pending of [...connection.unanswered]) pending.onLost(reason)
+      for (const pendingStatement of [...connection.unanswered]) pendingStatement.onLost(reason)
     })
   }
 }

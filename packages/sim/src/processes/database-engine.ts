@@ -7,7 +7,7 @@ import { SojournError } from '@sojourn/core/internal'
 import type { Endpoint } from '../machine/network.js'
 import type { SimulatedDatabase, SimulatedStatement } from './database.js'
 import { ConnectionLost, DatabaseClient } from './database-client.js'
-import { hex, SimulatedShardStorage } from './shard-storage.js'
+import { SimulatedShardStorage, toHex } from './shard-storage.js'
 import { createNotesApi, headOf, journalBytesOf, newShard, type SimulatedTables, splitOf } from './tables.js'
 
 const DEFAULT_SHARDS = 4
@@ -25,10 +25,10 @@ export interface DatabaseEngineOptions {
 }
 
 export const databaseEngine = (options: DatabaseEngineOptions): SharedEngine => ({
-  async connect(location, shared) {
+  async connect(location, storageOptions) {
     const { database, host, timeoutMs } = options
-    const connection = new DatabaseClient(database, host, shared.clock, timeoutMs, splitOf(location))
-    const storage = new DatabaseStorage(connection, options, shared)
+    const connection = new DatabaseClient(database, host, storageOptions.clock, timeoutMs, splitOf(location))
+    const storage = new DatabaseStorage(connection, options, storageOptions)
     await storage.initialize(location)
     return storage
   },
@@ -62,16 +62,16 @@ class DatabaseStorage implements SharedStorage {
   readonly #storageOptions: SharedStorageOptions
   #shards = 0
   /**
-   * The shards whose leases are renewed. If the answer to an opening is lost, the shard is not listed, and its lease
-   * expires.
+   * The shards whose leases this process renews. If the answer to an opening is lost, the shard is not added here, so
+   * its lease expires.
    */
   readonly #openShards = new Map<number, SimulatedShardStorage>()
 
-  constructor(connection: DatabaseClient, options: DatabaseEngineOptions, shared: SharedStorageOptions) {
+  constructor(connection: DatabaseClient, options: DatabaseEngineOptions, storageOptions: SharedStorageOptions) {
     this.#connection = connection
     this.#options = options
-    this.#storageOptions = shared
-    this.leaseMs = shared.leaseMs
+    this.#storageOptions = storageOptions
+    this.leaseMs = storageOptions.leaseMs
   }
 
   get notes(): SharedStorage['notes'] {
@@ -87,21 +87,23 @@ class DatabaseStorage implements SharedStorage {
   /** Creates the tables if they are missing, and refuses those of another region. */
   async initialize(location: string): Promise<void> {
     const { region, shards } = this.#storageOptions
-    const found = await this.#query((tables) => {
+    const existing = await this.#query((tables) => {
       if (tables.region === undefined) {
         tables.region = region
         tables.shards = Array.from({ length: shards ?? DEFAULT_SHARDS }, newShard)
       }
       return { owner: tables.region, count: tables.shards.length }
     })
-    if (found.owner !== region) throw new SojournError('STORE_FOREIGN', `${location} belongs to region ${found.owner}`)
-    this.#shards = found.count
+    if (existing.owner !== region)
+      throw new SojournError('STORE_FOREIGN', `${location} belongs to region ${existing.owner}`)
+    this.#shards = existing.count
   }
 
   #query<T>(statement: SimulatedStatement<T>, onExecuted?: (value: T) => void): Promise<T> {
     return queryOn(this.#connection, statement, onExecuted)
   }
 
+  /** Extends this process's membership and leases, drops expired members, and returns who owns each shard. */
   renew(): Promise<Roster> {
     const { member, leaseMs } = this.#storageOptions
     const tokens = new Set([...this.#openShards.values()].flatMap((storage) => storage.tokens))
@@ -115,11 +117,15 @@ class DatabaseStorage implements SharedStorage {
     })
   }
 
+  /** Takes the lease of a shard, and returns its storage; undefined if the lease is not available. */
   async open(shard: number): Promise<Storage | undefined> {
     const { clock, random, member, leaseMs } = this.#storageOptions
-    const token = hex(random.bytes(8))
+    const token = toHex(random.bytes(8))
     let onWriteAccepted = () => {}
-    const acquire: SimulatedStatement<{ head: number; bytes: number; place: string } | undefined> = (tables, now) => {
+    const acquireLease: SimulatedStatement<{ head: number; bytes: number; place: string } | undefined> = (
+      tables,
+      now,
+    ) => {
       const table = tables.shards[shard]!
       const { lease } = table
       const isFree = lease === undefined || !isLeaseValid(tables, lease, now)
@@ -128,12 +134,12 @@ class DatabaseStorage implements SharedStorage {
       table.lease = { owner: member, token, timeline: tables.timeline, until: now + leaseMs }
       return { head: headOf(table), bytes: journalBytesOf(table), place: `timeline ${tables.timeline}` }
     }
-    const acquired = await this.#query(acquire, (value) => {
+    const shardState = await this.#query(acquireLease, (value) => {
       if (value) onWriteAccepted = this.#options.onShardOpened(shard)
     })
-    if (acquired === undefined) return undefined
+    if (shardState === undefined) return undefined
     const storage = new SimulatedShardStorage({
-      ...acquired,
+      ...shardState,
       connection: this.#connection,
       shard,
       token,
@@ -152,7 +158,7 @@ class DatabaseStorage implements SharedStorage {
   }
 }
 
-/** A lease is valid until it expires, or until a failover starts a new timeline. */
+/** A lease is valid until it expires, or until a failover that may have lost writes starts a new timeline. */
 const isLeaseValid = (
   { timeline }: SimulatedTables,
   lease: { readonly until: number; readonly timeline: number },

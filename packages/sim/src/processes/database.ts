@@ -43,7 +43,7 @@ export class SimulatedDatabase {
   #tables = newTables()
   #standby = newTables()
   /** Statements that the standby has not replayed yet. */
-  #unreplicated: LoggedStatement[] = []
+  #replicationLog: LoggedStatement[] = []
   /** Statements that wait to run. A failover replaces the array, which cancels the one in progress. */
   #queue: (() => void)[] = []
   #isBusy = false
@@ -87,7 +87,7 @@ export class SimulatedDatabase {
     return this.time.now < this.downUntil
   }
 
-  /** Returns the kind of each row: the first byte of its key, as a character. */
+  /** Returns each row's kind: the first character of its key. `split` selects the tables, see `tablesOf`. */
   rowKinds(split?: string): string[] {
     return tablesOf(this.#tables, split).shards.flatMap(({ rows }) =>
       [...rows.keys()].map((key) => String.fromCharCode(Number.parseInt(key.slice(0, 2), 16))),
@@ -150,35 +150,35 @@ export class SimulatedDatabase {
   #execute<T>(statement: SimulatedStatement<T>): T {
     const { time, clock } = this.#options
     const now = clock.wall
-    this.#unreplicated.push({ statement, now, at: time.now })
+    this.#replicationLog.push({ statement, now, at: time.now })
     const result = statement(this.#tables, now)
-    while (this.#unreplicated[0] && this.#unreplicated[0].at <= time.now - this.lagMs) this.#replay()
+    while (this.#replicationLog[0] && this.#replicationLog[0].at <= time.now - this.lagMs) this.#replayNextOnStandby()
     return result
   }
 
-  /** Replays the next statement on the standby. */
-  #replay(): void {
-    const { statement, now } = this.#unreplicated.shift()!
+  #replayNextOnStandby(): void {
+    const { statement, now } = this.#replicationLog.shift()!
     statement(this.#standby, now)
   }
 
   /**
    * Replaces the server by its standby.
-   * @param maxKept the most statements that the standby still receives
+   * @param maxKept the standby still receives a random number of the pending statements, up to this many
    * @returns the simulated time of the first lost statement; undefined if none is lost
    */
   failOver(downMs: number, maxKept = Number.POSITIVE_INFINITY): number | undefined {
     const { time, clock, random } = this.#options
-    for (let remaining = random.int(0, Math.min(maxKept, this.#unreplicated.length)); remaining > 0; remaining--)
-      this.#replay()
-    const [firstLost] = this.#unreplicated
-    this.#unreplicated = []
+    for (let remaining = random.int(0, Math.min(maxKept, this.#replicationLog.length)); remaining > 0; remaining--)
+      this.#replayNextOnStandby()
+    const [firstLost] = this.#replicationLog
+    this.#replicationLog = []
     this.downUntil = time.now + downMs
     this.#queue = []
     this.#isBusy = false
     this.#hangsUntil = 0
     this.#tables = this.#standby
     this.#serverNumber++
+    // A standby that lags may lack the latest leases, so a new timeline invalidates all leases.
     if (this.lagMs > 0) {
       this.#tables.timeline++
       this.#tables.promotedAt = clock.wall + downMs
@@ -188,7 +188,7 @@ export class SimulatedDatabase {
     return firstLost?.at
   }
 
-  /** Takes a backup without members and leases. Returns a function that restores it. */
+  /** Takes a backup without members and leases. Returns a function that restores it, with the given notes. */
   backUp(): (notes: SimulatedTables['notes']) => void {
     const { shards, region } = copyTables(this.#tables)
     return (notes) => {
@@ -198,8 +198,8 @@ export class SimulatedDatabase {
   }
 
   /** Replaces the tables by a dump of another database, or by empty ones. The leases in a dump are left to expire. */
-  replace(other: SimulatedDatabase | undefined): void {
-    this.#setTables(other ? other.#tables : newTables())
+  replace(source: SimulatedDatabase | undefined): void {
+    this.#setTables(source ? source.#tables : newTables())
     // Acts as a new server, so that statements in transit are refused.
     this.#serverNumber++
   }
@@ -208,7 +208,7 @@ export class SimulatedDatabase {
     const { timeline, promotedAt } = this.#tables
     this.#tables = copyTables({ ...tables, timeline, promotedAt })
     this.#standby = copyTables(this.#tables)
-    this.#unreplicated = []
+    this.#replicationLog = []
     this.#queue = []
     this.#isBusy = false
     this.reset()

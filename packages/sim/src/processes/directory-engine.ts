@@ -19,12 +19,13 @@ export class Directory {
   region: string | undefined
   /** The connected members, with their processes. A process that moves the region may be connected several times. */
   readonly members = new Map<Member, Endpoint>()
-  /** Small named texts beside the shards. */
+  /** Notes: small named texts that the region stores beside its shards. */
   readonly notes = new Map<string, string>()
   /** The member that last opened each shard, until it closes the shard. */
   readonly owners: (Member | undefined)[]
   /** The id of the process that opened each shard. A clean close removes it; a crash does not. */
   readonly openedBy = new Map<number, string>()
+  /** The files of version stamps, by which processes validate their cached copies of sessions. */
   readonly stamps = new StampDisk()
 
   /** @param disks one for each shard */
@@ -130,22 +131,22 @@ class DirectoryStorage implements SharedStorage {
 const observeStorage = (storage: Storage, onWriteAccepted: () => void, onClose: () => void): Storage => {
   const { journal, rows } = storage
   /** The head at the time of the close: a closed journal must not see the entries of the next owner. */
-  let lastHead: number | undefined
+  let headAtClose: number | undefined
   return {
     ...storage,
     journal: Object.create(journal, {
-      head: { get: () => lastHead ?? journal.head },
+      head: { get: () => headAtClose ?? journal.head },
       append: {
         value: (after: number, bytes: Uint8Array) => {
-          const appending = journal.append(after, bytes)
-          if (appending === undefined) onWriteAccepted()
-          return appending?.then(onWriteAccepted)
+          const pendingAppend = journal.append(after, bytes)
+          if (pendingAppend === undefined) onWriteAccepted()
+          return pendingAppend?.then(onWriteAccepted)
         },
       },
     }),
     rows: { ...rows, write: (writes, sync) => rows.write(writes, sync).then(onWriteAccepted) },
     close: async () => {
-      lastHead ??= journal.head
+      headAtClose ??= journal.head
       await storage.close()
       onClose()
     },

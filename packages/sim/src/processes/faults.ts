@@ -20,9 +20,10 @@ const SLOWDOWN_FACTOR = 50
 
 export class ProcessFaults {
   readonly #world: World
+  /** The regions, by name. */
   readonly #sites: ReadonlyMap<string, Site>
   readonly #repairs: Repairs
-  readonly #wires: WireFaults
+  readonly #wireFaults: WireFaults
   readonly injected = new Map<ProcessFaultKind, number>()
   readonly faultWindows: FaultWindow[] = []
 
@@ -30,7 +31,7 @@ export class ProcessFaults {
     this.#world = world
     this.#sites = sites
     this.#repairs = new Repairs(world.time)
-    this.#wires = new WireFaults(world.network, {}, this.#repairs)
+    this.#wireFaults = new WireFaults(world.network, {}, this.#repairs)
   }
 
   inject(step: ProcessFaultStep): void {
@@ -49,7 +50,7 @@ export class ProcessFaults {
     const { fault, ms, reset } = step
     const location = site.locations[step.location ?? 0]!
     if (isStampFault(fault)) return this.#applyStampFault(fault, ms, location, process)
-    const others = site.processes.filter((other) => other !== process)
+    const otherProcesses = site.processes.filter((otherProcess) => otherProcess !== process)
     switch (fault) {
       case 'process-kill':
       case 'process-close':
@@ -63,25 +64,28 @@ export class ProcessFaults {
         this.#repairs.scheduleRepair(ms, () => process.resume())
         return true
       case 'region-backup':
+        // A backup disturbs nothing, so it is not recorded as a fault.
         site.backUp()
         return false
       case 'region-restore':
       case 'region-power':
       case 'region-kill':
-        if (fault === 'region-kill') for (const each of site.processes) each.kill()
+        if (fault === 'region-kill') for (const regionProcess of site.processes) regionProcess.kill()
         else if (!(fault === 'region-power' ? site.losePower() : site.restore())) return false
-        for (const each of site.processes) this.#repairs.scheduleRestart(each, ms)
+        for (const regionProcess of site.processes) this.#repairs.scheduleRestart(regionProcess, ms)
         return true
       case 'process-apart':
-        this.#wires.cut(waysBetween([process.name], namesOf(others)), reset, ms)
+        this.#wireFaults.cut(waysBetween([process.name], namesOf(otherProcesses)), reset, ms)
         return true
       case 'regions-apart':
-        for (const other of this.#sites.values())
-          if (other !== site) this.#wires.cut(waysBetween(namesOf(site.processes), namesOf(other.processes)), reset, ms)
+        for (const otherSite of this.#sites.values())
+          if (otherSite !== site)
+            this.#wireFaults.cut(waysBetween(namesOf(site.processes), namesOf(otherSite.processes)), reset, ms)
         return true
       case 'successors-apart':
-        for (const other of this.#sites.values())
-          if (other !== site) this.#wires.cut(waysBetween(namesOf(others), namesOf(other.processes)), reset, ms)
+        for (const otherSite of this.#sites.values())
+          if (otherSite !== site)
+            this.#wireFaults.cut(waysBetween(namesOf(otherProcesses), namesOf(otherSite.processes)), reset, ms)
         return true
       case 'rekey':
         void site.adminCalls.rekey()
@@ -102,9 +106,9 @@ export class ProcessFaults {
   }
 
   /** Turns a fault on, and turns it off again after `ms`. */
-  #toggleFor(ms: number, set: (isOn: boolean) => void): true {
-    set(true)
-    this.#repairs.scheduleRepair(ms, () => set(false))
+  #toggleFor(ms: number, setFault: (isOn: boolean) => void): true {
+    setFault(true)
+    this.#repairs.scheduleRepair(ms, () => setFault(false))
     return true
   }
 
@@ -117,7 +121,7 @@ export class ProcessFaults {
     switch (fault) {
       case 'process-cut':
         if (reset) database.reset(process.name)
-        this.#wires.cut(waysBetween([process.name], [database.name]), false, ms)
+        this.#wireFaults.cut(waysBetween([process.name], [database.name]), false, ms)
         return true
       case 'storage-slow':
         return this.#toggleFor(ms, (isSlow) => (database.slowness = isSlow ? SLOWDOWN_FACTOR : 1))

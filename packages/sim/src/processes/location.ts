@@ -24,7 +24,7 @@ interface LocationPlan {
 /** Lists all locations that a region will use. The first one has the region's name. */
 export const locationsOf = (region: string, { storage, later = [] }: SitePlan): LocationPlan[] => [
   { name: region, storage },
-  ...later.map((next, at) => ({ name: `${region}-${at + 2}`, storage: next })),
+  ...later.map((laterStorage, index) => ({ name: `${region}-${index + 2}`, storage: laterStorage })),
 ]
 
 /** The name of a database's machine. */
@@ -66,16 +66,16 @@ export class Location {
   ): SharedEngine {
     const { database } = this
     const { hasNotes, leaseMs } = this.#world.plan.processes!
-    const engineAt = (storeName: string, shards?: number): SharedEngine => {
-      const shared = { host, hasNotes, onShardOpened: (shard: number) => onShardOpened(storeName, shard) }
+    const engineOfStore = (storeName: string, shards?: number): SharedEngine => {
+      const commonOptions = { host, hasNotes, onShardOpened: (shard: number) => onShardOpened(storeName, shard) }
       return database
-        ? databaseEngine({ ...shared, database, timeoutMs: leaseMs * TIMEOUT_LEASE_FRACTION })
-        : directoryEngine({ ...shared, directory: this.#directoryAt(storeName, shards), hasStamps })
+        ? databaseEngine({ ...commonOptions, database, timeoutMs: leaseMs * TIMEOUT_LEASE_FRACTION })
+        : directoryEngine({ ...commonOptions, directory: this.#directoryAt(storeName, shards), hasStamps })
     }
     return {
-      connect: async (storeName, options) => engineAt(storeName, options.shards).connect(storeName, options),
+      connect: async (storeName, options) => engineOfStore(storeName, options.shards).connect(storeName, options),
       regionAt: async (storeName, ports) =>
-        database ? engineAt(storeName).regionAt!(storeName, ports) : this.directories.get(storeName)?.region,
+        database ? engineOfStore(storeName).regionAt!(storeName, ports) : this.directories.get(storeName)?.region,
     }
   }
 
@@ -91,7 +91,7 @@ export class Location {
     const speed = { ...plan.disks[this.#region]!, appendMs: 0 }
     const disks = Array.from(
       { length: shards },
-      (_, at) => new Disk(time, random.fork(`disk ${storeName} ${at}`), speed),
+      (_, shard) => new Disk(time, random.fork(`disk ${storeName} ${shard}`), speed),
     )
     return this.directories.set(storeName, new Directory(disks)).get(storeName)!
   }
@@ -109,7 +109,7 @@ export class Location {
         else fullParts.clear()
   }
 
-  /** Takes a backup, without splits. Returns a function that restores it. */
+  /** Takes a backup of the first store. Returns a function that restores it, and flags it as `sojourn restore` does. */
   backUp(): () => void {
     const restoreTables = this.database?.backUp()
     const directory = this.directories.get(this.name)
@@ -122,10 +122,10 @@ export class Location {
   }
 
   /** Overwrites this location with a snapshot of another one of the same kind, including its splits. */
-  copyFrom(other: Location): void {
-    this.database?.replace(other.database!)
-    for (const [storeName, { disks, region, notes }] of other.directories) {
-      const copy = this.#createDirectory(this.name + storeName.slice(other.name.length), disks.length)
+  copyFrom(source: Location): void {
+    this.database?.replace(source.database!)
+    for (const [storeName, { disks, region, notes }] of source.directories) {
+      const copy = this.#createDirectory(this.name + storeName.slice(source.name.length), disks.length)
       copy.region = region
       for (const [name, text] of notes) copy.notes.set(name, text)
       for (const [shard, disk] of copy.disks.entries()) {

@@ -10,7 +10,7 @@ const mutation = (...bug: Parameters<typeof baseMutation>): SeededBug => ({
 })
 
 /** Adds a write method that does not check the lease. */
-const UNFENCED = {
+const ADD_UNFENCED_METHOD = {
   file: 'sim/dist/processes/shard-storage.js',
   find: 'async #append(after, bytes) {',
   replace: `unfenced(change) {
@@ -21,7 +21,7 @@ const UNFENCED = {
 }
 
 const UNFENCED_APPEND = [
-  UNFENCED,
+  ADD_UNFENCED_METHOD,
   {
     file: 'sim/dist/processes/shard-storage.js',
     find: 'const head = await this.#write(',
@@ -56,7 +56,7 @@ export const PROCESS_MUTATIONS: readonly SeededBug[] = [
     name: 'rows-of-a-former-owner',
     what: 'a database accepts the checkpoint of a former owner',
     edits: [
-      UNFENCED,
+      ADD_UNFENCED_METHOD,
       {
         file: 'sim/dist/processes/shard-storage.js',
         find: 'this.#write((table) => applyTo(table, batch))',

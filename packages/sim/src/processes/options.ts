@@ -32,17 +32,17 @@ const VALUES_BY_PATH: { readonly [path: string]: readonly DrawnOptions[string][]
 }
 
 /** Flattens an option table into dotted paths, each with the values that may be drawn. */
-const pathsIn = (table: Options, prefix = ''): [path: string, values: readonly DrawnOptions[string][]][] =>
+const flattenOptions = (table: Options, prefix = ''): [path: string, values: readonly DrawnOptions[string][]][] =>
   Object.entries(table).flatMap(([name, option]) => {
     const [path, nestedTable] = [`${prefix}${name}`, optionsOfGroup(option)]
     if (path === 'archive' || path === 'tls') return []
-    return nestedTable ? pathsIn(nestedTable, `${path}.`) : [[path, VALUES_BY_PATH[path] ?? option.words ?? []]]
+    return nestedTable ? flattenOptions(nestedTable, `${path}.`) : [[path, VALUES_BY_PATH[path] ?? option.words ?? []]]
   })
 
 /**
  * The options that are drawn, with their values. A new option with a fixed list of choices is included automatically.
  */
-const DRAWN_OPTIONS = pathsIn(REGION_OPTIONS).filter(([, values]) => values.length > 0)
+const DRAWN_OPTIONS = flattenOptions(REGION_OPTIONS).filter(([, values]) => values.length > 0)
 
 export const drawOptions = (random: Prng): DrawnOptions =>
   Object.fromEntries(
@@ -51,18 +51,19 @@ export const drawOptions = (random: Prng): DrawnOptions =>
 
 const KEY_RING = { active: 'a', keys: { a: new Uint8Array(32).fill(7) } }
 
-/** Adds the drawn options to those of a process. Only apps and servers have the sink. */
+/** Adds the drawn options to those of a process. Scripts and commands get no event sink. */
 export const withDrawnOptions = (
   base: RegionOptions,
-  drawn: DrawnOptions,
+  drawnOptions: DrawnOptions,
   role: Role,
   sink: EventSink,
 ): RegionOptions => {
   const options: { [name: string]: unknown } = { ...base }
   const values = {
-    ...drawn,
-    ...(drawn.encryption && { encryption: KEY_RING }),
-    ...(drawn['events.sinks'] && { 'events.sinks': [sink] }),
+    ...drawnOptions,
+    ...(drawnOptions.encryption && { encryption: KEY_RING }),
+    ...(drawnOptions['events.sinks'] && { 'events.sinks': [sink] }),
+    // A session option that differs from the apps' makes the script a non-owner, which runs no shard beside them.
     ...(role === 'script' && { 'session.atomic': ['/unused'] }),
   }
   for (const [path, value] of Object.entries(values)) {

@@ -7,18 +7,21 @@ import type { Rollout } from '../moves/plan.js'
 /** Faults of processes, and of the storage that they share. */
 export const PROCESS_FAULTS = [
   'process-kill',
-  'process-close',
+  'process-close', // a clean stop
   'process-pause',
-  'process-cut',
-  'process-apart',
-  'regions-apart',
-  'successors-apart',
+  'process-cut', // a process is cut off from the database
+  'process-apart', // a process is cut off from the other processes of its region
+  'regions-apart', // the region is cut off from the other regions
+  'successors-apart', // all processes of the region but one are cut off from the other regions
   'storage-slow',
   'storage-hang',
-  'storage-reset',
+  'storage-reset', // all connections to the database break
   'storage-failover',
 ] as const
-/** Faults of the version stamp files. `marks-crash` kills a process between a commit and the update of its stamp. */
+/**
+ * Faults of the files of version stamps, by which processes validate their cached copies of sessions. Stored plans call
+ * these stamps marks. `marks-crash` kills a process between a commit and the update of its stamp.
+ */
 export type StampFaultKind = 'marks-full' | 'marks-broken' | 'marks-delete' | 'marks-crash'
 /** Faults that occur only in runs with moves. `region-power` and `storage-full` need a directory. */
 type MoveFaultKind = 'region-kill' | 'region-power' | 'storage-full' | 'sink-down'
@@ -75,15 +78,18 @@ export interface BatchStep {
  */
 export type Role = 'app' | 'script' | 'command' | 'server'
 
+/** Returns true for the roles that make calls, but should run no shard while an app is available. */
 export const isNonOwner = (role: Role | undefined): boolean => role === 'script' || role === 'command'
 
-/** A region with several processes. */
+/** A site: a region with several processes. */
 export interface SitePlan {
   /** A directory on one machine, or a database that processes on several machines use. */
   readonly storage: 'directory' | 'database'
-  /** The locations to which the region moves, in their order. */
+  /** The kind of each later storage location to which the region moves, in order. */
   readonly later?: readonly SitePlan['storage'][]
-  /** The initial error of each process's wall clock in milliseconds, and its drift. In a directory, all are equal. */
+  /**
+   * `clock` is the initial error of a wall clock in milliseconds, and `drift` the fraction by which it runs too fast.
+   */
   readonly processes: readonly {
     readonly clock: number
     readonly drift: number

@@ -42,7 +42,7 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
   override readonly expectedFaultCodes = new Set(['STORE_FAILED', 'STORE_FENCED'])
   override readonly number: number
   readonly role: Role
-  /** The open region. It is set before a server has caught up, and thus earlier than `opened`. */
+  /** The open region. Unlike `opened`, it is already set while a restored region is still catching up. */
   hostedRegion: Region | undefined
   /** Opens the region. Runs with moves replace it to change the options. */
   opener: typeof hostRegion = hostRegion
@@ -56,7 +56,7 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     const { sites, options = {} } = world.plan.processes!
     // The check of the session limit reports a shard that does not answer, and retries.
     if ('session.maxPerSubject' in options) this.expectedFaultCodes.add('UNAVAILABLE')
-    const rolesIn = (site: SitePlan) => site.processes.map((each) => each.role)
+    const rolesIn = (site: SitePlan) => site.processes.map((processPlan) => processPlan.role)
     if (Object.values(sites).flatMap(rolesIn).includes('script')) this.expectedFaultCodes.add('OPTIONS_DIFFER')
     // A non-owner that takes over a shard records no events, so the sink is notified of a gap.
     if (rolesIn(sites[host.name]!).some(isNonOwner)) this.expectedFaultCodes.add('SINK_FAILED')
@@ -70,44 +70,47 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     return new SimulatedProcess(this.hostMachine)
   }
 
-  protected override open(running: SimulatedProcess): Promise<Region> {
+  protected override open(process: SimulatedProcess): Promise<Region> {
     const { role } = this
     const { options = {} } = this.world.plan.processes!
-    const drawn = withDrawnOptions(this.#optionsFor(running), options, role, this.#host.newSink())
+    const drawnOptions = withDrawnOptions(this.#optionsFor(process), options, role, this.#host.newSink())
     const regionOptions =
-      options.encryption === 'ring' ? { ...drawn, encryption: this.#host.adminCalls.keyRing } : drawn
-    const opening = this.opener(regionOptions, { awaitsRestored: role === 'server', isCommand: role === 'command' })
-    return opening.then((region) => {
-      if (!running.isAlive()) return region
+      options.encryption === 'ring' ? { ...drawnOptions, encryption: this.#host.adminCalls.keyRing } : drawnOptions
+    const pendingRegion = this.opener(regionOptions, {
+      awaitsRestored: role === 'server',
+      isCommand: role === 'command',
+    })
+    return pendingRegion.then((region) => {
+      if (!process.isAlive()) return region
       this.hostedRegion = region
-      return role === 'server' ? this.#whenCaughtUp(region, running) : region
+      return role === 'server' ? this.#waitUntilCaughtUp(region, process) : region
     })
   }
 
   /** Waits until a restored region has caught up, as `sojourn serve` does. */
-  async #whenCaughtUp(region: Region, running: SimulatedProcess): Promise<Region> {
-    const { clock } = running
+  async #waitUntilCaughtUp(region: Region, process: SimulatedProcess): Promise<Region> {
+    const { clock } = process
     if (!(await isRestored(region.storage))) return region
-    let shards: readonly ReplicaStatus[] = []
+    let shardStatuses: readonly ReplicaStatus[] = []
     const readiness = new Readiness({
       ...{ clock, peerWaitMs: 0, awaitsAll: true, isRemoved: () => false },
-      replica: () => shards[0]!,
-      shards: () => shards,
+      replica: () => shardStatuses[0]!,
+      shards: () => shardStatuses,
     })
     while (!readiness.isCaughtUp) {
       await new Promise<void>((resolve) => clock.after(READY_POLL_MS, resolve))
-      shards = this.#host.shardStatuses ?? shards
+      shardStatuses = this.#host.shardStatuses ?? shardStatuses
     }
     await forgetRestored(region.storage)
     return region
   }
 
-  #optionsFor(running: SimulatedProcess): RegionOptions {
+  #optionsFor(process: SimulatedProcess): RegionOptions {
     const { name, region, incarnation } = this
     const { plan, random } = this.world
     const { shards, leaseMs } = plan.processes!
-    const { clock } = running
-    const transport = this.#transport(running)
+    const { clock } = process
+    const transport = this.#transportFor(process)
     return {
       ...plan.options[region],
       ...this.formatLimit,
@@ -120,19 +123,19 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
         clock,
         random: random.fork(`process ${region} ${incarnation}`),
         transport,
-        shared: this.#host.engineFor(running, this),
+        shared: this.#host.engineFor(process, this),
         processes: {
           listen: simulatedSockets({ clock, ports: { transport } }, { onSend() {} }),
           dial: (url, handler, { connectTimeoutMs }) =>
-            this.hostMachine.network.dial(running, url.replace(LOOPBACK, `//${name}:`), handler, connectTimeoutMs),
+            this.hostMachine.network.dial(process, url.replace(LOOPBACK, `//${name}:`), handler, connectTimeoutMs),
         },
       },
     }
   }
 
   /** Returns a transport that resolves another region's address to one of its processes. */
-  #transport(running: SimulatedProcess): Transport {
-    const transport = this.hostMachine.network.transport(running)
+  #transportFor(process: SimulatedProcess): Transport {
+    const transport = this.hostMachine.network.transport(process)
     return {
       ...transport,
       dial: (url, handler, options) => {
@@ -155,8 +158,8 @@ export class RegionProcess extends Program<SimulatedProcess, Region> {
     return this.#host.wall
   }
 
-  protected override onExit(running: SimulatedProcess): void {
+  protected override onExit(process: SimulatedProcess): void {
     this.hostedRegion = undefined
-    this.#host.onProcessExit(running)
+    this.#host.onProcessExit(process)
   }
 }

@@ -18,7 +18,7 @@ export interface ShardStorageOptions {
   readonly head: number
   /** The size of the journal at the opening. */
   readonly bytes: number
-  /** The storage port's identity of the data. It changes when a standby takes over that may lack the last writes. */
+  /** Identifies this copy of the data. It changes when a standby that may lack the last writes takes over. */
   readonly place: string
   readonly clock: Clock
   readonly random: Random
@@ -28,14 +28,15 @@ export interface ShardStorageOptions {
   readonly onWriteAccepted: () => void
 }
 
-export const hex = (bytes: Uint8Array): string =>
+export const toHex = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')
-const unhex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
+const fromHex = (text: string): Uint8Array => Uint8Array.from(Buffer.from(text, 'hex'))
 
 /** The most journal entries or rows in one answer. */
 const PAGE_SIZE = 64
 const RETRY_MS = 50
 
+/** The result of a statement whose lease token is not the current one. */
 const FENCED = Symbol('another owner')
 
 /**
@@ -75,13 +76,13 @@ export class SimulatedShardStorage implements Storage {
   }
 
   #journalOf(): Journal {
-    const self = this
+    const storage = this
     return {
       get head() {
-        return self.#head
+        return storage.#head
       },
       get bytes() {
-        return self.#bytes
+        return storage.#bytes
       },
       append: (after, bytes) => this.#append(after, new Uint8Array(bytes)),
       // An answered statement is already durable.
@@ -100,9 +101,11 @@ export class SimulatedShardStorage implements Storage {
   }
 
   async #append(after: number, bytes: Uint8Array): Promise<void> {
-    const id = hex(this.#options.random.bytes(8))
+    const id = toHex(this.#options.random.bytes(8))
+    // The statement returns the new head. If the journal does not end at `after`, it returns the actual head, negated.
     const head = await this.#write((table) => {
       const last = headOf(table)
+      // An earlier attempt has already appended this entry, and only its answer was lost.
       if (last === after + 1 && table.entries.at(-1)?.id === id) return last
       if (last === after) table.entries.push({ id, bytes })
       return last === after ? after + 1 : -last
@@ -114,46 +117,46 @@ export class SimulatedShardStorage implements Storage {
   }
 
   async *#read(after: number): AsyncIterable<readonly JournalEntry[]> {
-    for (let from = after; ; ) {
+    for (let lastReadEntry = after; ; ) {
       const page = await this.#query(({ entries, dropped }) => {
-        const start = Math.max(0, from - dropped)
+        const start = Math.max(0, lastReadEntry - dropped)
         return entries
           .slice(start, start + PAGE_SIZE)
           .map(({ bytes }, index): JournalEntry => ({ number: dropped + start + index + 1, bytes }))
       })
       if (page.length === 0) return
-      from = page.at(-1)!.number
+      lastReadEntry = page.at(-1)!.number
       yield page
     }
   }
 
   #rowsOf(): Rows {
     return {
-      get: (key) => this.#query(({ rows }) => rows.get(hex(key))),
-      getMany: (keys) => this.#query(({ rows }) => keys.map((key) => rows.get(hex(key)))),
+      get: (key) => this.#query(({ rows }) => rows.get(toHex(key))),
+      getMany: (keys) => this.#query(({ rows }) => keys.map((key) => rows.get(toHex(key)))),
       write: (writes) => {
-        const batch = writes.map((write) => ({ ...write, name: hex(write.key) }))
-        const work = () => this.#write((table) => applyTo(table, batch))
-        const done = this.#lastWrite.then(work, work)
-        this.#lastWrite = done
-        return done
+        const batch = writes.map((write) => ({ ...write, name: toHex(write.key) }))
+        const writeBatch = () => this.#write((table) => applyTo(table, batch))
+        const written = this.#lastWrite.then(writeBatch, writeBatch)
+        this.#lastWrite = written
+        return written
       },
       scan: () => this.#scan(),
     }
   }
 
   async *#scan(): AsyncIterable<readonly Row[]> {
-    for (let after = ''; ; ) {
+    for (let lastReadKey = ''; ; ) {
       const page = await this.#query(({ rows }) =>
         [...rows.keys()]
-          .filter((key) => key > after)
+          .filter((key) => key > lastReadKey)
           .sort()
           .slice(0, PAGE_SIZE)
           .map((key) => [key, rows.get(key)!] as const),
       )
       if (page.length === 0) return
-      after = page.at(-1)![0]
-      yield page.map(([key, value]): Row => [unhex(key), value])
+      lastReadKey = page.at(-1)![0]
+      yield page.map(([key, value]): Row => [fromHex(key), value])
     }
   }
 
@@ -195,6 +198,7 @@ export class SimulatedShardStorage implements Storage {
       try {
         const answer = await connection.query(statement, (value) => value !== FENCED && onWriteAccepted())
         if (answer !== FENCED) return answer
+        // If this process has replaced the token meanwhile, it still has the lease, and the loop tries again.
         if (token === this.#token) throw fencedError({ mayHaveApplied })
       } catch (error) {
         if (!(error instanceof ConnectionLost)) throw error
@@ -214,32 +218,32 @@ export class SimulatedShardStorage implements Storage {
 
   async #replaceToken(): Promise<void> {
     const { connection, shard, random } = this.#options
-    const former = this.#token
-    const next = this.#nextToken ?? hex(random.bytes(8))
-    this.#nextToken = next
-    const replace: SimulatedStatement<boolean> = ({ shards, timeline }) => {
+    const formerToken = this.#token
+    const nextToken = this.#nextToken ?? toHex(random.bytes(8))
+    this.#nextToken = nextToken
+    const swapToken: SimulatedStatement<boolean> = ({ shards, timeline }) => {
       const table = shards[shard]!
       const { lease } = table
       if (lease === undefined || lease.timeline !== timeline) return false
-      if (lease.token === former) table.lease = { ...lease, token: next }
-      return lease.token === former || lease.token === next
+      if (lease.token === formerToken) table.lease = { ...lease, token: nextToken }
+      return lease.token === formerToken || lease.token === nextToken
     }
-    if (!(await this.#withRetries(() => connection.query(replace), { mayHaveApplied: true })))
+    if (!(await this.#withRetries(() => connection.query(swapToken), { mayHaveApplied: true })))
       throw fencedError({ mayHaveApplied: true })
-    this.#token = next
+    this.#token = nextToken
     this.#nextToken = undefined
   }
 
   /** Retries an idempotent statement for up to `retryForMs`. */
   async #withRetries<T>(query: () => Promise<T>, errorDetails: { readonly mayHaveApplied?: boolean } = {}): Promise<T> {
     const { clock, retryForMs } = this.#options
-    const until = clock.monotonic() + retryForMs
+    const deadline = clock.monotonic() + retryForMs
     for (;;) {
       try {
         return await query()
       } catch (cause) {
         if (!(cause instanceof ConnectionLost)) throw cause
-        if (clock.monotonic() >= until) {
+        if (clock.monotonic() >= deadline) {
           const message = `the database has not answered for ${retryForMs} ms: ${cause.message}`
           throw new SojournError('STORE_FAILED', message, { cause, ...errorDetails })
         }
@@ -253,11 +257,11 @@ export class SimulatedShardStorage implements Storage {
     const { connection, shard } = this.#options
     const { tokens } = this
     this.#isClosed = true
-    const release: SimulatedStatement<void> = ({ shards }) => {
+    const releaseLease: SimulatedStatement<void> = ({ shards }) => {
       const table = shards[shard]!
       if (table.lease && tokens.includes(table.lease.token)) table.lease = undefined
     }
-    await connection.query(release).catch(() => {})
+    await connection.query(releaseLease).catch(() => {})
   }
 }
 

@@ -33,7 +33,7 @@ export class Site {
   readonly copyProcesses: RegionProcess[] = []
   /** The first location, and those to which the region moves. */
   readonly locations: readonly Location[]
-  /** The stores in which the region has run, in order. Only moves and splits add to it. */
+  /** The names of the stores in which the region has run, in order. Each move or split adds one. */
   readonly usedStores: string[]
   readonly adminCalls: SimulatedAdmin
   readonly #world: World
@@ -46,14 +46,14 @@ export class Site {
   #restoreBackup: (() => void) | undefined
   #lastIncarnation = 0
 
-  constructor(name: string, world: World, { sites }: ProcessesPlan, all: ReadonlyMap<string, Site>) {
+  constructor(name: string, world: World, { sites }: ProcessesPlan, allSites: ReadonlyMap<string, Site>) {
     this.name = name
     this.#world = world
-    this.#sites = all
+    this.#sites = allSites
     const { time, network, random } = world
     this.#balancerRandom = random.fork(`balancer ${name}`)
     const { processes } = sites[name]!
-    this.locations = locationsOf(name, sites[name]!).map((each) => new Location(name, each, world))
+    this.locations = locationsOf(name, sites[name]!).map((locationPlan) => new Location(name, locationPlan, world))
     this.usedStores = [name]
     this.adminCalls = new SimulatedAdmin(this, world)
     this.processes = processes.map(({ clock: errorMs, drift, role = 'app' }, number) => {
@@ -104,8 +104,8 @@ export class Site {
   /** The status of each shard, as servers request it from each other. Undefined while a shard has no owner. */
   get shardStatuses(): ReplicaStatus[] | undefined {
     const replicas = new Map(this.processes.flatMap(({ hostedRegion }) => [...(hostedRegion?.replicas ?? [])]))
-    const all = Array.from({ length: this.#world.plan.processes!.shards }, (_, shard) => replicas.get(shard))
-    return all.every((replica) => replica !== undefined) ? all.map((replica) => replica.status()) : undefined
+    const byShard = Array.from({ length: this.#world.plan.processes!.shards }, (_, shard) => replicas.get(shard))
+    return byShard.every((replica) => replica !== undefined) ? byShard.map((replica) => replica.status()) : undefined
   }
 
   onProcessExit(host: SimulatedProcess): void {
@@ -115,13 +115,13 @@ export class Site {
 
   /** Cuts the power of the machine that has the region's directory. Returns false if the region has no directory. */
   losePower(): boolean {
-    const directories = this.locations.flatMap((each) => [...each.directories])
+    const directories = this.locations.flatMap((location) => [...location.directories])
     if (directories.length === 0) return false
     for (const process of [...this.processes, ...this.copyProcesses]) process.kill(false)
     for (const copy of this.copyProcesses) this.#world.time.schedule(REOPEN_DELAY_MS, () => copy.start())
     for (const [storeName, { disks }] of directories)
-      for (const from of disks.map((disk) => disk.losePower()))
-        if (storeName === this.usedStores.at(-1)) this.#world.recordLoss(this.name, from, 'power')
+      for (const lostFrom of disks.map((disk) => disk.losePower()))
+        if (storeName === this.usedStores.at(-1)) this.#world.recordLoss(this.name, lostFrom, 'power')
     return true
   }
 
@@ -140,8 +140,8 @@ export class Site {
   /** Returns the machine to which a region's address currently leads, as a load balancer would choose it. */
   resolveRegion(region: string): string {
     const site = this.#sites.get(region)!
-    const listening = site.processes.filter(({ name }) => this.#world.network.hasListener(name, LINK_PORT))
-    return site.#balancerRandom.pick(listening.length > 0 ? listening : site.processes).name
+    const listeningProcesses = site.processes.filter(({ name }) => this.#world.network.hasListener(name, LINK_PORT))
+    return site.#balancerRandom.pick(listeningProcesses.length > 0 ? listeningProcesses : site.processes).name
   }
 
   /** The running shards. A shard appears once for each process that considers itself its owner. */
@@ -168,7 +168,9 @@ export class Site {
   countRows(storeNames: readonly string[] = this.usedStores): { readonly [kind: string]: number } {
     const counts: Record<string, number> = {}
     for (const storeName of storeNames)
-      for (const [kind, count] of this.locations.find((each) => each.containsStore(storeName))!.rowsIn(storeName))
+      for (const [kind, count] of this.locations
+        .find((location) => location.containsStore(storeName))!
+        .rowsIn(storeName))
         counts[kind] = (counts[kind] ?? 0) + count
     return counts
   }

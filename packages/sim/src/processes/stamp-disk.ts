@@ -12,7 +12,7 @@ interface Inode {
 
 export class StampDisk {
   readonly #files = new Map<string, Inode>()
-  /** A `full` disk can still shorten and remove files, and a `broken` one can only read them. */
+  /** `sound` is healthy. A `full` disk can still shorten and remove files, and a `broken` one can only read them. */
   state: 'sound' | 'full' | 'broken' = 'sound'
   /** Called before each write to a file. It may kill the writer. */
   beforeWrite: ((writer: object) => void) | undefined

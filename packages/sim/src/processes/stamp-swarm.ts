@@ -1,7 +1,9 @@
 /**
- * Adds tests of version stamps to a random plan (the script of a simulated run). Processes that share a directory
- * compare these stamps to validate their cached copies of sessions. Each episode drawn here cuts one reader off while
- * others write, so that a stale copy would show. Stored plans and bug names call version stamps marks.
+ * Adds tests of version stamps to a random plan (the script of a simulated run). A version stamp is a counter in a file
+ * that changes with a session. Processes that share a directory read it to validate their cached copy of the session.
+ *
+ * In each *episode* drawn here, one reader is cut off while the others write, so that a stale copy would show. Stored
+ * plans and bug names call version stamps marks.
  */
 
 import { Prng } from '../machine/prng.js'
@@ -10,7 +12,7 @@ import type { ProcessFaultKind, ProcessFaultStep, SitePlan } from './plan.js'
 
 type OwnerFaults = readonly ProcessFaultKind[]
 
-/** The faults that hit the owner of a shard while the reader is cut off. */
+/** The combinations of faults that may hit the owner of a shard while the reader is cut off. */
 const OWNER_FAULTS: readonly OwnerFaults[] = [
   [],
   ['process-kill'],
@@ -68,37 +70,40 @@ const drawEpisodes = (
   episodeFaults: readonly OwnerFaults[],
 ): Step[] =>
   episodeFaults.flatMap((ownerFaults, index) => {
-    const [at, number] = [start + index * EPISODE_MS, firstEpisode + index]
+    const [at, episode] = [start + index * EPISODE_MS, firstEpisode + index]
     const allProcesses = site.processes.map((_, process) => process)
     const reader = random.pick(allProcesses)
     const writers = allProcesses.filter((process) => process !== reader)
-    let n = FIRST_STEP + 100 * number
-    const call = (kind: OperationStep['do'], afterMs: number, process: number): OperationStep => ({
-      ...{ do: kind, at: at + afterMs, n: n++, client: `m${process}`, region, slot: FIRST_SLOT + number, process },
+    let n = FIRST_STEP + 100 * episode
+    const callStep = (kind: OperationStep['do'], afterMs: number, process: number): OperationStep => ({
+      ...{ do: kind, at: at + afterMs, n: n++, client: `m${process}`, region, slot: FIRST_SLOT + episode, process },
       ...{ read: 'local', write: 'local', ...(kind === 'increment' && { by: 1 }) },
     })
-    const fault = (kind: ProcessFaultKind, process?: number): ProcessFaultStep => ({
+    const faultStep = (kind: ProcessFaultKind, process?: number): ProcessFaultStep => ({
       ...{ do: 'process-fault', at, fault: kind, region, process, ms: FAULT_MS, reset: false },
     })
     const writeTimes = Array.from({ length: 8 }, () => random.between(1, 400))
     return [
-      call('create', -700, random.pick(allProcesses)),
-      // The first read connects, and the second one gets a copy.
-      ...allProcesses.flatMap((process) => [call('get', -500, process), call('get', -300, process)]),
+      callStep('create', -700, random.pick(allProcesses)),
+      // The first read connects to the owner, and the second one gets a copy to cache.
+      ...allProcesses.flatMap((process) => [callStep('get', -500, process), callStep('get', -300, process)]),
       // The owner pushes these writes to the cached copies.
-      call('add', -250, random.pick(writers)),
-      call('increment', -200, random.pick(writers)),
-      call('get', -150, reader),
-      fault('process-apart', reader),
-      ...ownerFaults.map((kind) => fault(kind)),
-      ...writeTimes.map((ms) => call('increment', ms, random.pick(writers))),
-      ...writeTimes.flatMap((ms) => [call('get', ms + random.exponential(5), reader), call('get', ms + 60, reader)]),
-      ...writeTimes.map((ms) => call('get', ms + 30, random.pick(writers))),
+      callStep('add', -250, random.pick(writers)),
+      callStep('increment', -200, random.pick(writers)),
+      callStep('get', -150, reader),
+      faultStep('process-apart', reader),
+      ...ownerFaults.map((kind) => faultStep(kind)),
+      ...writeTimes.map((ms) => callStep('increment', ms, random.pick(writers))),
+      ...writeTimes.flatMap((ms) => [
+        callStep('get', ms + random.exponential(5), reader),
+        callStep('get', ms + 60, reader),
+      ]),
+      ...writeTimes.map((ms) => callStep('get', ms + 30, random.pick(writers))),
     ]
   })
 
 /** For each seeded bug: the faults that expose it, and the number of processes without stamps. */
-const EPISODES_BY_BUG: { readonly [bug: string]: readonly [ownerFaults: OwnerFaults, oldProcesses: number] } = {
+const EPISODES_BY_BUG: { readonly [bug: string]: readonly [faults: OwnerFaults, stamplessCount: number] } = {
   'mark-after-the-answer': [[], 0],
   'keep-the-marks-of-a-dead-owner': [CRASH_BEFORE_STAMP, 0],
   'hand-over-without-new-marks': [['process-close'], 0],
@@ -115,11 +120,11 @@ export const AIMED_AT_STAMPS: readonly string[] = Object.keys(EPISODES_BY_BUG)
  */
 export const aimedAtStamps = (bug: string, plan: Plan): Plan => {
   const random = new Prng(`aim at marks ${plan.seed}`)
-  const [ownerFaults, oldProcesses] = EPISODES_BY_BUG[bug]!
-  const { sites: drawn, leaseMs } = plan.processes!
-  const sites = Object.entries(drawn).map(([region, site]): [string, SitePlan] => {
+  const [ownerFaults, stamplessCount] = EPISODES_BY_BUG[bug]!
+  const { sites: drawnSites, leaseMs } = plan.processes!
+  const sites = Object.entries(drawnSites).map(([region, site]): [string, SitePlan] => {
     const { clock, drift } = site.processes[0]!
-    const processes = [3, 2, 1, 0].map((rank) => ({ clock, drift, hasMarks: rank >= oldProcesses }))
+    const processes = [3, 2, 1, 0].map((rank) => ({ clock, drift, hasMarks: rank >= stamplessCount }))
     return [region, { ...site, storage: 'directory', processes }]
   })
   const steps = sites.flatMap(([region, site], index) =>

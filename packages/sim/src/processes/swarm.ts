@@ -25,10 +25,10 @@ const MAX_WORLD_MS = 60_000
 /** Returns the plan of a seed. Users and options come from the base plan of the same seed. */
 export const processPlanOf = (seed: number): Plan => {
   const random = new Prng(`plan of processes ${seed}`)
-  const base = compressInTime(regionPlanOf(seed))
+  const basePlan = compressInTime(regionPlanOf(seed))
   const shards = random.pick([1, 1, 4])
-  const regions = base.regions.slice(0, 2)
-  const sites = Object.fromEntries(regions.map((name) => [name, drawSite(random, base.clocks[name]!)]))
+  const regions = basePlan.regions.slice(0, 2)
+  const sites = Object.fromEntries(regions.map((name) => [name, drawSite(random, basePlan.clocks[name]!)]))
   const processes: ProcessesPlan = {
     sites,
     shards,
@@ -36,7 +36,7 @@ export const processPlanOf = (seed: number): Plan => {
     nearMs: random.pick([0.1, 1]),
     expires: random.chance(0.2),
   }
-  const operations = base.steps.flatMap((step): OperationStep[] => {
+  const operations = basePlan.steps.flatMap((step): OperationStep[] => {
     if (!('slot' in step)) return []
     const region = regions.includes(step.region) ? step.region : random.pick(regions)
     return [{ ...step, region, process: random.int(0, sites[region]!.processes.length - 1) }]
@@ -47,8 +47,8 @@ export const processPlanOf = (seed: number): Plan => {
   const concurrentUpdates = operations.flatMap((step) =>
     step.do === 'set' && random.chance(0.3) ? drawConcurrentUpdate(random, step, sites) : [],
   )
-  const faults = drawFaults(random, base, sites)
-  const takeovers = regions.flatMap((region) => drawTakeover(random, region, base, processes))
+  const faults = drawFaults(random, basePlan, sites)
+  const takeovers = regions.flatMap((region) => drawTakeover(random, region, basePlan, processes))
   const interruptedWrites = faults.flatMap((fault, index) => drawInterruptedWrites(random, fault, index, sites))
   const steps = [
     ...operations,
@@ -58,7 +58,7 @@ export const processPlanOf = (seed: number): Plan => {
     ...takeovers,
     ...faults,
   ]
-  const plan = { ...base, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }
+  const plan = { ...basePlan, regions, processes, faults: [], steps: steps.sort((a, b) => a.at - b.at) }
   return withStamps(withArrays(withOptions(plan, processes)))
 }
 
@@ -91,10 +91,10 @@ const drawSite = (random: Prng, clockMs: number): SitePlan => {
     clock: clockMs + random.between(-1, 1) * CLOCK_ERROR_MS,
     drift: random.between(-1, 1) * 0.001,
   })
-  const first = drawClock()
+  const sharedClock = drawClock()
   return {
     storage,
-    processes: Array.from({ length: random.int(2, 4) }, () => (storage === 'directory' ? first : drawClock())),
+    processes: Array.from({ length: random.int(2, 4) }, () => (storage === 'directory' ? sharedClock : drawClock())),
     statementMs: random.pick([0.2, 2]),
     lagMs: random.pick([0, 0, 20, 500]),
   }
@@ -103,18 +103,18 @@ const drawSite = (random: Prng, clockMs: number): SitePlan => {
 /** Draws reads at random processes just before and after a call, when they may still have an older cached copy. */
 const drawSurroundingReads = (random: Prng, step: OperationStep, sites: ProcessesPlan['sites']): OperationStep[] => {
   const { region, slot, at, client } = step
-  const processes = sites[region]!.processes.length
-  const read = (delayMs: number): OperationStep => ({
+  const processCount = sites[region]!.processes.length
+  const readStep = (delayMs: number): OperationStep => ({
     ...{ do: 'get', n: 0, client, region, slot, read: 'local' },
     at: Math.max(0, at + delayMs),
-    process: random.int(0, processes - 1),
+    process: random.int(0, processCount - 1),
   })
   const delays = [
     -random.exponential(100),
     -random.exponential(100),
     ...Array.from({ length: 4 }, () => random.exponential(5)),
   ]
-  return delays.map(read)
+  return delays.map(readStep)
 }
 
 /** The first step number of interrupted writes. */
@@ -130,16 +130,16 @@ const drawInterruptedWrites = (
   index: number,
   sites: ProcessesPlan['sites'],
 ): OperationStep[] =>
-  Array.from({ length: INTERRUPTED_PER_FAULT }, (_, count): OperationStep => {
-    const n = FIRST_INTERRUPTED_STEP + INTERRUPTED_PER_FAULT * index + count
+  Array.from({ length: INTERRUPTED_PER_FAULT }, (_, writeIndex): OperationStep => {
+    const n = FIRST_INTERRUPTED_STEP + INTERRUPTED_PER_FAULT * index + writeIndex
     return {
-      ...{ do: 'increment', n, by: n, client: `c${count}`, region, slot: 0, write: 'local' },
+      ...{ do: 'increment', n, by: n, client: `c${writeIndex}`, region, slot: 0, write: 'local' },
       at: Math.max(0, at - random.exponential(2)),
       process: random.int(0, sites[region]!.processes.length - 1),
     }
   })
 
-/** Added to the step number of an update, to give that of its concurrent twin. */
+/** Added to the step number of an update, to number the update that is concurrent with it. */
 const CONCURRENT_OFFSET = 30_000
 
 /** Draws an update of the same field at a random process, at about the same time. */
@@ -150,8 +150,8 @@ const drawConcurrentUpdate = (random: Prng, step: OperationStep, sites: Processe
   process: random.int(0, sites[step.region]!.processes.length - 1),
 })
 
-/** How long other processes may show copies of a session after its owner has died, milliseconds. */
-const GRANT_MS = 500
+/** How long other processes may use their cached copies of a session after its owner has died, milliseconds. */
+const CACHED_COPY_MS = 500
 
 /** The first step number of calls during takeovers. */
 const FIRST_TAKEOVER_STEP = 20_001
@@ -172,45 +172,48 @@ const OWNER_FAULTS = {
 const FAILOVER_MS = 100
 
 /**
- * The owner of a shard dies, or loses its lease and comes back. Users change a session at other processes and read it
- * at all of them. This reveals a stale answer from the former owner, or from a copy that it granted.
+ * Draws a takeover: the owner of a shard dies, or loses its lease and comes back. Meanwhile, users change a session and
+ * read it at all processes. This reveals a stale answer from the former owner, or from a copy that came from it.
  */
 const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, leaseMs }: ProcessesPlan): Step[] => {
   if (random.chance(0.3)) return []
   const { storage, processes } = sites[region]!
-  const ms = 2 * leaseMs + 1_000
-  const at = random.between(1_000, Math.max(1_000, endsAt - ms))
-  const fault = (kind: ProcessFaultKind, process?: number): ProcessFaultStep => ({
+  const faultMs = 2 * leaseMs + 1_000
+  const at = random.between(1_000, Math.max(1_000, endsAt - faultMs))
+  const faultStep = (kind: ProcessFaultKind, process?: number): ProcessFaultStep => ({
     ...{ do: 'process-fault', at, fault: kind, region, process, reset: false },
-    ms: kind === 'storage-failover' ? FAILOVER_MS : ms,
+    ms: kind === 'storage-failover' ? FAILOVER_MS : faultMs,
   })
   const ownerFaults = random.pick<readonly ProcessFaultKind[]>(OWNER_FAULTS[storage])
-  const index = Object.keys(sites).indexOf(region)
-  let n = FIRST_TAKEOVER_STEP + 100 * index
-  const call = (step: Partial<OperationStep> & Pick<OperationStep, 'do' | 'at'>): OperationStep => ({
-    ...{ n: n++, client: `t${random.int(0, 3)}`, region, slot: 100 + index, read: 'local', write: 'local' },
+  const regionIndex = Object.keys(sites).indexOf(region)
+  let n = FIRST_TAKEOVER_STEP + 100 * regionIndex
+  const callStep = (step: Partial<OperationStep> & Pick<OperationStep, 'do' | 'at'>): OperationStep => ({
+    ...{ n: n++, client: `t${random.int(0, 3)}`, region, slot: 100 + regionIndex, read: 'local', write: 'local' },
     ...step,
   })
+  // The calls fall into the period in which cached copies or the old lease could still cause a stale answer.
   const [from, until] =
     storage === 'directory'
-      ? [at, at + 1.5 * GRANT_MS]
+      ? [at, at + 1.5 * CACHED_COPY_MS]
       : ownerFaults.includes('storage-failover')
         ? [at + FAILOVER_MS, at + leaseMs]
-        : [at + leaseMs, at + ms]
-  const calls = (count: number, step: Omit<Partial<OperationStep>, 'do'> & Pick<OperationStep, 'do'>) =>
-    Array.from({ length: count }, () => call({ at: random.between(from, until), ...step }))
-  // A write drops the copy of its own process, so one process only reads.
+        : [at + leaseMs, at + faultMs]
+  const drawCalls = (count: number, step: Omit<Partial<OperationStep>, 'do'> & Pick<OperationStep, 'do'>) =>
+    Array.from({ length: count }, () => callStep({ at: random.between(from, until), ...step }))
+  // A process drops its cached copy when it writes, so one process only reads.
   const reader = random.int(0, processes.length - 1)
   return [
-    call({ do: 'create', at: at - 500 }),
-    ...processes.map((_, process) => call({ do: 'get', at: at - 100, process })),
-    ...ownerFaults.map((kind) => fault(kind)),
+    callStep({ do: 'create', at: at - 500 }),
+    ...processes.map((_, process) => callStep({ do: 'get', at: at - 100, process })),
+    ...ownerFaults.map((kind) => faultStep(kind)),
     // Cuts the reader off from the database, so that it does not learn of the next owner.
-    ...(storage === 'database' && random.chance(0.5) ? [fault('process-cut', reader)] : []),
-    ...processes.flatMap((_, process) => (process === reader ? [] : calls(10, { do: 'increment', by: 1, process }))),
-    ...processes.flatMap((_, process) => calls(10, { do: 'get', process })),
-    ...Object.keys(sites).flatMap((other) =>
-      other === region ? [] : calls(10, { do: 'get', region: other, process: 0, read: 'majority' }),
+    ...(storage === 'database' && random.chance(0.5) ? [faultStep('process-cut', reader)] : []),
+    ...processes.flatMap((_, process) =>
+      process === reader ? [] : drawCalls(10, { do: 'increment', by: 1, process }),
+    ),
+    ...processes.flatMap((_, process) => drawCalls(10, { do: 'get', process })),
+    ...Object.keys(sites).flatMap((otherRegion) =>
+      otherRegion === region ? [] : drawCalls(10, { do: 'get', region: otherRegion, process: 0, read: 'majority' }),
     ),
   ]
 }
@@ -218,10 +221,10 @@ const drawTakeover = (random: Prng, region: string, { endsAt }: Plan, { sites, l
 /** Picks a random subset of the kinds of faults, and draws a few of each. */
 const drawFaults = (random: Prng, { endsAt }: Plan, sites: ProcessesPlan['sites']): ProcessFaultStep[] => {
   if (random.chance(0.08)) return []
-  const density = random.pick([0.2, 0.5])
+  const kindProbability = random.pick([0.2, 0.5])
   const faultSteps: ProcessFaultStep[] = []
   for (const fault of PROCESS_FAULTS) {
-    if (!random.chance(density)) continue
+    if (!random.chance(kindProbability)) continue
     for (let count = random.int(1, 5); count > 0; count--) {
       const region = random.pick(Object.keys(sites))
       faultSteps.push({

@@ -9,6 +9,7 @@ export interface Lease {
   readonly owner: Member
   /** A random token, new each time that the lease is taken. A counter could repeat a value after a failover. */
   readonly token: string
+  /** The database's timeline when the lease was taken, see {@link SimulatedTables.timeline}. */
   readonly timeline: number
   /** The expiry by the database's clock, milliseconds. */
   readonly until: number
@@ -34,8 +35,9 @@ export interface SimulatedTables {
   region: string | undefined
   shards: ShardTable[]
   readonly members: Map<string, { readonly member: Member; readonly until: number }>
+  /** Small named texts that the region stores beside its shards. */
   readonly notes: Map<string, string>
-  /** The tables of the region after a split, by the number of shards. */
+  /** The tables that each split (an increase of the shard count) has created, keyed by the new shard count. */
   readonly splits: Map<string, SimulatedTables>
   /** The number of failovers that may have lost the last statements. Leases of an earlier timeline are void. */
   timeline: number
@@ -89,7 +91,7 @@ export const splitOf = (storeName: string): string | undefined => storeName.spli
 /** Returns the number of the last journal entry. */
 export const headOf = ({ dropped, entries }: ShardTable): number => dropped + entries.length
 
-/** The size of the journal. */
+/** Returns the size of the journal in bytes. */
 export const journalBytesOf = ({ entries }: ShardTable): number =>
   entries.reduce((sum, { bytes }) => sum + bytes.length, 0)
 

@@ -23,8 +23,10 @@ const NON_OWNER_DELAY_MS = 250
 const BACKGROUND_WORK_MS = 12_000
 
 export class ProcessWorld extends World {
+  /** The regions, by name. */
   readonly sites = new Map<string, Site>()
   readonly faults: ProcessFaults
+  /** The part of the plan that describes the processes. */
   readonly processes: ProcessesPlan
   /** The starts of replicas that are already recorded in `incarnations`. */
   readonly #recordedOpenings = new Set<string>()
@@ -60,6 +62,7 @@ export class ProcessWorld extends World {
 
   protected inject(step: Exclude<Step, OperationStep>): void {
     if (step.do === 'process-fault') this.faults.inject(step)
+    // An errand is a batch: calls that one caller makes without awaiting them.
     if (step.do !== 'errand') return
     const process = this.sites.get(step.region)!.process(step.process)
     const { running } = process
@@ -78,13 +81,13 @@ export class ProcessWorld extends World {
     if (!options?.['session.maxPerSubject'] && !options?.['events.sinks']) return
     await this.time.advance(BACKGROUND_WORK_MS)
     for (const { name, processes } of this.sites.values()) {
-      const list = async (api: CallTarget['api']) => {
+      const listHandles = async (api: CallTarget['api']) => {
         const handles: string[] = []
         for await (const { handle } of api.sessionsOf(SHARED_SUBJECT)) handles.push(handle)
         this.#sharedSubjectHandles[name] = handles
       }
       processes[0]!.call(
-        ({ api }) => void list(api).catch((error) => this.unexpectedErrors.push(`sessionsOf: ${error}`)),
+        ({ api }) => void listHandles(api).catch((error) => this.unexpectedErrors.push(`sessionsOf: ${error}`)),
       )
     }
     await this.time.advance(1_000)
@@ -109,8 +112,8 @@ export class ProcessWorld extends World {
     perform: (target: CallTarget) => void,
   ): void {
     const site = this.sites.get(region)!
-    const first = site.processes.indexOf(site.process(process))
-    const candidates = [...site.processes.slice(first), ...site.processes.slice(0, first)]
+    const firstIndex = site.processes.indexOf(site.process(process))
+    const candidates = [...site.processes.slice(firstIndex), ...site.processes.slice(0, firstIndex)]
     candidates.find(({ opened }) => opened)?.call(perform)
   }
 
@@ -119,25 +122,28 @@ export class ProcessWorld extends World {
       for (const { shard, process, replica: status } of shards) {
         const { incarnation } = process
         const { replica: feed, head } = status
-        const opening = `${region} ${shard} ${incarnation} ${feed}`
-        if (!this.#recordedOpenings.has(opening))
+        const openingKey = `${region} ${shard} ${incarnation} ${feed}`
+        if (!this.#recordedOpenings.has(openingKey))
           this.incarnations.push({ at: this.time.now, region, incarnation, feed, head })
-        this.#recordedOpenings.add(opening)
+        this.#recordedOpenings.add(openingKey)
         this.recordSample({ region, status }, { incarnation, diskRows: undefined }, shard)
       }
   }
 
   describeDisagreement(): string | undefined {
-    const down = this.programs.find(({ opened }) => opened === undefined)
-    if (down) return `${down.name} is not open`
-    const rekey = this.#adminCalls.map(({ pendingWork }) => pendingWork).find(Boolean)
-    if (rekey) return rekey
+    const closedProgram = this.programs.find(({ opened }) => opened === undefined)
+    if (closedProgram) return `${closedProgram.name} is not open`
+    const pendingRekey = this.#adminCalls.map(({ pendingWork }) => pendingWork).find(Boolean)
+    if (pendingRekey) return pendingRekey
     if (this.users.operations.some(({ outcome }) => outcome === 'pending')) return 'some calls are not answered'
-    const seen = [...this.sites.values()].flatMap((site) => site.shards.map((each) => ({ ...each, region: site.name })))
+    const runningShards = [...this.sites.values()].flatMap((site) =>
+      site.shards.map((runningShard) => ({ ...runningShard, region: site.name })),
+    )
     for (let shard = 0; shard < this.shardCount; shard++) {
-      const owners = seen.filter((each) => each.shard === shard)
-      const names = owners.map(({ region }) => region).sort()
-      if (names.join() !== [...this.sites.keys()].sort().join()) return `shard ${shard} runs in: ${names.join(' ')}`
+      const owners = runningShards.filter((runningShard) => runningShard.shard === shard)
+      const ownerRegions = owners.map(({ region }) => region).sort()
+      if (ownerRegions.join() !== [...this.sites.keys()].sort().join())
+        return `shard ${shard} runs in: ${ownerRegions.join(' ')}`
       const difference = describeDifference(owners.map(({ region, replica: status }) => ({ region, status })))
       if (difference) return `shard ${shard}: ${difference}`
     }
@@ -147,7 +153,7 @@ export class ProcessWorld extends World {
   /** Reads every session at every process. */
   async readStates(): Promise<FinalState[]> {
     const { operations, sessions } = this.users
-    const first = operations.length
+    const firstReadIndex = operations.length
     const clientOf = ({ name }: RegionProcess) => `${name}.last`
     for (const process of this.programs) {
       const { region } = process
@@ -156,22 +162,26 @@ export class ProcessWorld extends World {
         for (const session of sessions) void this.users.read(session, step, target)
       })
     }
-    const reads = operations.slice(first)
+    const reads = operations.slice(firstReadIndex)
     await this.time.advance(60_000, () => reads.every(({ outcome }) => outcome !== 'pending'))
     return this.programs.map((process) => {
       const ownReads = reads.filter(({ client }) => client === clientOf(process))
-      const failed = ownReads.find(({ outcome }) => outcome !== 'ok' && outcome !== 'absent')
-      if (failed)
-        this.unexpectedErrors.push(`a read at ${process.name} came to ${failed.code ?? failed.outcome} at the end`)
-      const seen = ownReads.flatMap((op): [string, Observation][] => (op.seen ? [[op.session.name, op.seen]] : []))
-      return this.#stateOf(process, new Map(seen))
+      const failedRead = ownReads.find(({ outcome }) => outcome !== 'ok' && outcome !== 'absent')
+      if (failedRead)
+        this.unexpectedErrors.push(
+          `a read at ${process.name} came to ${failedRead.code ?? failedRead.outcome} at the end`,
+        )
+      const observations = ownReads.flatMap((op): [string, Observation][] =>
+        op.seen ? [[op.session.name, op.seen]] : [],
+      )
+      return this.#stateOf(process, new Map(observations))
     })
   }
 
   #stateOf({ region, hostMachine }: RegionProcess, sessions: ReadonlyMap<string, Observation>): FinalState {
     const { shards, wall } = this.sites.get(region)!
     const expiredCount = [...sessions.values()].filter(({ expiresAt }) => expiresAt <= wall[1]).length
-    const sum = (countOf: (seen: RunningShard) => number) => shards.reduce((total, seen) => total + countOf(seen), 0)
+    const sum = (countOf: (shard: RunningShard) => number) => shards.reduce((total, shard) => total + countOf(shard), 0)
     // A shard that is changing its owner reports no count.
     const liveCount = shards.length < this.shardCount ? sessions.size : sum(({ replica }) => replica.sessions)
     return {
@@ -179,8 +189,7 @@ export class ProcessWorld extends World {
       sessions,
       unknownKeys: [],
       status: {
-        // Some sessions have expired since they were read. Those whose creation was never answered were not read at
-        // all.
+        // Allows for sessions that expired after the read, and for those that were not read: no user knows their id.
         sessions: Math.min(sessions.size, expiredCount + liveCount),
         expired: sum(({ replica }) => replica.expired),
         tombstones: sum(({ replica }) => replica.tombstones),
@@ -211,8 +220,8 @@ export class ProcessWorld extends World {
     }
   }
 
-  override history(end: Parameters<World['history']>[0]): History {
-    const history = super.history(end)
+  override history(finalStates: Parameters<World['history']>[0]): History {
+    const history = super.history(finalStates)
     const { nearMs, sites } = this.processes
     const statementMs = Math.max(...Object.values(sites).map((site) => site.statementMs))
     const maxHealthyDelayMs = Math.max(history.maxHealthyDelayMs + 5 * nearMs, 10 * statementMs)
@@ -237,8 +246,8 @@ const wiresOf = ({ regions, wires }: Plan, { sites, nearMs }: ProcessesPlan): { 
     ...locationsOf(region, sites[region]!).map(({ name }) => ({ region, name: databaseOf(name) })),
     ...sites[region]!.processes.map((_, number) => ({ region, name: machineOf(region, number) })),
   ])
-  const between = (from: string, to: string) => (from === to ? localWire : wires[`${from}>${to}`]!)
+  const wireBetween = (from: string, to: string) => (from === to ? localWire : wires[`${from}>${to}`]!)
   return Object.fromEntries(
-    machines.flatMap((from) => machines.map((to) => [`${from.name}>${to.name}`, between(from.region, to.region)])),
+    machines.flatMap((from) => machines.map((to) => [`${from.name}>${to.name}`, wireBetween(from.region, to.region)])),
   )
 }

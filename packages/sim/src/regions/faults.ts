@@ -13,9 +13,9 @@ import { Repairs } from './repairs.js'
 import { WireFaults } from './wire-faults.js'
 
 /** Faults between regions. */
-const NETWORK_FAULTS: ReadonlySet<FaultKind> = new Set(LINK_FAULTS)
+const LINK_FAULT_KINDS: ReadonlySet<FaultKind> = new Set(LINK_FAULTS)
 
-/** Faults of a region whose end is not known in advance. */
+/** Faults whose effect lasts for an unknown time. They excuse failed calls for the rest of the run. */
 const OPEN_ENDED_FAULTS: ReadonlySet<FaultKind> = new Set([
   'crash-in-call',
   'restore',
@@ -24,6 +24,7 @@ const OPEN_ENDED_FAULTS: ReadonlySet<FaultKind> = new Set([
   'old-row',
   'fence',
 ])
+/** Faults that only stop the process for a while, so that its connections are closed. */
 const STOP_FAULTS: ReadonlySet<FaultKind> = new Set(['kill', 'restart', 'reconfigure', 'wipe'])
 
 export class RegionFaults {
@@ -32,9 +33,10 @@ export class RegionFaults {
   /** The regions that currently belong to the cluster. */
   readonly #members: Set<string>
   readonly #repairs: Repairs
-  readonly #wires: WireFaults
-  readonly #network: NetworkFaults
-  readonly #machines: MachineFaults
+  readonly #wireFaults: WireFaults
+  readonly #networkFaults: NetworkFaults
+  readonly #machineFaults: MachineFaults
+  /** The number of injected faults of each kind. */
   readonly injected = new Map<FaultKind, number>()
   readonly faultWindows: FaultWindow[] = []
 
@@ -44,13 +46,13 @@ export class RegionFaults {
     this.#members = members
     const { time, network, random, plan } = world
     this.#repairs = new Repairs(time)
-    this.#wires = new WireFaults(network, plan.wires, this.#repairs)
-    this.#network = new NetworkFaults(this.#wires, random.fork('faults'), this.#repairs)
-    this.#machines = new MachineFaults(world, this.#repairs)
+    this.#wireFaults = new WireFaults(network, plan.wires, this.#repairs)
+    this.#networkFaults = new NetworkFaults(this.#wireFaults, random.fork('faults'), this.#repairs)
+    this.#machineFaults = new MachineFaults(world, this.#repairs)
   }
 
   get clocksStepped(): boolean {
-    return this.#machines.clocksStepped
+    return this.#machineFaults.clocksStepped
   }
 
   inject(step: FaultStep): void {
@@ -67,10 +69,11 @@ export class RegionFaults {
     this.#world.trace.report(step.region, `*** ${[step.fault, ...details].filter(Boolean).join(' ')}`)
   }
 
+  /** Returns the period, and the regions or network directions, in which a fault excuses failed calls. */
   #windowOf({ fault, region, ms, ways = [] }: FaultStep): FaultWindow {
     const { time, plan } = this.#world
     const from = time.now
-    if (NETWORK_FAULTS.has(fault)) return { ways, from, until: from + ms }
+    if (LINK_FAULT_KINDS.has(fault)) return { ways, from, until: from + ms }
     // Lost frames are not sent again, and membership changes reach regions one by one.
     if (fault === 'loss' || fault === 'duplication' || fault === 'membership')
       return { ways: Object.keys(plan.wires), from, until: Number.POSITIVE_INFINITY }
@@ -86,9 +89,9 @@ export class RegionFaults {
   /** Repairs everything and stops further faults. */
   healAll(): void {
     this.#repairs.repairAll()
-    this.#wires.heal()
+    this.#wireFaults.heal()
     for (const region of this.#regions.values()) {
-      this.#machines.heal(region)
+      this.#machineFaults.heal(region)
       region.running?.cancelCrash()
       region.resume()
     }
@@ -100,19 +103,19 @@ export class RegionFaults {
     this.#world.time.schedule(2_500, startAll)
   }
 
-  /** Called regularly to keep clocks close to true time. */
+  /** Keeps clocks close to true time, as NTP would. Called at regular intervals. */
   disciplineClocks(): void {
-    for (const region of this.#regions.values()) this.#machines.limitClockError(region)
+    for (const region of this.#regions.values()) this.#machineFaults.limitClockError(region)
   }
 
   /** Returns false if the fault has nothing to affect. */
   #apply(step: FaultStep, region: SimulatedRegion): boolean {
     const { fault, ms, amount = 0 } = step
     if (isNetworkFault(fault)) {
-      this.#network.apply(fault, step)
+      this.#networkFaults.apply(fault, step)
       return true
     }
-    if (isMachineFault(fault)) return this.#machines.apply(fault, step, region)
+    if (isMachineFault(fault)) return this.#machineFaults.apply(fault, step, region)
     const { disk } = region.machine
     switch (fault) {
       case 'kill':
@@ -154,6 +157,7 @@ export class RegionFaults {
         this.#rollBackLater(region, ms, amount)
         return true
       case 'membership':
+        // The parity of the step's time serves as a coin toss, which needs no random number.
         return this.#removeTemporarily(region, ms, Math.floor(step.at) % 2 === 0)
       default:
         return fault satisfies never
@@ -215,11 +219,11 @@ export class RegionFaults {
   }
 
   /** Gives the other regions the new members, one every 500 ms. */
-  #notifyOthers(changed: SimulatedRegion, isLiveChange: boolean): void {
-    let at = 0
+  #notifyOthers(changedRegion: SimulatedRegion, isLiveChange: boolean): void {
+    let delayMs = 0
     for (const region of this.#regions.values()) {
-      if (region === changed) continue
-      at += 500
+      if (region === changedRegion) continue
+      delayMs += 500
       const notify = () => {
         // An opening region starts with the former members, and is notified once it runs.
         if (region.state === 'opening') return this.#repairs.scheduleRepair(200, notify)
@@ -230,7 +234,7 @@ export class RegionFaults {
         if (region.state === 'open') region.stop()
         this.#repairs.scheduleRestart(region, 300)
       }
-      this.#repairs.scheduleRepair(at, notify)
+      this.#repairs.scheduleRepair(delayMs, notify)
     }
   }
 }

@@ -19,6 +19,7 @@ const FULL_PARTS: readonly (readonly DiskPart[])[] = [['journal', 'rows'], ['jou
 export class MachineFaults {
   readonly #world: World
   readonly #repairs: Repairs
+  /** True once any wall clock has jumped. */
   clocksStepped = false
 
   constructor(world: World, repairs: Repairs) {
@@ -32,6 +33,7 @@ export class MachineFaults {
     const { disk, clock } = region.machine
     switch (fault) {
       case 'clock-step':
+        // `amount` is the error that the clock has after the jump, in milliseconds.
         this.#stepClock(region, amount - clock.errorMs)
         return true
       case 'clock-drift':
@@ -39,8 +41,8 @@ export class MachineFaults {
         this.#repairs.scheduleRepair(ms, () => clock.setRate(1))
         return true
       case 'clock-strobe':
-        for (let at = 0, sign = 1; at < ms; at += 200, sign = -sign)
-          this.#repairs.scheduleUnlessHealed(at, () => this.#stepClock(region, sign * amount - clock.errorMs))
+        for (let delayMs = 0, sign = 1; delayMs < ms; delayMs += 200, sign = -sign)
+          this.#repairs.scheduleUnlessHealed(delayMs, () => this.#stepClock(region, sign * amount - clock.errorMs))
         return true
       case 'disk-full':
         for (const part of FULL_PARTS[amount % FULL_PARTS.length]!) disk.fullParts.add(part)
@@ -50,10 +52,11 @@ export class MachineFaults {
         disk.stalledUntil = world.time.now + ms
         return true
       case 'rot': {
+        // One in four of these faults corrupts a journal entry, and the others corrupt a row.
         if (amount % 4 === 3) {
           if (disk.corruptEntry() === undefined) return false
-          // A commit that builds on the lost entry makes its record unreadable, including everything that only this
-          // region had.
+          // Later commits may build on the lost entry, which makes their sessions unreadable. So any write that only
+          // this region had may be lost.
           world.recordLoss(region.name, Number.NEGATIVE_INFINITY, 'rot')
           return true
         }

@@ -1,6 +1,6 @@
 /**
  * Injects network faults between simulated regions: partitions, flapping links, slow readers, latency spikes, and lost
- * or duplicated frames. It translates each fault of a plan into the primitives of wire-faults.ts.
+ * or duplicated frames. Each fault names its `ways` (directions, written `from>to`), which wire-faults.ts then changes.
  */
 
 import type { Prng } from '../machine/prng.js'
@@ -16,28 +16,29 @@ export const isNetworkFault = (fault: FaultKind): fault is NetworkFaultKind =>
   (NETWORK_FAULTS as readonly FaultKind[]).includes(fault)
 
 export class NetworkFaults {
-  readonly #wires: WireFaults
+  readonly #wireFaults: WireFaults
   readonly #random: Prng
   readonly #repairs: Repairs
 
   constructor(wires: WireFaults, random: Prng, repairs: Repairs) {
-    this.#wires = wires
+    this.#wireFaults = wires
     this.#random = random
     this.#repairs = repairs
   }
 
   apply(fault: NetworkFaultKind, { ms, amount = 0, ways = [], reset = false }: FaultStep): void {
-    const wires = this.#wires
+    const wires = this.#wireFaults
     switch (fault) {
       case 'partition':
       case 'one-way':
         wires.cut(ways, reset, ms)
         break
       case 'flapping':
-        for (let at = 0; at < ms; at += 2 * amount) {
+        // The ways are blocked for `amount` milliseconds, then open for as long, and so on.
+        for (let delayMs = 0; delayMs < ms; delayMs += 2 * amount) {
           const cut = () => wires.cut(ways, reset, amount)
-          if (at === 0) cut()
-          else this.#repairs.scheduleUnlessHealed(at, cut)
+          if (delayMs === 0) cut()
+          else this.#repairs.scheduleUnlessHealed(delayMs, cut)
         }
         break
       case 'swizzle':
@@ -61,14 +62,16 @@ export class NetworkFaults {
     }
   }
 
-  /** Blocks directions one by one, and unblocks them in another order. */
+  /** Blocks the ways one by one during the first half of `ms`, and unblocks them in another order during the second. */
   #swizzle(ways: readonly string[], ms: number): void {
     const halfMs = ms / 2
-    const shuffled = this.#random.shuffled(ways)
-    const healTimes = new Map(shuffled.map((way, index) => [way, halfMs + (halfMs * (index + 1)) / ways.length]))
+    const healOrder = this.#random.shuffled(ways)
+    const healTimes = new Map(healOrder.map((way, index) => [way, halfMs + (halfMs * (index + 1)) / ways.length]))
     for (const [index, way] of this.#random.shuffled(ways).entries()) {
-      const at = (halfMs * index) / ways.length
-      this.#repairs.scheduleUnlessHealed(at, () => this.#wires.cut([way], false, healTimes.get(way)! - at))
+      const delayMs = (halfMs * index) / ways.length
+      this.#repairs.scheduleUnlessHealed(delayMs, () =>
+        this.#wireFaults.cut([way], false, healTimes.get(way)! - delayMs),
+      )
     }
   }
 }

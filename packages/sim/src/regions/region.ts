@@ -115,7 +115,7 @@ export class SimulatedRegion extends Program<ReplicaProcess, Replica> {
     this.listener = openListener(this, replica, process)
   }
 
-  /** Stops and starts the region, as a supervisor would. */
+  /** Restarts the region after another owner has taken its store, as a supervisor would. */
   #restart(incarnation: number): void {
     this.hostMachine.time.schedule(REOPEN_DELAY_MS, () => {
       if (this.incarnation !== incarnation || this.state !== 'open') return
@@ -137,12 +137,12 @@ export class SimulatedRegion extends Program<ReplicaProcess, Replica> {
   syncMembers(): void {
     const replica = this.replica
     if (!replica) return
-    const current = [...this.#host.members].sort()
+    const currentMembers = [...this.#host.members].sort()
     try {
-      for (const name of this.members) if (!current.includes(name)) replica.removePeer(name)
-      for (const name of current)
+      for (const name of this.members) if (!currentMembers.includes(name)) replica.removePeer(name)
+      for (const name of currentMembers)
         if (name !== this.name && !this.members.includes(name)) replica.addPeer(name, addressOf(name))
-      this.members = current
+      this.members = currentMembers
     } catch (error) {
       // Another owner has just taken the store. The region will restart with the current members.
       if (!isSojournError(error, 'STORE_FENCED')) throw error

@@ -16,7 +16,7 @@ interface Restartable {
 export class Repairs {
   readonly #time: WorldTime
   /** The scheduled timers, each with the function that {@link repairAll} runs in its place. */
-  readonly #pending = new Map<Timer, () => void>()
+  readonly #repairByTimer = new Map<Timer, () => void>()
 
   constructor(time: WorldTime) {
     this.#time = time
@@ -25,13 +25,13 @@ export class Repairs {
   /** Schedules a repair, which {@link repairAll} runs early. */
   scheduleRepair(ms: number, repair: () => void): void {
     const timer = this.#time.schedule(ms, () => {
-      this.#pending.delete(timer)
+      this.#repairByTimer.delete(timer)
       repair()
     })
-    this.#pending.set(timer, repair)
+    this.#repairByTimer.set(timer, repair)
   }
 
-  /** Starts a program again, once it is no longer closing. */
+  /** Starts a program (a supervised replica or region) again after `ms`, or later if it is still closing then. */
   scheduleRestart(program: Restartable, ms: number): void {
     this.scheduleRepair(ms, () => {
       if (program.state === 'closing') this.scheduleRestart(program, START_RETRY_MS)
@@ -39,21 +39,21 @@ export class Repairs {
     })
   }
 
-  /** Schedules an action that is cancelled if the world is repaired earlier. */
-  scheduleUnlessHealed(ms: number, run: () => void): void {
+  /** Schedules a later part of a fault, which {@link repairAll} cancels. */
+  scheduleUnlessHealed(ms: number, action: () => void): void {
     const timer = this.#time.schedule(ms, () => {
-      this.#pending.delete(timer)
-      run()
+      this.#repairByTimer.delete(timer)
+      action()
     })
-    this.#pending.set(timer, () => {})
+    this.#repairByTimer.set(timer, () => {})
   }
 
   /** Runs all pending repairs now. */
   repairAll(): void {
-    for (const [timer, repair] of [...this.#pending]) {
+    for (const [timer, repair] of [...this.#repairByTimer]) {
       timer.cancel()
       repair()
     }
-    this.#pending.clear()
+    this.#repairByTimer.clear()
   }
 }

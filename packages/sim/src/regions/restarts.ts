@@ -13,7 +13,7 @@ export const withRestarts = (plan: Plan): Plan => {
   if (!random.chance(0.25) || faults.includes('rot') || faults.includes('old-row')) return plan
   // Prefers one region, so that its records are written by many incarnations.
   const preferredRegion = random.pick(regions)
-  const draw = (fault: 'restart' | 'rollback', durationsMs: readonly number[]): FaultStep => ({
+  const drawStop = (fault: 'restart' | 'rollback', durationsMs: readonly number[]): FaultStep => ({
     do: 'fault',
     fault,
     at: random.between(500, endsAt),
@@ -21,8 +21,8 @@ export const withRestarts = (plan: Plan): Plan => {
     ms: random.pick(durationsMs),
     amount: 300,
   })
-  const restarts = Array.from({ length: random.int(1, 12) }, () => draw('restart', [50, 300, 3_000]))
-  const rollbacks = Array.from({ length: random.int(0, 4) }, () => draw('rollback', [3_000, 12_000, 30_000]))
+  const restarts = Array.from({ length: random.int(1, 12) }, () => drawStop('restart', [50, 300, 3_000]))
+  const rollbacks = Array.from({ length: random.int(0, 4) }, () => drawStop('rollback', [3_000, 12_000, 30_000]))
   // Partitions the restored region, so that users change old data before a peer can reveal that it is old.
   const partitions = rollbacks
     .filter(() => random.chance(0.6))
@@ -40,15 +40,16 @@ export const withRestarts = (plan: Plan): Plan => {
         reset: true,
       }
     })
-  const operations = plan.steps.map((step) => {
+  // Moves half of the field writes and increments to a region that is rolled back, around the time of its restore.
+  const shiftedSteps = plan.steps.map((step) => {
     if (rollbacks.length === 0 || (step.do !== 'set' && step.do !== 'increment') || random.chance(0.5)) return step
     const { at, region, ms } = random.pick(rollbacks)
     return { ...step, region, at: Math.min(at + ms + random.between(-2_000, 5_000), endsAt) }
   })
-  const steps = [...restarts, ...rollbacks, ...partitions].filter(({ at }) => at < endsAt)
+  const addedSteps = [...restarts, ...rollbacks, ...partitions].filter(({ at }) => at < endsAt)
   return {
     ...plan,
-    faults: [...new Set([...faults, ...steps.map(({ fault }) => fault)])],
-    steps: [...operations, ...steps].sort((a, b) => a.at - b.at),
+    faults: [...new Set([...faults, ...addedSteps.map(({ fault }) => fault)])],
+    steps: [...shiftedSteps, ...addedSteps].sort((a, b) => a.at - b.at),
   }
 }

@@ -1,8 +1,8 @@
 /**
- * Temporarily blocks or degrades wires of the simulated network, and schedules their repair. A wire is one direction
- * between two machines, written `from>to`. The faults of regions, apps and processes all build on this.
+ * Temporarily blocks or degrades parts of the simulated network, and schedules their repair. A *way* is one direction
+ * between two machines, written `from>to`, and a `Wire` holds its properties. All network faults build on this.
  */
-import { endsOf, type Network, type Wire } from '../machine/network.js'
+import { type Network, splitWay, type Wire } from '../machine/network.js'
 import type { Repairs } from './repairs.js'
 
 export class WireFaults {
@@ -17,26 +17,26 @@ export class WireFaults {
     this.#repairs = repairs
   }
 
-  /** Blocks wires for `ms`. With `reset`, their connections break at once instead of timing out. */
+  /** Blocks ways for `ms`. With `reset`, their connections break at once instead of timing out. */
   cut(ways: readonly string[], reset: boolean, ms: number): void {
     this.#network.cut(ways, reset)
     this.#repairs.scheduleRepair(ms, () => {
-      for (const way of ways) this.#network.unblock(...endsOf(way))
+      for (const way of ways) this.#network.unblock(...splitWay(way))
     })
   }
 
   reset(ways: readonly string[]): void {
-    for (const way of ways) this.#network.reset(...endsOf(way))
+    for (const way of ways) this.#network.reset(...splitWay(way))
   }
 
-  /** Changes the properties of wires for `ms`. */
+  /** Changes the latency, bandwidth, loss or duplication of ways for `ms`. */
   degrade(ways: readonly string[], ms: number, change: (wire: Wire) => Wire): void {
-    for (const way of ways) this.#network.setWire(...endsOf(way), change(this.#network.wire(...endsOf(way))))
+    for (const way of ways) this.#network.setWire(...splitWay(way), change(this.#network.wire(...splitWay(way))))
     this.#repairs.scheduleRepair(ms, () => this.#restore(ways))
   }
 
   #restore(ways: readonly string[]): void {
-    for (const way of ways) this.#network.setWire(...endsOf(way), this.#healthyWires[way]!)
+    for (const way of ways) this.#network.setWire(...splitWay(way), this.#healthyWires[way]!)
   }
 
   /** Restores the wires of the plan. */

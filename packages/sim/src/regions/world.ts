@@ -29,8 +29,8 @@ export class RegionWorld extends World {
     this.members = new Set(plan.regions)
     const host: SimulatedRegionHost = {
       members: this.members,
-      openListener: (...opened) => this.clients?.openListener(...opened),
-      recordProtocolError: (...sides) => this.clients?.recordProtocolError(...sides),
+      openListener: (...args) => this.clients?.openListener(...args),
+      recordProtocolError: (...args) => this.clients?.recordProtocolError(...args),
     }
     this.regions = new Map(
       plan.regions.map((name) => {
@@ -66,7 +66,7 @@ export class RegionWorld extends World {
     else throw new Error('a region of this world has one process')
   }
 
-  protected call({ app, region }: OperationStep, perform: (listener: CallTarget) => void): void {
+  protected call({ app, region }: OperationStep, perform: (target: CallTarget) => void): void {
     if (app !== undefined) this.clients?.call(app, perform)
     else if (this.members.has(region)) this.regions.get(region)!.call(perform)
   }
@@ -86,8 +86,8 @@ export class RegionWorld extends World {
 
   describeDisagreement(): string | undefined {
     const members = this.programs.filter(({ name }) => this.members.has(name))
-    const closed = members.find(({ replica }) => replica === undefined)
-    if (closed) return `${closed.name} is ${closed.state}`
+    const unopenedRegion = members.find(({ replica }) => replica === undefined)
+    if (unopenedRegion) return `${unopenedRegion.name} is ${unopenedRegion.state}`
     return describeDifference(members.map(({ name, replica }) => ({ region: name, status: replica!.status() })))
   }
 
@@ -95,7 +95,7 @@ export class RegionWorld extends World {
     if (!(await super.isInAgreement())) return false
     const { faults } = this.plan
     if (!faults.includes('rot') && !faults.includes('old-row')) return true
-    // Corrupted rows appear in no feed, so only a comparison of digests finds them.
+    // Replication does not notice a corrupted row. Only a comparison of digests (checksums of records) finds it.
     for (const { replica } of this.openRegions) await this.runUntilDone(replica!.compareDigests())
     await this.time.advance(2_000)
     return super.isInAgreement()
@@ -111,7 +111,7 @@ export class RegionWorld extends World {
   }
 
   async readStates(): Promise<FinalState[]> {
-    const names = new Map(
+    const sessionNameByKey = new Map(
       this.users.sessions.flatMap(({ id, name }) => (id === undefined ? [] : [[keyOf(id), name] as const])),
     )
     const states: FinalState[] = []
@@ -123,28 +123,28 @@ export class RegionWorld extends World {
         sessions.clear()
         unknownKeys.length = 0
         for await (const { key, data, createdAt, expiresAt } of replica.sessions()) {
-          const name = names.get(key)
+          const name = sessionNameByKey.get(key)
           if (name === undefined) unknownKeys.push(key)
           sessions.set(name ?? key, { data: data as SessionData, createdAt, expiresAt })
         }
       }
       await this.runUntilDone(scan())
-      const pending = () => Object.values(replica.status().pending).reduce((sum, count) => sum + count)
+      const countPending = () => Object.values(replica.status().pending).reduce((sum, count) => sum + count)
       // Waits for commits to reach the disk, and for the last calls to time out.
-      for (let tries = 0; tries < 100 && pending() > 0; tries++) {
+      for (let tries = 0; tries < 100 && countPending() > 0; tries++) {
         await this.time.advance(200)
         await this.runUntilDone(scan())
       }
-      const { sessions: live, expired, tombstones, cache } = replica.status()
+      const { sessions: liveCount, expired, tombstones, cache } = replica.status()
       states.push({
         region: region.name,
         sessions,
         unknownKeys,
         status: {
-          sessions: live,
+          sessions: liveCount,
           expired,
           tombstones,
-          pending: pending(),
+          pending: countPending(),
           cacheEntries: cache.entries,
         },
         diskRows: region.machine.disk.countRows(),
@@ -163,8 +163,8 @@ export class RegionWorld extends World {
         region.kill()
         region.start()
       }
-      // A region without peers does not trust its clock for a minute. If such a row is also corrupt, its due time is
-      // unknown.
+      // Waits until those rows are purged. A region without peers distrusts its clock for a minute. A row that is also
+      // corrupt has no readable deadline, so it stays for the whole retention time.
       await this.time.advance(faults.includes('rot') ? this.retentionMs + 90_000 : 90_000)
     }
     await super.close()
@@ -182,7 +182,7 @@ export class RegionWorld extends World {
     }
   }
 
-  override history(end: Parameters<World['history']>[0]): History {
-    return { ...super.history(end), clients: this.clients?.history, clocksStepped: this.faults.clocksStepped }
+  override history(finalStates: Parameters<World['history']>[0]): History {
+    return { ...super.history(finalStates), clients: this.clients?.history, clocksStepped: this.faults.clocksStepped }
   }
 }

@@ -8,6 +8,7 @@ import type { WorldTime } from '../machine/time.js'
 import { byName, REGIONS, type RegionName } from './clicks.js'
 import { Ledger, type ReadResult, type ShopWrite } from './ledger.js'
 
+/** One state of a session: its cart (`copy`, undefined after a logout), and the write that produced it. */
 interface BlobVersion {
   readonly copy: ReadResult
   readonly writer: ShopWrite
@@ -27,18 +28,18 @@ export class BlobStore {
   }
 
   /** Reads the session, changes it and writes it back. Refuses a write that the state of the session does not allow. */
-  write(writer: ShopWrite): void {
-    const { region, session, action, number } = writer
+  write(write: ShopWrite): void {
+    const { region, session, action, number } = write
     const current = this.#versions[region].get(session)
     if (action === 'login' ? current : !current?.copy) return
-    const copy =
+    const cart =
       action === 'logout'
         ? undefined
         : action === 'login'
           ? []
           : [...current!.copy!, { order: number, product: action }]
-    this.ledger.recordAcknowledgement(writer)
-    this.#receive(region, { copy, writer })
+    this.ledger.recordAcknowledgement(write)
+    this.#receive(region, { copy: cart, writer: write })
   }
 
   stop(region: RegionName): void {
@@ -46,18 +47,19 @@ export class BlobStore {
   }
 
   start(region: RegionName): void {
-    const waiting = this.#backlogs.get(region) ?? []
+    const backlog = this.#backlogs.get(region) ?? []
     this.#backlogs.delete(region)
-    for (const version of waiting) this.#receive(region, version)
+    for (const version of backlog) this.#receive(region, version)
   }
 
+  /** Stores a version if it is newer than the region's, and relays it to the other regions. */
   #receive(region: RegionName, version: BlobVersion): void {
-    const { copy, writer } = version
+    const { copy: cart, writer } = version
     const current = this.#versions[region].get(writer.session)
     if (this.#backlogs.has(region)) this.#backlogs.get(region)!.push(version)
     else if (current === undefined || current.writer.at < writer.at) {
       this.#versions[region].set(writer.session, version)
-      this.ledger.recordRead(region, writer.session, copy, this.#time.now, writer)
+      this.ledger.recordRead(region, writer.session, cart, this.#time.now, writer)
       for (const to of REGIONS)
         if (to !== region) this.#network.sendDatagram(region, to, () => this.#receive(to, version))
     }

@@ -20,7 +20,7 @@ export interface CartLine {
   readonly product: Product
 }
 
-/** The result of reading a session. Undefined if it is not live. */
+/** The cart that a read of a session returned. Undefined if the session is not live. */
 export type ReadResult = readonly CartLine[] | undefined
 
 /** The state of one acknowledged write, as reads have revealed it. */
@@ -40,7 +40,7 @@ export class Ledger {
   readonly fates = new Map<ShopWrite, WriteFate>()
   readonly #bySession = new Map<number, ShopWrite[]>()
   /** The last read of each session in each region. */
-  readonly #copies = byName(REGIONS, () => new Map<number, ReadResult>())
+  readonly #lastReads = byName(REGIONS, () => new Map<number, ReadResult>())
   readonly #latestSession = byName(REGIONS, () => 0)
   #lostCount = 0
 
@@ -52,15 +52,17 @@ export class Ledger {
   /** Returns the latest session that has reached a region, which its shop displays. */
   shownIn(region: RegionName): { readonly session: number; readonly cart: ReadResult } {
     const session = this.#latestSession[region]
-    return { session, cart: this.#copies[region].get(session) }
+    return { session, cart: this.#lastReads[region].get(session) }
   }
 
   /** True if all regions have the same copy of every session. */
   get agrees(): boolean {
-    const texts = (session: number) => REGIONS.map((region) => JSON.stringify(this.#copies[region].get(session)))
-    return [...this.#bySession.keys()].every((session) => new Set(texts(session)).size === 1)
+    const cartTextsOf = (session: number) =>
+      REGIONS.map((region) => JSON.stringify(this.#lastReads[region].get(session)))
+    return [...this.#bySession.keys()].every((session) => new Set(cartTextsOf(session)).size === 1)
   }
 
+  /** Returns the writes to a session that are currently lost. */
   lostIn(session: number): ShopWrite[] {
     return (this.#bySession.get(session) ?? []).filter((write) => this.fates.get(write)!.isLost)
   }
@@ -95,20 +97,25 @@ export class Ledger {
     this.#bySession.set(write.session, [...(this.#bySession.get(write.session) ?? []), write])
   }
 
-  /** Records the result of a read in a region, and updates the state of the session's writes. */
-  recordRead(region: RegionName, session: number, copy: ReadResult, at: number, writer?: ShopWrite): void {
-    this.#copies[region].set(session, copy)
+  /**
+   * Records the result of a read in a region, and updates the fates of the session's writes. A write counts as lost
+   * only while the region that acknowledged it does not show it: the other regions may not have received it yet.
+   */
+  recordRead(region: RegionName, session: number, cart: ReadResult, at: number, writer?: ShopWrite): void {
+    this.#lastReads[region].set(session, cart)
     this.#latestSession[region] = Math.max(this.#latestSession[region], session)
     const writes = this.#bySession.get(session) ?? []
-    const isLoggedOut = copy === undefined && writes.some(({ action }) => action === 'logout')
-    const orders = new Set(copy?.map(({ order }) => order))
+    const isLoggedOut = cart === undefined && writes.some(({ action }) => action === 'logout')
+    const shownWriteNumbers = new Set(cart?.map(({ order }) => order))
     for (const write of writes) {
       const fate = this.fates.get(write)!
-      const isShown = isLoggedOut || (copy !== undefined && (write.action === 'login' || orders.has(write.number)))
+      const isShown =
+        isLoggedOut || (cart !== undefined && (write.action === 'login' || shownWriteNumbers.has(write.number)))
       if (isShown) fate.arrivals[region] ??= at
       // A later logout does not make up for a loss.
       if (region !== write.region || (fate.isLost && isLoggedOut)) continue
       fate.isEnded = isLoggedOut && write.action !== 'logout'
+      // Nothing is left to do unless the write has just vanished or come back.
       if (fate.isLost === !isShown) continue
       fate.isLost = !isShown
       fate.lostTo = isShown ? undefined : writer

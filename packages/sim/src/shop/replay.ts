@@ -7,7 +7,7 @@ import { parseArgs } from 'node:util'
 import { type Click, LATENCY_MS, LINKS, MAX_CLICKS, QUIET_MS, REGIONS, REPAIRS } from './clicks.js'
 import { ShopWorld } from './shop-world.js'
 
-const STEPS = `  ${REGIONS.join(', ')} with .login, .tea, .honey, .logout, .stop or .start
+const STEPS_HELP = `  ${REGIONS.join(', ')} with .login, .tea, .honey, .logout, .stop or .start
   ${LINKS.join(', ')} with .cut, .heal, or a latency from .${LATENCY_MS.min} to .${LATENCY_MS.max}
   a pause in milliseconds, up to ${QUIET_MS}`
 
@@ -20,11 +20,11 @@ const USAGE = `Replays clicks of the demo page, on Sojourn and on a plain store,
   -            read the steps from standard input
 
 Steps:
-${STEPS}
+${STEPS_HELP}
 
 Exits with 1 if Sojourn lost a write, and with 2 if the arguments are wrong.`
 
-const CLICK = new RegExp(
+const CLICK_PATTERN = new RegExp(
   `^(?:(?:${REGIONS.join('|')})\\.(?:login|tea|honey|logout|stop|start)|(?:${LINKS.join('|')})\\.(?:cut|heal|(\\d+)))$`,
 )
 
@@ -35,8 +35,8 @@ const parseInteger = (word: string, name: string, min: number, max: number): num
 
 const parseStep = (word: string): Click | number => {
   if (/^\d/.test(word)) return parseInteger(word, 'a pause', 0, QUIET_MS)
-  const match = CLICK.exec(word)
-  if (match === null) throw new Error(`${JSON.stringify(word)} is not a step. Steps are:\n${STEPS}`)
+  const match = CLICK_PATTERN.exec(word)
+  if (match === null) throw new Error(`${JSON.stringify(word)} is not a step. Steps are:\n${STEPS_HELP}`)
   if (match[1]) parseInteger(match[1], `the latency in ${word}`, LATENCY_MS.min, LATENCY_MS.max)
   return word as Click
 }
@@ -46,29 +46,35 @@ const readArguments = async () => {
     allowPositionals: true,
     options: { seed: { type: 'string', default: '4711' }, random: { type: 'string' }, help: { type: 'boolean' } },
   })
-  const given = positionals.join(' ')
-  const script = ((given === '-' ? await text(process.stdin) : given).match(/[^\s,]+/g) ?? []).map(parseStep)
-  const clicks = script.filter((step) => typeof step === 'string').length
-  if (clicks > MAX_CLICKS) throw new Error(`${clicks} clicks are given; a world takes at most ${MAX_CLICKS}`)
+  const argumentText = positionals.join(' ')
+  const script = ((argumentText === '-' ? await text(process.stdin) : argumentText).match(/[^\s,]+/g) ?? []).map(
+    parseStep,
+  )
+  const clickCount = script.filter((step) => typeof step === 'string').length
+  if (clickCount > MAX_CLICKS) throw new Error(`${clickCount} clicks are given; a world takes at most ${MAX_CLICKS}`)
   return {
     script,
     seed: parseInteger(values.seed, '--seed', 1, Number.MAX_SAFE_INTEGER),
-    random: parseInteger(values.random ?? '0', '--random', 0, Math.max(0, MAX_CLICKS - clicks - REPAIRS.length)),
+    random: parseInteger(values.random ?? '0', '--random', 0, Math.max(0, MAX_CLICKS - clickCount - REPAIRS.length)),
     help: values.help || process.argv.length === 2,
   }
 }
 
-const replay = async ({ seed, script, random }: Awaited<ReturnType<typeof readArguments>>): Promise<void> => {
+const replay = async ({
+  seed,
+  script,
+  random: randomClickCount,
+}: Awaited<ReturnType<typeof readArguments>>): Promise<void> => {
   const world = await ShopWorld.open(seed)
   const { sojourn, blob } = world
   for (const step of script) {
     if (typeof step === 'string' && !world.allows(step)) console.log(`skipped ${step}: its button is disabled then`)
     await world.play([step])
   }
-  const scripted = [...world.writes]
-  for (let click = 0; click < random; click++) await world.clickAtRandom()
-  await world.play([...(random > 0 ? REPAIRS : []), QUIET_MS])
-  for (const write of scripted) {
+  const scriptedWrites = [...world.writes]
+  for (let click = 0; click < randomClickCount; click++) await world.clickAtRandom()
+  await world.play([...(randomClickCount > 0 ? REPAIRS : []), QUIET_MS])
+  for (const write of scriptedWrites) {
     const name = `#${write.number} ${write.region}.${write.action}`.padEnd(16)
     console.log(`${name} Sojourn: ${sojourn.verdictOn(write).padEnd(11)} plain store: ${blob.verdictOn(write)}`)
   }
@@ -79,7 +85,7 @@ const replay = async ({ seed, script, random }: Awaited<ReturnType<typeof readAr
 }
 
 await readArguments().then(
-  (given) => (given.help ? console.log(USAGE) : replay(given)),
+  (parsedArguments) => (parsedArguments.help ? console.log(USAGE) : replay(parsedArguments)),
   (error: Error) => {
     console.error(error.message)
     process.exitCode = 2

@@ -2,7 +2,7 @@
 import type { SessionApi } from '@sojourn/core'
 import type { CartLine } from './ledger.js'
 
-export const shop = (sessions: SessionApi, id: string) => ({
+export const createShop = (sessions: SessionApi, id: string) => ({
   logIn: () => sessions.create({}, { id }),
   add: (line: CartLine) =>
     sessions.update(

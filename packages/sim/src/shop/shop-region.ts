@@ -9,12 +9,13 @@ import type { Prng } from '../machine/prng.js'
 import { linkOptions } from '../regions/region.js'
 import { REGIONS, type RegionName } from './clicks.js'
 import type { Ledger, ShopWrite } from './ledger.js'
-import { shop } from './shop-app.js'
+import { createShop } from './shop-app.js'
 
 /** The session ids, which the shops share as a browser's cookie would. */
 export class Cookies {
   readonly sessionsByKey = new Map<string, number>()
 
+  /** Returns the id of the user's n-th session, and remembers its key at the first use. */
   idOf(session: number): string {
     const id = `visit number ${session} to the tea shop`
     if (session > this.sessionsByKey.size) this.sessionsByKey.set(sessionKey(id), session)
@@ -85,7 +86,7 @@ export class ShopRegion {
 
   async write(write: ShopWrite): Promise<void> {
     const { replica } = this.#running!
-    const app = shop(replica, this.#cookies.idOf(write.session))
+    const app = createShop(replica, this.#cookies.idOf(write.session))
     this.#sessionBeingWritten = write.session
     if (write.action === 'login') await app.logIn()
     else if (write.action === 'logout') await app.logOut()
@@ -96,7 +97,7 @@ export class ShopRegion {
   }
 
   async #read(replica: Replica, session: number): Promise<void> {
-    const found = await shop(replica, this.#cookies.idOf(session)).show()
+    const found = await createShop(replica, this.#cookies.idOf(session)).show()
     this.#committedSessions.add(session)
     this.#ledger.recordRead(this.#machine.name, session, found && (found.data.cart ?? []), this.#machine.time.now)
   }

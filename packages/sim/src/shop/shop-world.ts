@@ -99,7 +99,7 @@ export class ShopWorld {
     return this.#flights
   }
 
-  /** True once simulated time has stopped for lack of clicks. */
+  /** True once simulated time has stopped, because nobody has clicked for `QUIET_MS`. */
   get isQuiet(): boolean {
     return this.#pausedMs === QUIET_MS
   }
@@ -201,10 +201,10 @@ export class ShopWorld {
   /** Lets time pass until the work is done, and at least for a millisecond. */
   async #runUntilDone(work: Promise<unknown>): Promise<void> {
     let isDone = false
-    const done = () => {
+    const markDone = () => {
       isDone = true
     }
-    work.then(done, done)
+    work.then(markDone, markDone)
     for (let ms = 0; !isDone; ms++) {
       if (ms === QUIET_MS) throw new Error(`a replica has not answered for ${QUIET_MS} ms`)
       await this.#time.advance(1)

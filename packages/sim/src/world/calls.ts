@@ -11,7 +11,9 @@ import type { OperationStep } from './plan.js'
 /** The server that gave an answer to a client. */
 export interface AnsweringServer {
   readonly region: string
+  /** The number of the server's start. It grows with each restart. */
   readonly incarnation: number
+  /** Identifies the connection within the run. */
   readonly connection: number
   /** The number of regions that the server knows, including its own. */
   readonly members: number
@@ -32,7 +34,7 @@ export interface ClientState {
   readonly wallClocks: () => ReadonlyMap<string, number>
   /** The maximum age of near-cache data. */
   readonly maxStaleMs: number
-  /** The largest error of the client's estimate of the server's clock. */
+  /** The largest error of the client's estimate of the server's clock, milliseconds. */
   readonly clockSlackMs: number
   /** Returns the longest time that a call with this timeout may take, in simulated milliseconds. */
   readonly timeLimitMs: (timeoutMs: number) => number
@@ -49,14 +51,14 @@ export interface CallTarget {
   readonly process?: number | undefined
   /** The number of regions that the target knows, including its own. */
   readonly members: number
-  /** The lower and upper limit of the region's current wall clock. */
+  /** The lowest and the highest current wall clock among the region's processes. */
   readonly wall: readonly [low: number, high: number]
   /** True if the region's clock differs by more than the regions tolerate. */
   readonly hasWrongClock?: boolean
   readonly api: SessionApi
   /** Returns true if an answer that arrives now certainly comes from the process at which `op` started. */
   isSameProcess(op: Operation): boolean
-  /** Set if the call uses a client. Then the region is that of the answering server. */
+  /** Set if the call goes through an app's client. The region is then known only once a server has answered. */
   readonly client?: ClientState
 }
 
@@ -69,7 +71,7 @@ type SessionDraft = {
   [register: string]: unknown
 }
 
-const writeOptions = (step: OperationStep) => ({ write: step.write ?? 'local', timeout: timeoutOf(step) })
+const writeOptionsOf = (step: OperationStep) => ({ write: step.write ?? 'local', timeout: timeoutOf(step) })
 
 export const timeoutOf = ({ timeoutMs }: OperationStep): number => timeoutMs ?? DEFAULT_TIMEOUT_MS
 
@@ -87,7 +89,7 @@ export const createSession = (api: SessionApi, op: Operation, step: OperationSte
       ...(step.padBytes !== undefined && { pad: 'x'.repeat(step.padBytes) }),
     },
     {
-      ...writeOptions(step),
+      ...writeOptionsOf(step),
       ...(op.usedId !== undefined && { id: op.usedId }),
       ...(step.idleMs !== undefined && { idleTimeout: step.idleMs }),
       ...(step.lifeMs !== undefined && { maxLifetime: step.lifeMs }),
@@ -95,10 +97,10 @@ export const createSession = (api: SessionApi, op: Operation, step: OperationSte
   )
 
 export const endSession = (api: SessionApi, id: string, step: OperationStep): Promise<boolean> =>
-  api.end(id, writeOptions(step))
+  api.end(id, writeOptionsOf(step))
 
 export const rotateSession = (api: SessionApi, id: string, step: OperationStep): Promise<Session<SessionData>> =>
-  api.rotate<SessionData>(id, writeOptions(step))
+  api.rotate<SessionData>(id, writeOptionsOf(step))
 
 /**
  * Makes a call that reads or edits an existing session.
@@ -113,7 +115,7 @@ export const readOrEditSession = (
   base: SessionData | undefined,
   onDraftRead: () => void = () => {},
 ): Promise<Session<SessionData> | undefined> => {
-  const options = writeOptions(step)
+  const options = writeOptionsOf(step)
   switch (op.kind) {
     case 'touch':
       return api.touch<SessionData>(id, options)
@@ -146,6 +148,7 @@ export const readOrEditSession = (
         (draft) => {
           onDraftRead()
           const items = Object.keys(draft.cart ?? {}).sort()
+          // The step's number selects the item, so that the choice needs no random number.
           op.found = items[op.n % Math.max(1, items.length)]
           if (op.found !== undefined) delete draft.cart![op.found as string]
         },
@@ -161,21 +164,21 @@ export const readOrEditSession = (
 }
 
 /**
- * Changes the `user` object together with a register: writing `f1` logs a user in, writing `f2` adds a field to the
- * user, and writing `f0` sometimes logs the user out.
+ * Changes `user` along with one of the fields `f0` to `f2`, so that whole objects are assigned and edited concurrently.
+ * Writing `f1` assigns a new user, `f2` adds a field to the user, and `f0` sometimes deletes the user.
  */
-const changeUser = (draft: SessionDraft, { field, value, n }: Operation): void => {
-  if (field === 'f1') draft.user = { name: value!, [n % 2 === 0 ? 'badge' : 'role']: value! }
+const changeUser = (draft: SessionDraft, { field, value, n: stepNumber }: Operation): void => {
+  if (field === 'f1') draft.user = { name: value!, [stepNumber % 2 === 0 ? 'badge' : 'role']: value! }
   else if (field === 'f2' && draft.user) draft.user.seen = draft.user.name!
-  else if (field === 'f0' && n % 3 === 0) delete draft.user
+  else if (field === 'f0' && stepNumber % 3 === 0) delete draft.user
 }
 
 /** Saves a changed copy of earlier data, like middleware whose request has read the session long ago. */
 const saveStaleCopy = (api: SessionApi, id: string, op: Operation, options: ReplaceOptions) => {
-  const next = structuredClone(options.base) as SessionDraft
-  next[op.field!] = op.value
-  changeUser(next, op)
-  return api.replace<SessionData>(id, next, { ...options, ...(op.field === 'f1' && { assigned: ['/user'] }) })
+  const changedCopy = structuredClone(options.base) as SessionDraft
+  changedCopy[op.field!] = op.value
+  changeUser(changedCopy, op)
+  return api.replace<SessionData>(id, changedCopy, { ...options, ...(op.field === 'f1' && { assigned: ['/user'] }) })
 }
 
 /** Classifies a failed call. Returns undefined for an unexpected error. */

@@ -1,29 +1,31 @@
 /**
- * The reference model that the checkers share. From the history of a simulated run, it derives which writes an answer
- * must show and which it may show.
+ * The reference model that the checkers share. For each answer in the history of a simulated run, it derives two sets:
+ * - The *required* writes, which the answer must show: they were acknowledged earlier, in the same region or by an
+ *   overlapping quorum, and no fault has destroyed them since.
+ * - The *allowed* writes, which the answer may show: they had begun, and were not refused.
  *
- * The model uses only the calls of users, their answers and the recorded data losses. It knows nothing of the product's
- * changes, actors, feeds or version vectors; it assumes only that an overwritten value never replaces its successor.
+ * The model uses only the calls of users, their answers, and the *losses*: data that the simulator's own faults
+ * destroyed. It knows nothing of the product's internals, and assumes only that an overwritten value never returns.
  */
 import type { History, Loss, Observation, Operation, SessionData, TrackedSession, Violation } from './history.js'
-import { keyOf, showData } from './users.js'
+import { formatData, keyOf } from './users.js'
 
 /** Returns true if the call was applied in its own region, whether or not it reached its quorum. */
 export const isApplied = ({ outcome }: Operation): boolean => outcome === 'ok' || outcome === 'unmet'
 
-const WRITES: ReadonlySet<string> = new Set(['create', 'set', 'save', 'add', 'drop', 'increment', 'array'])
-const isWrite = ({ kind }: Operation): boolean => WRITES.has(kind)
+const WRITE_KINDS: ReadonlySet<string> = new Set(['create', 'set', 'save', 'add', 'drop', 'increment', 'array'])
+const isWrite = ({ kind }: Operation): boolean => WRITE_KINDS.has(kind)
 
-/** Returns the regions that may have lost a call's write by the time `by`. */
-const regionsThatLost = (losses: readonly Loss[], op: Operation, by: number): Set<string> => {
+/** Returns the regions that may have lost a call's write by `byTime`, and have not recovered it. */
+const regionsThatLost = (losses: readonly Loss[], op: Operation, byTime: number): Set<string> => {
   const key = op.session.id && keyOf(op.session.id)
   const relevantLosses = losses.filter(
     (loss) =>
       (loss.key === undefined || loss.key === key) &&
       loss.at >= op.invokedAt &&
-      loss.at <= by &&
+      loss.at <= byTime &&
       loss.from <= (op.returnedAt ?? loss.at) &&
-      !isRecovered(loss, op, by),
+      !isRecovered(loss, op, byTime),
   )
   return new Set(relevantLosses.map(({ region }) => region))
 }
@@ -42,20 +44,20 @@ export const isLostBetween = ({ losses }: History, { region, returnedAt, session
   )
 
 /** Returns true if a lost write is back: every region held it before the loss, and this region has caught up since. */
-const isRecovered = ({ replicatedBefore, recoveredAt }: Loss, { returnedAt }: Operation, by: number): boolean =>
+const isRecovered = ({ replicatedBefore, recoveredAt }: Loss, { returnedAt }: Operation, byTime: number): boolean =>
   replicatedBefore !== undefined &&
   returnedAt !== undefined &&
   returnedAt < replicatedBefore &&
-  (recoveredAt ?? Number.POSITIVE_INFINITY) <= by
+  (recoveredAt ?? Number.POSITIVE_INFINITY) <= byTime
 
-/** Returns the number of regions that are known to hold an acknowledged write. */
-const copiesOf = (op: Operation): number => (op.outcome === 'ok' ? op.need : 1)
+/** Returns the number of regions that are known to hold an applied write. */
+const knownCopiesOf = (op: Operation): number => (op.outcome === 'ok' ? op.need : 1)
 
-/** True if an acknowledged write must be present once all regions have settled. */
+/** Returns true if a write must be present at the end of the run, because at least one of its copies survived. */
 export const mustRemain = (history: History, op: Operation): boolean => {
   if (!isApplied(op)) return false
   const lossyRegions = regionsThatLost(history.losses, op, Number.POSITIVE_INFINITY)
-  return copiesOf(op) === 1 ? !lossyRegions.has(op.region) : lossyRegions.size < copiesOf(op)
+  return knownCopiesOf(op) === 1 ? !lossyRegions.has(op.region) : lossyRegions.size < knownCopiesOf(op)
 }
 
 /** Describes where and when a call read a session, which determines the writes that it must see. */
@@ -75,7 +77,7 @@ export interface Observer {
    */
   readonly connection?: number | undefined
   readonly askedAt: number
-  /** The latest value of the region's wall clock. */
+  /** The highest value of the region's wall clock during the call. */
   readonly wall: number
 }
 
@@ -98,6 +100,7 @@ export const observerOf = (op: Operation): Observer => ({
 export const isSeenLocally = (history: History, observer: Observer, op: Operation): boolean =>
   isApplied(op) &&
   op.returnedAt! <
+    // A cached answer may be stale, but not about the writes that were answered on its own connection.
     (op.connection !== undefined && op.connection === observer.connection ? observer.askedAt : observer.at) &&
   op.region === observer.region &&
   !regionsThatLost(history.losses, op, observer.lossesUntil).has(op.region)
@@ -107,6 +110,7 @@ export const isSeenByQuorum = (history: History, observer: Observer, op: Operati
   op.outcome === 'ok' &&
   op.returnedAt! < observer.at &&
   op.need + observer.quorumSize > Math.max(op.members, observer.members) &&
+  // A region that does not know of its loss could answer in the quorum with old data.
   regionsThatLost(history.losses.filter(isUndetectable), op, observer.lossesUntil).size === 0 &&
   regionsThatLost(history.losses, op, observer.lossesUntil).size < op.need
 
@@ -114,8 +118,9 @@ export const isSeenByQuorum = (history: History, observer: Observer, op: Operati
 const isUndetectable = ({ cause, key }: Loss): boolean => cause !== 'rot' || key === undefined
 
 /**
- * Returns true if a write may have been purged with its expired session by the wall time `wall`. If another region
- * renews the session later, the write is lost unless it had replicated (ADR 7).
+ * Returns true if, by the wall time `wall`, a region may have purged the write's session as expired. If another region
+ * renews the session later, the write is lost unless it had replicated (ADR 7). Two clocks differ by at most `2 *
+ * maxClockErrorMs`.
  */
 export const mayBePurged = (history: History, op: Operation, wall: number): boolean => {
   const { maxClockErrorMs, purgeGraceMs } = history
@@ -127,31 +132,33 @@ class SessionLog {
   readonly session: TrackedSession
   readonly calls: readonly Operation[]
   readonly writes: readonly Operation[]
-  readonly #byValue: ReadonlyMap<string, Operation>
+  /** The call that wrote each field value. Values are unique within a run. */
+  readonly #writeByValue: ReadonlyMap<string, Operation>
 
   constructor(session: TrackedSession, calls: readonly Operation[]) {
     this.session = session
     this.calls = calls
     this.writes = calls.filter(isWrite)
-    this.#byValue = new Map(
+    this.#writeByValue = new Map(
       this.calls.flatMap((op) => (op.value !== undefined && op.kind !== 'add' ? [[op.value, op] as const] : [])),
     )
   }
 
-  /** Returns the ends and rotations that had started by the time `by`, and so may have ended the session or the id. */
-  possibleEnds(by: number, id?: string): Operation[] {
+  /** Returns the ends and rotations that had started by `byTime`, and so may have ended the session or the id. */
+  possibleEnds(byTime: number, id?: string): Operation[] {
     return this.calls.filter(
-      (op) => (op.kind === 'end' || this.#isEndingRotation(op, id)) && op.invokedAt <= by && op.outcome !== 'absent',
+      (op) =>
+        (op.kind === 'end' || this.#isEndingRotation(op, id)) && op.invokedAt <= byTime && op.outcome !== 'absent',
     )
   }
 
-  /** Returns the calls that had certainly ended the session by the time `by`. */
-  certainEnds(by: number, id?: string): Operation[] {
+  /** Returns the calls that had certainly ended the session, or invalidated the id, by `byTime`. */
+  certainEnds(byTime: number, id?: string): Operation[] {
     // An end that found no live session also counts, unless its id may have been superseded or reused.
     const hasOneId = !this.session.ownId && !this.calls.some(({ kind }) => kind === 'rotate')
-    const ends = (op: Operation) => op.kind === 'end' && (op.wasAlive === true || hasOneId)
+    const isCertainEnd = (op: Operation) => op.kind === 'end' && (op.wasAlive === true || hasOneId)
     return this.calls.filter(
-      (op) => (ends(op) || this.#isEndingRotation(op, id)) && isApplied(op) && op.returnedAt! < by,
+      (op) => (isCertainEnd(op) || this.#isEndingRotation(op, id)) && isApplied(op) && op.returnedAt! < byTime,
     )
   }
 
@@ -165,78 +172,90 @@ class SessionLog {
     return this.calls.find(({ kind, madeId }) => kind === 'rotate' && madeId !== undefined && madeId === id)
   }
 
-  /** Returns all values of a register that these writes replaced, directly or indirectly. */
+  /**
+   * Returns all values of a field that these writes replaced. It follows the chain: if v3 replaced v2, and v2 replaced
+   * v1, the write of v3 has replaced both.
+   */
   valuesReplacedBy(writes: readonly Operation[], field: string): Set<unknown> {
     const replaced = new Set<unknown>()
     for (const write of writes) {
       if (write.field !== field || write.foundElsewhere) continue
-      for (let found = write.found; found !== undefined && !replaced.has(found); ) {
-        replaced.add(found)
-        const earlier = this.#byValue.get(found as string)
-        found = earlier?.field === field && !earlier.foundElsewhere ? earlier.found : undefined
+      for (let replacedValue = write.found; replacedValue !== undefined && !replaced.has(replacedValue); ) {
+        replaced.add(replacedValue)
+        const earlierWrite = this.#writeByValue.get(replacedValue as string)
+        replacedValue = earlierWrite?.field === field && !earlierWrite.foundElsewhere ? earlierWrite.found : undefined
       }
     }
     return replaced
   }
 }
 
-/** Caches the calls of each session, because every checker asks for them. */
-const indexes = new WeakMap<History, ReadonlyMap<TrackedSession, SessionLog>>()
+/** Caches the log of each session, because every checker asks for it. */
+const logsByHistory = new WeakMap<History, ReadonlyMap<TrackedSession, SessionLog>>()
 
-const indexOf = (history: History): ReadonlyMap<TrackedSession, SessionLog> => {
-  const cached = indexes.get(history)
+const sessionLogsOf = (history: History): ReadonlyMap<TrackedSession, SessionLog> => {
+  const cached = logsByHistory.get(history)
   if (cached) return cached
   const bySession = new Map<TrackedSession, Operation[]>(history.sessions.map((session) => [session, []]))
   for (const op of history.operations) bySession.get(op.session)!.push(op)
-  const index = new Map([...bySession].map(([session, calls]) => [session, new SessionLog(session, calls)]))
-  indexes.set(history, index)
-  return index
+  const logs = new Map([...bySession].map(([session, calls]) => [session, new SessionLog(session, calls)]))
+  logsByHistory.set(history, logs)
+  return logs
 }
 
-export const sessionLogOf = (history: History, session: TrackedSession): SessionLog => indexOf(history).get(session)!
+export const sessionLogOf = (history: History, session: TrackedSession): SessionLog =>
+  sessionLogsOf(history).get(session)!
 
-/** The fields of session data that hold a single value. */
+/** The registers: the fields of session data that hold a single value. */
 const REGISTERS = ['f0', 'f1', 'f2'] as const
 
 /**
- * Compares session data with the writes. Reports values that are lost, values that nobody wrote, and counters that are
- * too high.
+ * Compares session data with the writes. Reports required values that are missing (`lost`), values that nobody wrote
+ * (`invented`), and counters that are too high (`sum`).
  * @param requiredWrites writes that must be visible
  * @param allowedWrites writes that may be visible
  */
-export const dataMismatches = function* (
+export const findDataMismatches = function* (
   log: SessionLog,
   data: SessionData,
   requiredWrites: readonly Operation[],
   allowedWrites: readonly Operation[],
 ): Iterable<{ readonly kind: 'lost' | 'invented' | 'sum'; readonly what: string }> {
   const { name, base } = log.session
-  const description = `${name} shows ${showData(data)}`
+  const description = `${name} shows ${formatData(data)}`
   for (const field of REGISTERS) {
-    const sets = allowedWrites.filter((op) => (op.kind === 'create' ? field === 'f0' : op.field === field))
+    const allowedFieldWrites = allowedWrites.filter((op) =>
+      op.kind === 'create' ? field === 'f0' : op.field === field,
+    )
     const value = data[field]
-    const required = requiredWrites.filter((op) => (op.kind === 'create' ? field === 'f0' : op.field === field))
+    const requiredFieldWrites = requiredWrites.filter((op) =>
+      op.kind === 'create' ? field === 'f0' : op.field === field,
+    )
     if (value === undefined) {
-      if (required.length > 0)
-        yield { kind: 'lost', what: `${description}: ${field} is missing, ${describeAck(required[0]!)}` }
+      if (requiredFieldWrites.length > 0)
+        yield { kind: 'lost', what: `${description}: ${field} is missing, ${describeAck(requiredFieldWrites[0]!)}` }
       continue
     }
-    if (base?.[field] !== value && !sets.some((op) => op.value === value))
+    if (base?.[field] !== value && !allowedFieldWrites.some((op) => op.value === value))
       yield { kind: 'invented', what: `${description}: nobody wrote ${field} ${String(value)}` }
-    if (log.valuesReplacedBy(required, field).has(value)) {
-      const by = required.find((op) => log.valuesReplacedBy([op], field).has(value))!
-      yield { kind: 'lost', what: `${description}: ${field} ${String(value)} was replaced, ${describeAck(by)}` }
+    if (log.valuesReplacedBy(requiredFieldWrites, field).has(value)) {
+      const replacingWrite = requiredFieldWrites.find((op) => log.valuesReplacedBy([op], field).has(value))!
+      yield {
+        kind: 'lost',
+        what: `${description}: ${field} ${String(value)} was replaced, ${describeAck(replacingWrite)}`,
+      }
     }
   }
-  yield* cartMismatches(log, data, requiredWrites, allowedWrites, description)
-  yield* counterMismatches(log, data, requiredWrites, allowedWrites, description)
+  yield* findCartMismatches(log, data, requiredWrites, allowedWrites, description)
+  yield* findCounterMismatches(log, data, requiredWrites, allowedWrites, description)
 }
 
+/** Returns the cart item that a call adds. A creation adds the first one. */
 const itemOf = (op: Operation): string | undefined =>
   op.kind === 'create' ? `i${op.n}` : op.kind === 'add' ? op.value : undefined
 
 /** The cart must hold every item that was added and not removed, and no other. */
-const cartMismatches = function* (
+const findCartMismatches = function* (
   log: SessionLog,
   data: SessionData,
   requiredWrites: readonly Operation[],
@@ -244,17 +263,17 @@ const cartMismatches = function* (
   description: string,
 ): Iterable<{ readonly kind: 'lost' | 'invented'; readonly what: string }> {
   const cart = new Set(Object.keys(data.cart ?? {}))
-  const base = Object.keys(log.session.base?.cart ?? {})
-  const added = new Set([...base, ...allowedWrites.flatMap((op) => itemOf(op) ?? [])])
+  const inheritedItems = Object.keys(log.session.base?.cart ?? {})
+  const addedItems = new Set([...inheritedItems, ...allowedWrites.flatMap((op) => itemOf(op) ?? [])])
   for (const item of cart)
-    if (!added.has(item)) yield { kind: 'invented', what: `${description}: nobody added ${item}` }
-  const dropped = new Set(allowedWrites.filter(({ kind }) => kind === 'drop').map(({ found }) => found))
-  for (const item of base)
-    if (!cart.has(item) && !dropped.has(item))
+    if (!addedItems.has(item)) yield { kind: 'invented', what: `${description}: nobody added ${item}` }
+  const droppedItems = new Set(allowedWrites.filter(({ kind }) => kind === 'drop').map(({ found }) => found))
+  for (const item of inheritedItems)
+    if (!cart.has(item) && !droppedItems.has(item))
       yield { kind: 'lost', what: `${description}: ${item} was there from the start` }
   for (const op of requiredWrites) {
     const item = itemOf(op)
-    if (item !== undefined && !cart.has(item) && !dropped.has(item))
+    if (item !== undefined && !cart.has(item) && !droppedItems.has(item))
       yield { kind: 'lost', what: `${description}: ${item} is missing, ${describeAck(op)}` }
     if (op.kind === 'drop' && !op.foundElsewhere && op.found !== undefined && cart.has(op.found as string))
       yield { kind: 'lost', what: `${description}: ${String(op.found)} is back, ${describeAck(op)}` }
@@ -262,20 +281,22 @@ const cartMismatches = function* (
 }
 
 /** The counter must lie between the sum of the required increments and that of all possible ones. */
-const counterMismatches = function* (
+const findCounterMismatches = function* (
   log: SessionLog,
   data: SessionData,
   requiredWrites: readonly Operation[],
   allowedWrites: readonly Operation[],
   description: string,
 ): Iterable<{ readonly kind: 'sum' | 'lost'; readonly what: string }> {
-  const base = log.session.base?.n ?? 0
-  const sum = (ops: readonly Operation[]) =>
-    ops.reduce((total, op) => total + (op.kind === 'increment' ? op.by! : 0), base)
-  const [least, most] = [sum(requiredWrites), sum(allowedWrites)]
-  const n = data.n ?? 0
-  if (n < least) yield { kind: 'lost', what: `${description}: n is ${n}, acknowledged increments make it ${least}` }
-  if (n > most) yield { kind: 'sum', what: `${description}: n is ${n}, all increments together make ${most}` }
+  const inheritedCount = log.session.base?.n ?? 0
+  const sumIncrements = (writes: readonly Operation[]) =>
+    writes.reduce((total, op) => total + (op.kind === 'increment' ? op.by! : 0), inheritedCount)
+  const [minCount, maxCount] = [sumIncrements(requiredWrites), sumIncrements(allowedWrites)]
+  const count = data.n ?? 0
+  if (count < minCount)
+    yield { kind: 'lost', what: `${description}: n is ${count}, acknowledged increments make it ${minCount}` }
+  if (count > maxCount)
+    yield { kind: 'sum', what: `${description}: n is ${count}, all increments together make ${maxCount}` }
 }
 
 const describeAck = (op: Operation): string =>
@@ -291,18 +312,18 @@ export const answersWithData = (history: History): { readonly op: Operation; rea
     op.seen && op.kind !== 'rotate' && op.returnedAt !== undefined ? [{ op, seen: op.seen }] : [],
   )
 
-/** Describes each write that an answer should have included, but did not. */
-export const missingWrites = function* (
+/** Describes each write that an answer should have included, but did not. `mustSee` selects the required writes. */
+export const findMissingWrites = function* (
   history: History,
   { op, seen }: { readonly op: Operation; readonly seen: Observation },
-  isSeen: (history: History, observer: Observer, write: Operation) => boolean,
+  mustSee: (history: History, observer: Observer, write: Operation) => boolean,
 ): Iterable<string> {
   const log = sessionLogOf(history, op.session)
   const observer = observerOf(op)
   const requiredWrites = log.writes.filter(
-    (write) => isSeen(history, observer, write) && !mayBePurged(history, write, observer.wall),
+    (write) => mustSee(history, observer, write) && !mayBePurged(history, write, observer.wall),
   )
-  for (const { kind, what } of dataMismatches(log, seen.data, requiredWrites, possibleWrites(log, op.returnedAt)))
+  for (const { kind, what } of findDataMismatches(log, seen.data, requiredWrites, possibleWrites(log, op.returnedAt)))
     if (kind === 'lost') yield what
 }
 

@@ -32,6 +32,7 @@ export interface ListElement {
 
 /** The effect of one edit on the array, in terms of element ids. */
 export interface ArrayEffect {
+  /** The elements that the array had when the edit read it. */
   readonly read: readonly string[]
   readonly inserted: readonly string[]
   readonly removed: readonly string[]
@@ -50,13 +51,17 @@ export interface SessionData {
   readonly user?: { readonly [field: string]: string }
   readonly cart?: { readonly [item: string]: number }
   readonly list?: readonly ListElement[]
+  /** The counter. */
   readonly n?: number
   readonly [register: string]: unknown
 }
 
 /**
- * The result of a call. `unmet` means that it was applied in its region but missed its quorum. `crashed` means that the
- * caller cannot know whether it was applied.
+ * The result of a call.
+ * - `absent`: it found no session.
+ * - `unmet`: it was applied in its region, but missed its quorum.
+ * - `refused`: it failed, and was certainly not applied.
+ * - `crashed`: the caller cannot know whether it was applied.
  */
 export type Outcome = 'pending' | 'ok' | 'absent' | 'unmet' | 'refused' | 'crashed'
 
@@ -88,7 +93,7 @@ export interface Operation {
   isCached?: boolean | undefined
   /** For a cached answer: the earliest time whose state it may show. */
   asOf?: number | undefined
-  /** True if a draft function read the session in one region, and its write went to another. */
+  /** True if the draft function (the callback of `update`) read in one region, and its write went to another. */
   foundElsewhere?: boolean | undefined
   /** The time by which the client must finish the call. Pauses of its process extend it. */
   dueAt?: number | undefined
@@ -106,14 +111,17 @@ export interface Operation {
   readonly by?: number | undefined
   /** The written value or item. */
   readonly value?: string | undefined
-  /** Set for an array edit and for the creation of an array. `base` is the call whose answer a slow request edited. */
+  /**
+   * Set for an array edit and for the creation of an array. `attempts` has the effect of each run of the draft
+   * function. `base` is the earlier call whose answer a slow request edited.
+   */
   readonly array?: { readonly edit: ArrayEdit; readonly base?: Operation; readonly attempts: ArrayEffect[] } | undefined
   /** For `create`: the session's own idle timeout. */
   readonly idleMs?: number | undefined
   readonly timeoutMs: number
   readonly invokedAt: number
   returnedAt: number | undefined
-  /** The range of the region's wall clock during the call. */
+  /** The lowest and the highest value of the region's wall clock during the call. */
   wallLow: number
   wallHigh: number
   /** True if the clock was off by more than regions tolerate. The deadlines that it set are then not checked. */
@@ -133,7 +141,7 @@ export interface Operation {
   madeId: string | undefined
 }
 
-/** A client's call that reached a server's replica. */
+/** A client's call as the server saw it: the call that the server made on its replica. */
 export interface ServedCall {
   readonly region: string
   readonly incarnation: number
@@ -146,7 +154,7 @@ export interface ServedCall {
   readonly from: number
   until: number | undefined
   outcome: 'pending' | 'ok' | 'absent' | 'failed'
-  /** The returned session, as text. */
+  /** The returned session, in the form of `canonicalText`. */
   answerText: string | undefined
 }
 
@@ -181,13 +189,14 @@ export interface AppState {
   readonly region: string | undefined
   /** The region that the client should use; undefined if that server limits its connections. */
   readonly nearest: string | undefined
+  /** The number of calls that still wait for an answer. */
   readonly inFlight: number
 }
 
 /** Memory that a server still uses after all clients have left. */
 export interface ListenerState {
   readonly region: string
-  readonly usage: { readonly [what: string]: number }
+  readonly usage: { readonly [label: string]: number }
 }
 
 /** The history of clients, if the world has any. */
@@ -200,6 +209,7 @@ export interface ClientHistory {
   readonly maxStaleMs: { readonly [app: string]: number }
   /** The state of each app's client after the regions have settled. */
   readonly settledApps: readonly AppState[]
+  /** The memory that each server still uses after all clients have left. */
   readonly leftovers: readonly ListenerState[]
   /** Connections that one side closed because it could not accept the other's messages. */
   readonly protocolErrors: readonly string[]
@@ -247,9 +257,10 @@ export interface OptionsHistory {
   readonly events: { readonly [region: string]: ReadonlySet<string> } | undefined
 }
 
-/** Data that was lost from a region's disk. */
+/** Data that an injected fault destroyed on a region's disk. Checkers excuse the missing writes that it explains. */
 export interface Loss {
   readonly region: string
+  /** The time of the fault. */
   readonly at: number
   /** Writes from this time on may be lost, in simulated milliseconds. */
   readonly from: number
@@ -263,7 +274,7 @@ export interface Loss {
   readonly cause: string
 }
 
-/** The planned duration of a fault, in simulated milliseconds. */
+/** The period in which a fault was active. Checkers excuse calls that fail during it, or soon afterwards. */
 export interface FaultWindow {
   /** The affected region; undefined for faults between regions. */
   readonly region?: string | undefined
@@ -295,6 +306,7 @@ export interface StateSample {
   readonly head: number
   /** The number of commits that the replica holds of each feed. */
   readonly vector: { readonly [feed: string]: number }
+  /** The storage format: 4 is the old one, and 5 the new one. */
   readonly format?: number | undefined
   readonly pendingCommits: number
   readonly pendingQuorums: number
@@ -304,8 +316,8 @@ export interface StateSample {
   readonly bufferedBytes: number
   readonly uncheckpointedBytes: number
   /** The memory that a server uses for clients, with its limits. */
-  readonly memoryUse?: { readonly [what: string]: readonly [value: number, bound: number] }
-  /** The number of rows on disk by kind; undefined if they cannot be read. */
+  readonly memoryUse?: { readonly [label: string]: readonly [value: number, bound: number] }
+  /** The number of rows on disk by the first character of their key (`r` for sessions); undefined if unknown. */
   readonly diskRows: { readonly [kind: string]: number } | undefined
 }
 
@@ -316,6 +328,7 @@ export interface FinalState {
   readonly sessions: ReadonlyMap<string, Observation>
   /** Keys of sessions that no user created. */
   readonly unknownKeys: readonly string[]
+  /** The counts that the region reports about itself. `pending` counts unfinished calls and commits. */
   readonly status: {
     readonly sessions: number
     readonly expired: number
@@ -349,7 +362,7 @@ export interface History {
   readonly faultWindows: readonly FaultWindow[]
   readonly incarnations: readonly IncarnationRecord[]
   readonly samples: readonly StateSample[]
-  /** Automerge changes on the wire, without duplicates. */
+  /** The distinct Automerge changes that were sent over the network. */
   readonly changes: readonly Uint8Array[]
   /** Set if the world has apps that call over the network. */
   readonly clients?: ClientHistory | undefined
@@ -368,9 +381,9 @@ export interface History {
   }
   /** Errors that no injected fault explains. */
   readonly unexpectedErrors: readonly string[]
-  /** The state after all repairs and time to settle; undefined if the run ended earlier. */
+  /** The state of each region after all faults were repaired and replication caught up; undefined if not reached. */
   readonly settledStates: readonly FinalState[] | undefined
-  /** Describes a difference between regions that remained after the time to settle. */
+  /** Describes a difference between regions that remained after the repairs; undefined if they agree. */
   readonly disagreement: string | undefined
   /** The state after all sessions have expired. */
   readonly statesAfterExpiry: readonly FinalState[] | undefined
@@ -385,6 +398,7 @@ export interface History {
   }
   /** The longest delay of a frame or disk write without a fault, milliseconds. */
   readonly maxHealthyDelayMs: number
+  /** The largest difference between a wall clock and true time. Two clocks differ by at most twice as much. */
   readonly maxClockErrorMs: number
   /** The shortest `purgeGrace` of all regions. */
   readonly purgeGraceMs: number

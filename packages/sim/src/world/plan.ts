@@ -12,7 +12,10 @@ import type { Wire } from '../machine/network.js'
 import type { AccountStep, MovePhase } from '../moves/plan.js'
 import type { BatchStep, ProcessesPlan, ProcessFaultStep } from '../processes/plan.js'
 
-/** The calls of users. `save` writes back data that was read earlier, as a slow request does. */
+/**
+ * The calls of users. `set` writes a field, and `add` and `drop` change the items of a cart. `save` writes back a
+ * changed copy of data that was read earlier, as a slow request does.
+ */
 export const OPERATIONS = [
   'create',
   'get',
@@ -28,7 +31,7 @@ export const OPERATIONS = [
 /** Array edits are not part of `OPERATIONS`, because arrays/swarm.ts draws them separately. */
 export type OperationKind = (typeof OPERATIONS)[number] | 'array'
 
-/** `note` and `count` change a field of an element. `pair` sets two registers beside the array. */
+/** The edits of an array. `note` and `count` change a field of an element. `pair` sets two fields beside the array. */
 export const ARRAY_EDITS = [
   'push',
   'unshift',
@@ -45,6 +48,7 @@ export const ARRAY_EDITS = [
 ] as const
 export type ArrayEdit = (typeof ARRAY_EDITS)[number]
 
+/** One call of a simulated user. */
 export interface OperationStep {
   readonly do: OperationKind
   /** Milliseconds since the start of the world. */
@@ -64,7 +68,7 @@ export interface OperationStep {
   readonly read?: Level
   readonly write?: Level
   readonly timeoutMs?: number
-  /** The register of `set` and `save`. */
+  /** The field that `set` and `save` write: `f0`, `f1` or `f2`. */
   readonly field?: string
   /** The amount of `increment`, at least 1. */
   readonly by?: number
@@ -73,7 +77,7 @@ export interface OperationStep {
   /** For `create`: the session's own idle timeout. `lifeMs` is its maximum lifetime. */
   readonly idleMs?: number
   readonly lifeMs?: number
-  /** For `create`: the size of a register that nobody changes. */
+  /** For `create`: the size of a filler field, which nobody changes. */
   readonly padBytes?: number
   /** For `create`: the length of the array `list`. Default: the session has none. */
   readonly elements?: number
@@ -96,25 +100,25 @@ export interface UpgradeStep {
 
 /** Faults of a region's clock and disk. */
 export const MACHINE_FAULTS = [
-  'clock-step',
+  'clock-step', // the wall clock jumps once
   'clock-drift',
-  'clock-strobe',
+  'clock-strobe', // the wall clock jumps back and forth
   'disk-full',
   'disk-stall',
-  'rot',
-  'old-row',
-  'fence',
+  'rot', // a row or a journal entry is corrupted
+  'old-row', // a row returns to its previous value
+  'fence', // another owner takes the store
 ] as const
 
 /** Faults between regions. */
 export const LINK_FAULTS = [
   'partition',
-  'one-way',
-  'flapping',
-  'swizzle',
-  'disconnect',
-  'slow-reader',
-  'spike',
+  'one-way', // only one direction is blocked
+  'flapping', // a partition comes and goes
+  'swizzle', // directions are blocked one by one, and unblocked in another order
+  'disconnect', // connections are reset once
+  'slow-reader', // the bandwidth drops
+  'spike', // the latency rises
 ] as const
 
 /**
@@ -123,19 +127,19 @@ export const LINK_FAULTS = [
  */
 export const FAULTS = [
   ...LINK_FAULTS,
-  'loss',
-  'duplication',
+  'loss', // frames are dropped
+  'duplication', // frames arrive twice
   'kill',
-  'crash-in-call',
-  'power',
+  'crash-in-call', // the process dies at one of its next disk writes or sends
+  'power', // the process dies, and unsynced writes may be lost
   'restart',
-  'reconfigure',
+  'reconfigure', // a restart with other options
   'pause',
   ...MACHINE_FAULTS,
-  'wipe',
-  'restore',
-  'membership',
-  'rollback',
+  'wipe', // the disk is erased
+  'restore', // the disk returns to a copy that was taken while the region ran
+  'membership', // the region is removed, and later added again with an empty disk
+  'rollback', // the disk returns to a copy that was taken after a clean stop
 ] as const
 export type FaultKind = (typeof FAULTS)[number]
 
@@ -156,15 +160,15 @@ export interface FaultStep {
 
 /** Faults of apps, and between them and servers. */
 export const CLIENT_FAULTS = [
-  'app-cut',
-  'app-reset',
-  'app-slow',
-  'app-spike',
+  'app-cut', // the network between an app and a server is blocked
+  'app-reset', // their connection is reset
+  'app-slow', // their bandwidth drops
+  'app-spike', // their latency rises
   'app-duplication',
   'app-pause',
   'app-kill',
   'app-close',
-  'answer-crash',
+  'answer-crash', // a server dies just before or after it sends an answer
 ] as const
 export type ClientFaultKind = (typeof CLIENT_FAULTS)[number]
 
@@ -189,8 +193,9 @@ export interface ClientFaultStep {
 export interface AppPlan {
   /** The regions whose servers it knows, nearest first. */
   readonly regions: readonly string[]
-  /** The initial error of its wall clock in milliseconds, and its drift. */
+  /** The initial error of its wall clock, milliseconds. */
   readonly clock: number
+  /** How much faster its clock runs, as a fraction: 0.01 gains 10 ms a second. */
   readonly drift: number
   readonly options: Pick<
     ClientOptions,
@@ -209,7 +214,7 @@ export interface ListenerPlan {
 
 export interface ClientsPlan {
   readonly apps: { readonly [app: string]: AppPlan }
-  /** The settings of each region's client listener. */
+  /** The settings of each region's client listener. Stored plans call a listener a door. */
   readonly doors: { readonly [region: string]: ListenerPlan }
   /** The network between apps and regions, keyed by `from>to`. */
   readonly wires: { readonly [way: string]: Wire }
@@ -217,7 +222,7 @@ export interface ClientsPlan {
   readonly speaksOld: boolean
 }
 
-/** Steps that are triggered when a move reaches a given phase. Their times are relative to that trigger. */
+/** Steps that run when a region's move to other storage reaches a given phase. Their times count from that moment. */
 export interface TriggeredStep {
   /** Stored plans call a triggered step an ambush. */
   readonly do: 'ambush'
@@ -270,10 +275,10 @@ export interface Plan {
   readonly clients?: ClientsPlan
   /** Undefined if each region has one process. */
   readonly processes?: ProcessesPlan
-  /** Regions whose processes start with `maxFormat: 4`, until their upgrade. */
+  /** Regions that are held at the old storage format (`maxFormat: 4`) until their `UpgradeStep`. */
   readonly held?: readonly string[]
   readonly steps: readonly Step[]
-  /** The time when faults and calls end, milliseconds. */
+  /** The time at which all faults are repaired, milliseconds. */
   readonly endsAt: number
 }
 

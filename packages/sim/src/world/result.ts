@@ -16,7 +16,7 @@ export interface RunResult {
     readonly frames: number
     readonly faults: { readonly [fault in FaultKind | ClientFaultKind | ProcessFaultKind]?: number }
     /** Counts of notable events, by description. Each kind of world has its own. */
-    readonly clients: { readonly [what: string]: number }
+    readonly clients: { readonly [label: string]: number }
     /** The number of one-second rounds that the regions needed to converge after all repairs. */
     readonly rounds: number
   }

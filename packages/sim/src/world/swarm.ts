@@ -33,15 +33,15 @@ export const planOf = (seed: number): Plan => withArrays(regionPlanOf(seed))
 /** Draws the base plan, which the other kinds of worlds extend. */
 export const regionPlanOf = (seed: number): Plan => {
   const random = new Prng(`plan ${seed}`)
-  const count = random.weighted({ 2: 1, 3: 8, 5: 1 })
-  const regions = REGION_NAMES.slice(0, Number(count))
+  const regionCount = random.weighted({ 2: 1, 3: 8, 5: 1 })
+  const regions = REGION_NAMES.slice(0, Number(regionCount))
   const faults = drawFaultKinds(random)
   const endsAt = random.pick([20_000, 60_000, 60_000, 180_000, 600_000])
-  const shared = drawSharedSettings(random)
+  const settings = drawSharedSettings(random)
   const plan: Plan = {
     seed,
     regions,
-    options: Object.fromEntries(regions.map((name) => [name, drawOptions(random, shared, regions.length)])),
+    options: Object.fromEntries(regions.map((name) => [name, drawOptions(random, settings, regions.length)])),
     wires: drawWires(random, regions),
     disks: Object.fromEntries(regions.map((name) => [name, drawDisk(random)])),
     clocks: Object.fromEntries(
@@ -51,17 +51,17 @@ export const regionPlanOf = (seed: number): Plan => {
     steps: [],
     endsAt,
   }
-  const steps: Step[] = [...drawOperations(random, regions, shared, endsAt), ...drawFaultSteps(random, plan)]
+  const steps: Step[] = [...drawOperations(random, regions, settings, endsAt), ...drawFaultSteps(random, plan)]
   return withRestarts({ ...plan, steps: steps.sort((a, b) => a.at - b.at) })
 }
 
 /** Picks the kinds of faults that this plan uses. */
 const drawFaultKinds = (random: Prng): FaultKind[] => {
   if (random.chance(0.08)) return []
-  const density = random.pick([0.1, 0.25, 0.4])
+  const kindProbability = random.pick([0.1, 0.25, 0.4])
   const mayLoseData = random.chance(0.35)
   return FAULTS.filter(
-    (kind) => kind !== 'rollback' && random.chance(density) && (mayLoseData || !LOSSY_FAULTS.has(kind)),
+    (kind) => kind !== 'rollback' && random.chance(kindProbability) && (mayLoseData || !LOSSY_FAULTS.has(kind)),
   )
 }
 
@@ -82,7 +82,7 @@ const drawSharedSettings = (random: Prng): SharedSettings => ({
 const drawOptions = (
   random: Prng,
   { idleMs, lifeMs, purgeGraceMs }: SharedSettings,
-  regions: number,
+  regionCount: number,
 ): PlannedOptions => ({
   fsync: random.weighted({ always: 1, everysec: 2, never: 1 }),
   purgeGrace: purgeGraceMs,
@@ -103,18 +103,18 @@ const drawOptions = (
     targetFrameBytes: random.pick([200, 1_000, 16 * 1024]),
     maxPendingFrames: random.pick([8, 64, 1_024]),
     // A small limit makes regions forget feeds, and each forgotten feed costs a longer catch-up.
-    maxVectorFeeds: random.pick([regions * 2, 16, 64]),
+    maxVectorFeeds: random.pick([regionCount * 2, 16, 64]),
   },
 })
 
 const drawWires = (random: Prng, regions: readonly string[]): Record<string, Wire> => {
-  const mean = random.pick([0.5, 5, 40])
-  const jitter = random.pick([0, 1, 20])
+  const meanLatencyMs = random.pick([0.5, 5, 40])
+  const meanJitterMs = random.pick([0, 1, 20])
   const wires: Record<string, Wire> = {}
-  for (const way of waysOf(regions))
+  for (const way of allWaysAmong(regions))
     wires[way] = {
-      latencyMs: random.between(0.2, 2) * mean,
-      jitterMs: random.between(0, 2) * jitter,
+      latencyMs: random.between(0.2, 2) * meanLatencyMs,
+      jitterMs: random.between(0, 2) * meanJitterMs,
       bytesPerMs: random.pick([200, 12_000, 12_000]),
       loss: 0,
       duplication: 0,
@@ -130,53 +130,62 @@ const drawDisk = (random: Prng): DiskSpeed =>
     { writeMs: 5, syncMs: 30, appendMs: 5 },
   ])
 
-const waysOf = (regions: readonly string[]): string[] =>
+/** Returns every way (one direction between two regions, written `from>to`). */
+const allWaysAmong = (regions: readonly string[]): string[] =>
   regions.flatMap((from) => regions.filter((to) => to !== from).map((to) => `${from}>${to}`))
 
-/** Draws the calls of users. The first calls create one session in each slot. */
+/**
+ * Draws the calls of users. Steps name their session by a numbered slot, so the first calls create a session in each.
+ */
 const drawOperations = (
   random: Prng,
   regions: readonly string[],
-  shared: SharedSettings,
+  settings: SharedSettings,
   endsAt: number,
 ): OperationStep[] => {
-  const weights = drawWeights(random, DEFAULT_WEIGHTS)
-  const levels = drawLevels(random)
-  const clients = random.int(2, 8)
-  const slots = random.pick([1, 3, 12])
+  const operationWeights = drawWeights(random, DEFAULT_WEIGHTS)
+  const levelWeights = drawLevels(random)
+  const userCount = random.int(2, 8)
+  const slotCount = random.pick([1, 3, 12])
   const roamingProbability = random.pick([0, 0.1, 1])
-  const count = random.int(40, 250)
+  const stepCount = random.int(40, 250)
   // Many simultaneous calls reveal races.
   const burstSize = random.pick([1, 1, 4, 12])
-  const regionByClient = Array.from({ length: clients }, () => random.pick(regions))
+  const regionByUser = Array.from({ length: userCount }, () => random.pick(regions))
   const drawnSteps: OperationStep[] = []
   let at = 300
-  for (let n = 1; n <= count; n++) {
-    if (n % burstSize === 0) at += random.exponential((endsAt * burstSize) / (count + 1))
+  for (let stepNumber = 1; stepNumber <= stepCount; stepNumber++) {
+    // Time advances only between bursts, by a random gap that spreads all steps over the run.
+    if (stepNumber % burstSize === 0) at += random.exponential((endsAt * burstSize) / (stepCount + 1))
     if (at >= endsAt) break
-    const client = random.int(0, clients - 1)
-    if (random.chance(roamingProbability)) regionByClient[client] = random.pick(regions)
-    const kind = n <= slots ? 'create' : random.weighted(weights)
+    const user = random.int(0, userCount - 1)
+    if (random.chance(roamingProbability)) regionByUser[user] = random.pick(regions)
+    const kind = stepNumber <= slotCount ? 'create' : random.weighted(operationWeights)
     drawnSteps.push({
       do: kind,
       at: at + random.between(0, 5),
-      n,
-      client: `c${client}`,
-      region: regionByClient[client]!,
-      slot: n <= slots ? n - 1 : random.int(0, slots - 1),
-      read: random.weighted(levels),
-      write: random.weighted(levels),
+      n: stepNumber,
+      client: `c${user}`,
+      region: regionByUser[user]!,
+      slot: stepNumber <= slotCount ? stepNumber - 1 : random.int(0, slotCount - 1),
+      read: random.weighted(levelWeights),
+      write: random.weighted(levelWeights),
       ...(random.chance(0.2) && { timeoutMs: random.pick([50, 5_000]) }),
       ...((kind === 'set' || kind === 'save') && { field: `f${random.int(0, 2)}` }),
       ...(kind === 'increment' && { by: random.int(1, 9) }),
       ...(kind === 'create' && random.chance(0.15) && { ownId: true }),
-      ...(kind === 'create' && random.chance(0.2) && { idleMs: random.int(2_000, shared.idleMs) }),
-      ...(kind === 'create' && random.chance(0.1) && { lifeMs: random.int(5_000, shared.lifeMs) }),
+      ...(kind === 'create' && random.chance(0.2) && { idleMs: random.int(2_000, settings.idleMs) }),
+      ...(kind === 'create' && random.chance(0.1) && { lifeMs: random.int(5_000, settings.lifeMs) }),
     })
-    const last = drawnSteps.at(-1)!
+    const drawnStep = drawnSteps.at(-1)!
     // Lets another region create a session with the same id at about the same time.
-    if (last.ownId)
-      drawnSteps.push({ ...last, n: count + n, region: random.pick(regions), at: last.at + random.between(0, 50) })
+    if (drawnStep.ownId)
+      drawnSteps.push({
+        ...drawnStep,
+        n: stepCount + stepNumber,
+        region: random.pick(regions),
+        at: drawnStep.at + random.between(0, 50),
+      })
   }
   return drawnSteps
 }
@@ -184,8 +193,8 @@ const drawOperations = (
 const drawFaultSteps = (random: Prng, { regions, faults, endsAt }: Plan): FaultStep[] => {
   const drawnSteps: FaultStep[] = []
   for (const fault of faults) {
-    const count = LOSSY_FAULTS.has(fault) ? random.int(1, 2) : random.int(1, 4)
-    for (let i = 0; i < count; i++) {
+    const occurrences = LOSSY_FAULTS.has(fault) ? random.int(1, 2) : random.int(1, 4)
+    for (let i = 0; i < occurrences; i++) {
       const at = random.between(500, endsAt)
       const region = random.pick(regions)
       const ms = random.pick([300, 3_000, 15_000, endsAt / 3])
@@ -195,14 +204,14 @@ const drawFaultSteps = (random: Prng, { regions, faults, endsAt }: Plan): FaultS
   return drawnSteps
 }
 
-/** Draws the parameters that are specific to a kind of fault. */
+/** Draws the parameters that are specific to a kind of fault. The files in regions/ give `amount` its meaning. */
 const drawDetails = (
   random: Prng,
   fault: FaultKind,
   region: string,
   regions: readonly string[],
 ): Partial<FaultStep> => {
-  const ways = waysOf(regions)
+  const ways = allWaysAmong(regions)
   const waysOfRegion = ways.filter((way) => way.split('>').includes(region))
   const reset = random.chance(0.5)
   switch (fault) {
@@ -250,29 +259,33 @@ const drawDetails = (
 }
 
 /**
- * Returns the directions to block. The partition isolates one region, separates two halves or one pair, or leaves only
- * a star or, with enough regions, a ring.
+ * Returns the directions that a partition blocks. Its shape is one of:
+ * - `alone`: `region` is cut off from all others.
+ * - `halves`: two random halves are cut off from each other.
+ * - `pair`: `region` cannot reach one other region.
+ * - `bridge`: all regions can reach only `region`.
+ * - `ring`: each region can reach only its two neighbors.
  */
 const drawPartition = (random: Prng, region: string, regions: readonly string[]): string[] => {
   const shapes = ['alone', 'halves', 'pair', 'bridge'] as const
   const shape = random.pick(regions.length > 3 ? ([...shapes, 'ring'] as const) : shapes)
-  const ways = waysOf(regions)
-  const between = (test: (a: string, b: string) => boolean) =>
+  const ways = allWaysAmong(regions)
+  const waysWhere = (isBlocked: (a: string, b: string) => boolean) =>
     ways.filter((way) => {
       const [a, b] = way.split('>') as [string, string]
-      return test(a, b)
+      return isBlocked(a, b)
     })
-  if (shape === 'alone') return between((a, b) => a === region || b === region)
+  if (shape === 'alone') return waysWhere((a, b) => a === region || b === region)
   if (shape === 'ring') {
     const ring = random.shuffled(regions)
     const distance = (a: string, b: string) => Math.abs(ring.indexOf(a) - ring.indexOf(b))
-    return between((a, b) => distance(a, b) !== 1 && distance(a, b) !== ring.length - 1)
+    return waysWhere((a, b) => distance(a, b) !== 1 && distance(a, b) !== ring.length - 1)
   }
-  if (shape === 'bridge') return between((a, b) => a !== region && b !== region)
+  if (shape === 'bridge') return waysWhere((a, b) => a !== region && b !== region)
   if (shape === 'pair') {
     const other = random.pick(regions.filter((name) => name !== region))
-    return between((a, b) => (a === region && b === other) || (a === other && b === region))
+    return waysWhere((a, b) => (a === region && b === other) || (a === other && b === region))
   }
   const half = new Set(random.shuffled(regions).slice(0, Math.ceil(regions.length / 2)))
-  return between((a, b) => half.has(a) !== half.has(b))
+  return waysWhere((a, b) => half.has(a) !== half.has(b))
 }

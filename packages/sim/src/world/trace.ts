@@ -34,4 +34,5 @@ export class Trace {
   }
 }
 
+/** Formats a time as seconds, padded to the width of the transcript's first column. */
 export const formatSeconds = (ms: number): string => (ms / 1_000).toFixed(3).padStart(9)

@@ -1,6 +1,9 @@
 /**
- * The simulated users. They carry out the calls of a plan against a replica or client, and record each call and its
- * answer as an `Operation` of the history, which the checkers test afterwards.
+ * The simulated users. They make the calls of a plan (the script of a simulated run) on a replica or client, and record
+ * each call and its answer as an `Operation` of the history, which the checkers test afterwards.
+ *
+ * A plan cannot contain session ids, which exist only at run time. So each step names a numbered *slot*: `create` puts
+ * its session into the slot, and the other calls use the session that is there.
  */
 import { createHash } from 'node:crypto'
 import type { Level, Session } from '@sojourn/core/internal'
@@ -24,8 +27,8 @@ import type { OperationStep } from './plan.js'
 export interface UsersOptions {
   /** Milliseconds since the start of the world. */
   readonly now: () => number
-  readonly report: (region: string, what: string) => void
-  readonly reportError: (what: string) => void
+  readonly report: (region: string, message: string) => void
+  readonly reportError: (message: string) => void
 }
 
 /** A call in progress. */
@@ -37,14 +40,17 @@ interface PendingCall {
   readonly cacheHits: number
   /** The total time for which the app had been paused when the call began. */
   readonly pausedMs: number
-  /** The region in which a draft function read. */
+  /** The region in which the draft function (the callback of `update`) read the session. */
   draftReadIn: string | undefined
 }
 
 /** The longest time between two creations under one id that a client chose, milliseconds. */
 const ID_REUSE_WINDOW_MS = 3_000
 
-/** Returns the storage key of a session id, computed independently of the product. */
+/**
+ * Returns the storage key of a session id, computed independently of the product. A generated id has the form
+ * `locator.secret`, and only its locator is hashed, so that a rotation keeps the key.
+ */
 export const keyOf = (id: string): string =>
   createHash('sha256')
     .update(/^[\w-]{22}\.[\w-]{22}$/.test(id) ? id.slice(0, 22) : id)
@@ -53,7 +59,7 @@ export const keyOf = (id: string): string =>
 
 export class Users {
   readonly #options: UsersOptions
-  /** The session that was last created in each slot. Steps name their session by the number of a slot. */
+  /** The session that was last created in each slot, and the time at which it was put there. */
   readonly #slots = new Map<number, { session: TrackedSession; madeAt: number }>()
   readonly #pending = new Map<Operation, PendingCall>()
   /** The last call that returned a session's data to a user, keyed by `user session`. */
@@ -71,18 +77,20 @@ export class Users {
     const now = this.#options.now()
     const slot = this.#slots.get(step.slot)
     if (step.do === 'create') {
+      // Two creations under one chosen id, close in time, are concurrent creations of the same session.
       const reusesId = step.ownId && slot?.session.ownId && now - slot.madeAt < ID_REUSE_WINDOW_MS
-      const session = reusesId ? slot.session : this.#newSession(step.ownId ? `own-${step.n}` : undefined)
+      const session = reusesId ? slot.session : this.#trackNewSession(step.ownId ? `own-${step.n}` : undefined)
       if (step.elements !== undefined) this.#sessionsWithArray.add(session)
       const op = this.#startOperation(step, target, session)
-      const made = this.#recordResult(op, target, createSession(target.api, op, step), ({ id }) => {
+      const creation = this.#recordResult(op, target, createSession(target.api, op, step), ({ id }) => {
         op.madeId = id
         session.id ??= id
-        const current = this.#slots.get(step.slot)
-        if (current?.session !== session) this.#slots.set(step.slot, { session, madeAt: this.#options.now() })
+        const currentSlot = this.#slots.get(step.slot)
+        if (currentSlot?.session !== session) this.#slots.set(step.slot, { session, madeAt: this.#options.now() })
       })
+      // A chosen id is known before the answer, so a concurrent creation can find it in the slot.
       if (step.ownId && !reusesId) this.#slots.set(step.slot, { session, madeAt: now })
-      return made
+      return creation
     }
     const session = slot?.session
     const id = session?.id
@@ -94,14 +102,15 @@ export class Users {
         op.wasAlive = wasAlive
       })
     if (step.do === 'rotate')
-      return this.#recordResult(op, target, rotateSession(target.api, id, step), (made) => {
-        op.madeId = made.id
+      return this.#recordResult(op, target, rotateSession(target.api, id, step), (rotatedSession) => {
+        op.madeId = rotatedSession.id
         if (!session.ownId) {
-          session.id = made.id
+          session.id = rotatedSession.id
           return
         }
-        const successor = this.#newSession(made.id)
-        successor.base = made.data as SessionData
+        // Rotating an id that the client chose ends the session, and creates another one with the same data.
+        const successor = this.#trackNewSession(rotatedSession.id)
+        successor.base = rotatedSession.data as SessionData
         op.successor = successor
         if (this.#slots.get(step.slot)?.session === session)
           this.#slots.set(step.slot, { session: successor, madeAt: this.#options.now() })
@@ -110,13 +119,13 @@ export class Users {
     return this.#recordResult(
       op,
       target,
-      readOrEditSession(target.api, op, step, id, base, this.#draftReadRecorder(op, target)),
+      readOrEditSession(target.api, op, step, id, base, this.#createDraftReadRecorder(op, target)),
       () => {},
     )
   }
 
   /** Returns a callback that records the region in which a draft function reads. */
-  #draftReadRecorder(op: Operation, { client }: CallTarget): () => void {
+  #createDraftReadRecorder(op: Operation, { client }: CallTarget): () => void {
     const pending = this.#pending.get(op)!
     return () => {
       pending.draftReadIn = (client?.answeringServer() ?? client?.connectedServer())?.region
@@ -130,7 +139,7 @@ export class Users {
     return this.#recordResult(op, target, readOrEditSession(target.api, op, step, session.id, undefined), () => {})
   }
 
-  #newSession(id: string | undefined): TrackedSession {
+  #trackNewSession(id: string | undefined): TrackedSession {
     const session: TrackedSession = {
       name: `s${this.sessions.length + 1}`,
       id,
@@ -142,8 +151,9 @@ export class Users {
   }
 
   #startOperation(step: OperationStep, target: CallTarget, session: TrackedSession): Operation {
-    const base = this.#lastRead.get(`${step.client} ${session.name}`)
-    const kind = step.do === 'save' && !base ? 'get' : step.do
+    const lastRead = this.#lastRead.get(`${step.client} ${session.name}`)
+    // A user who has not read the session has nothing to save, and reads it instead.
+    const kind = step.do === 'save' && !lastRead ? 'get' : step.do
     const level: Level = (kind === 'get' ? step.read : step.write) ?? 'local'
     const [wallLow, wallHigh] = target.wall
     const op: Operation = {
@@ -163,8 +173,8 @@ export class Users {
       dueAt: target.client && this.#options.now() + target.client.timeLimitMs(timeoutOf(step)),
       field: kind === 'set' || kind === 'save' ? step.field : undefined,
       by: kind === 'increment' ? step.by : undefined,
-      value: writtenValue(kind, step.n),
-      array: arrayOf(step, base),
+      value: writtenValueOf(kind, step.n),
+      array: arrayOf(step, lastRead),
       idleMs: step.idleMs,
       invokedAt: this.#options.now(),
       returnedAt: undefined,
@@ -180,7 +190,7 @@ export class Users {
       madeId: undefined,
     }
     this.operations.push(op)
-    this.#pending.set(op, newPending(target))
+    this.#pending.set(op, createPendingCall(target))
     return op
   }
 
@@ -192,6 +202,7 @@ export class Users {
     onValue: (value: NonNullable<T>) => void,
   ): Promise<void> {
     const { client } = target
+    // The near cache counts a hit synchronously, so a higher count means that it answered this call.
     if (client && op.kind === 'get') op.isCached = client.cacheHits() > this.#pending.get(op)!.cacheHits
     const recordSession = (value: unknown) => {
       if (!isSession(value)) return
@@ -205,6 +216,7 @@ export class Users {
     }
     return call.then(
       (value) => {
+        // The call may already have been recorded as `crashed`, when its process ended.
         if (op.outcome !== 'pending') return
         if (target.isSameProcess(op)) recordAnswer(value, value === undefined ? 'absent' : 'ok')
         else this.#finishOperation(op, target, 'crashed')
@@ -253,7 +265,7 @@ export class Users {
     op.wallHigh = high
   }
 
-  /** Widens the clock range of calls in progress. Call it before and after a wall clock steps. */
+  /** Adds the current wall clock to the clock range of each pending call. Call it before and after a clock jumps. */
   recordClockStep(region: string): void {
     for (const [op, { target, wallRanges }] of this.#pending) {
       if (target.client) widenWallRange(wallRanges, region, target.client.wallClocks().get(region)!)
@@ -282,7 +294,7 @@ export class Users {
   }
 }
 
-const newPending = (target: CallTarget): PendingCall => {
+const createPendingCall = (target: CallTarget): PendingCall => {
   const { client } = target
   return {
     target,
@@ -293,9 +305,9 @@ const newPending = (target: CallTarget): PendingCall => {
   }
 }
 
-const widenWallRange = (walls: PendingCall['wallRanges'], region: string, wall: number): void => {
-  const [low, high] = walls.get(region)!
-  walls.set(region, [Math.min(low, wall), Math.max(high, wall)])
+const widenWallRange = (wallRanges: PendingCall['wallRanges'], region: string, wall: number): void => {
+  const [low, high] = wallRanges.get(region)!
+  wallRanges.set(region, [Math.min(low, wall), Math.max(high, wall)])
 }
 
 const attributeToServer = (op: Operation, { region, incarnation, connection, members }: AnsweringServer): void => {
@@ -307,16 +319,22 @@ const attributeToServer = (op: Operation, { region, incarnation, connection, mem
 }
 
 /** Returns the array part of a call's record. A creation counts as the insertion of its initial elements. */
-const arrayOf = ({ do: kind, n, elements, edit, isSlow }: OperationStep, base?: Operation): Operation['array'] => {
-  if (kind === 'array') return { edit: edit!, attempts: [], ...(isSlow && base && { base }) }
+const arrayOf = (
+  { do: kind, n: stepNumber, elements, edit, isSlow }: OperationStep,
+  lastRead?: Operation,
+): Operation['array'] => {
+  if (kind === 'array') return { edit: edit!, attempts: [], ...(isSlow && lastRead && { base: lastRead }) }
   if (kind !== 'create' || elements === undefined) return undefined
-  return { edit: 'push', attempts: [{ read: [], removed: [], inserted: newElements(n, elements).map(({ id }) => id) }] }
+  return {
+    edit: 'push',
+    attempts: [{ read: [], removed: [], inserted: newElements(stepNumber, elements).map(({ id }) => id) }],
+  }
 }
 
 /** Returns the value that a step writes. It contains the step's number, so that checkers can trace it to its writer. */
-const writtenValue = (kind: Operation['kind'], n: number): string | undefined => {
-  if (kind === 'set' || kind === 'save' || kind === 'create') return `v${n}`
-  return kind === 'add' ? `i${n}` : undefined
+const writtenValueOf = (kind: Operation['kind'], stepNumber: number): string | undefined => {
+  if (kind === 'set' || kind === 'save' || kind === 'create') return `v${stepNumber}`
+  return kind === 'add' ? `i${stepNumber}` : undefined
 }
 
 const isSession = (value: unknown): value is Session =>
@@ -324,36 +342,36 @@ const isSession = (value: unknown): value is Session =>
 
 const describeCall = (op: Operation): string => {
   const edit = op.kind === 'array' ? `${op.array!.base ? 'slow ' : ''}${op.array!.edit} #${op.n}` : ''
-  const what = op.field ?? (op.by === undefined ? edit : `n +${op.by}`)
+  const subject = op.field ?? (op.by === undefined ? edit : `n +${op.by}`)
   const value = op.value === undefined || op.kind === 'create' ? '' : ` = ${op.value}`
   const level = op.level === 'local' ? '' : ` @${op.level}`
   const where = op.app && op.region ? ` at ${op.region}` : ''
-  return `${op.client} ${op.kind} ${op.session.name}${what && ` ${what}`}${value}${level}${where}`
+  return `${op.client} ${op.kind} ${op.session.name}${subject && ` ${subject}`}${value}${level}${where}`
 }
 
 /** Values in a transcript are cut off after this many characters. */
 const MAX_VALUE_LENGTH = 24
 
-const showElement = ({ id, note, count }: ListElement): string => [id, note, count].filter(Boolean).join(':')
+const formatElement = ({ id, note, count }: ListElement): string => [id, note, count].filter(Boolean).join(':')
 
-export const showData = (data: SessionData): string => {
+export const formatData = (data: SessionData): string => {
   const parts = Object.entries(data).map(([name, value]) => {
-    if (name === 'list') return `list [${data.list!.map(showElement).join(' ')}]`
+    if (name === 'list') return `list [${data.list!.map(formatElement).join(' ')}]`
     if (name === 'cart') return `cart ${Object.keys(value as object).join('+') || 'empty'}`
     return `${name} ${String(value).slice(0, MAX_VALUE_LENGTH)}`
   })
   return `{ ${parts.sort().join(', ')} }`
 }
 
-const showSeen = ({ data, expiresAt }: Observation, wall: number): string =>
-  `${showData(data)}, ${((expiresAt - wall) / 1_000).toFixed(1)} s left`
+const formatObservation = ({ data, expiresAt }: Observation, wall: number): string =>
+  `${formatData(data)}, ${((expiresAt - wall) / 1_000).toFixed(1)} s left`
 
 const describeResult = (op: Operation): string => {
   if (op.outcome === 'refused') return op.code ?? 'refused'
   if (op.outcome === 'crashed') return op.code && op.app ? `${op.code}: nobody knows` : 'nobody knows'
   if (op.outcome === 'absent') return 'absent'
-  const seen = op.seen ? ` ${showSeen(op.seen, op.wallHigh)}` : ''
-  const alive = op.wasAlive === undefined ? '' : op.wasAlive ? ' was alive' : ' was not alive here'
-  const successor = op.successor ? ` as ${op.successor.name}` : ''
-  return `${op.outcome}${op.isCached ? ', cached' : ''}${successor}${alive}${seen}`
+  const seenText = op.seen ? ` ${formatObservation(op.seen, op.wallHigh)}` : ''
+  const aliveText = op.wasAlive === undefined ? '' : op.wasAlive ? ' was alive' : ' was not alive here'
+  const successorText = op.successor ? ` as ${op.successor.name}` : ''
+  return `${op.outcome}${op.isCached ? ', cached' : ''}${successorText}${aliveText}${seenText}`
 }

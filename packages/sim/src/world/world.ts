@@ -4,7 +4,7 @@
  * Subclasses supply the regions' processes and their faults, and run.ts drives the phases.
  */
 import type { ReplicaStatus } from '@sojourn/replica'
-import { endsOf, Network, type Wire } from '../machine/network.js'
+import { Network, splitWay, type Wire } from '../machine/network.js'
 import { Prng } from '../machine/prng.js'
 import { WorldTime } from '../machine/time.js'
 import type { CallTarget } from './calls.js'
@@ -21,6 +21,7 @@ import type { RunResult } from './result.js'
 import { Trace } from './trace.js'
 import { Users } from './users.js'
 
+/** The interval at which the status of all replicas is sampled. */
 const SAMPLE_MS = 2_000
 
 /** A replica, with the name of its region. */
@@ -36,6 +37,7 @@ export abstract class World {
   readonly network: Network
   readonly users: Users
   readonly random: Prng
+  /** One record for each start of a replica. */
   readonly incarnations: IncarnationRecord[] = []
   /** Errors that no injected fault explains. Each one counts as a violation. */
   readonly unexpectedErrors: string[] = []
@@ -44,12 +46,13 @@ export abstract class World {
   readonly #newFormatSampleTimes: number[] = []
   /** The stores that have the new format in the current sample. */
   readonly #newFormatStores = new Set<string>()
+  /** The distinct Automerge changes seen on the network, keyed by their bytes as text. */
   readonly #changes = new Map<string, Uint8Array>()
 
   /**
    * @param kind seeds all random numbers, together with the plan's seed
    * @param wires the network between machines, keyed by `from>to`
-   * @param isOrderly see {@link Network}
+   * @param isOrderly true if a reset connection drops every frame after the first lost one, as TCP does
    */
   constructor(plan: Plan, kind: string, wires: { readonly [way: string]: Wire }, isOrderly: boolean) {
     const { time } = this
@@ -57,11 +60,11 @@ export abstract class World {
     this.random = new Prng(`${kind} ${plan.seed}`)
     this.trace = new Trace(() => time.now)
     this.network = new Network(time, this.random.fork('network'), (...frame) => this.#onFrame(...frame), isOrderly)
-    for (const [way, wire] of Object.entries(wires)) this.network.setWire(...endsOf(way), wire)
+    for (const [way, wire] of Object.entries(wires)) this.network.setWire(...splitWay(way), wire)
     this.users = new Users({
       now: () => time.now,
-      report: (region, what) => this.trace.report(region, what),
-      reportError: (what) => this.unexpectedErrors.push(what),
+      report: (region, message) => this.trace.report(region, message),
+      reportError: (message) => this.unexpectedErrors.push(message),
     })
     this.#scheduleSample()
   }
@@ -87,7 +90,7 @@ export abstract class World {
   abstract healAll(): void
   /** Describes why the regions have not converged; undefined if all of them run and agree. */
   abstract describeDisagreement(): string | undefined
-  /** Reads all sessions. */
+  /** Reads all sessions in every region. */
   abstract readStates(): Promise<FinalState[]>
   /** Counts the rows of a region by the first byte of their key. */
   abstract countRows(region: string): FinalState['diskRows']
@@ -114,10 +117,10 @@ export abstract class World {
 
   #upgrade({ region, process, at }: UpgradeStep): void {
     this.faults.faultWindows.push({ region, ways: [], from: at, until: at })
-    this.programs.filter((each) => each.region === region)[process]!.upgrade()
+    this.programs.filter((program) => program.region === region)[process]!.upgrade()
   }
 
-  /** Called after the repairs, before the sessions are read. */
+  /** Lets background work finish. Called after the regions have converged, before their sessions are read. */
   async settle(): Promise<void> {}
 
   /** Stops all processes, so that everything is on their disks. */
@@ -130,7 +133,6 @@ export abstract class World {
     for (const program of this.programs) program.kill()
   }
 
-  /** Checks whether all regions agree. */
   protected async isInAgreement(): Promise<boolean> {
     return this.describeDisagreement() === undefined
   }
@@ -168,9 +170,9 @@ export abstract class World {
 
   #onFrame(from: string, to: string, frame: Uint8Array): void {
     this.trace.addToHash(`${from}>${to}`, frame)
-    for (const change of changesIn(frame)) {
-      const name = Buffer.from(change).toString('latin1')
-      if (!this.#changes.has(name)) this.#changes.set(name, change)
+    for (const change of findChangesIn(frame)) {
+      const changeKey = Buffer.from(change).toString('latin1')
+      if (!this.#changes.has(changeKey)) this.#changes.set(changeKey, change)
     }
   }
 
@@ -178,6 +180,7 @@ export abstract class World {
     this.time.schedule(SAMPLE_MS, () => {
       this.#newFormatStores.clear()
       this.sampleReplicas()
+      // Some rules hold only once every shard of every region has switched to the new storage format.
       if (this.#newFormatStores.size === this.plan.regions.length * this.shardCount)
         this.#newFormatSampleTimes.push(this.time.now)
       this.#scheduleSample()
@@ -211,26 +214,26 @@ export abstract class World {
     })
   }
 
-  /** Runs the world until a promise of the product resolves. */
+  /** Advances simulated time until `work` settles, and returns its result. */
   async runUntilDone<T>(work: Promise<T>, maxMs = 60_000): Promise<T> {
     let isSettled = false
-    const done = () => {
+    const markSettled = () => {
       isSettled = true
     }
-    work.then(done, done)
+    work.then(markSettled, markSettled)
     await this.time.advance(maxMs, () => isSettled)
     if (!isSettled) throw new Error(`nothing came of a call within ${maxMs} ms`)
     return work
   }
 
   /** Returns the history of the run, completed by its final states. */
-  history(end: Pick<History, 'settledStates' | 'disagreement' | 'statesAfterExpiry'>): History {
-    const { regions, options, wires, disks, held = [], steps } = this.plan
+  history(finalStates: Pick<History, 'settledStates' | 'disagreement' | 'statesAfterExpiry'>): History {
+    const { regions, options, wires, disks, held: receivedCommits = [], steps } = this.plan
     const upgradedAt = (region: string) =>
       steps.find((step) => step.do === 'upgrade' && step.region === region)?.at ?? Number.POSITIVE_INFINITY
     const regionOptions = Object.values(options)
     return {
-      ...end,
+      ...finalStates,
       operations: this.users.operations,
       sessions: this.users.sessions,
       losses: this.#losses,
@@ -239,12 +242,13 @@ export abstract class World {
       samples: this.#samples,
       changes: [...this.#changes.values()],
       formats: {
-        oldFormatUntil: Math.max(0, ...held.map(upgradedAt)),
+        oldFormatUntil: Math.max(0, ...receivedCommits.map(upgradedAt)),
         newFormatSampleTimes: this.#newFormatSampleTimes,
       },
       unexpectedErrors: this.unexpectedErrors,
       bounds: boundsOf(regions.length - 1),
       maxHealthyDelayMs: Math.max(
+        // Jitter is exponential, so it rarely exceeds five times its mean.
         ...Object.values(wires).map(({ latencyMs, jitterMs }) => latencyMs + 5 * jitterMs),
         ...Object.values(disks).map(({ writeMs, syncMs }) => writeMs + syncMs),
       ),
@@ -258,16 +262,18 @@ export abstract class World {
 
 /** Describes the first difference between linked replicas; undefined if they agree. */
 export const describeDifference = (replicas: readonly LinkedReplica[]): string | undefined => {
-  for (const { region, status: mine } of replicas)
-    for (const { region: other, status: theirs } of replicas) {
-      if (region === other) continue
-      const link = mine.links[other]
-      if (link === undefined) return `${region} does not know ${other}`
-      if (link.state !== 'live') return `the link from ${region} to ${other} is ${link.state}`
-      if (link.unacked > 0) return `${region} owes ${other} ${link.unacked} commits`
-      const held = theirs.vector[mine.replica] ?? 0
-      if (mine.pending.commits > 0) return `${region} has commits under way`
-      if (held < mine.head) return `${other} holds ${held} of ${mine.head} commits of ${region}`
+  for (const { region, status: ownStatus } of replicas)
+    for (const { region: peer, status: peerStatus } of replicas) {
+      if (region === peer) continue
+      const link = ownStatus.links[peer]
+      if (link === undefined) return `${region} does not know ${peer}`
+      if (link.state !== 'live') return `the link from ${region} to ${peer} is ${link.state}`
+      if (link.unacked > 0) return `${region} owes ${peer} ${link.unacked} commits`
+      // `replica` names the region's feed (its numbered commits), and the vector counts how many of them the peer has.
+      const oldFormatRegions = peerStatus.vector[ownStatus.replica] ?? 0
+      if (ownStatus.pending.commits > 0) return `${region} has commits under way`
+      if (oldFormatRegions < ownStatus.head)
+        return `${peer} holds ${oldFormatRegions} of ${ownStatus.head} commits of ${region}`
     }
   return undefined
 }
@@ -299,18 +305,21 @@ export const boundsOf = (peers: number): History['bounds'] => ({
 })
 
 /** Finds Automerge changes in a frame by magic bytes, chunk type and length (Automerge binary format, "Chunks"). */
-const changesIn = function* (frame: Uint8Array): Iterable<Uint8Array> {
-  for (let at = 0; at + 10 < frame.length; at++) {
-    if (frame[at] !== 0x85 || frame[at + 1] !== 0x6f || frame[at + 2] !== 0x4a || frame[at + 3] !== 0x83) continue
-    if (frame[at + 8] !== 1) continue
+const findChangesIn = function* (frame: Uint8Array): Iterable<Uint8Array> {
+  for (let start = 0; start + 10 < frame.length; start++) {
+    if (frame[start] !== 0x85 || frame[start + 1] !== 0x6f || frame[start + 2] !== 0x4a || frame[start + 3] !== 0x83)
+      continue
+    // A checksum of four bytes follows the magic bytes. Then comes the chunk type, which is 1 for a change.
+    if (frame[start + 8] !== 1) continue
+    // The length of the body is a LEB128 number: seven bits in each byte, the lowest first.
     let length = 0
     let shift = 0
-    let body = at + 9
-    for (; body < frame.length; shift += 7) {
-      const byte = frame[body++]!
+    let bodyStart = start + 9
+    for (; bodyStart < frame.length; shift += 7) {
+      const byte = frame[bodyStart++]!
       length |= (byte & 0x7f) << shift
       if (byte < 0x80) break
     }
-    if (body + length <= frame.length) yield new Uint8Array(frame.subarray(at, body + length))
+    if (bodyStart + length <= frame.length) yield new Uint8Array(frame.subarray(start, bodyStart + length))
   }
 }
