@@ -12,15 +12,15 @@ const expectClean = async (seed: number): Promise<void> => {
   expect(broken, `npm run sim -- --logins --seed ${seed}\n${transcript.slice(-40).join('\n')}`).toEqual([])
 }
 
-describe('simulated regions with logins', () => {
+describe('simulated logins', () => {
   it.each(worldSeeds(60))(
-    '[SIM-7] [CRED-1] [CRED-2] [CUT-1] [CUT-2] [SUBJ-1] [SUBJ-2] keep the rules of ids, cutoffs and subjects under faults, from seed $first',
+    '[SIM-7] [CRED-1] [CRED-2] [CUT-1] [CUT-2] [SUBJ-1] [SUBJ-2] logins and logouts break no rule under random faults, from seed $first',
     async ({ seeds }) => {
       for (const seed of seeds) await expectClean(seed)
     },
   )
 
-  it('[SIM-7] produce the same transcript for the same seed, and a different one for another seed', async () => {
+  it('[SIM-7] a simulation of logins gives the same transcript for the same seed, and a different one for another', async () => {
     expect((await runLogins(7)).transcript).toEqual((await runLogins(7)).transcript)
     expect((await runLogins(8)).transcript).not.toEqual((await runLogins(7)).transcript)
   })

@@ -7,11 +7,11 @@ import { ROOT } from '../../../../test/support/sources.js'
 
 const FOLDER = join(ROOT, 'test/scenarios')
 
-describe('the scenario runner', () => {
+describe('scenarios', () => {
   const names = readdirSync(FOLDER).filter((name) => name.endsWith('.txt'))
 
   // To update the expected results: UPDATE_SCENARIOS=1 npx vitest run scenarios
-  it.each(names)('[SIM-3] reproduces the output recorded in %s', async (name) => {
+  it.each(names)('[SIM-3] the scenario %s produces the output that its file records', async (name) => {
     const path = join(FOLDER, name)
     const text = readFileSync(path, 'utf8')
     const played = await runScenario(text)
@@ -26,7 +26,7 @@ describe('the scenario runner', () => {
     ['> regions eu us\n> fly', /line 2: no command is called fly/],
     ['> regions eu us\n> eu: create s {}\n> eu: burn s', /line 3: no call is named burn/],
     ['ok', /line 1: neither a command, a comment nor output/],
-  ])('[SIM-3] rejects the invalid script %j, and names the line', async (text, message) => {
+  ])('[SIM-3] the scenario runner rejects the invalid script %j, and names the line', async (text, message) => {
     await expect(runScenario(text)).rejects.toThrow(ScenarioError)
     await expect(runScenario(text)).rejects.toThrow(message)
   })

@@ -15,19 +15,19 @@ const withAsyncReads = (plan: Plan): Plan => ({
   options: mapValues(plan.options, (options) => ({ ...options, limits: { ...options.limits, maxCacheEntries: 1 } })),
 })
 
-describe('a simulated run', () => {
+describe('simulated runs', () => {
   it.each(worldSeeds(25))(
-    '[SIM-1] [LIST-1] [LIST-2] [LIST-3] [LATER-1] [CONV-5] [KEEP-1] [GUAR-1] [UNIQ-1] [BOUND-2] breaks no rule under random calls and faults, from seed $first',
+    '[SIM-1] [LIST-1] [LIST-2] [LIST-3] [LATER-1] [CONV-5] [KEEP-1] [GUAR-1] [UNIQ-1] [BOUND-2] regions break no rule under random calls and faults, from seed $first',
     async ({ seeds }) => {
       for (const seed of seeds) expectClean(await runPlan(planOf(seed)))
     },
   )
 
-  it('[SIM-1] [STORE-1] breaks no rule when rows are read asynchronously and the cache holds only one session', async () => {
+  it('[SIM-1] [STORE-1] regions break no rule when they read rows asynchronously and cache only one session', async () => {
     for (let seed = 1; seed <= runs(10); seed++) expectClean(await runPlan(withAsyncReads(planOf(seed))))
   })
 
-  it('[SIM-2] produces the same trace for the same seed, and a different one for another seed', async () => {
+  it('[SIM-2] the simulator gives the same trace for the same seed, and a different one for another seed', async () => {
     const hashes = new Set<string>()
     for (const seed of [5, 9]) {
       const [one, two] = [await runPlan(planOf(seed)), await runPlan(planOf(seed))]
@@ -38,7 +38,7 @@ describe('a simulated run', () => {
     expect(hashes.size).toBe(2)
   })
 
-  it('[SIM-5] simulates three regions at least 100 times faster than real time', async () => {
+  it('[SIM-5] the simulator runs three regions at least 100 times faster than real time', async () => {
     const plan = Array.from({ length: 100 }, (_, seed) => planOf(seed + 1)).find(({ regions }) => regions.length === 3)
     const before = cpuMs()
     const { totals } = await runPlan(plan!)

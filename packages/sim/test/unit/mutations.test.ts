@@ -10,12 +10,12 @@ import { OWN_BUGS } from '../../../../test/nemesis/src/bugs.js'
 import { filesBelow, ROOT, readSource } from '../../../../test/support/sources.js'
 
 describe('seeded bugs', () => {
-  it('[SIM-4] number at least twenty, and have unique names', () => {
+  it('[SIM-4] the simulator has at least twenty seeded bugs, each with a unique name', () => {
     expect(ALL_MUTATIONS.length).toBeGreaterThanOrEqual(20)
     expect(new Set(ALL_MUTATIONS.map(({ name }) => name)).size).toBe(ALL_MUTATIONS.length)
   })
 
-  it('[SIM-4] [NEM-5] quote text that exists in the compiled product, including those of the nemesis and stored plans', () => {
+  it('[SIM-4] [NEM-5] every seeded bug quotes text that exists in the compiled product', () => {
     const stored = filesBelow('test/long/found-worlds', '.json').map((name) => {
       const { bug } = JSON.parse(readSource(name).text) as FoundWorld
       return { name, edits: typeof bug === 'string' ? [] : bug }
