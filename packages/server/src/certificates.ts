@@ -4,7 +4,6 @@ import { hostOfRegion } from '@sojourn/wire'
 import type { ServerSettings } from './config/schema.js'
 import type { LogThrottle } from './log-throttle.js'
 
-/** Listeners that can have certificates. */
 const LISTENERS = ['links', 'clients', 'admin', 'identity', 'redis', 'memcached'] as const
 export type ListenerName = (typeof LISTENERS)[number]
 

@@ -1,23 +1,21 @@
 /**
- * The part of a server that opens the client listener, but only once the replica is ready. A client that connected
- * earlier would miss sessions that have not been replicated yet. On shutdown it drains the clients.
+ * Opens a server's client listener, but only once the replica is ready: a client that connected earlier would miss
+ * sessions that have not been replicated yet. On shutdown it lets the clients finish their requests (draining).
  */
-
 import type { Clock } from '@sojourn/core/internal'
 import { Task } from '@sojourn/core/internal'
 import type { ClientListener, TokenBook } from '@sojourn/region/clients'
 import type { ServerSettings } from './config/schema.js'
 import type { Part } from './part.js'
 
-/** How often readiness is polled. */
-const POLL_MS = 20
+const READINESS_POLL_MS = 20
 
 /** The share of the shutdown time that is reserved for sending the last commits and closing the store. */
-const CLOSING_SHARE = 0.3
+const STORE_CLOSING_SHARE = 0.3
 
 /** Returns how long clients may take to finish their requests during a shutdown. */
 export const drainMsOf = ({ shutdownTimeout }: ServerSettings): number =>
-  Math.round(shutdownTimeout * (1 - CLOSING_SHARE))
+  Math.round(shutdownTimeout * (1 - STORE_CLOSING_SHARE))
 
 /** Returns the tokens that a listener accepts. With `dangerouslyAllowAnyone`, unknown callers get write access. */
 export const acceptedTokens = (listener: { readonly dangerouslyAllowAnyone: boolean }, tokens: TokenBook): TokenBook =>
@@ -27,13 +25,11 @@ export const acceptedTokens = (listener: { readonly dangerouslyAllowAnyone: bool
 
 export interface ClientGateOptions {
   readonly clock: Clock
-  /** Returns true if clients can be accepted. */
   readonly mayOpen: () => boolean
   /** Starts listening. Resolves to undefined if the server has no client listener. */
   readonly listen: () => Promise<ClientListener | undefined>
-  /** Called once clients can connect. */
   readonly onOpened: () => void
-  /** The Redis and Memcached listeners, which are drained at the same time. */
+  /** The Redis and Memcached listeners, which stop together with the client listener. */
   readonly others?: Pick<Part, 'stop'>
   /** Called if listening fails. */
   readonly onError: (error: unknown) => void
@@ -61,7 +57,7 @@ export class ClientGate implements Part {
   start(): void {
     const { mayOpen, onError } = this.#options
     if (mayOpen()) this.#task.track(this.#open()).catch(onError)
-    else this.#task.after(POLL_MS, () => this.start())
+    else this.#task.after(READINESS_POLL_MS, () => this.start())
   }
 
   async #open(): Promise<void> {

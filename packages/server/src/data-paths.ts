@@ -5,18 +5,17 @@ import { pathExists } from './files.js'
 
 /** Paths in the directory that `data` names. */
 export interface DataPaths {
-  /** The replica's store. */
   readonly store: string
   /** The file of regions added and removed at run time. All paths but `store` are undefined for `:memory:`. */
   readonly membersFile: string | undefined
   /** A marker file that exists while a restored store has not caught up yet. */
   readonly restoredMarker: string | undefined
-  /** The file with the session figures of the last eight days. */
+  /** The file with the session counts of the last eight days, for the console's charts. */
   readonly historyFile: string | undefined
 }
 
 /**
- * If an app created the directory, its store is at the top level, and the server continues to use it.
+ * Returns the paths in a data directory. If an app created it, the store is the directory itself, not `store/`.
  * @example dataPathsIn('/var/lib/sojourn').store // '/var/lib/sojourn/store'
  */
 export const dataPathsIn = (data: string): DataPaths => {

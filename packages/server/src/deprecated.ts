@@ -1,6 +1,4 @@
-/**
- * Keeps renamed metrics and response fields available under their former names, for existing dashboards and scripts.
- */
+/** Keeps renamed metrics and response fields available under their former names, for dashboards and scripts. */
 import type { Notice } from '@sojourn/wire'
 
 const FORMER_METRICS = {
@@ -10,13 +8,13 @@ const FORMER_METRICS = {
 
 /** Repeats some metrics under their former names. @param text in the Prometheus format */
 export const withFormerMetrics = (text: string): string => {
-  const repeated = Object.entries(FORMER_METRICS).flatMap(([name, former]) =>
+  const formerLines = Object.entries(FORMER_METRICS).flatMap(([name, former]) =>
     text
       .split('\n')
       .filter((line) => new RegExp(`^(# \\w+ )?${name}[ {]`).test(line))
       .map((line) => line.replace(name, former).replace(/^(# HELP \w+) .*/, `$1 Deprecated: use ${name}`)),
   )
-  return `${text.trimEnd()}\n${repeated.map((line) => `${line}\n`).join('')}`
+  return `${text.trimEnd()}\n${formerLines.map((line) => `${line}\n`).join('')}`
 }
 
 /** Builds the deprecated field `told` of the `/members` response from its replacement, `notified`. */

@@ -3,10 +3,9 @@ import { accessSync, constants, existsSync, type Stats, statSync } from 'node:fs
 import { rename, writeFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 
-/** True if one of the paths exists. */
 export const pathExists = (...paths: readonly string[]): boolean => paths.some((path) => existsSync(path))
 
-/** Mode bits that give access to users other than the owner. */
+/** The mode bits that give access to all users (`all`), or to all users and the file's group (`groupToo`). */
 export const ACCESS_MASK = { all: 0o007, groupToo: 0o077 } as const
 
 /**

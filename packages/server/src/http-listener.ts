@@ -26,18 +26,18 @@ export interface HttpRoute {
   /**
    * Handles a request.
    * @param onAuthenticated call it once the caller has presented a valid token; it may throw OVERLOADED
-   * @param closed returns a signal that aborts when the response or its connection ends; call it before any `await`
+   * @param closeSignal returns a signal that aborts when the response or connection ends; call it before any `await`
    */
   answer(
     request: IncomingMessage,
     url: URL,
     onAuthenticated: () => void,
-    closed: () => AbortSignal,
+    closeSignal: () => AbortSignal,
   ): Promise<HttpAnswer>
 }
 
 export interface HttpListenerOptions<R extends HttpRoute> {
-  /** The group of its settings, such as `admin`. */
+  /** The listener's name, which prefixes its settings: `admin` or `identity`. */
   readonly name: string
   readonly host: string
   readonly port: number
@@ -47,7 +47,6 @@ export interface HttpListenerOptions<R extends HttpRoute> {
   readonly routes: ReadonlyMap<string, R>
   /** Answers a request with an unknown path (`route` is undefined) or the wrong method. */
   readonly answerUnmatched: (route: R | undefined, request: IncomingMessage) => HttpAnswer
-  /** Answers a request that failed. */
   readonly answerError: (error: unknown, route: R | undefined) => HttpAnswer
 }
 
@@ -70,9 +69,9 @@ export const listenForHttp = async <R extends HttpRoute>(options: HttpListenerOp
   const { maxHeadersMs, maxRequestMs, maxIdleMs, maxUnauthenticated, maxUnauthenticatedPerAddress } = limits
   const budget = new ConnectionBudget({ max: maxUnauthenticated, maxPerAddress: maxUnauthenticatedPerAddress })
   /** The responses in progress, with their connections. A connection without one is idle. */
-  const unanswered = new Map<ServerResponse, Socket>()
-  const isIdle = (socket: Socket) => ![...unanswered.values()].includes(socket)
-  const admitted = new AdmittedConnections(budget, limits.maxConnections, `${name}.limits.maxConnections`, isIdle)
+  const openResponses = new Map<ServerResponse, Socket>()
+  const isIdle = (socket: Socket) => ![...openResponses.values()].includes(socket)
+  const authenticated = new AdmittedConnections(budget, limits.maxConnections, `${name}.limits.maxConnections`, isIdle)
   let isDraining = false
   const server = createServer(
     {
@@ -82,10 +81,10 @@ export const listenForHttp = async <R extends HttpRoute>(options: HttpListenerOp
       connectionsCheckingInterval: CHECK_INTERVAL_MS,
     },
     (request, response) => {
-      unanswered.set(response, request.socket)
-      response.once('close', () => unanswered.delete(response))
-      if (isDraining) closeAfter(response)
-      respond(options, admitted, request, () => closeSignal(response))
+      openResponses.set(response, request.socket)
+      response.once('close', () => openResponses.delete(response))
+      if (isDraining) closeConnectionAfter(response)
+      respond(options, authenticated, request, () => createCloseSignal(response))
         .then((answer) => sendHttpResponse(response, answer, request.method === 'HEAD'))
         // The caller has disconnected, or a stream failed midway. A partial response must not look complete.
         .catch(() => response.destroy())
@@ -93,21 +92,21 @@ export const listenForHttp = async <R extends HttpRoute>(options: HttpListenerOp
   )
   budget.watch(server)
   const address = await listenOn(server, { name, option: `${name}.port`, host, port })
-  const closed = () => new Promise<void>((resolve) => void server.close(() => resolve()))
+  const closeServer = () => new Promise<void>((resolve) => void server.close(() => resolve()))
   return {
     address,
     get unauthenticated() {
       return budget.status
     },
     close() {
-      const closing = closed()
+      const closing = closeServer()
       server.closeAllConnections()
       return closing
     },
     drain() {
       isDraining = true
-      const closing = closed()
-      for (const response of unanswered.keys()) closeAfter(response)
+      const closing = closeServer()
+      for (const response of openResponses.keys()) closeConnectionAfter(response)
       server.closeIdleConnections()
       return closing
     },
@@ -116,9 +115,9 @@ export const listenForHttp = async <R extends HttpRoute>(options: HttpListenerOp
 
 const respond = async <R extends HttpRoute>(
   { name, routes, answerUnmatched, answerError }: HttpListenerOptions<R>,
-  admitted: AdmittedConnections,
+  authenticated: AdmittedConnections,
   request: IncomingMessage,
-  closed: () => AbortSignal,
+  closeSignal: () => AbortSignal,
 ): Promise<HttpAnswer> => {
   let route: R | undefined
   try {
@@ -129,22 +128,22 @@ const respond = async <R extends HttpRoute>(
     // while services and the command line do not.
     if (request.headers.origin !== undefined && !route.acceptsWebPages)
       throw new SojournError('SCOPE_REFUSED', `the ${name} listener refuses requests from web pages`)
-    return await route.answer(request, url, () => admitted.add(request.socket), closed)
+    return await route.answer(request, url, () => authenticated.add(request.socket), closeSignal)
   } catch (error) {
     return answerError(error, route)
   }
 }
 
-const closeSignal = (response: ServerResponse): AbortSignal => {
+const createCloseSignal = (response: ServerResponse): AbortSignal => {
   const controller = new AbortController()
   const { socket } = response.req
-  const close = () => {
-    socket.off('close', close)
+  const onClose = () => {
+    socket.off('close', onClose)
     controller.abort()
   }
-  response.once('close', close)
+  response.once('close', onClose)
   // A pipelined response that waits behind another one gets no event when the connection closes.
-  socket.once('close', close)
+  socket.once('close', onClose)
   return controller.signal
 }
 
@@ -152,17 +151,16 @@ const acceptsMethod = ({ method, acceptsOptions }: HttpRoute, requested: string 
   requested === method ||
   (method === 'GET' && (requested === 'HEAD' || (acceptsOptions === true && requested === 'OPTIONS')))
 
-/** Closes the connection after this response. */
-const closeAfter = (response: ServerResponse): void => {
+const closeConnectionAfter = (response: ServerResponse): void => {
   if (!response.headersSent) response.setHeader('connection', 'close')
 }
 
-const BASE = 'http://listener'
+const BASE_URL = 'http://listener'
 
 /** Parses the target of a request. @throws FRAME_INVALID if it is not a path on this listener */
 const parseTarget = (target = ''): URL => {
-  const url = target.startsWith('/') && URL.canParse(target, BASE) ? new URL(target, BASE) : undefined
+  const url = target.startsWith('/') && URL.canParse(target, BASE_URL) ? new URL(target, BASE_URL) : undefined
   // `//name/path` would name another host.
-  if (url?.origin === BASE) return url
+  if (url?.origin === BASE_URL) return url
   throw new SojournError('FRAME_INVALID', 'the target of the request is not a path')
 }

@@ -30,12 +30,12 @@ export const parseKeys = (text: string, active?: string, option = 'encryptionKey
     if (keys.has(id)) fail(`entry ${index + 1} has the id of another entry, ${id}`)
     keys.set(id, bytes!)
   }
-  const last = [...keys.keys()].at(-1) ?? fail('there is no key in it. Run `sojourn keygen` to make one')
+  const lastId = [...keys.keys()].at(-1) ?? fail('there is no key in it. Run `sojourn keygen` to make one')
   if (active !== undefined && !keys.has(active))
     throw new SojournError('INVALID_OPTION', `encryptionActive is ${active}, and ${option} has no such key`, {
       option: 'encryptionActive',
     })
-  return { keys: Object.fromEntries(keys), active: active ?? last }
+  return { keys: Object.fromEntries(keys), active: active ?? lastId }
 }
 
 export const isKeyList = (text: string): boolean => {

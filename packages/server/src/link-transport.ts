@@ -12,7 +12,7 @@ import type { MembershipPart } from './members/membership.js'
 export const linkTransport = (
   settings: ServerSettings,
   tls: TlsFiles,
-  regions: MembershipPart,
+  membership: MembershipPart,
   clock: Clock,
 ): Transport =>
   webSocketTransport(clock, {
@@ -21,7 +21,7 @@ export const linkTransport = (
     allowedOrigins: settings.links.allowedOrigins,
     createServer: (options, handler) =>
       tls.createServer(options, (request, response) => {
-        if (!regions.handle(request, response)) handler(request, response)
+        if (!membership.handle(request, response)) handler(request, response)
       }),
     tls,
     hostOf: regionHostResolver(settings),

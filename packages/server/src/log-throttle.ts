@@ -14,19 +14,18 @@ const MAX_NAMES = 1_024
 
 type Level = 'info' | 'warn' | 'error'
 
-/** The throttling state of one name. */
-interface Bucket {
+/** The counters of all lines with one name. */
+interface ThrottleState {
   /** The start of the current window, on the monotonic clock. */
   windowStart: number
-  /** The lines written in the current window. */
   writtenLines: number
   suppressed: number
-  /** Writes the newest suppressed line. */
+  /** Writes the latest state change, if it is still held back. */
   writePending: ((suppressed: number) => void) | undefined
   timer: Timer | undefined
 }
 
-/** A log line; lines with the same name count as repeated. */
+/** A log line. `name` is not logged: it identifies the lines that are throttled together. */
 export interface LogLine {
   readonly name: string
   readonly level: Level
@@ -42,7 +41,7 @@ export interface LogLine {
 export class LogThrottle {
   readonly #log: Logger
   readonly #clock: Clock
-  readonly #buckets = new Map<string, Bucket>()
+  readonly #states = new Map<string, ThrottleState>()
 
   constructor(log: Logger, clock: Clock) {
     this.#log = log
@@ -56,57 +55,58 @@ export class LogThrottle {
 
   /** Writes the first line of each minute. The next written line has the number of suppressed ones. */
   write(line: LogLine): void {
-    const bucket = this.#bucketOf(line.name)
-    if (bucket.writtenLines > 0) {
-      bucket.suppressed++
+    const state = this.#stateOf(line.name)
+    if (state.writtenLines > 0) {
+      state.suppressed++
       return
     }
-    bucket.writtenLines++
-    this.#write(line, bucket.suppressed)
-    bucket.suppressed = 0
+    state.writtenLines++
+    this.#write(line, state.suppressed)
+    state.suppressed = 0
   }
 
   /**
-   * Logs a change of state. The first `burst` changes of each minute are written immediately. A later one is written
+   * Logs a change of state. The first `maxPerWindow` changes of each minute are written at once. A later one is written
    * once its state has lasted a second, so that the log always ends with the current state.
    */
-  writeState(line: LogLine, burst: number): void {
-    const bucket = this.#bucketOf(line.name)
-    bucket.suppressed++
-    bucket.writePending = (suppressed) => this.#write(line, suppressed - 1)
-    bucket.timer?.cancel()
-    if (bucket.writtenLines < burst) {
-      bucket.writtenLines++
-      this.#flush(bucket)
-    } else bucket.timer = this.#clock.after(STEADY_MS, () => this.#flush(bucket))
+  writeState(line: LogLine, maxPerWindow: number): void {
+    const state = this.#stateOf(line.name)
+    state.suppressed++
+    // This line was counted as suppressed above, and must not count itself if it is written after all.
+    state.writePending = (suppressed) => this.#write(line, suppressed - 1)
+    state.timer?.cancel()
+    if (state.writtenLines < maxPerWindow) {
+      state.writtenLines++
+      this.#flush(state)
+    } else state.timer = this.#clock.after(STEADY_MS, () => this.#flush(state))
   }
 
   /** Writes the pending state changes, and resets all counters. */
   close(): void {
-    for (const bucket of this.#buckets.values()) this.#flush(bucket)
-    this.#buckets.clear()
+    for (const state of this.#states.values()) this.#flush(state)
+    this.#states.clear()
   }
 
-  #flush(bucket: Bucket): void {
-    bucket.timer?.cancel()
-    bucket.timer = undefined
-    bucket.writePending?.(bucket.suppressed)
-    if (bucket.writePending) bucket.suppressed = 0
-    bucket.writePending = undefined
+  #flush(state: ThrottleState): void {
+    state.timer?.cancel()
+    state.timer = undefined
+    state.writePending?.(state.suppressed)
+    if (state.writePending) state.suppressed = 0
+    state.writePending = undefined
   }
 
-  #bucketOf(name: string): Bucket {
+  #stateOf(name: string): ThrottleState {
     const now = this.#clock.monotonic()
-    let bucket = this.#buckets.get(name)
-    if (bucket === undefined) {
-      if (this.#buckets.size >= MAX_NAMES) this.close()
-      bucket = { windowStart: now, writtenLines: 0, suppressed: 0, writePending: undefined, timer: undefined }
-      this.#buckets.set(name, bucket)
-    } else if (now - bucket.windowStart >= WINDOW_MS) {
-      bucket.windowStart = now
-      bucket.writtenLines = 0
+    let state = this.#states.get(name)
+    if (state === undefined) {
+      if (this.#states.size >= MAX_NAMES) this.close()
+      state = { windowStart: now, writtenLines: 0, suppressed: 0, writePending: undefined, timer: undefined }
+      this.#states.set(name, state)
+    } else if (now - state.windowStart >= WINDOW_MS) {
+      state.windowStart = now
+      state.writtenLines = 0
     }
-    return bucket
+    return state
   }
 
   #write({ level, body, message }: LogLine, suppressed: number): void {

@@ -9,19 +9,19 @@ type Level = (typeof LEVELS)[number]
  * Writes one line. Sojourn's own messages are constant, with the variable parts in fields, so that lines can be
  * counted. Other programs may use placeholders, as in `util.format`.
  */
-interface Write {
+interface LogMethod {
   (fields: object, message?: string, ...values: unknown[]): void
   (message: string, ...values: unknown[]): void
 }
 
 /** Compatible with pino. */
-export type Logger = { readonly [level in Level]: Write } & {
+export type Logger = { readonly [level in Level]: LogMethod } & {
   /** The lowest level that is written. It can be changed at any time. */
   level?: string
   child(fields: object): Logger
 }
 
-/** A JSON replacer for errors and bigints. By default, JSON omits an error's fields or uses only its `toJSON`. */
+/** A JSON replacer for bigints and errors. `value` has passed through `toJSON`, so it looks at the original. */
 function jsonReplacer(this: { readonly [name: string]: unknown }, name: string, value: unknown): unknown {
   const original = this[name]
   if (typeof original === 'bigint') return String(original)
@@ -45,12 +45,12 @@ const serializeLine = (base: object, fields: object, message: object): string =>
 
 /** Splits the arguments of a log call into fields and message. A lone error supplies its own message. */
 const splitArguments = (
-  given: object | string,
-  texts: readonly unknown[],
+  first: object | string,
+  rest: readonly unknown[],
 ): readonly [fields: object, message: readonly unknown[]] => {
-  if (typeof given === 'string') return [{}, [given, ...texts]]
-  if (!(given instanceof Error)) return [given, texts]
-  return [{ err: given }, texts.length > 0 ? texts : [given.message]]
+  if (typeof first === 'string') return [{}, [first, ...rest]]
+  if (!(first instanceof Error)) return [first, rest]
+  return [{ err: first }, rest.length > 0 ? rest : [first.message]]
 }
 
 /**
@@ -65,21 +65,21 @@ export const openLog = (
   region: string,
   destination: { write(line: string): unknown } = process.stdout,
 ): Logger => {
-  const loggerOf = (base: object, minLevel: string): Logger => {
-    const write = (name: Level, given: object | string, ...texts: readonly unknown[]): void => {
-      if (logger.level === 'silent' || LEVELS.indexOf(name) < LEVELS.indexOf(logger.level as Level)) return
-      const common = { level: name, time: new Date(systemClock.now()).toISOString(), ...base }
-      const [fields, message] = splitArguments(given, texts)
+  const createLogger = (base: object, minLevel: string): Logger => {
+    const write = (lineLevel: Level, first: object | string, ...rest: readonly unknown[]): void => {
+      if (logger.level === 'silent' || LEVELS.indexOf(lineLevel) < LEVELS.indexOf(logger.level as Level)) return
+      const commonFields = { level: lineLevel, time: new Date(systemClock.now()).toISOString(), ...base }
+      const [fields, message] = splitArguments(first, rest)
       destination.write(
-        `${serializeLine(common, fields, message[0] === undefined ? {} : { msg: format(...message) })}\n`,
+        `${serializeLine(commonFields, fields, message[0] === undefined ? {} : { msg: format(...message) })}\n`,
       )
     }
     const logger: Logger = {
-      ...(Object.fromEntries(LEVELS.map((name) => [name, write.bind(undefined, name)])) as Record<Level, Write>),
+      ...(Object.fromEntries(LEVELS.map((name) => [name, write.bind(undefined, name)])) as Record<Level, LogMethod>),
       level: minLevel,
-      child: (fields) => loggerOf({ ...base, ...fields }, logger.level ?? minLevel),
+      child: (fields) => createLogger({ ...base, ...fields }, logger.level ?? minLevel),
     }
     return logger
   }
-  return loggerOf({ region }, level)
+  return createLogger({ region }, level)
 }

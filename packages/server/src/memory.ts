@@ -16,13 +16,13 @@ const ESTIMATED_BYTES = {
   /** LevelDB: a block cache of 8 MB, and file indexes. */
   engine: 48 * MB,
   /**
-   * A cached record takes `record` bytes, plus `recordBytes` times its encoded size. This was measured for documents
-   * that are expanded into maps, as during a change: 4.2 kB for a session of 300 bytes, 368 kB for 42 kB in 1,000
+   * A cached record takes `record` bytes, plus `recordBytes` per byte of its encoding. Measured for documents that are
+   * expanded into maps, as during a change: 4.2 kB for a session of 300 bytes, and 368 kB for one of 42 kB with 1,000
    * fields. Unchanged records need less (bench/README.md), so this is an upper bound.
    */
   record: 1_600,
   recordBytes: 9,
-  /** The overhead of a recent commit, in addition to its delta. */
+  /** The overhead of each recent commit that is kept for peers, in addition to its payload. */
   recent: 400,
   /** The promises and timer of a write that waits for regions, in addition to its result. */
   quorum: 1_024,
@@ -36,6 +36,7 @@ const GARBAGE_SHARE = 0.25
 /** The parts that are stored as objects on the V8 heap, rather than in buffers. */
 const ON_HEAP: readonly MemoryPart[] = ['cache', 'commits', 'quorums', 'requests', 'watches', 'protocols']
 
+/** The purposes of memory. docs/server.md, "Memory", lists the limits behind them. */
 type MemoryPart =
   | 'process'
   | 'engine'
@@ -58,7 +59,7 @@ type MemoryPart =
 export interface MemoryNeed {
   /** The sum of all parts, in bytes. */
   readonly total: number
-  /** Bytes by purpose, with the names of docs/server.md. */
+  /** Bytes by purpose. */
   readonly parts: { readonly [part in MemoryPart]: number }
   /** The part of the total that V8's heap must hold, in bytes. */
   readonly heap: number
@@ -82,9 +83,9 @@ const linkBytes = ({ maxFrameBytes, maxBufferedBytes, maxUnackedBytes }: Limits)
 
 /** Computes the estimate (docs/server.md, "Memory"). An in-memory store needs space for its sessions on top. */
 export const memoryNeed = ({ limits, clients, protocols, peers }: MemoryNeedOptions): MemoryNeed => {
-  const retained = {
+  const liveBytes = {
     process: ESTIMATED_BYTES.process,
-    // A second buffer fills while the first one is written.
+    // A second write buffer fills while the first one is flushed.
     engine: ESTIMATED_BYTES.engine + 2 * limits.maxWriteBufferBytes,
     cache: recordMemory(limits.maxCacheEntries, limits.maxCacheBytes),
     recent: limits.maxRecentCommits * ESTIMATED_BYTES.recent + limits.maxRecentBytes,
@@ -97,9 +98,9 @@ export const memoryNeed = ({ limits, clients, protocols, peers }: MemoryNeedOpti
   }
   const sum = (parts: Partial<Record<MemoryPart, number>>) =>
     Object.values(parts).reduce((total, bytes) => total + bytes, 0)
-  const heap = sum(Object.fromEntries(ON_HEAP.map((part) => [part, retained[part as keyof typeof retained]])))
-  const parts = { ...retained, garbage: Math.ceil(heap * GARBAGE_SHARE) }
-  return { total: sum(parts), parts, heap: heap + parts.garbage }
+  const heapBytes = sum(Object.fromEntries(ON_HEAP.map((part) => [part, liveBytes[part as keyof typeof liveBytes]])))
+  const parts = { ...liveBytes, garbage: Math.ceil(heapBytes * GARBAGE_SHARE) }
+  return { total: sum(parts), parts, heap: heapBytes + parts.garbage }
 }
 
 const clientParts = (limits: ListenerLimits) => ({
@@ -115,10 +116,10 @@ const clientParts = (limits: ListenerLimits) => ({
 
 const protocolBytes = ({ redis, memcached, keyspace }: NonNullable<MemoryNeedOptions['protocols']>): number => {
   const enabled = [redis, memcached].filter(({ port }) => port !== undefined)
-  const shared = enabled.length > 0 ? keyspace.maxReadBytes : 0
+  const keyspaceBytes = enabled.length > 0 ? keyspace.maxReadBytes : 0
   return enabled.reduce(
     (sum, { limits }) => sum + limits.maxBytesInAll + limits.maxConnections * WEIGHTS.connection,
-    shared,
+    keyspaceBytes,
   )
 }
 

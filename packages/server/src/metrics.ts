@@ -1,13 +1,11 @@
-/**
- * The Prometheus registry of a server. It combines the metrics of the region, the listeners and the Node.js process.
- */
+/** The Prometheus registry of a server, with the metrics of its region, its listeners and the Node.js process. */
 import { isSojournError } from '@sojourn/core/internal'
 import { exposeMetrics, Instruments, type Meter } from '@sojourn/region/admin'
 import type { ClientsStatus } from '@sojourn/wire'
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import { defineClientMetrics } from './metrics/clients.js'
 
-/** The failure outcomes that start at 0. Successful outcomes differ by endpoint. */
+/** The failures whose counters are exported as 0 from the start, so that alerts see their first increase. */
 const IDENTITY_OUTCOMES = ['INVALID_OPTION', 'FRAME_INVALID', 'TOKEN_REFUSED', 'SCOPE_REFUSED', 'OVERLOADED', 'BUG']
 const RELOADED_FILES = [
   'links',
@@ -24,7 +22,7 @@ const RELOADED_FILES = [
 /** All metrics of `/metrics`. Labels never contain ids, keys, or text chosen by callers. */
 export class Metrics {
   readonly registry = new Registry()
-  /** The metrics that servers have and embedded regions do not. */
+  /** The metrics that only a server has. A region inside an app lacks them. */
   readonly instruments = new Instruments()
   readonly #reloads = this.instruments.counter(
     'sojourn_reloads_total',
@@ -43,7 +41,6 @@ export class Metrics {
     defineClientMetrics(this.instruments, clients)
   }
 
-  /** Counts the reload of a file, or its failure. */
   countReload(file: string, error?: unknown): void {
     this.#reloads.inc({ file, outcome: error === undefined ? 'ok' : isSojournError(error) ? error.code : 'BUG' })
   }

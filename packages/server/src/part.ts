@@ -14,7 +14,7 @@ export interface Part {
 export interface StartedParts {
   /**
    * Stops all parts in reverse order, even if one of them fails.
-   * @param deadline once it resolves, parts that are still stopping are abandoned, and the result is `cut`
+   * @param deadline once it resolves, the remaining parts are stopped without waiting for them, and the result is `cut`
    * @throws the first error
    */
   stop(deadline: Promise<void>): Promise<'done' | 'cut'>

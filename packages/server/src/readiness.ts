@@ -8,7 +8,7 @@ import type { LinkStatus, ReplicaStatus } from '@sojourn/replica'
 export interface ReadinessOptions {
   readonly clock: Clock
   readonly replica: () => Pick<ReplicaStatus, 'links' | 'clock' | 'takenAt'>
-  /** The shards that must catch up, always in the same order. Default: the replica. */
+  /** Returns the status of each shard that must catch up, always in the same order. Default: `replica` alone. */
   readonly shards?: (() => readonly Pick<ReplicaStatus, 'links'>[]) | undefined
   /** A peer without a link after this time counts as offline. */
   readonly peerWaitMs: number
@@ -40,7 +40,7 @@ const MISCONFIGURATION_CODES: ReadonlySet<ErrorCode> = new Set([
   'CHANGE_INVALID',
 ])
 
-/** The reason for a restored region without peers, where the operator must decide. */
+/** The not-ready reason of a restored region that has no peers. Only the operator can resolve it. */
 export const RESTORED_WITHOUT_PEERS =
   'restored from a backup, and no peer can report what ended since. Run `sojourn end --all` to log everybody out, or accept ended sessions; ' +
   'then restart with restoredDangerouslyServeAtOnce'
@@ -53,7 +53,7 @@ export const RESTORED_WITHOUT_PEERS =
  * The replica's `isCaughtUp` is not enough here. It gives up on a peer after `links.timeout`, while a server waits for
  * `readyPeerWait`, and a restored one waits without limit.
  * @example
- * const readiness = new Readiness({ replica, clock })
+ * const readiness = new Readiness({ replica, clock, peerWaitMs: 5_000, awaitsAll: false, isRemoved: () => false })
  * if (!readiness.isCaughtUp) answer(503)
  */
 export class Readiness {
@@ -61,10 +61,10 @@ export class Readiness {
   readonly #startedAt: number
   /** The links that have caught up since the start, by shard and peer. */
   readonly #caughtUpLinks = new Set<string>()
-  /** The sequence that each link must reach: the end of the peer's feed when the peer first reported it. */
+  /** For each link, the commit number to reach: the peer's last commit at the time of its first report. */
   readonly #targetSequences = new Map<string, number>()
   #isCaughtUp = false
-  /** True if another process runs as this region and holds the links. */
+  /** True if another process uses this region's name, and the peers link with that process instead. */
   #isNameTaken = false
   #isStopping = false
 
@@ -88,30 +88,33 @@ export class Readiness {
 
   /** True if the client listener may open for the first time. */
   get mayOpen(): boolean {
-    return !this.#options.isRemoved() && this.isCaughtUp && this.#peersOfDuplicate().length === 0
+    return !this.#options.isRemoved() && this.isCaughtUp && this.#peersLinkedToDuplicate().length === 0
   }
 
   /** Returns this replica's own faults, which make it unready even after it has caught up. */
   #ownFaults(): string[] {
     const { clock } = this.#options.replica()
-    const peersOfDuplicate = this.#peersOfDuplicate()
+    const peersLinkedToDuplicate = this.#peersLinkedToDuplicate()
     const refusals = this.#refusals()
     const clockOffset = `${clock.offBy < 0 ? 'behind' : 'ahead'} by ${Math.abs(clock.offBy / 1_000).toFixed(0)} s`
     return [
-      ...(peersOfDuplicate.length === 0
+      ...(peersLinkedToDuplicate.length === 0
         ? []
-        : [`another process runs as this region, and is linked with ${peersOfDuplicate.join(', ')}`]),
+        : [`another process runs as this region, and is linked with ${peersLinkedToDuplicate.join(', ')}`]),
       ...(clock.isTrusted ? [] : [`its clock is ${clockOffset}: it jumped, or most regions disagree with it`]),
+      // With a single peer, nobody can tell which side is misconfigured.
       ...(refusals.length < 2 ? [] : [`all links fail: ${refusals.join(', ')}`]),
     ]
   }
 
   /**
-   * Returns the peers that are linked with another process of this region, if no peer is linked with this one. The
-   * state lasts until all peers accept this process, so that two processes with some peers each do not both become
-   * unready.
+   * Detects a duplicate, which is another process with this region's name, and returns the peers linked with it.
+   *
+   * This process gives way only if it has no peer left. Otherwise two processes with some peers each would both become
+   * unready. Having given way, it stays unready until no peer refuses it.
    */
-  #peersOfDuplicate(): readonly string[] {
+  #peersLinkedToDuplicate(): readonly string[] {
+    // `takenAt` lists the peers that refuse this process because of a duplicate.
     const { links, takenAt } = this.#options.replica()
     const isLinked = Object.entries(links).some(([region, { state }]) => state !== 'down' && !takenAt.includes(region))
     this.#isNameTaken = takenAt.length > 0 && (this.#isNameTaken || !isLinked)
@@ -143,38 +146,36 @@ export class Readiness {
     const peers = [...new Set(shardStatuses.flatMap(({ links }) => Object.keys(links)))]
     if (awaitsAll && peers.length === 0) return [RESTORED_WITHOUT_PEERS]
     return peers.flatMap((region) => {
-      const name = JSON.stringify(region)
+      const quotedRegion = JSON.stringify(region)
       const backlogs = shardStatuses.flatMap(({ links }, shard) => this.#backlogOf(`${shard} ${region}`, links[region]))
       if (backlogs.length === 0) return []
       const commits = backlogs.reduce((sum, { commits }) => sum + commits, 0)
       if (!backlogs.some(({ isDown }) => isDown))
-        return `catching up with ${name}${commits ? `, ${commits} commits to come` : ''}`
+        return `catching up with ${quotedRegion}${commits ? `, ${commits} commits to come` : ''}`
       if (!waitsForOfflinePeers) return []
       return awaitsAll
-        ? `restored from a backup, and ${name} has not reported what ended since`
-        : `no link to ${name} yet`
+        ? `restored from a backup, and ${quotedRegion} has not reported what ended since`
+        : `no link to ${quotedRegion} yet`
     })
   }
 
-  /**
-   * Returns a link's backlog, or nothing once it has caught up. Shards count separately, so none hides a stalled one.
-   */
-  #backlogOf(name: string, link: LinkStatus | undefined): { readonly isDown: boolean; readonly commits: number }[] {
+  /** Returns a link's backlog as a list of one, or an empty list once the link has caught up. */
+  #backlogOf(linkKey: string, link: LinkStatus | undefined): { readonly isDown: boolean; readonly commits: number }[] {
     const isDown = link === undefined || link.state === 'down'
-    const commits = isDown ? undefined : this.#commitsToTarget(name, link.toReceive, link.held)
-    if (commits === 0) this.#caughtUpLinks.add(name)
-    return this.#caughtUpLinks.has(name) ? [] : [{ isDown, commits: commits ?? 0 }]
+    const commits = isDown ? undefined : this.#commitsToTarget(linkKey, link.toReceive, link.held)
+    if (commits === 0) this.#caughtUpLinks.add(linkKey)
+    return this.#caughtUpLinks.has(linkKey) ? [] : [{ isDown, commits: commits ?? 0 }]
   }
 
   /**
    * Returns the number of commits left until the link's target, or undefined if the peer has not reported yet. The
    * target is fixed, because under continuous writes there are always commits in flight.
    */
-  #commitsToTarget(name: string, toReceive: number | undefined, held = 0): number | undefined {
+  #commitsToTarget(linkKey: string, toReceive: number | undefined, lastReceived = 0): number | undefined {
     if (toReceive === undefined) return undefined
     // The target drops if the peer has lost its store and started again.
-    const target = Math.min(this.#targetSequences.get(name) ?? Number.POSITIVE_INFINITY, held + toReceive)
-    this.#targetSequences.set(name, target)
-    return Math.max(0, target - held)
+    const target = Math.min(this.#targetSequences.get(linkKey) ?? Number.POSITIVE_INFINITY, lastReceived + toReceive)
+    this.#targetSequences.set(linkKey, target)
+    return Math.max(0, target - lastReceived)
   }
 }

@@ -1,6 +1,6 @@
 /**
- * The part of a server that reloads certificates, tokens and keys when their files change, so that they can be rotated
- * without a restart. It checks every `reloadInterval`, and on SIGHUP.
+ * Reloads a server's certificates, tokens and keys when their files change, so that they can be rotated without a
+ * restart. It checks every `reloadInterval`, and on SIGHUP.
  */
 import { type Clock, isSojournError, SojournError, Task } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
@@ -20,21 +20,20 @@ export interface ReloaderOptions {
   readonly tokens: Tokens
   /** Key files by the name of their setting. `reload` returns true if the content has changed. */
   readonly keys: { readonly [option: string]: { reload(): boolean } }
-  /** Called after the tokens have changed. */
   readonly onTokensChanged: () => void
 }
 
 export class Reloader implements Part {
   readonly name = 'reload'
   readonly #options: ReloaderOptions
-  /** The current tokens as JSON, to detect changes. */
-  #tokenText: string
+  /** Detects changes of the tokens. */
+  #tokensJson: string
   readonly #task: Task
 
   constructor(options: ReloaderOptions) {
     this.#options = options
     this.#task = new Task(options.clock)
-    this.#tokenText = JSON.stringify(options.config.readTokens())
+    this.#tokensJson = JSON.stringify(options.config.readTokens())
   }
 
   start(): void {
@@ -71,8 +70,8 @@ export class Reloader implements Part {
   #reloadTokens(): void {
     const { config, tokens, onTokensChanged, log, metrics } = this.#options
     const entries = config.readTokens()
-    const text = JSON.stringify(entries)
-    if (text === this.#tokenText) return
+    const json = JSON.stringify(entries)
+    if (json === this.#tokensJson) return
     // Some editors truncate a file before writing it, and an empty list would lock everybody out.
     if (entries.length === 0)
       throw new SojournError(
@@ -82,17 +81,17 @@ export class Reloader implements Part {
           option: 'tokensFile',
         },
       )
-    this.#tokenText = text
+    this.#tokensJson = json
     tokens.replace(entries)
     onTokensChanged()
     log.info({ count: tokens.size }, 'tokens reloaded')
     metrics.countReload('tokens')
   }
 
-  #tryReload(file: string, work: () => void): void {
+  #tryReload(file: string, reload: () => void): void {
     const { log, metrics } = this.#options
     try {
-      work()
+      reload()
     } catch (error) {
       metrics.countReload(file, error)
       log.error({ file, why: isSojournError(error) ? error.message : String(error) }, 'reload failed')

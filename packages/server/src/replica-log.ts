@@ -12,7 +12,7 @@ const LINK_CHANGES_PER_MINUTE = 10
 /** A lower limit for a busy link that alternates between `live` and `lagging`, to save lines for `down` and `up`. */
 const LAG_CHANGES_PER_MINUTE = 6
 
-/** A refusal is a warning, unless two processes run as one region, which needs an operator. */
+/** A refused link is a warning, unless two processes run as one region, which needs an operator. */
 const levelOfRefusal = (code: string | undefined): 'warn' | 'error' => (code === 'LINK_REGION_TAKEN' ? 'error' : 'warn')
 
 /** A fault is an error, except for differing options, with which regions continue to work. */
@@ -35,19 +35,20 @@ export const logReplica = (
   const throttle = new LogThrottle(log, clock)
   /** The last logged state of each link. */
   const loggedStates = new Map<string, string>()
-  const write = (peer: string, state: string, failure?: object): void => {
+  const logMove = (peer: string, state: string, failure?: object): void => {
     const isLagState = state === 'live' || state === 'lagging'
-    const last = loggedStates.get(peer)
-    if (state === last) return
-    if (isLagState && (last ?? 'down') === 'down') write(peer, 'up')
+    const lastState = loggedStates.get(peer)
+    if (state === lastState) return
+    // A link that is `live` or `lagging` is up, so make sure that the log says so first.
+    if (isLagState && (lastState ?? 'down') === 'down') logMove(peer, 'up')
     loggedStates.set(peer, state)
     const line = { name: `link ${peer}`, body: { peer, ...failure }, message: `link ${state}` }
     const level = state === 'down' ? 'warn' : 'info'
     throttle.writeState({ ...line, level }, isLagState ? LAG_CHANGES_PER_MINUTE : LINK_CHANGES_PER_MINUTE)
   }
-  /** Each shard has its own link to a peer, so log the combined status, which has the worst state. */
-  const update = (): void => {
-    for (const [peer, { state }] of Object.entries(replica.status().links)) if (state !== 'down') write(peer, state)
+  /** Each shard has its own link to a peer. The region's status combines them, and reports the worst state. */
+  const logCombinedStates = (): void => {
+    for (const [peer, { state }] of Object.entries(replica.status().links)) if (state !== 'down') logMove(peer, state)
   }
   replica.on('link', ({ region: peer, state, code, reason, why }) => {
     const body = { peer, code, reason, why }
@@ -57,21 +58,21 @@ export const logReplica = (
       // The name comes from an unauthenticated caller, so only known peers are logged.
       if (!Object.hasOwn(replica.status().links, peer)) return
       throttle.write({ name: `refused ${peer} ${code}`, level: levelOfRefusal(code), body, message: 'link refused' })
-    } else if (state === 'down') write(peer, state, body)
-    else if (replica.shards === undefined || replica.shards === 1) write(peer, state)
-    else update()
+    } else if (state === 'down') logMove(peer, state, body)
+    else if (replica.shards === undefined || replica.shards === 1) logMove(peer, state)
+    else logCombinedStates()
   })
   replica.on('fault', ({ code, message }) =>
     throttle.write({ name: `fault ${code}`, level: levelOfFault(code), body: { code }, message }),
   )
-  return Object.assign(throttle, { update })
+  return Object.assign(throttle, { update: logCombinedStates })
 }
 
-/** Logs each state of a move, each reason why it waits, and its progress in steps of ten percent. */
+/** Logs a region's move to another storage location: each state, each reason to wait, and every ten percent. */
 export const logMoves = (region: Region, log: Logger): void => {
-  const write = (move: MoveStatus) => log[move.reasons.length > 0 ? 'warn' : 'info']({ move }, moveText(move))
-  if (region.move) write(region.move)
-  region.on('move', write)
+  const logMove = (move: MoveStatus) => log[move.reasons.length > 0 ? 'warn' : 'info']({ move }, moveText(move))
+  if (region.move) logMove(region.move)
+  region.on('move', logMove)
 }
 
 /** The interval of progress lines while a store is converted, which takes long for a large one. */

@@ -1,6 +1,6 @@
 /**
- * Runs a region as a server, for `sojourn serve`. This is the composition root: it creates the server's parts (the
- * region, membership, the listeners, the reloader and the logs), connects them, and defines their start order.
+ * Runs a region as a server, for `sojourn serve`. This is the composition root: it creates the server's components
+ * ("parts": the region, membership, listeners, reloader and logs), connects them, and defines their start order.
  */
 import { type Clock, sleep, systemClock, VERSION } from '@sojourn/core/internal'
 import type { TlsFiles } from '@sojourn/net'
@@ -27,7 +27,7 @@ import { ProtocolListeners } from './protocols/listeners.js'
 import { Readiness } from './readiness.js'
 import { Reloader } from './reloader.js'
 import { logMoves, logReplica, type ReplicaLog } from './replica-log.js'
-import { type OpenedRegion, openServedRegion } from './shards/open-region.js'
+import { type OpenedRegion, openServerRegion } from './shards/open-region.js'
 import { OwnerAddresses } from './shards/owner-addresses.js'
 import { OwnerReadiness } from './shards/owners.js'
 import { rekeyShards } from './shards/server-calls.js'
@@ -120,9 +120,9 @@ class Server {
   readonly #stateLog: StateLog
   #openState: OpenState | undefined
   #replicaLog: ReplicaLog | undefined
-  #admin: HttpListener | undefined
+  #adminListener: HttpListener | undefined
 
-  constructor(config: Config, log: Logger, clock: Clock, failed: (error: unknown) => void) {
+  constructor(config: Config, log: Logger, clock: Clock, onFatalError: (error: unknown) => void) {
     const { settings } = config
     this.#config = config
     this.#log = log
@@ -150,21 +150,21 @@ class Server {
         [...(await this.#opened.wholeRegion.onProcesses('members', entries)).values()].flat(),
     })
     this.#metrics = new Metrics(settings.region, () => this.#clientGate.listener?.status())
-    this.#activity = this.#makeActivity()
-    this.#stateLog = this.#makeStateLog()
-    const shared = { clock, tokens: this.#tokens, metrics: this.#metrics, throttle: this.#throttle }
-    this.#protocols = new ProtocolListeners({ ...shared, settings, tls: this.#tls })
+    this.#activity = this.#createActivity()
+    this.#stateLog = this.#createStateLog()
+    const commonOptions = { clock, tokens: this.#tokens, metrics: this.#metrics, throttle: this.#throttle }
+    this.#protocols = new ProtocolListeners({ ...commonOptions, settings, tls: this.#tls })
     this.#clientGate = new ClientGate({
       clock,
       mayOpen: () => this.#opened.readiness.mayOpen,
-      listen: () => this.#openClients(),
+      listen: () => this.#openClientListeners(),
       onOpened: () => log.info({ listeners: this.status().listeners }, 'ready'),
-      onError: failed,
+      onError: onFatalError,
       drainMs: drainMsOf(settings),
       others: this.#protocols,
     })
     this.#identity = new IdentityPart({
-      ...shared,
+      ...commonOptions,
       settings: settings.identity,
       createServer: this.#tls.identity.createServer,
       replica: () => this.#opened.region,
@@ -191,8 +191,8 @@ class Server {
   parts(): readonly Part[] {
     return [
       { name: 'log', start: () => {}, stop: () => this.#throttle.close() },
-      // Closes the admin listener late, so that probes and metrics work until the end and the process stays alive.
-      { name: 'probes', start: () => {}, stop: () => this.#admin?.close() },
+      // The admin listener starts further down, but closes here, so that probes and metrics work until the end.
+      { name: 'probes', start: () => {}, stop: () => this.#adminListener?.close() },
       this.#replicaPart(),
       this.#membership,
       this.#activity,
@@ -237,7 +237,7 @@ class Server {
       listeners: {
         links: region.address,
         clients: listener?.address,
-        admin: this.#admin?.address,
+        admin: this.#adminListener?.address,
         identity: this.#identity.listener?.address,
         ...this.#protocols.mapListeners(({ address }) => address),
       },
@@ -273,7 +273,7 @@ class Server {
     const { settings, readKeys } = this.#config
     const clock = this.#clock
     const { members } = this.#membership
-    const opened = await openServedRegion({
+    const opened = await openServerRegion({
       config: this.#config,
       location: this.#config.location ?? this.#paths.store,
       peers: members.peers,
@@ -282,6 +282,7 @@ class Server {
       clock,
       log: this.#log,
       state: () => this.status(),
+      // This server will miss changes to the shard that it hands over, so its clients must drop their caches.
       onLeaving: () => this.#clientGate.listener?.takeCopiesBack(),
       onRosterRead: () => {
         this.#openState?.addresses.update()
@@ -298,22 +299,22 @@ class Server {
         rekey: () => rekeyShards(region, readKeys, this.#log),
       }),
     })
-    const owners = new OwnerReadiness(opened.region, opened.wholeRegion, clock)
+    const ownerReadiness = new OwnerReadiness(opened.region, opened.wholeRegion, clock)
     // A restored region must wait for all its shards to catch up, including those on other servers.
-    const allShards = (await isRestored(opened.region.storage))
+    const restoredShards = (await isRestored(opened.region.storage))
       ? await ShardStatusCache.load(opened.wholeRegion, clock)
       : undefined
-    if (allShards) warnIfRestored(this.#config, this.#log)
-    this.#isRestored = allShards !== undefined
+    if (restoredShards) warnIfRestored(this.#config, this.#log)
+    this.#isRestored = restoredShards !== undefined
     const readiness = new Readiness({
       clock,
       replica: () => opened.meter.ownShards.snapshot(),
-      shards: allShards && (() => allShards.statuses),
+      shards: restoredShards && (() => restoredShards.statuses),
       peerWaitMs: settings.readyPeerWait,
       awaitsAll: this.#isRestored && !settings.restoredDangerouslyServeAtOnce,
       isRemoved: () => members.isRemoved,
       isMember: () => opened.region.isMember,
-      owners: () => owners.notReadyReasons(),
+      owners: () => ownerReadiness.notReadyReasons(),
     })
     const listener = () => this.#clientGate.listener
     const addresses = new OwnerAddresses({ ...opened, config: this.#config, tls: this.#tls.clients, listener })
@@ -322,7 +323,7 @@ class Server {
 
   async #listenForAdmin(): Promise<void> {
     const { region, wholeRegion, sessions } = this.#opened
-    this.#admin = await listenForAdmin({
+    this.#adminListener = await listenForAdmin({
       config: this.#config,
       wholeRegion,
       sessions,
@@ -342,7 +343,8 @@ class Server {
     )
   }
 
-  async #openClients(): Promise<ClientListener | undefined> {
+  async #openClientListeners(): Promise<ClientListener | undefined> {
+    // The region has caught up, so the next start need not wait for all peers again.
     if (this.#isRestored) await forgetRestored(this.#opened.region.storage)
     await this.#protocols.open(this.#opened, () => this.#membership.members.list().length)
     const { clients } = this.#config.settings
@@ -361,7 +363,7 @@ class Server {
     })
   }
 
-  #makeActivity(): ActivityPart {
+  #createActivity(): ActivityPart {
     return new ActivityPart({
       clock: this.#clock,
       takeCommands: () => this.#protocols.takeCommands(),
@@ -371,7 +373,7 @@ class Server {
     })
   }
 
-  #makeStateLog(): StateLog {
+  #createStateLog(): StateLog {
     return new StateLog({
       clock: this.#clock,
       throttle: this.#throttle,
@@ -394,7 +396,7 @@ class Server {
     return {
       ...(region.address && { links: region.status().unauthenticated }),
       ...(listener && { clients: listener.status().unauthenticated }),
-      ...(this.#admin && { admin: this.#admin.unauthenticated }),
+      ...(this.#adminListener && { admin: this.#adminListener.unauthenticated }),
       ...(this.#identity.listener && { identity: this.#identity.listener.unauthenticated }),
       ...this.#protocols.mapListeners(({ unauthenticated }) => unauthenticated),
     }

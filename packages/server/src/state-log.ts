@@ -1,7 +1,4 @@
-/**
- * The part of a server that logs its own state changes: taking over or giving up a shard, and becoming ready or
- * unready.
- */
+/** Logs a server's own state changes: taking over or giving up a shard, and becoming ready or unready. */
 import { type Clock, Task } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 import type { LogLine, LogThrottle } from './log-throttle.js'
@@ -17,7 +14,6 @@ export interface StateLogOptions {
   readonly region: () => Pick<Region, 'replicas' | 'roster' | 'member'>
   /** Returns the reasons why the server is not ready, or an empty list. */
   readonly reasons: () => readonly string[]
-  /** Called after this server has given up a shard. */
   readonly onShardLost: () => void
   /** Returns true once the server has logged `ready` for the first time. */
   readonly hasOpened: () => boolean
@@ -28,12 +24,12 @@ export class StateLog implements Part {
   readonly #options: StateLogOptions
   readonly #task: Task
   #ownShards = new Set<number>()
-  /** The other process that was last seen to run each shard. */
+  /** The id of the other process that last ran each shard, to log from whom a shard was taken over. */
   readonly #formerOwners = new Map<number, string>()
   /** The last logged reasons, without their numbers, which change all the time. */
   #loggedReasons = ''
   /** The result of `hasOpened` at the last poll. Becoming ready for the first time is logged elsewhere. */
-  #isOpen = false
+  #hasOpened = false
 
   constructor(options: StateLogOptions) {
     this.#options = options
@@ -55,12 +51,12 @@ export class StateLog implements Part {
   updateShards(): void {
     if (this.#task.timer === undefined) return
     const { replicas, roster, member } = this.#options.region()
-    const lost = [...this.#ownShards].filter((shard) => !replicas.has(shard))
-    const acquired = [...replicas.keys()].filter((shard) => !this.#ownShards.has(shard))
+    const lostShards = [...this.#ownShards].filter((shard) => !replicas.has(shard))
+    const acquiredShards = [...replicas.keys()].filter((shard) => !this.#ownShards.has(shard))
     this.#ownShards = new Set(replicas.keys())
-    for (const shard of lost) this.#write(`shard ${shard}`, 'info', { shard }, 'shard given up')
-    if (lost.length > 0) this.#options.onShardLost()
-    for (const shard of acquired)
+    for (const shard of lostShards) this.#write(`shard ${shard}`, 'info', { shard }, 'shard given up')
+    if (lostShards.length > 0) this.#options.onShardLost()
+    for (const shard of acquiredShards)
       this.#write(`shard ${shard}`, 'info', { shard, from: this.#formerOwners.get(shard) }, 'shard taken over')
     for (const [shard, owner] of roster.owners.entries())
       if (replicas.has(shard)) this.#formerOwners.delete(shard)
@@ -70,13 +66,13 @@ export class StateLog implements Part {
   /** Call it whenever readiness is reported, so that the log has every reason that a probe has seen. */
   updateReadiness(reasons = this.#options.reasons()): void {
     if (this.#task.timer === undefined) return
-    const wasOpen = this.#isOpen
-    this.#isOpen = this.#options.hasOpened()
+    const hadOpened = this.#hasOpened
+    this.#hasOpened = this.#options.hasOpened()
     const summary = reasons.join().replace(/\d+ (s|commits)\b/g, '')
     if (summary === this.#loggedReasons) return
     this.#loggedReasons = summary
-    if (reasons.length > 0) this.#write('readiness', this.#isOpen ? 'warn' : 'info', { reasons }, 'not ready')
-    else if (wasOpen) this.#write('readiness', 'info', {}, 'ready again')
+    if (reasons.length > 0) this.#write('readiness', this.#hasOpened ? 'warn' : 'info', { reasons }, 'not ready')
+    else if (hadOpened) this.#write('readiness', 'info', {}, 'ready again')
   }
 
   #write(name: string, level: LogLine['level'], body: object, message: string): void {

@@ -48,7 +48,7 @@ export const warnIfRestored = ({ settings }: Config, log: Pick<Logger, 'warn'>):
   )
 }
 
-/** Returns the settings whose key files other users can read. They are allowed if `chmod` cannot change them. */
+/** Returns the settings whose key files other users can read, as with a mounted secret that `chmod` cannot fix. */
 const findExposedKeyFiles = ({ encryptionKeysFile, identity }: Config['settings']): string[] => {
   const { keysFile, limits } = identity
   const isExposed = (path: string | undefined, accessMask: number) =>

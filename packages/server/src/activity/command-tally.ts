@@ -2,7 +2,6 @@
  * Counts the Redis or Memcached commands of one listener, with their errors and latencies, for the once-a-second
  * activity samples. It uses plain counters, because a Prometheus histogram would slow down pipelined reads.
  */
-
 import { REQUEST_BUCKETS } from '@sojourn/region/admin'
 import type { ActivitySample } from '@sojourn/wire'
 
@@ -38,8 +37,8 @@ export class CommandTally {
   /** Returns and resets the counts since the previous call, keyed by names such as `redis get`. */
   take(): ActivitySample['calls'] {
     const calls = [...this.#commands].map(([command, { count, errors, buckets }]) => {
-      const seconds = buckets.flatMap((each, index) => (each > 0 ? [[REQUEST_BUCKETS[index] ?? Infinity, each]] : []))
-      return [`${this.#listener} ${command}`, { count, errors, seconds: Object.fromEntries(seconds) }]
+      const histogram = buckets.flatMap((hits, index) => (hits > 0 ? [[REQUEST_BUCKETS[index] ?? Infinity, hits]] : []))
+      return [`${this.#listener} ${command}`, { count, errors, seconds: Object.fromEntries(histogram) }]
     })
     this.#commands.clear()
     return Object.fromEntries(calls)

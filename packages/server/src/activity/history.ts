@@ -17,11 +17,12 @@ export type HistoryEntry = readonly [at: number, figures: SessionFigures]
 /** Returns the end of the last step that is complete at `time`. */
 export const lastStepEnd = (time: number): number => time - (time % STEP_MS)
 
+/** Lists the step ends from `first` to `last`, both included. */
 const stepsBetween = (first: number, last: number): number[] =>
   Array.from({ length: (last - first) / STEP_MS + 1 }, (_, index) => first + index * STEP_MS)
 
-const combine = (all: readonly SessionFigures[], pick: typeof Math.min): SessionFigures => {
-  const pickField = (name: keyof SessionFigures) => pick(...all.map((each) => each[name]))
+const extremes = (steps: readonly SessionFigures[], pick: typeof Math.min): SessionFigures => {
+  const pickField = (name: keyof SessionFigures) => pick(...steps.map((figures) => figures[name]))
   return {
     live: pickField('live'),
     created: pickField('created'),
@@ -42,8 +43,8 @@ export class ActivityHistory {
 
   /** Merges entries and drops the oldest. Invalid ones are ignored: a damaged file must not stop a server starting. */
   add(entries: unknown): void {
-    const all = new Map([...this.#steps, ...(Array.isArray(entries) ? entries.filter(isEntry) : [])])
-    this.#steps = new Map([...all].sort(([a], [b]) => a - b).slice(-MAX_STEPS))
+    const merged = new Map([...this.#steps, ...(Array.isArray(entries) ? entries.filter(isEntry) : [])])
+    this.#steps = new Map([...merged].sort(([a], [b]) => a - b).slice(-MAX_STEPS))
   }
 
   /** Returns the steps of the last 24 hours, each with last week's range where there is data for it. */
@@ -52,10 +53,10 @@ export class ActivityHistory {
     const steps = stepsBetween(last - DAY_MS + STEP_MS, last).map((at) => {
       const weekAgo = at - WEEK_MS
       const nearby = stepsBetween(weekAgo - WINDOW_MS, weekAgo + WINDOW_MS).flatMap(
-        (each) => this.#steps.get(each) ?? [],
+        (stepEnd) => this.#steps.get(stepEnd) ?? [],
       )
       const lastWeek =
-        nearby.length > 0 ? { low: combine(nearby, Math.min), high: combine(nearby, Math.max) } : undefined
+        nearby.length > 0 ? { low: extremes(nearby, Math.min), high: extremes(nearby, Math.max) } : undefined
       return { at, figures: this.#steps.get(at), lastWeek }
     })
     return { stepMs: STEP_MS, steps }

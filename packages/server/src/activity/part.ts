@@ -1,6 +1,6 @@
 /**
- * The part of a server that records activity for the console and `sojourn activity`. It samples this process every
- * second. Every five minutes it sums the samples of all the region's servers into one step of the history.
+ * Records a server's activity for the console and `sojourn activity`. It samples this process every second. Every five
+ * minutes it sums the samples of all the region's servers into one step of the history.
  */
 import { type Clock, isSojournError, type Timer } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
@@ -16,7 +16,7 @@ import type { ServerCalls } from '../shards/server-calls.js'
 import { ActivityHistory, lastStepEnd, STEP_MS } from './history.js'
 
 /** A step is recorded this long after its end, so that every server has taken its last sample. */
-const SETTLE_MS = 3_000
+const RECORD_DELAY_MS = 3_000
 
 export interface ActivityOptions {
   readonly clock: Clock
@@ -58,7 +58,7 @@ export class ActivityPart implements Part {
   }
 
   lastDay(): AdminAnswer<'history'> {
-    return this.#history.lastDay(this.#options.clock.now() - SETTLE_MS)
+    return this.#history.lastDay(this.#options.clock.now() - RECORD_DELAY_MS)
   }
 
   /** Servers on a database have no history file. They load it from each other, so it survives a rolling restart. */
@@ -71,7 +71,7 @@ export class ActivityPart implements Part {
   #scheduleNextStep(): void {
     const { clock } = this.#options
     const stepEnd = lastStepEnd(clock.now()) + STEP_MS
-    this.#timer = clock.after(stepEnd + SETTLE_MS - clock.now(), () => {
+    this.#timer = clock.after(stepEnd + RECORD_DELAY_MS - clock.now(), () => {
       this.#scheduleNextStep()
       this.#recordStep(stepEnd).catch(this.#logFailure)
     })

@@ -1,6 +1,6 @@
 /**
- * Authorizes calls to the admin API. A caller normally needs a bearer token with the scope of the route. Without a
- * token, only read calls on a loopback listener pass, unless `admin.dangerouslyAllowAnyone` is set.
+ * Authorizes calls to the admin API. A caller normally needs a token whose scope (`read`, `write` or `admin`) covers
+ * the route. Without a token, only read calls on loopback pass, unless `admin.dangerouslyAllowAnyone` is set.
  */
 import type { IncomingHttpHeaders } from 'node:http'
 import { SojournError } from '@sojourn/core/internal'
@@ -12,13 +12,13 @@ interface Authorization {
   /** False if the call passes only because the listener is on loopback. It then still counts as unauthenticated. */
   readonly isAuthenticated: boolean
   readonly token?: string
+  /** The name and scope of the token. */
   readonly bearer?: Bearer
 }
 
 /** Authorizes a request for a scope. @throws TOKEN_REFUSED, SCOPE_REFUSED */
 export type Authorize = (scope: TokenScope, headers: IncomingHttpHeaders) => Authorization
 
-/** Returns the bearer token of the `Authorization` header, if there is one. */
 export const bearerTokenOf = ({ authorization = '' }: IncomingHttpHeaders): string | undefined =>
   /^Bearer (\S+)$/i.exec(authorization)?.[1]
 
@@ -56,8 +56,8 @@ export const createApiAuthorizer =
   }
 
 /**
- * Guards token-less access against DNS rebinding. Such a page's requests come from this machine and have no `Origin`,
- * but their `Host` cannot be a loopback name. On other addresses the valid names are unknown, so nothing is checked.
+ * Guards access without a token against DNS rebinding. A malicious page's requests come from this machine and have no
+ * `Origin`, but their `Host` is the attacker's domain. Beyond loopback, valid names are unknown, so any is accepted.
  * @throws SCOPE_REFUSED
  */
 const checkHost = (header: string | undefined, { host, allowedHosts }: ServerSettings['admin']): void => {

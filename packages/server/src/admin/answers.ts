@@ -1,6 +1,6 @@
 /**
- * Encodes the admin API's streamed responses (Server-Sent Events and JSON lines) and its error responses. Once a stream
- * has started, its status code is sent, so a later error travels as the last item of the stream.
+ * Encodes the admin API's streamed responses (Server-Sent Events and JSON lines) and its error responses. The status
+ * code is sent when a stream starts, so a later error becomes the last item of the stream.
  */
 import { type Clock, httpStatusOf, isSojournError, pause } from '@sojourn/core/internal'
 import type { HttpAnswer } from '@sojourn/net'
@@ -16,13 +16,12 @@ type ErrorHandler = (error: unknown) => void
 export interface ServerSentEvent {
   readonly id?: string | undefined
   readonly event?: string | undefined
-  /** Sent as JSON. */
   readonly data: unknown
 }
 
 interface EventStreamOptions {
   readonly clock: Clock
-  /** Throws if the caller is no longer authorized. It runs before each event. */
+  /** Runs before each event. It throws if the caller has lost its authorization, which ends the stream. */
   readonly checkAccess: () => void
   readonly onError: ErrorHandler
 }
@@ -36,21 +35,22 @@ const withKeepAlives = async function* <T>(values: AsyncIterable<T>, clock: Cloc
   let wake = () => {}
   try {
     for (;;) {
-      // `Promise.race` would leak: it adds a reaction to `next` for each idle period.
+      // Sleep until the next value wakes us or the idle time is over. `Promise.race` would leak, because it adds a
+      // callback to `nextResult` for each idle period.
       let isSettled = false
       const onSettled = () => {
         isSettled = true
         wake()
       }
-      const next = source.next()
-      next.then(onSettled, onSettled)
+      const nextResult = source.next()
+      nextResult.then(onSettled, onSettled)
       while (!isSettled) {
-        const idle = pause(clock, KEEP_ALIVE_MS)
-        wake = idle.end
-        await idle.over
+        const idlePause = pause(clock, KEEP_ALIVE_MS)
+        wake = idlePause.end
+        await idlePause.over
         if (!isSettled) yield undefined
       }
-      const { done, value } = await next
+      const { done, value } = await nextResult
       if (done) return
       yield value
     }
@@ -79,11 +79,11 @@ export const answerEvents = (
       yield { event: 'failed', data: toErrorAnswer(error, onError).json }
     }
   }
-  return { stream: encode(), type: 'text/event-stream', headers: UNBUFFERED }
+  return { stream: encode(), type: 'text/event-stream', headers: NO_BUFFERING_HEADERS }
 }
 
 /** Without this header, nginx holds a stream back until its buffer is full. */
-const UNBUFFERED = { 'x-accel-buffering': 'no' }
+const NO_BUFFERING_HEADERS = { 'x-accel-buffering': 'no' }
 
 /**
  * Streams JSON lines. An error before the first line is thrown, so it gets a normal error response. A later error
@@ -93,17 +93,17 @@ export const answerLines = async (lines: AsyncIterable<unknown>, onError: ErrorH
   const source = lines[Symbol.asyncIterator]()
   const first = await source.next()
   // An iterator that has thrown is done, so the error is the last line.
-  const next = () =>
+  const nextLine = () =>
     source.next().catch((error: unknown) => ({ done: false, value: toErrorAnswer(error, onError).json }))
   const encode = async function* (): AsyncGenerator<Uint8Array> {
     try {
-      for (let result: { done?: boolean; value: unknown } = first; !result.done; result = await next())
+      for (let result: { done?: boolean; value: unknown } = first; !result.done; result = await nextLine())
         yield Buffer.from(`${JSON.stringify(result.value)}\n`)
     } finally {
       await source.return?.()
     }
   }
-  return { stream: encode(), type: 'application/x-ndjson', headers: UNBUFFERED }
+  return { stream: encode(), type: 'application/x-ndjson', headers: NO_BUFFERING_HEADERS }
 }
 
 /** Converts an error to a response. An unexpected error is passed to `onError`, and its details are not sent. */

@@ -35,6 +35,7 @@ export type AdminHandlers = {
   readonly [N in AdminCall]: (request: AdminRequest<N>, caller: AdminCaller) => Promise<Answer<N>> | Answer<N>
 }
 
+/** The result types of the routes that do not respond with JSON. */
 interface RawAnswers {
   readonly text: Extract<HttpAnswer, { readonly text: string }>
   readonly bytes: Extract<HttpAnswer, { readonly stream: unknown }>
@@ -50,7 +51,7 @@ type Answer<N extends AdminCall> = (typeof ADMIN_ROUTES)[N]['answer'] extends in
 /** An entry of the audit log. It contains no session ids, subjects or tokens. */
 export interface AuditEntry {
   readonly call: AdminCall | 'signIn'
-  /** The variant of the call, such as `add`. */
+  /** The action within the call, such as `add` for `members`. */
   readonly what?: string | undefined
   /** The name of the token; undefined if the settings allow the call without one. */
   readonly by: string | undefined
@@ -62,7 +63,7 @@ export interface AuditEntry {
 export interface AdminCallOptions {
   readonly clock: Clock
   readonly maxStreams: number
-  /** Called with the audit entry of each finished request to a logged route. */
+  /** Called after each request to a route that has `isLogged`. */
   readonly onAudit: (entry: AuditEntry) => void
   /** Called with unexpected errors. */
   readonly onError: (error: unknown) => void
@@ -91,41 +92,42 @@ export class AdminCalls {
   createRoute(name: AdminCall, authorize: Authorize, handlers: AdminHandlers): HttpRoute {
     const route: AdminRoute = ADMIN_ROUTES[name]
     const { method, scope } = route
-    const handle = handlers[name] as (request: unknown, caller: AdminCaller) => unknown
+    const runHandler = handlers[name] as (request: unknown, caller: AdminCaller) => unknown
     const { onAudit } = this.#options
     return {
       method,
       acceptsOptions: scope === 'open',
       answer: async (request, url, onAuthenticated, closeSignal) => {
         const { headers, socket } = request
+        // The scope `open` marks the probes, which need no token.
         const checkAccess = () => (scope === 'open' ? undefined : authorize(scope, headers))
         const { isAuthenticated, bearer, token } = checkAccess() ?? {}
         if (isAuthenticated) onAuthenticated()
         const caller = { token, lastEventId: headers['last-event-id']?.toString(), signal: closeSignal() }
         const body = method === 'POST' ? parseJson(await readBody(request), 'the body') : undefined
         const input = adminRequest(route, url.searchParams, body)
-        const answering = this.#answer(route, () => handle(input, caller), caller.signal, checkAccess)
+        const pendingAnswer = this.#answer(route, () => runHandler(input, caller), caller.signal, checkAccess)
         if (route.isLogged) {
-          const what = (input as { call?: string }).call
-          const entry = { call: name, what, by: bearer?.name, address: socket.remoteAddress }
-          answering.then(
+          const action = (input as { call?: string }).call
+          const entry = { call: name, what: action, by: bearer?.name, address: socket.remoteAddress }
+          pendingAnswer.then(
             () => onAudit(entry),
             (error: unknown) => onAudit({ ...entry, code: isSojournError(error) ? error.code : 'BUG' }),
           )
         }
-        return answering
+        return pendingAnswer
       },
     }
   }
 
   async #answer(
     route: AdminRoute,
-    handle: () => unknown,
+    runHandler: () => unknown,
     closeSignal: AbortSignal,
     checkAccess: () => void,
   ): Promise<HttpAnswer> {
     if (route.answer === 'events') this.#countStream(closeSignal)
-    return answerCall(route, await handle(), { ...this.#options, checkAccess })
+    return answerCall(route, await runHandler(), { ...this.#options, checkAccess })
   }
 
   /** Counts an event stream until it closes. @throws OVERLOADED at the limit */

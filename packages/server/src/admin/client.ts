@@ -25,6 +25,7 @@ const STATUS_TIMEOUT_MS = 3_000
 /** The names of the flags or settings that error messages tell the user to check. */
 export interface SettingNames {
   readonly address: string
+  /** The setting for the trusted CA certificates. */
   readonly authorities: string
   /** Advice to add if the connection is refused. */
   readonly noServerAdvice?: string | undefined
@@ -46,7 +47,7 @@ export class AdminClient {
     this.#names = names
   }
 
-  /** The name of the listener in messages. */
+  /** The listener's name in messages. */
   get name(): string {
     return this.url.origin
   }
@@ -72,7 +73,7 @@ export class AdminClient {
 
   /**
    * Makes a call and yields the JSON lines of its response as they arrive.
-   * @example for await (const { handle } of client.lines('sessions', { subject })) console.log(handle)
+   * @example for await (const { handle } of client.askLines('sessions', { subject })) console.log(handle)
    * @throws UNAVAILABLE, or the error that the region returned, possibly after some lines
    */
   async *askLines<N extends AdminLines>(
@@ -108,8 +109,8 @@ export class AdminClient {
       timeoutMs: name === 'status' || name === 'activity' ? STATUS_TIMEOUT_MS : TIMEOUT_MS,
       tls: this.#credentials,
     }).catch((cause: NodeJS.ErrnoException) => {
-      const why = `${url.origin} cannot be reached (${cause.code ?? cause.message})`
-      throw new SojournError('UNAVAILABLE', `${why}${adviceFor(cause.code ?? '', url, this.#names)}`, { cause })
+      const message = `${url.origin} cannot be reached (${cause.code ?? cause.message})`
+      throw new SojournError('UNAVAILABLE', `${message}${adviceFor(cause.code ?? '', url, this.#names)}`, { cause })
     })
     if (answer.statusCode === 200) return answer
     throw parseErrorBody(await readBody(answer, MAX_BODY_BYTES), this.name, this.#token !== undefined, this.#names)
@@ -139,8 +140,8 @@ const parseErrorBody = (text: string, origin: string, hasToken: boolean, names: 
     const { error } = checkJson(adminError, JSON.parse(text), 'FRAME_INVALID', 'the answer')
     const { code, message, ...details } = error
     if (code === 'TOKEN_REFUSED') return new SojournError(code, `${origin} ${describeTokenError(hasToken, names)}`)
-    const known = parseError(message, details)
-    if (known !== undefined) return known
+    const parsedError = parseError(message, details)
+    if (parsedError !== undefined) return parsedError
     if (code === 'NOT_FOUND')
       return new SojournError(
         'UNAVAILABLE',

@@ -12,7 +12,7 @@ const SETTING_NAMES: SettingNames = { address: 'admin.peers', authorities: 'admi
 /** How long `verify` waits by default for differences that may only be writes in flight. */
 const VERIFY_WAIT_MS = 10_000
 
-/** Returns a client for each other region. Each region checks the token itself. */
+/** Returns an admin client for each other region. The region itself checks the forwarded token. */
 export const createPeerTargets = (
   members: readonly MemberStatus[],
   token: string | undefined,
@@ -23,11 +23,11 @@ export const createPeerTargets = (
     client:
       admin === undefined
         ? CLIENT_WITHOUT_ADDRESS
-        : peerClient(region, new AdminClient(new URL(admin), token, tls, SETTING_NAMES)),
+        : withPeerErrors(region, new AdminClient(new URL(admin), token, tls, SETTING_NAMES)),
   }))
 
 /** Reports a peer's errors as UNAVAILABLE. Otherwise a token refused by a peer would sign the console out. */
-const peerClient = (region: string, client: AdminClient): RegionTarget['client'] => ({
+const withPeerErrors = (region: string, client: AdminClient): RegionTarget['client'] => ({
   ask: (name, request) =>
     client.ask(name, request).catch((cause: unknown) => {
       if (!isSojournError(cause) || cause.code === 'UNAVAILABLE') throw cause

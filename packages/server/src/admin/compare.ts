@@ -22,7 +22,7 @@ export interface RegionTarget {
 type Versions = ReadonlyMap<string, string>
 
 /** The result of one pass: the number of records in each region, and the records that differ. */
-interface Pass {
+interface PassResult {
   readonly records: { readonly [region: string]: number }
   readonly differing: ReadonlyMap<string, Versions>
 }
@@ -30,31 +30,33 @@ interface Pass {
 export interface CompareOptions {
   /** How long to keep comparing while there are differences, because changes may still be in flight. */
   readonly waitMs: number
+  /** True to let each region repair its records from its peers before the comparison. */
   readonly repair: boolean
   readonly clock: Clock
   readonly pause: (ms: number) => Promise<void>
 }
 
-const PAUSE_MS = 500
+const PASS_INTERVAL_MS = 500
 /** One pass compares the records of at most this many differing slices. */
-const MAX_SLICES = 64
+const MAX_SLICES_PER_PASS = 64
 
-const compareOnce = async (regions: readonly RegionTarget[], progress: Progress): Promise<Pass> => {
-  const [first, ...rest] = regions
-  const reference = await first!.client.ask('digests', {})
+const compareOnce = async (regions: readonly RegionTarget[], progress: Progress): Promise<PassResult> => {
+  const [firstRegion, ...rest] = regions
+  // The first region picks the time `asOf`, so that all regions judge expiry by the same clock.
+  const reference = await firstRegion!.client.ask('digests', {})
   const others = await Promise.all(rest.map(({ client }) => client.ask('digests', { asOf: reference.asOf })))
-  const all = [reference, ...others]
+  const answers = [reference, ...others]
   const records = Object.fromEntries(
-    regions.map(({ region }, index) => [region, all[index]!.slices.reduce((sum, slice) => sum + slice.records, 0)]),
+    regions.map(({ region }, index) => [region, answers[index]!.slices.reduce((sum, slice) => sum + slice.records, 0)]),
   )
-  const slices = reference.slices.flatMap(({ digest }, slice) =>
-    all.some((each) => each.slices[slice]?.digest !== digest) ? [slice] : [],
+  const differingSlices = reference.slices.flatMap(({ digest }, slice) =>
+    answers.some((digests) => digests.slices[slice]?.digest !== digest) ? [slice] : [],
   )
   const differing = new Map<string, Map<string, string>>()
-  const selected = slices.slice(0, MAX_SLICES)
-  for (const [index, slice] of selected.entries()) {
-    if (selected.length > 1)
-      progress.report(() => `comparing each record of ${index + 1} of ${selected.length} parts that differ`)
+  const selectedSlices = differingSlices.slice(0, MAX_SLICES_PER_PASS)
+  for (const [index, slice] of selectedSlices.entries()) {
+    if (selectedSlices.length > 1)
+      progress.report(() => `comparing each record of ${index + 1} of ${selectedSlices.length} parts that differ`)
     const versionsByKey = new Map<string, Map<string, string>>()
     await Promise.all(
       regions.map(async ({ region, client }) => {
@@ -72,16 +74,17 @@ const compareOnce = async (regions: readonly RegionTarget[], progress: Progress)
 const haveSameVersions = (a: Versions, b: Versions | undefined): boolean =>
   a.size === b?.size && [...a].every(([region, version]) => b.get(region) === version)
 
-/** The records that stayed different, the number that are still changing (`moving`), and each region's total. */
 interface Comparison {
+  /** The records that stayed different. */
   readonly differ: readonly (readonly [key: string, versions: Versions])[]
+  /** The number of records that differ, but are still being written. */
   readonly moving: number
-  readonly records: Pass['records']
+  readonly records: PassResult['records']
 }
 
 /**
- * Compares the regions until they agree or `waitMs` has passed. A record that is being written has other versions in
- * each pass. One that differs in the same way in the first and last pass is a real difference.
+ * Compares the regions until they agree or `waitMs` has passed. The versions of a record that is being written change
+ * from pass to pass. A record counts as different only if its versions are the same in the first and the last pass.
  */
 export const compareRegions = async (
   regions: readonly RegionTarget[],
@@ -94,22 +97,22 @@ export const compareRegions = async (
     await Promise.all(regions.map(({ client }) => client.ask('repair', {})))
   }
   const deadline = clock.monotonic() + waitMs
-  let last = await compareOnce(regions, progress)
-  const first = last
-  while (last.differing.size > 0 && clock.monotonic() < deadline) {
+  let lastPass = await compareOnce(regions, progress)
+  const firstPass = lastPass
+  while (lastPass.differing.size > 0 && clock.monotonic() < deadline) {
     progress.report(() => {
       const secondsLeft = Math.ceil((deadline - clock.monotonic()) / 1_000)
-      return `${differingText(last.differing.size)}; looking again for ${secondsLeft} s`
+      return `${differingText(lastPass.differing.size)}; looking again for ${secondsLeft} s`
     })
-    await pause(PAUSE_MS)
-    last = await compareOnce(regions, progress)
+    await pause(PASS_INTERVAL_MS)
+    lastPass = await compareOnce(regions, progress)
   }
-  const stuck = [...last.differing].filter(
-    ([key, versions]) => last !== first && haveSameVersions(versions, first.differing.get(key)),
+  const unchanged = [...lastPass.differing].filter(
+    ([key, versions]) => lastPass !== firstPass && haveSameVersions(versions, firstPass.differing.get(key)),
   )
   // A single comparison cannot tell which records are still changing.
-  const differ = last === first ? [...last.differing] : stuck
-  return { differ, moving: last.differing.size - differ.length, records: last.records }
+  const differ = lastPass === firstPass ? [...lastPass.differing] : unchanged
+  return { differ, moving: lastPass.differing.size - differ.length, records: lastPass.records }
 }
 
 export const differingText = (records: number): string =>

@@ -47,10 +47,11 @@ const sameOriginOnly = (route: HttpRoute): HttpRoute => ({
   },
 })
 
-/** Strips session data from events, because `events.data` may include more than `console.showData` allows. */
+/** Strips session data from events, because the setting `events.data` may expose more than `console.showData`. */
 const withoutSessionData = async function* (messages: AsyncIterable<ServerSentEvent>): AsyncGenerator<ServerSentEvent> {
   for await (const message of messages) {
     const event = message.data as CloudEvent
+    // Named messages, such as `position`, carry no session event.
     yield message.event ? message : { ...message, data: { ...event, data: { ...event.data, session: undefined } } }
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Serves session events over the admin API: the live stream of `sojourn events tail`, and replays. Events are read from
- * the journal of each shard, wherever it runs. A position holds one offset per shard, so a caller can resume at any
- * server.
+ * the journal of each shard, wherever it runs. A position holds one journal offset per shard, and a start time for
+ * shards without an offset, so a caller can resume at any server.
  */
 import {
   type Clock,
@@ -26,6 +26,7 @@ const SHARDS_PER_BATCH = 16
 
 export interface EventsHost {
   readonly region: string
+  /** Reaches each shard of the region, in whichever process it runs. */
   readonly wholeRegion: ShardCaller
   readonly clock: Clock
 }
@@ -50,25 +51,25 @@ const mergePages = (pages: ReadonlyMap<number, EventPage>) =>
     })
     .sort((a, b) => a.sortTime - b.sortTime)
 
-/** A read position in all shards. Each read goes to the shard's current owner, so it survives handovers. */
+/** A read position in all shards. Each read goes to the shard's current owner, so shards may move between reads. */
 class Cursor {
   readonly #host: EventsHost
   readonly #offsets: { [shard: number]: EventOffset }
   readonly #kinds: EventKind[] | undefined
-  #time: number | undefined
+  #startTime: number | undefined
 
   /** @throws INVALID_OPTION */
   constructor(host: EventsHost, from: string, types: string | undefined) {
     // `places` is the wire format's name for the offset of each shard.
     const { time, places } = parsePosition(from, host.region, host.clock.now())
     this.#host = host
-    this.#time = time
+    this.#startTime = time
     this.#offsets = { ...places }
     this.#kinds = parseKinds(types)
   }
 
   get position(): string {
-    return positionText(this.#host.region, { time: this.#time, places: this.#offsets })
+    return positionText(this.#host.region, { time: this.#startTime, places: this.#offsets })
   }
 
   /**
@@ -79,29 +80,31 @@ class Cursor {
   async *readBatches(sink?: string): AsyncGenerator<Iterable<Pick<EventPage['events'][number], 'event' | 'origin'>>> {
     const { wholeRegion, clock } = this.#host
     const startedAt = clock.now()
-    const endOffsets = new Map<number, number>()
+    // The last journal entry of each shard at its first read. Reading stops there, even under continuous writes.
+    const lastEntries = new Map<number, number>()
     const { shardCount } = wholeRegion
-    for (const remaining = Array.from({ length: shardCount }, (_, shard) => shard); remaining.length > 0; ) {
-      const request = { time: this.#time, places: this.#offsets, kinds: this.#kinds, sink }
+    for (const shardsToRead = Array.from({ length: shardCount }, (_, shard) => shard); shardsToRead.length > 0; ) {
+      const request = { time: this.#startTime, places: this.#offsets, kinds: this.#kinds, sink }
       // A sink takes one batch at a time, and the caller should get progress after each.
-      const shards = remaining.splice(0, sink === undefined ? SHARDS_PER_BATCH : 1)
+      const shards = shardsToRead.splice(0, sink === undefined ? SHARDS_PER_BATCH : 1)
       const pages = await wholeRegion.onShards('events', [request], shards).catch((error: unknown) => {
         if (wholeRegion.shardCount === shardCount) throw error
       })
-      // The region was split into more shards meanwhile. The new shards continue from the position's time.
+      // The region was split into more shards during the read. Start over: the new shards begin at `#startTime`.
       if (!pages) return yield* this.readBatches(sink)
-      yield this.#consume(pages)
+      yield this.#yieldAndAdvance(pages)
       for (const [shard, { next, head }] of pages) {
-        endOffsets.set(shard, Math.min(head, endOffsets.get(shard) ?? head))
-        if (next.entry <= endOffsets.get(shard)!) remaining.push(shard)
+        lastEntries.set(shard, Math.min(head, lastEntries.get(shard) ?? head))
+        if (next.entry <= lastEntries.get(shard)!) shardsToRead.push(shard)
       }
       await yieldToLoop(clock)
       if (wholeRegion.shardCount !== shardCount) return yield* this.readBatches(sink)
     }
-    this.#time = startedAt
+    this.#startTime = startedAt
   }
 
-  *#consume(pages: ReadonlyMap<number, EventPage>) {
+  /** Yields the events of the pages in time order, and moves the offsets past each event that is taken. */
+  *#yieldAndAdvance(pages: ReadonlyMap<number, EventPage>) {
     for (const { shard, event, next, origin } of mergePages(pages)) {
       this.#offsets[shard] = next
       yield { event, origin }
@@ -122,7 +125,7 @@ export const streamEvents = async (
   const { clock } = host
   const start = lastEventId || String(from)
   const cursor = new Cursor(host, start, types)
-  // Seek to the end before the response starts, so that the caller sees the events of everything it does next.
+  // Seek to the end before the response starts, so that the caller misses no event that it causes afterwards.
   if (start === 'now') for await (const skipped of cursor.readBatches()) Array.from(skipped)
   return (async function* () {
     for (let positionSentAt = Number.NEGATIVE_INFINITY; !signal.aborted; ) {
@@ -148,6 +151,7 @@ export const replayEvents = async function* (
   const totals = { events: 0, gaps: 0 }
   for await (const events of cursor.readBatches(sink)) {
     for (const { event } of events) {
+      // An event without a session stands for a gap: events that the journal has already dropped.
       totals[event.subject === undefined ? 'gaps' : 'events']++
       if (sink === undefined) yield { event }
     }

@@ -9,15 +9,15 @@ export const isLoopback = (host: string): boolean =>
   host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'))
 
 /** `name`, `name:port` or `[address]:port`, as the `Host` header has it. */
-const HOST = /^(?:\[([0-9a-f:.]+)\]|([^\s:/?#@\\[\]]+))(?::\d+)?$/i
+const HOST_HEADER_PATTERN = /^(?:\[([0-9a-f:.]+)\]|([^\s:/?#@\\[\]]+))(?::\d+)?$/i
 
 /**
  * True if the request uses a loopback name or address, or a name from the settings.
  * @param header the request's `Host` header
- * @param names without a port, in any case
+ * @param allowedNames host names without a port, in upper or lower case
  */
-export const isLocalHostHeader = (header: string | undefined, names: readonly string[]): boolean => {
-  const [, address, name] = HOST.exec(header ?? '') ?? []
+export const isLocalHostHeader = (header: string | undefined, allowedNames: readonly string[]): boolean => {
+  const [, address, name] = HOST_HEADER_PATTERN.exec(header ?? '') ?? []
   const host = (address ?? name)?.toLowerCase()
-  return host !== undefined && (isLoopback(host) || names.some((each) => each.toLowerCase() === host))
+  return host !== undefined && (isLoopback(host) || allowedNames.some((allowed) => allowed.toLowerCase() === host))
 }

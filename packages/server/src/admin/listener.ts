@@ -39,8 +39,8 @@ export interface AdminOptions extends Pick<OpenedRegion, 'wholeRegion' | 'sessio
   readonly onError: (error: unknown) => void
 }
 
-const serverHandlers = (options: AdminOptions): AdminHandlers => {
-  const { config, wholeRegion, regions, activity, registry, tls, status } = options
+const createServerHandlers = (options: AdminOptions): AdminHandlers => {
+  const { config, wholeRegion, regions: membership, activity, registry, tls, status } = options
   const { region, consistency, console } = config.settings
   const hostHandlers: HostHandlers = {
     livez: () => ({ text: 'ok\n' }),
@@ -55,7 +55,7 @@ const serverHandlers = (options: AdminOptions): AdminHandlers => {
       await wholeRegion.onProcesses('rekey')
       return {}
     },
-    members: (request) => changeMembers(regions, request),
+    members: (request) => changeMembers(membership, request),
   }
   return createAdminHandlers(
     {
@@ -64,7 +64,7 @@ const serverHandlers = (options: AdminOptions): AdminHandlers => {
       showData: console.showData,
       receiptWaitMs: consistency.timeout,
       readKeys: config.readKeys,
-      otherRegions: ({ token }) => createPeerTargets(regions.members.list(), token, tls.credentials),
+      otherRegions: ({ token }) => createPeerTargets(membership.members.list(), token, tls.credentials),
     },
     hostHandlers,
   )
@@ -72,16 +72,16 @@ const serverHandlers = (options: AdminOptions): AdminHandlers => {
 
 /** Adds or removes a region, and notifies the other regions. */
 const changeMembers = async (
-  regions: MembershipPart,
+  membership: MembershipPart,
   request: AdminRequest<'members'>,
 ): Promise<AdminAnswer<'members'>> => {
-  const { members } = regions
+  const { members } = membership
   let changed = true
   if (request.call === 'add') {
-    if (request.check) await regions.checkReachable(request.region, request.url, request.admin)
+    if (request.check) await membership.checkReachable(request.region, request.url, request.admin)
     members.add(request.region, request.url, request.admin)
   } else changed = members.remove(request.region)
-  const notified = await regions.sendAll()
+  const notified = await membership.sendAll()
   return { changed, members: members.list(), notified, told: toToldField(notified) }
 }
 
@@ -91,10 +91,10 @@ export const listenForAdmin = async (options: AdminOptions): Promise<HttpListene
   const { region, admin, console } = config.settings
   const { host, port, limits } = admin
   const onAudit = (entry: AuditEntry) => log.info(entry, 'admin call')
-  const handlers = serverHandlers(options)
+  const handlers = createServerHandlers(options)
   const calls = new AdminCalls({ clock, maxStreams: limits.maxStreams, onAudit, onError })
   const authorize = createApiAuthorizer(tokens, admin)
-  const names = Object.keys(ADMIN_ROUTES) as AdminCall[]
+  const callNames = Object.keys(ADMIN_ROUTES) as AdminCall[]
   const signIns = new SignIns(console, clock, systemRandom)
   return listenForHttp({
     name: 'admin',
@@ -103,7 +103,7 @@ export const listenForAdmin = async (options: AdminOptions): Promise<HttpListene
     port,
     limits,
     routes: new Map([
-      ...names.map((name) => [ADMIN_ROUTES[name].path, calls.createRoute(name, authorize, handlers)] as const),
+      ...callNames.map((name) => [ADMIN_ROUTES[name].path, calls.createRoute(name, authorize, handlers)] as const),
       ...(console.enabled ? consoleRoutes(calls, { region, handlers, tokens, signIns, onAudit }) : []),
     ]),
     answerUnmatched: (_, request) => (console.enabled ? pageOr404(request) : NOT_FOUND),

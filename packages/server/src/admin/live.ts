@@ -1,7 +1,4 @@
-/**
- * The live stream behind the console's overview: the status and new activity samples of every region, once a second.
- */
-
+/** The live stream behind the console's overview: the status and new activity samples of each region, every second. */
 import type { Clock } from '@sojourn/core/internal'
 import { sleep } from '@sojourn/core/internal'
 import type { RegionUpdate } from '@sojourn/wire'
@@ -28,19 +25,21 @@ export const streamLiveUpdates = async function* (
   { lastEventId, signal }: AdminCaller,
   clock: Clock,
 ): AsyncGenerator<ServerSentEvent> {
-  const cursors = new URLSearchParams(lastEventId)
-  const cursorOf = (region: string) => Number(/^\d{1,15}$/.exec(cursors.get(region) ?? '') ?? 0)
-  const pending = new Map<string, Promise<RegionUpdate>>()
+  const lastSampleTimes = new URLSearchParams(lastEventId)
+  // The event id comes from the caller, so anything but a timestamp counts as 0.
+  const lastSampleTimeOf = (region: string) => Number(/^\d{1,15}$/.exec(lastSampleTimes.get(region) ?? '') ?? 0)
+  const pendingPolls = new Map<string, Promise<RegionUpdate>>()
+  // Each round starts a poll for every region that has none running, and yields the first poll to finish.
   for (let delayMs = 0; !signal.aborted; delayMs = INTERVAL_MS) {
-    for (const target of regions().filter(({ region }) => !pending.has(region))) {
-      const after = cursorOf(target.region)
-      const ask = () => (signal.aborted ? { region: target.region } : fetchUpdate(target, after))
-      pending.set(target.region, sleep(clock, delayMs).then(ask))
+    for (const target of regions().filter(({ region }) => !pendingPolls.has(region))) {
+      const after = lastSampleTimeOf(target.region)
+      const poll = () => (signal.aborted ? { region: target.region } : fetchUpdate(target, after))
+      pendingPolls.set(target.region, sleep(clock, delayMs).then(poll))
     }
-    const update = await Promise.race(pending.values())
-    pending.delete(update.region)
-    const last = update.activity?.samples.at(-1)
-    if (last) cursors.set(update.region, String(last.at))
-    yield { id: cursors.toString(), data: update }
+    const update = await Promise.race(pendingPolls.values())
+    pendingPolls.delete(update.region)
+    const lastSample = update.activity?.samples.at(-1)
+    if (lastSample) lastSampleTimes.set(update.region, String(lastSample.at))
+    yield { id: lastSampleTimes.toString(), data: update }
   }
 }

@@ -1,23 +1,20 @@
 /**
- * Tracks which other regions have acknowledged this region's commits up to now. After ending sessions, an operator uses
- * this receipt to see where the logout has arrived (`held`) and where it has not (`pending`).
+ * Tells an operator which regions a logout has reached. It notes each shard's last commit, and polls the links until
+ * each peer has acknowledged it. The result, a receipt, marks each region as `held` (it has the commits) or `pending`.
  */
-
 import type { Clock } from '@sojourn/core/internal'
 import { sleep } from '@sojourn/core/internal'
 import type { AdminLine, AdminReceipt, ReplicaStatus } from '@sojourn/wire'
 
-/** How often the acknowledgements are polled. */
 const POLL_MS = 100
 /** An unchanged line is repeated after this long, so that the caller does not time out. */
 const KEEP_ALIVE_MS = 5_000
 
-type Shards = ReadonlyMap<number, Pick<ReplicaStatus, 'head' | 'links'>>
+type ShardStatuses = ReadonlyMap<number, Pick<ReplicaStatus, 'head' | 'links'>>
 
 export interface ReceiptHost {
   readonly region: string
-  /** Returns the status of each shard. */
-  readonly shards: () => Promise<Shards>
+  readonly shards: () => Promise<ShardStatuses>
   readonly clock: Clock
 }
 
@@ -40,26 +37,27 @@ export const pollDeliveries = async function* (
       Object.entries(links).map(([peer, { state, unacked }]) => ({
         peer,
         state,
+        // `head` is the shard's last commit, so `head - unacked` is the last one that the peer has acknowledged.
         isHeld: head - unacked >= baseline.get(shard)!.head,
       })),
     )
-    const pending = links.filter(({ isHeld }) => !isHeld)
+    const pendingLinks = links.filter(({ isHeld }) => !isHeld)
     const regions: Record<string, 'held' | 'pending'> = { [region]: 'held' }
     for (const { peer } of links) regions[peer] = 'held'
-    for (const { peer } of pending) regions[peer] = 'pending'
-    yield { regions, isInFlight: pending.some(({ state }) => state !== 'down') }
-    if (pending.length === 0 || clock.monotonic() >= deadline) return
+    for (const { peer } of pendingLinks) regions[peer] = 'pending'
+    yield { regions, isInFlight: pendingLinks.some(({ state }) => state !== 'down') }
+    if (pendingLinks.length === 0 || clock.monotonic() >= deadline) return
     await sleep(clock, POLL_MS)
   }
 }
 
 /** Yields a line whenever the receipt changes, and repeats it as a keep-alive. */
 export const streamReceipt = async function* (host: ReceiptHost, waitMs: number): AsyncGenerator<AdminLine<'receipt'>> {
-  let last = { text: '', at: 0 }
+  let lastLine = { text: '', at: 0 }
   for await (const { regions } of pollDeliveries(host, waitMs)) {
     const line = { text: JSON.stringify(regions), at: host.clock.monotonic() }
-    if (line.text === last.text && line.at < last.at + KEEP_ALIVE_MS) continue
-    last = line
+    if (line.text === lastLine.text && line.at < lastLine.at + KEEP_ALIVE_MS) continue
+    lastLine = line
     yield { regions }
   }
 }

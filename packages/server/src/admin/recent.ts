@@ -6,29 +6,29 @@ import { SojournError } from '@sojourn/core/internal'
 import type { LatestSessions, ShardCaller } from '@sojourn/region/admin'
 import { type AdminAnswer, type AdminRequest, RECENT_SESSIONS } from '@sojourn/wire'
 
-/** A page position holds one commit sequence per shard. That shard's next page begins below the sequence. */
+/** A page position, such as `912-877`, has one commit number per shard. The shard's next page begins below it. */
 const SEPARATOR = '-'
-const POSITION = /^\d{1,15}(-\d{1,15})*$/
+const POSITION_PATTERN = /^\d{1,15}(-\d{1,15})*$/
 
-const parsePosition = (position: string | undefined, shards: number): number[] => {
-  if (position === undefined) return Array.from({ length: shards }, () => Number.MAX_SAFE_INTEGER)
+const parsePosition = (position: string | undefined, shardCount: number): number[] => {
+  if (position === undefined) return Array.from({ length: shardCount }, () => Number.MAX_SAFE_INTEGER)
   const sequences = position.split(SEPARATOR).map(Number)
-  if (POSITION.test(position) && sequences.length === shards) return sequences
+  if (POSITION_PATTERN.test(position) && sequences.length === shardCount) return sequences
   throw new SojournError('INVALID_OPTION', 'before: give the `next` of an earlier page of this region')
 }
 
 /**
- * Gives a shard's sessions a rank by which shards can be merged, because their sequences cannot be compared. The rank
- * is the latest use of the session or any after it in the list. That preserves the shard's order, which paging
- * depends on.
+ * Ranks a shard's sessions by time, because commit numbers of different shards cannot be compared. The rank is the
+ * highest `lastUsedAt` of the session and all those after it. Sorting by rank thus keeps the shard's own order, on
+ * which paging depends.
  */
 const rankSessions = (shard: number, { sessions }: LatestSessions) => {
   let rank = 0
   return sessions
     .toReversed()
-    .map((each) => {
-      rank = Math.max(rank, each.session.lastUsedAt)
-      return { ...each, shard, rank }
+    .map((entry) => {
+      rank = Math.max(rank, entry.session.lastUsedAt)
+      return { ...entry, shard, rank }
     })
     .reverse()
 }
@@ -38,12 +38,12 @@ export const listRecentSessions = async (
   wholeRegion: ShardCaller,
   { before, limit = RECENT_SESSIONS.usual }: AdminRequest<'recent'>,
 ): Promise<AdminAnswer<'recent'>> => {
-  const shards = await wholeRegion.onShards('latest', [parsePosition(before, wholeRegion.shardCount), limit])
-  const all = [...shards].flatMap(([shard, latest]) => rankSessions(shard, latest)).sort((a, b) => b.rank - a.rank)
-  const next = Array.from({ length: shards.size }, (_, shard) => shards.get(shard)!.rest)
+  const pages = await wholeRegion.onShards('latest', [parsePosition(before, wholeRegion.shardCount), limit])
+  const ranked = [...pages].flatMap(([shard, page]) => rankSessions(shard, page)).sort((a, b) => b.rank - a.rank)
+  const next = Array.from({ length: pages.size }, (_, shard) => pages.get(shard)!.rest)
   // Sessions that do not fit on this page must be on the next one.
-  for (const { shard, sequence } of all.slice(limit)) next[shard] = Math.max(next[shard]!, sequence + 1)
-  const sessions = all.slice(0, limit).map(({ session }) => session)
+  for (const { shard, sequence } of ranked.slice(limit)) next[shard] = Math.max(next[shard]!, sequence + 1)
+  const sessions = ranked.slice(0, limit).map(({ session }) => session)
   return {
     sessions: sessions.sort((a, b) => b.lastUsedAt - a.lastUsedAt),
     next: next.some((sequence) => sequence > 0) ? next.join(SEPARATOR) : undefined,

@@ -1,6 +1,6 @@
 /**
- * The handlers of the admin API, independent of HTTP. A server uses them behind its admin listener, and a command uses
- * them directly when it attaches to a region with `--location`.
+ * The handlers of the admin API, independent of HTTP. Two hosts run them: a server, behind its admin listener, and a
+ * CLI command that attaches to a region with `--location`.
  */
 import { type Clock, type EndReceipt, type SessionApi, systemRandom, VERSION } from '@sojourn/core/internal'
 import {
@@ -31,7 +31,7 @@ export interface AdminHost {
   readonly clock: Clock
   /** The fields of session data that `inspect` may show. */
   readonly showData: readonly string[]
-  /** How long a receipt waits for linked regions. */
+  /** How long `endAll` waits for linked regions to acknowledge the logouts. */
   readonly receiptWaitMs: number
   /** Reads the key ring, which encrypts backups. */
   readonly readKeys: () => Encryption | undefined
@@ -40,7 +40,7 @@ export interface AdminHost {
   readonly log: { info(fields: object, message: string): void }
 }
 
-/** The handlers that a server and an attached command each supply themselves. */
+/** The handlers that differ between the two hosts. */
 export type HostHandlers = Pick<
   AdminHandlers,
   'livez' | 'readyz' | 'metrics' | 'status' | 'history' | 'rekey' | 'members'
@@ -49,6 +49,7 @@ export type HostHandlers = Pick<
 export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers): AdminHandlers => {
   const { region, wholeRegion, sessions, clock, showData, receiptWaitMs } = host
   const shards = () => wholeRegion.onShards('status', [])
+  // This region comes first, and is called in process.
   const allRegions = (caller: AdminCaller): RegionTarget[] => [
     { region, client: { ask: async (name, request) => handlers[name](request, caller) as never } },
     ...host.otherRegions(caller),
@@ -97,16 +98,16 @@ const backUp = async (host: AdminHost, { seal: encryptionMode = 'ring', corrupt 
   const { region, wholeRegion, clock, log } = host
   const source = { region, takenAt: clock.now(), version: VERSION }
   const keys = host.readKeys()
-  // Check the shards before the response starts, while an error can still be sent as such.
+  // Check the keys before the stream starts, while an error can still get an error response.
   const statuses = [...(await wholeRegion.onShards('status', [])).values()]
   const isEncrypted = statuses.some(({ encryption }) => encryption)
   if (isEncrypted && encryptionMode === 'none')
     log.info({}, 'an encrypted store is backed up without encryption by its key ring')
   else if (isEncrypted && keys === undefined) throw keyRefused('the region is encrypted, so its backup needs the keys')
   const cipher = keys && encryptionMode === 'ring' ? await BackupCipher.create(keys, systemRandom, source) : undefined
-  const shards = statuses.length
-  const rows = wholeRegion.rows(shards, corrupt === 'skip')
-  return { stream: encodeBackup({ ...source, ...(shards > 1 && { shards }) }, rows, cipher) }
+  const shardCount = statuses.length
+  const rows = wholeRegion.rows(shardCount, corrupt === 'skip')
+  return { stream: encodeBackup({ ...source, ...(shardCount > 1 && { shards: shardCount }) }, rows, cipher) }
 }
 
 const callSession = async (

@@ -12,13 +12,12 @@ const ID_BYTES = 32
 interface SignIn {
   /** Checked again on each request, and presented to the other regions. */
   readonly token: string
-  /** The name of the token. */
   readonly name: string
   /** The expiry, on the monotonic clock. */
   readonly expiresAt: number
 }
 
-/** The name includes the port, because browsers share cookies between ports, as with regions forwarded to localhost. */
+/** Includes the port, because browsers share cookies between ports, and regions may be forwarded to localhost. */
 const cookieName = ({ host = '' }: IncomingHttpHeaders): string =>
   `__Host-sojourn-console${/:\d{1,5}$/.exec(host)?.[0].replace(':', '-') ?? ''}`
 
@@ -48,7 +47,7 @@ export class SignIns {
   signIn(headers: IncomingHttpHeaders, token: string, name: string): string {
     const { signInLifetime, maxSignInsPerToken } = this.#settings
     this.signOut(headers)
-    const sameTokenSignIns = [...this.#signIns].filter(([, each]) => each.name === name)
+    const sameTokenSignIns = [...this.#signIns].filter(([, signIn]) => signIn.name === name)
     if (sameTokenSignIns.length >= maxSignInsPerToken) this.#signIns.delete(sameTokenSignIns[0]![0])
     const id = Buffer.from(this.#random.bytes(ID_BYTES)).toString('base64url')
     this.#signIns.set(hashId(id), { token, name, expiresAt: this.#clock.monotonic() + signInLifetime })

@@ -24,7 +24,7 @@ export interface AttachedRegionOptions {
   readonly onError: (error: unknown) => void
 }
 
-/** How long a receipt waits for linked regions. */
+/** How long `endAll` waits for linked regions to acknowledge the logouts. */
 const RECEIPT_WAIT_MS = 2_000
 
 const refuseServerOnlyCall = (): never =>
@@ -38,8 +38,8 @@ export class AttachedRegion {
   readonly handlers: AdminHandlers
   readonly #region: Region
   readonly #options: AttachedRegionOptions
-  readonly #closed = new AbortController()
-  readonly #caller = { token: undefined, lastEventId: undefined, signal: this.#closed.signal }
+  readonly #closeController = new AbortController()
+  readonly #caller = { token: undefined, lastEventId: undefined, signal: this.#closeController.signal }
   /** The other regions, as of the last status. */
   #members: AdminStatus['members'] = []
 
@@ -91,7 +91,7 @@ export class AttachedRegion {
     })
     const attached = new AttachedRegion(region, options)
     try {
-      // Make a first call now. Only that distinguishes a wrong secret from a process that does not answer.
+      // Make a call at once, because only a call can tell a wrong secret from a process that does not answer.
       await AppProcess.of(region).wholeRegion.onShards('status', [], [0])
     } catch (error) {
       // An app of an earlier version lacks this call, but still answers session calls.
@@ -124,13 +124,14 @@ export class AttachedRegion {
     }
     const statuses = [...reports.values()].map(({ status }) => status).sort((a, b) => b.uptimeSeconds - a.uptimeSeconds)
     if (statuses.length === 0) throw new SojournError('UNAVAILABLE', 'the processes of the region have left. Try again')
+    // The longest-running process speaks for the region, but the region is ready only if all its processes are.
     const reasons = [...new Set(statuses.flatMap((status) => status.reasons))]
     this.#members = statuses[0]!.members
     return regionStatus({ ...statuses[0]!, ready: reasons.length === 0, reasons }, reports, wholeRegion.shardCount)
   }
 
   #targetFor(region: string): RegionTarget {
-    const attached = this.#options.otherRegions().find((each) => each.region === region)
+    const attached = this.#options.otherRegions().find((other) => other.region === region)
     const ask: RegionTarget['client']['ask'] = async (name, request) => {
       if (attached === undefined) throw new SojournError('UNAVAILABLE', 'the command was not given its --location')
       return attached.handlers[name](request, this.#caller) as never
@@ -139,7 +140,7 @@ export class AttachedRegion {
   }
 
   async close(): Promise<void> {
-    this.#closed.abort()
+    this.#closeController.abort()
     await this.#region.close()
   }
 }

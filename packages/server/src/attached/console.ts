@@ -24,7 +24,7 @@ const newToken = (): string => Buffer.from(systemRandom.bytes(32)).toString('bas
 /**
  * @internal Serves the console, without the token-based admin API.
  * @example const { link } = await serveConsole(() => AttachedRegion.attach(options), 0, console.error)
- * @param attach attaches to the region. It is called after the pages are loaded, because it may drop privileges
+ * @param attach attaches to the region. It may drop the privileges of this process
  * @returns a link that signs in once. Its code is in the fragment, which browsers do not send
  * @throws INVALID_OPTION if the port cannot be listened on, and the errors of `attach`
  */
@@ -33,11 +33,13 @@ export const serveConsole = async (
   port: number,
   onError: (error: unknown) => void,
 ): Promise<{ readonly link: string; close(): Promise<void> }> => {
+  // Load the pages before attaching, which may switch to a user who cannot read them.
   for (const page of ['/console/', '/demo/']) pageAnswer(page)
   const { region, handlers } = await attach()
   const [code, token] = [newToken(), newToken()]
   const tokens = new Tokens(parseTokens(`operator:admin:${token}`))
   let unusedCode: Tokens | undefined = new Tokens(parseTokens(`link:admin:${code}`))
+  // Exchanges the link's code for the admin token, once. `Tokens` compares the code in constant time.
   const redeem = (presented: string) => {
     if (unusedCode?.check(presented) === undefined) return undefined
     unusedCode = undefined

@@ -23,7 +23,7 @@ export interface EncryptionHeader {
   readonly wrapped: string
 }
 
-/** The source of a backup. It is authenticated with the wrapped key, so a header cannot be swapped or edited. */
+/** Describes a backup. These fields are authenticated with the wrapped key, so the header cannot be edited. */
 export interface BackupIdentity {
   readonly region: string
   readonly takenAt: number
@@ -32,17 +32,17 @@ export interface BackupIdentity {
 
 const AAD_BYTES = 17
 
-/** The associated data of a chunk: its kind ("c" or "e"), its index and, for the end, the number of rows. */
-const chunkAad = (kind: 'chunk' | 'end', index: number, rows = 0): Buffer => {
+/** The additional authenticated data (AAD): "c" or "e" (1 byte), the index (8) and, at the end, the row count (8). */
+const chunkAad = (kind: 'chunk' | 'end', index: number, rowCount = 0): Buffer => {
   const aad = Buffer.alloc(AAD_BYTES)
   aad[0] = kind === 'chunk' ? 0x63 : 0x65
   aad.writeBigUInt64BE(BigInt(index), 1)
-  aad.writeBigUInt64BE(BigInt(rows), 9)
+  aad.writeBigUInt64BE(BigInt(rowCount), 9)
   return aad
 }
 
-const headerAad = (key: string, { region, takenAt, version }: BackupIdentity): Buffer =>
-  Buffer.from(JSON.stringify(['sojourn backup', 2, region, takenAt, version, key]))
+const headerAad = (keyId: string, { region, takenAt, version }: BackupIdentity): Buffer =>
+  Buffer.from(JSON.stringify(['sojourn backup', 2, region, takenAt, version, keyId]))
 
 const EMPTY = Buffer.alloc(0)
 
@@ -50,8 +50,8 @@ const EMPTY = Buffer.alloc(0)
 export class BackupCipher {
   readonly header: EncryptionHeader
   readonly #key: ReturnType<typeof createSecretKey>
-  /** The number of chunks so far. It is safe as the next nonce, because no other backup uses this key. */
-  #index = 0
+  /** The index of the next chunk. It is safe as a nonce, because no other backup uses this key. */
+  #chunkIndex = 0
 
   private constructor(header: EncryptionHeader, key: Uint8Array) {
     this.header = header
@@ -87,29 +87,29 @@ export class BackupCipher {
 
   #nonce(): Buffer {
     const nonce = Buffer.alloc(NONCE_BYTES)
-    nonce.writeUIntBE(this.#index, NONCE_BYTES - 6, 6)
+    nonce.writeUIntBE(this.#chunkIndex, NONCE_BYTES - 6, 6)
     return nonce
   }
 
   encrypt(chunk: Uint8Array): Buffer {
-    const encrypted = encryptBytes(this.#key, this.#nonce(), chunkAad('chunk', this.#index), chunk)
-    this.#index++
+    const encrypted = encryptBytes(this.#key, this.#nonce(), chunkAad('chunk', this.#chunkIndex), chunk)
+    this.#chunkIndex++
     return encrypted
   }
 
   /** Decrypts the next chunk. @throws STORE_CORRUPT if it was altered or belongs at another index */
   decrypt(chunk: Uint8Array): Buffer {
-    return decryptBytes(this.#key, chunkAad('chunk', this.#index++), chunk) ?? throwAltered()
+    return decryptBytes(this.#key, chunkAad('chunk', this.#chunkIndex++), chunk) ?? throwAltered()
   }
 
   /** Returns the trailer that authenticates the number of chunks and rows. */
-  createTrailer(rows: number): Buffer {
-    return encryptBytes(this.#key, this.#nonce(), chunkAad('end', this.#index, rows), EMPTY)
+  createTrailer(rowCount: number): Buffer {
+    return encryptBytes(this.#key, this.#nonce(), chunkAad('end', this.#chunkIndex, rowCount), EMPTY)
   }
 
   /** Verifies the trailer. @throws STORE_CORRUPT if chunks are missing */
-  verifyTrailer(rows: number, trailer: Uint8Array): void {
-    if (decryptBytes(this.#key, chunkAad('end', this.#index, rows), trailer) === undefined) throwAltered()
+  verifyTrailer(rowCount: number, trailer: Uint8Array): void {
+    if (decryptBytes(this.#key, chunkAad('end', this.#chunkIndex, rowCount), trailer) === undefined) throwAltered()
   }
 }
 

@@ -51,11 +51,11 @@ const isHeader = (value: unknown): value is BackupHeader => {
   )
 }
 
-const bigEndian = (bytes: 4 | 8, value: number): Buffer => {
-  const out = Buffer.alloc(bytes)
-  if (bytes === 4) out.writeUInt32BE(value)
-  else out.writeBigUInt64BE(BigInt(value))
-  return out
+const bigEndian = (width: 4 | 8, value: number): Buffer => {
+  const buffer = Buffer.alloc(width)
+  if (width === 4) buffer.writeUInt32BE(value)
+  else buffer.writeBigUInt64BE(BigInt(value))
+  return buffer
 }
 
 /** Encodes rows as a backup file. Without a cipher, the backup is not encrypted. */
@@ -65,30 +65,33 @@ export const encodeBackup = async function* (
   cipher?: BackupCipher,
 ): AsyncGenerator<Buffer> {
   const checksum = createHash('sha256')
+  // Adds bytes to the checksum on their way out.
   const emit = (bytes: Buffer): Buffer => {
     checksum.update(bytes)
     return bytes
   }
   const header: BackupHeader = { ...source, ...(cipher && { sealed: cipher.header }) }
   yield emit(Buffer.concat([cipher ? MAGIC.encrypted : MAGIC.clear, Buffer.from(`${JSON.stringify(header)}\n`)]))
-  let count = 0
+  let rowCount = 0
   let chunk = new ByteWriter()
-  let bytes = 0
-  const flush = (): Buffer => {
+  let chunkBytes = 0
+  const finishChunk = (): Buffer => {
     const payload = cipher ? cipher.encrypt(chunk.finish()) : chunk.finish()
     chunk = new ByteWriter()
-    bytes = 0
+    chunkBytes = 0
     return emit(Buffer.concat([bigEndian(4, payload.length), payload]))
   }
   for await (const batch of rows)
     for (const [key, value] of batch) {
       chunk.bytes(key).bytes(value)
-      bytes += key.length + value.length
-      count++
-      if (bytes >= TARGET_CHUNK_BYTES) yield flush()
+      chunkBytes += key.length + value.length
+      rowCount++
+      if (chunkBytes >= TARGET_CHUNK_BYTES) yield finishChunk()
     }
-  if (bytes > 0) yield flush()
-  yield emit(Buffer.concat([bigEndian(4, 0), bigEndian(8, count), ...(cipher ? [cipher.createTrailer(count)] : [])]))
+  if (chunkBytes > 0) yield finishChunk()
+  yield emit(
+    Buffer.concat([bigEndian(4, 0), bigEndian(8, rowCount), ...(cipher ? [cipher.createTrailer(rowCount)] : [])]),
+  )
   yield checksum.digest()
 }
 
@@ -106,18 +109,18 @@ class StreamReader {
     this.#stream = stream[Symbol.asyncIterator]()
   }
 
-  async take(count: number): Promise<Buffer> {
+  async take(byteCount: number): Promise<Buffer> {
     const parts = [this.#buffered]
     let length = this.#buffered.length
-    while (length < count) {
+    while (length < byteCount) {
       const next = await this.#stream.next()
       if (next.done) throwDamaged('it is truncated')
       parts.push(Buffer.from(next.value))
       length += next.value.length
     }
-    const all = Buffer.concat(parts)
-    this.#buffered = all.subarray(count)
-    const taken = all.subarray(0, count)
+    const joined = Buffer.concat(parts)
+    this.#buffered = joined.subarray(byteCount)
+    const taken = joined.subarray(0, byteCount)
     this.#checksum.update(taken)
     return taken
   }
@@ -136,7 +139,6 @@ class StreamReader {
     return this.#checksum.copy().digest()
   }
 
-  /** True if the stream has ended. */
   async isAtEnd(): Promise<boolean> {
     return this.#buffered.length === 0 && (await this.#stream.next()).done === true
   }
@@ -144,7 +146,7 @@ class StreamReader {
 
 /**
  * Reads a backup. The rows are valid only if the iteration ends without an error, because the checksum comes last.
- * @param encryption the key ring of an encrypted backup; `'closed'` checks it without decrypting, and yields no rows
+ * @param encryption the key ring of an encrypted backup; `'closed'` skips decryption, and yields no rows
  * @throws STORE_CORRUPT, STORE_FORMAT, ENCRYPTION_KEY
  */
 export const decodeBackup = async (
@@ -174,7 +176,7 @@ const readRows = async function* (
   cipher?: BackupCipher | 'closed',
 ): AsyncGenerator<Row[], number> {
   const decryptor = cipher === 'closed' ? undefined : cipher
-  let count = 0
+  let rowCount = 0
   for (;;) {
     const length = (await reader.take(4)).readUInt32BE()
     if (length === 0) break
@@ -182,20 +184,20 @@ const readRows = async function* (
     const chunk = await reader.take(length)
     if (cipher === 'closed') continue
     const rows = decodeRows(decryptor ? decryptor.decrypt(chunk) : chunk)
-    count += rows.length
+    rowCount += rows.length
     yield rows
   }
-  const statedRows = Number((await reader.take(8)).readBigUInt64BE())
-  if (cipher !== 'closed' && statedRows !== count) throwDamaged('rows are missing')
+  const declaredRowCount = Number((await reader.take(8)).readBigUInt64BE())
+  if (cipher !== 'closed' && declaredRowCount !== rowCount) throwDamaged('rows are missing')
   const trailer = cipher && (await reader.take(ENCRYPTION_OVERHEAD_BYTES))
-  if (trailer) decryptor?.verifyTrailer(statedRows, trailer)
+  if (trailer) decryptor?.verifyTrailer(declaredRowCount, trailer)
   await verifyChecksum(reader)
-  return statedRows
+  return declaredRowCount
 }
 
 const verifyChecksum = async (reader: StreamReader): Promise<void> => {
-  const sum = reader.digest()
-  if (!(await reader.take(DIGEST_BYTES)).equals(sum)) throwDamaged('checksum mismatch')
+  const expected = reader.digest()
+  if (!(await reader.take(DIGEST_BYTES)).equals(expected)) throwDamaged('checksum mismatch')
   if (!(await reader.isAtEnd())) throwDamaged('bytes follow its end')
 }
 

@@ -7,7 +7,7 @@ import { stateOf } from '@sojourn/replica'
 import { recordsIn } from '@sojourn/store'
 import type { BackupHeader } from './format.js'
 
-/** Each event gets the id that a sink with `records` would give the same state. @throws STORE_CORRUPT */
+/** An event gets the same id as when a running region sends that state to a sink. @throws STORE_CORRUPT */
 export const stateEventsOf = (rows: readonly Row[], { region, takenAt }: BackupHeader): CloudEvent[] =>
   recordsIn(rows).map(([key, encoded]) => {
     const record = decodeRecord(encoded, NO_RECORD_LIMITS, 'STORE_CORRUPT')

@@ -14,7 +14,9 @@ export interface Setting {
   /** `--clients-tls-cert-file`; undefined for secrets, because other users can see a process's arguments. */
   readonly flag: string | undefined
   readonly option: Option
+  /** The type to which text from a flag or variable is converted. */
   readonly kind: TextKind
+  /** The help text. */
   readonly about: string
   /** The allowed values, worded to complete a sentence that begins with "give". */
   readonly allowed: string
@@ -32,11 +34,11 @@ export const envNameOf = (path: string): string => ['SOJOURN', ...splitWords(pat
 
 const settingOf = (path: string, option: Option): Setting => {
   const { kind = 'text', allowed, allowedText = allowed, fallback, otherwise, isSecret = false } = option
-  const parts = splitWords(path)
+  const words = splitWords(path)
   return {
     path,
     env: envNameOf(path),
-    flag: isSecret ? undefined : `--${parts.join('-')}`,
+    flag: isSecret ? undefined : `--${words.join('-')}`,
     option,
     kind,
     about: otherwise === undefined || otherwise === 'none' ? option.about : `${option.about}. Default: ${otherwise}`,

@@ -28,12 +28,12 @@ export const withCurrentNames = (env: NodeJS.ProcessEnv): NodeJS.ProcessEnv => {
   return renamed
 }
 
-/** Builds the error for a setting with two different values. `other` is its former name, or the same name again. */
-export const duplicateSettingError = (other: string, current: string): SojournError =>
+/** Builds the error for a setting with two different values. `givenName` may be its former or its current name. */
+export const duplicateSettingError = (givenName: string, current: string): SojournError =>
   new SojournError(
     'INVALID_OPTION',
-    other === current
+    givenName === current
       ? `${current} is given twice, with different values. Give it once`
-      : `${other} is the former name of ${current}, and they differ. Give ${current} only`,
+      : `${givenName} is the former name of ${current}, and they differ. Give ${current} only`,
     { option: current },
   )

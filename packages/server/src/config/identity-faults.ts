@@ -1,18 +1,18 @@
-/** Checks that the settings of the identity listener are complete and consistent with each other. */
+/** Checks that the identity listener's settings are complete and consistent. A fault is a message about a problem. */
 import type { ServerSettings } from './schema.js'
 
-/** Returns one message per problem. @param nameWithSource formats the name of a setting, with its source */
+/** @param nameWithSource formats the name of a setting, with the file, variable or flag that set it */
 export const identityFaults = (
   { port, issuer, audience, keysFile, logout }: ServerSettings['identity'],
   nameWithSource: (path: string) => string,
 ): string[] => {
   const faults: string[] = []
-  const requireAllOrNone = (group: string, parts: { readonly [name: string]: boolean }) => {
-    const names = Object.keys(parts).map((name) => `${group}.${name}`)
-    const given = Object.values(parts)
-    if (given.some((isSet) => isSet) && !given.every((isSet) => isSet))
+  const requireAllOrNone = (group: string, isSetByName: { readonly [name: string]: boolean }) => {
+    const names = Object.keys(isSetByName).map((name) => `${group}.${name}`)
+    const setFlags = Object.values(isSetByName)
+    if (setFlags.some((isSet) => isSet) && !setFlags.every((isSet) => isSet))
       faults.push(
-        `${nameWithSource(names[given.indexOf(false)]!)} is not set; give all of ${names.join(', ')}, or none of them`,
+        `${nameWithSource(names[setFlags.indexOf(false)]!)} is not set; give all of ${names.join(', ')}, or none of them`,
       )
   }
   requireAllOrNone('identity', {

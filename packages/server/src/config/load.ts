@@ -58,13 +58,13 @@ export interface ConfigInput {
 }
 
 const MAX_FILE_BYTES = 1024 * 1024
-/** The number of unknown names that an error explains. Further ones are only counted. */
+/** The maximum number of unknown names that an error explains. The rest are only counted. */
 const MAX_REFUSED_PATHS = 20
 
 /** Accepts `sojourn.yml` for `sojourn.yaml` and vice versa. */
 const resolveExtension = (file: string | undefined): string | undefined => {
-  const other = file?.replace(/\.ya?ml$/, (end) => (end === '.yml' ? '.yaml' : '.yml'))
-  return file !== undefined && !pathExists(file) && pathExists(other!) ? other : file
+  const alternative = file?.replace(/\.ya?ml$/, (extension) => (extension === '.yml' ? '.yaml' : '.yml'))
+  return file !== undefined && !pathExists(file) && pathExists(alternative!) ? alternative : file
 }
 
 /** Reports a settings file in the working directory that is not used, because users may expect it to be read. */
@@ -78,8 +78,11 @@ const fromFile = (file: string | undefined): { readonly source: SettingsSource; 
   if (file === undefined) return { source: new Map(), faults: [] }
   const { source, refusedPaths } = fromYaml(readText(file, 'config', MAX_FILE_BYTES), file)
   const faults = refusedPaths.slice(0, MAX_REFUSED_PATHS).map((path) => pathFault(path, file))
-  const more = refusedPaths.length - faults.length
-  return { source, faults: more > 0 ? [...faults, `${file} has ${more} more entries that are not settings`] : faults }
+  const excess = refusedPaths.length - faults.length
+  return {
+    source,
+    faults: excess > 0 ? [...faults, `${file} has ${excess} more entries that are not settings`] : faults,
+  }
 }
 
 /**
@@ -95,12 +98,12 @@ const mergeAndValidate = (
 ): ReadonlyMap<string, SourcedValue> => {
   const file = resolveExtension(givenFile)
   const { source, faults } = fromFile(file)
-  const given = merge(source, fromEnvironment(env), fromFlags(flags))
-  const all = merge(defaults, given)
-  faults.push(...needed.flatMap((setting) => validateSetting(setting, all)))
-  if (file === undefined && !given.has('region')) faults.push(...unreadFileFaults())
+  const explicitValues = merge(source, fromEnvironment(env), fromFlags(flags))
+  const values = merge(defaults, explicitValues)
+  faults.push(...needed.flatMap((setting) => validateSetting(setting, values)))
+  if (file === undefined && !explicitValues.has('region')) faults.push(...unreadFileFaults())
   if (faults.length > 0) throwFaults(faults)
-  return all
+  return values
 }
 
 const settingAt = (path: string): Setting | undefined =>
@@ -114,18 +117,19 @@ const settingAt = (path: string): Setting | undefined =>
  * @throws INVALID_OPTION, with each setting, its value, its source, and the allowed values
  */
 export const loadConfig = (input: ConfigInput): Config => {
-  const given = mergeAndValidate(input)
-  const profiled = withProfile(given)
-  const read = readOptions(SERVER_OPTIONS, unflatten(profiled))
-  const settings = { ...read, session: withinLifetime(read.session, given.has('session.idleTimeout')) }
-  const faults = contradictionFaults(settings, given)
+  const values = mergeAndValidate(input)
+  const valuesWithProfile = withProfile(values)
+  const parsed = readOptions(SERVER_OPTIONS, unflatten(valuesWithProfile))
+  const settings = { ...parsed, session: withinLifetime(parsed.session, values.has('session.idleTimeout')) }
+  const faults = contradictionFaults(settings, values)
   if (faults.length > 0) throwFaults(faults)
   const readTokens = () =>
     settings.tokensFile === undefined
       ? parseTokens(settings.tokens ?? '')
       : parseTokens(readText(settings.tokensFile, 'tokensFile'), 'tokensFile')
-  const from = new Map([...profiled].map(([path, value]) => [path, value.from]))
+  const from = new Map([...valuesWithProfile].map(([path, value]) => [path, value.from]))
   const readKeys = () => readKeyRing(settings)
+  // Runs a step, and records its error as a fault, so that the remaining steps are checked too.
   const collectFault = <T>(read: () => T): T | undefined => {
     try {
       return read()
@@ -163,9 +167,9 @@ export const loadStoreSettings = (input: ConfigInput, region?: string) => {
     region === undefined ? [] : [['region', { value: region, from: 'the backup' }]],
   )
   const { data, shards, location, locationFile, encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
-  const keys = { encryptionKeys, encryptionKeysFile, encryptionActive }
+  const keyOptions = { encryptionKeys, encryptionKeysFile, encryptionActive }
   const { movedFrom, movedFromFile } = SERVER_OPTIONS
-  const part = {
+  const rules = {
     region: SERVER_OPTIONS.region,
     data,
     shards,
@@ -173,19 +177,19 @@ export const loadStoreSettings = (input: ConfigInput, region?: string) => {
     locationFile,
     movedFrom,
     movedFromFile,
-    ...keys,
+    ...keyOptions,
   }
-  const needed = SETTINGS.filter(({ path }) => Object.hasOwn(part, path))
-  const given = mergeAndValidate(input, needed, defaults)
-  const settings = readOptions(part, unflatten(given))
-  const faults = valueAndFileFaults(given, ['location', 'encryptionKeys'])
+  const needed = SETTINGS.filter(({ path }) => Object.hasOwn(rules, path))
+  const values = mergeAndValidate(input, needed, defaults)
+  const settings = readOptions(rules, unflatten(values))
+  const faults = valueAndFileFaults(values, ['location', 'encryptionKeys'])
   if (faults.length > 0) throwFaults(faults)
   return {
     region: settings.region,
     data: settings.data,
     shards: settings.shards,
     location: readLocation(settings),
-    readMovedFrom: () => readMovedFrom(settings, given.get('movedFrom')?.from),
+    readMovedFrom: () => readMovedFrom(settings, values.get('movedFrom')?.from),
     keys: readKeyRing(settings),
   }
 }
@@ -194,15 +198,15 @@ export const loadStoreSettings = (input: ConfigInput, region?: string) => {
 export const loadAttachSettings = ({ env, flags }: Omit<ConfigInput, 'file'>) => {
   const { secret, secretFile, subjectKey, subjectKeyFile, processes } = SERVER_OPTIONS
   const { encryptionKeys, encryptionKeysFile, encryptionActive } = SERVER_OPTIONS
-  const part = { secret, secretFile, subjectKey, subjectKeyFile, encryptionKeys, encryptionKeysFile, encryptionActive }
-  const given = merge(fromEnvironment(env), fromFlags(flags))
+  const rules = { secret, secretFile, subjectKey, subjectKeyFile, encryptionKeys, encryptionKeysFile, encryptionActive }
+  const values = merge(fromEnvironment(env), fromFlags(flags))
   // A flag such as --secret-file overrides the variable SOJOURN_SECRET, although they are different settings.
-  for (const path of flags.keys()) if (path.endsWith('File')) given.delete(path.slice(0, -'File'.length))
-  const faults = SETTINGS.filter(({ path }) => Object.hasOwn(part, path)).flatMap((each) =>
-    validateSetting(each, given),
+  for (const path of flags.keys()) if (path.endsWith('File')) values.delete(path.slice(0, -'File'.length))
+  const faults = SETTINGS.filter(({ path }) => Object.hasOwn(rules, path)).flatMap((setting) =>
+    validateSetting(setting, values),
   )
   if (faults.length > 0) throwFaults(faults)
-  const settings = readOptions({ ...part, processes }, unflatten(given))
+  const settings = readOptions({ ...rules, processes }, unflatten(values))
   // `processes.port` is left out, because a server on this machine may be using it.
   const { host, lease } = settings.processes
   return {
@@ -215,8 +219,8 @@ export const loadAttachSettings = ({ env, flags }: Omit<ConfigInput, 'file'>) =>
 
 /** Loads the URL of the archive; undefined if there is none. @throws INVALID_OPTION */
 export const loadArchiveUrl = ({ file, env }: ConfigInput): string | undefined => {
-  const given = merge(fromFile(resolveExtension(file)).source, fromEnvironment(env))
-  return readArchiveUrl(readOptions({ archive: SERVER_OPTIONS.archive }, unflatten(given)))
+  const values = merge(fromFile(resolveExtension(file)).source, fromEnvironment(env))
+  return readArchiveUrl(readOptions({ archive: SERVER_OPTIONS.archive }, unflatten(values)))
 }
 
 const throwFaults = (faults: readonly string[]): never => {
@@ -228,9 +232,9 @@ const merge = (...sources: readonly SettingsSource[]): Map<string, SourcedValue>
   new Map(sources.flatMap((source) => [...source]))
 
 /** Turns dotted paths into nested objects. */
-const unflatten = (given: SettingsSource): GivenOf<typeof SERVER_OPTIONS> => {
+const unflatten = (values: SettingsSource): GivenOf<typeof SERVER_OPTIONS> => {
   const root: Record<string, unknown> = {}
-  for (const [path, { value }] of given) {
+  for (const [path, { value }] of values) {
     const parts = path.split('.')
     const last = parts.pop()!
     let node = root
@@ -249,21 +253,21 @@ const pathFault = (path: string, file: string): string => {
   if (setting?.secret)
     return `${path} (${file}) is a secret: give it as ${setting.env}, or in the file that ${path}File names`
   const parent = path.split('.').slice(0, -1).join('.')
-  if (SETTINGS.some((each) => each.path.startsWith(`${path}.`)))
+  if (SETTINGS.some((other) => other.path.startsWith(`${path}.`)))
     return `${path} (${file}) is a group; below it there are ${childNamesOf(path).join(', ')}`
   const names = childNamesOf(parent)
-  const near = nearestName(path.split('.').at(-1)!, names)
-  const suggestion = near === undefined ? '' : ` did you mean ${parent === '' ? near : `${parent}.${near}`}?`
+  const closest = nearestName(path.split('.').at(-1)!, names)
+  const suggestion = closest === undefined ? '' : ` did you mean ${parent === '' ? closest : `${parent}.${closest}`}?`
   return `${path} (${file}) is not a setting;${suggestion} ${parent === '' ? 'there are' : `in ${parent} there are`} ${names.join(', ')}`
 }
 
 /** Validates one setting. Returns a message if it is missing or invalid, and an empty list otherwise. */
-const validateSetting = (setting: Setting, given: SettingsSource): string[] => {
+const validateSetting = (setting: Setting, values: SettingsSource): string[] => {
   const { path, env, flag, option, allowed } = setting
-  const sourced = given.get(path)
+  const sourced = values.get(path)
   if (sourced === undefined) {
-    const ways = flag === undefined ? env : `${env} or ${flag}`
-    return option.isRequired ? [`${path} is not set; give ${allowed}, in sojourn.yaml, ${ways}`] : []
+    const sourceNames = flag === undefined ? env : `${env} or ${flag}`
+    return option.isRequired ? [`${path} is not set; give ${allowed}, in sojourn.yaml, ${sourceNames}`] : []
   }
   const invalidPath = findInvalidPath(setting, sourced.value)
   if (invalidPath === undefined) return []
@@ -271,7 +275,7 @@ const validateSetting = (setting: Setting, given: SettingsSource): string[] => {
   return [`${invalidPath} (${sourced.from}) is ${setting.secret ? 'invalid' : formatValue(part)}; give ${allowed}`]
 }
 
-/** Returns the path of the invalid value, which may be an element of the setting, or undefined if it is valid. */
+/** Returns the path of an invalid value, such as `peers.us` within `peers`. Undefined if the value is valid. */
 const findInvalidPath = ({ option, path }: Setting, value: unknown): string | undefined => {
   try {
     return option.takes(value, path, 'sojourn serve') ? undefined : path
@@ -281,10 +285,10 @@ const findInvalidPath = ({ option, path }: Setting, value: unknown): string | un
   }
 }
 
-/** Finds an element of a list or map. @param name its name from an error, where long names are truncated */
+/** Finds an element of a list or map. @param name its key as an error quotes it, which may be truncated */
 const findElement = (value: unknown, name: string): unknown => {
-  const parts: [string, unknown][] = Object.entries(Object(value))
-  return (parts.find(([each]) => each === name) ?? parts.find(([each]) => each.startsWith(name)))?.[1]
+  const entries: [string, unknown][] = Object.entries(Object(value))
+  return (entries.find(([key]) => key === name) ?? entries.find(([key]) => key.startsWith(name)))?.[1]
 }
 
 const MAX_SHOWN_CHARS = 200
@@ -292,11 +296,11 @@ const MAX_SHOWN_CHARS = 200
 const formatValue = (value: unknown): string => (JSON.stringify(value) ?? String(value)).slice(0, MAX_SHOWN_CHARS)
 
 /** Applies the timeouts of a session profile where none are given explicitly. */
-const withProfile = (given: SettingsSource): SettingsSource => {
-  const profile = given.get('session.profile')
-  if (profile === undefined) return given
+const withProfile = (values: SettingsSource): SettingsSource => {
+  const profile = values.get('session.profile')
+  if (profile === undefined) return values
   const timeouts = Object.entries(PROFILES[profile.value as keyof typeof PROFILES])
-  return new Map([...timeouts.map(([name, value]) => [`session.${name}`, { ...profile, value }] as const), ...given])
+  return new Map([...timeouts.map(([name, value]) => [`session.${name}`, { ...profile, value }] as const), ...values])
 }
 
 /** Reports explicit timeouts that exceed those of the profile. */
@@ -311,15 +315,16 @@ const profileFaults = ({ session }: ServerSettings, nameWithSource: (path: strin
 }
 
 /** Reports settings that are valid on their own but contradict each other. */
-const contradictionFaults = (settings: ServerSettings, given: SettingsSource): string[] => {
+const contradictionFaults = (settings: ServerSettings, values: SettingsSource): string[] => {
   const { region, peers, links, clients, admin, identity, redis, memcached } = settings
   const nameWithSource = (path: string) => {
-    const from = given.get(settingAt(path)?.path ?? path)?.from
+    const from = values.get(settingAt(path)?.path ?? path)?.from
     return from === undefined ? path : `${path} (${from})`
   }
+  // The setting that turns links on, if any. Links need a secret.
   const linkSetting = links.port === undefined ? (Object.keys(peers).length > 0 ? 'peers' : undefined) : 'links.port'
   const hasSecret = settings.secret !== undefined || settings.secretFile !== undefined
-  const shared = [
+  const regionFaults = [
     ...optionFaults(settings, hasSecret ? undefined : linkSetting),
     ...linkTlsFaults(links.tls, 'links.tls', [region, ...Object.keys(peers)]),
     ...Object.entries({ clients, admin, identity, redis, memcached }).flatMap(([name, { tls }]) =>
@@ -327,12 +332,12 @@ const contradictionFaults = (settings: ServerSettings, given: SettingsSource): s
     ),
   ]
   return [
-    ...shared.map(
+    ...regionFaults.map(
       ({ option, what }) => `${nameWithSource(option)} ${what}${option === 'secret' ? SECRET_SOURCES_HINT : ''}`,
     ),
     ...profileFaults(settings, nameWithSource),
     ...portFaults({ links, clients, admin, identity, redis, memcached }),
-    ...valueAndFileFaults(given, [
+    ...valueAndFileFaults(values, [
       'location',
       'movedFrom',
       'secret',
@@ -351,17 +356,17 @@ const SECRET_SOURCES_HINT = ', as SOJOURN_SECRET or in a secretFile'
 const portFaults = (listeners: {
   readonly [name: string]: { readonly host: string; readonly port?: number | undefined }
 }): string[] => {
-  const all = Object.entries(listeners).filter(([, { port }]) => port !== undefined && port !== 0)
-  return all.flatMap(([name, { host, port }], index) => {
-    const [other] = all.slice(0, index).find(([, each]) => each.port === port && each.host === host) ?? []
+  const fixedPorts = Object.entries(listeners).filter(([, { port }]) => port !== undefined && port !== 0)
+  return fixedPorts.flatMap(([name, { host, port }], index) => {
+    const [other] = fixedPorts.slice(0, index).find(([, other]) => other.port === port && other.host === host) ?? []
     return other === undefined ? [] : [`${other}.port and ${name}.port are both ${port}; give each a port of its own`]
   })
 }
 
 /** Reports settings that are given both directly and as a file. */
-const valueAndFileFaults = (given: SettingsSource, paths: readonly string[]): string[] =>
+const valueAndFileFaults = (values: SettingsSource, paths: readonly string[]): string[] =>
   paths.flatMap((path) => {
-    const [direct, file] = [given.get(path), given.get(`${path}File`)]
+    const [direct, file] = [values.get(path), values.get(`${path}File`)]
     return direct && file
       ? [`${path} (${direct.from}) and ${path}File (${file.from}) are both set; give one of them`]
       : []

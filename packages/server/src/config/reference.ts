@@ -1,16 +1,14 @@
 /** Renders all settings as a Markdown table, which `sojourn settings` prints. */
 import { SETTINGS, type Setting } from './catalogue.js'
 
-const cell = (text: string): string => text.replaceAll('|', '\\|')
+const escapeCell = (text: string): string => text.replaceAll('|', '\\|')
 
 const nameCell = ({ path, env, secret }: Setting): string =>
   secret ? `\`${env}\`, in the environment only` : `\`${path}\`<br>\`${env}\``
 
 /**
- * Returns a Markdown table of all settings. Flags are paths with dashes: `clients.tls.certFile` is
- * `--clients-tls-cert-file`.
- * @example
- * process.stdout.write(settingsTable())
+ * Returns a Markdown table of all settings. It has no column for flags, which are the paths with dashes.
+ * @example process.stdout.write(settingsTable())
  */
 export const settingsTable = (): string =>
   [
@@ -18,6 +16,6 @@ export const settingsTable = (): string =>
     '|---|---|---|',
     ...SETTINGS.map((setting) => {
       const fallback = setting.default === undefined ? '–' : `\`${setting.default}\``
-      return `| ${nameCell(setting)} | ${fallback} | ${cell(setting.about)}. ${cell(`Give ${setting.allowed}.`)} |`
+      return `| ${nameCell(setting)} | ${fallback} | ${escapeCell(setting.about)}. ${escapeCell(`Give ${setting.allowed}.`)} |`
     }),
   ].join('\n')

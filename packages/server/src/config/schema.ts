@@ -1,6 +1,9 @@
 /**
  * The schema of all settings of `sojourn serve`: their validation rules, defaults and help texts. The flags, the
- * environment variables and the reference table are derived from it, in this order.
+ * environment variables and the reference table are derived from it, and keep its order.
+ *
+ * `option(rule, default, help)` declares a setting with a default. `optional(rule, help, meaning)` declares one that
+ * may stay unset, and says what that means. A rule's text completes the error message "give …".
  */
 import {
   choiceRule,
@@ -43,14 +46,14 @@ const HOST = textRule('a host name or an IP address of this machine; 0.0.0.0 or 
 const PORT = { ...wholeNumberRule(0, 65_535), allowed: 'a port, a whole number from 0 to 65535; 0 picks a free one' }
 const LOG_LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal', 'silent'] as const
 
-const textsRule = (allowed: string, isAllowed: (text: string) => boolean) =>
+const textListRule = (allowed: string, isAllowed: (text: string) => boolean) =>
   listRule(textRule(allowed, isAllowed), { allowed })
 
-const ORIGINS = textsRule(
+const ORIGINS = textListRule(
   'origins, such as https://app.example.net, separated by commas',
   (text) => URL.canParse(text) && new URL(text).origin === text,
 )
-const HOST_NAMES = textsRule('host names without a port, such as sojourn.test, separated by commas', (text) =>
+const HOST_NAMES = textListRule('host names without a port, such as sojourn.test, separated by commas', (text) =>
   isLocalHostHeader(text, [text]),
 )
 const ADMIN_PEERS = addressesRule<{ readonly [region: string]: string }>(
@@ -70,7 +73,7 @@ const TOKENS: OptionRule<string, string> = secretOption(
 const MAX_TEXT_CHARS = 512
 const isBoundedText = (text: string): boolean => text !== '' && text.length <= MAX_TEXT_CHARS
 const ISSUER = textRule(`the iss of the tokens, as it stands, such as https://login.example.net`, isBoundedText)
-const AUDIENCES = textsRule('names as the aud of the tokens has them, separated by commas', isBoundedText)
+const AUDIENCES = textListRule('names as the aud of the tokens has them, separated by commas', isBoundedText)
 const KEYS_URL = textRule('an https:// address, or an http:// address of this machine, without a password', (text) => {
   if (!URL.canParse(text)) return false
   const { protocol, hostname, username, password } = new URL(text)
@@ -85,7 +88,7 @@ const HOST_HELP = 'The address to listen on'
 const switchOption = (about: string) => option(FLAG_RULE, false, about)
 
 /** Splits a `location` into its database addresses, which are separated by white space. */
-export const splitDatabases = (text: string): readonly string[] => text.split(/\s+/).filter((each) => each !== '')
+export const splitDatabases = (text: string): readonly string[] => text.split(/\s+/).filter((address) => address !== '')
 
 export const isDatabase = (text: string): boolean => /^[a-z][a-z0-9+.-]*:\/\/./i.test(text)
 
@@ -108,12 +111,12 @@ const PROTOCOL_OPTIONS = group({
   limits: group(PROTOCOL_LIMITS),
 })
 
-/** Accepts any list. sinks.ts validates the items, with errors that show no passwords. */
+/** Splits text at the start of each URL. sinks.ts validates the items, with errors that show no passwords. */
 const SINKS: OptionRule<unknown, readonly unknown[]> = {
   allowed: 'URLs such as kafka://broker:9092/sessions, separated by spaces',
   takes: () => true,
-  read: (given) =>
-    typeof given === 'string' ? given.split(/[\s,]+(?=\w+:\/\/|file:|stdout\b)/).filter(Boolean) : [given ?? []].flat(),
+  read: (value) =>
+    typeof value === 'string' ? value.split(/[\s,]+(?=\w+:\/\/|file:|stdout\b)/).filter(Boolean) : [value ?? []].flat(),
 }
 
 export const SERVER_OPTIONS = {

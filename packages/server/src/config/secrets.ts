@@ -43,7 +43,6 @@ const checkKeysFile = (path: string): void => {
   )
 }
 
-/** Secrets from the environment, or from a file that a setting names. */
 type SecretName = 'secret' | 'acceptedSecret' | 'subjectKey'
 
 export const readSecret = (
@@ -76,7 +75,7 @@ export const readLocation = ({
   return databases.length === 1 ? databases[0]! : databases
 }
 
-/** The location that a region moves from. Exactly one of the two fields is set. */
+/** The storage that a region moves from: a directory (`data`) or a database (`location`), never both. */
 export interface FormerLocation {
   readonly data?: string
   readonly location?: string | readonly string[] | undefined
@@ -99,9 +98,9 @@ export const readMovedFrom = (
   return { location: readLocation({ location: text, locationFile: undefined }) }
 }
 
-/** Checks that there is a token if an enabled listener requires one. @param tokens the number of tokens */
-export const requireTokens = ({ clients, identity, redis, memcached }: ServerSettings, tokens: number): void => {
-  if (tokens > 0) return
+/** @throws INVALID_OPTION if an enabled listener requires a token, and there is none */
+export const requireTokens = ({ clients, identity, redis, memcached }: ServerSettings, tokenCount: number): void => {
+  if (tokenCount > 0) return
   for (const [name, { port, dangerouslyAllowAnyone }] of Object.entries({ clients, redis, memcached }))
     if (port !== undefined && !dangerouslyAllowAnyone)
       throw new SojournError(

@@ -8,15 +8,15 @@ import { readText } from '@sojourn/net'
 import { eventSettings } from '@sojourn/replica'
 import type { ServerSettings } from './schema.js'
 
-/** Returns a URL that is given either directly as the setting `name`, or in the file of `nameFile`. */
+/** Returns the URL of the setting `name`, or reads it from the file that `<name>File` names. */
 const readUrl = (name: string, url: unknown, file: unknown): string | undefined => {
   if (url !== undefined && file !== undefined) refuseOption(name, `${name}File is set, too; give one of them`)
   return (file === undefined ? url?.toString() : readText(`${file}`, `${name}File`))?.trim()
 }
 
-/** Creates the sink at a path of the settings. @param given a URL, or options with `url` or `urlFile` */
-const createSink = (path: string, given: unknown): EventSink => {
-  const { url, urlFile, deadLetters, ...options } = typeof given === 'string' ? { url: given } : Object(given)
+/** Creates the sink at a path of the settings. @param entry a URL, or options with `url` or `urlFile` */
+const createSink = (path: string, entry: unknown): EventSink => {
+  const { url, urlFile, deadLetters, ...options } = typeof entry === 'string' ? { url: entry } : Object(entry)
   if (deadLetters !== undefined) options.deadLetters = createSink(`${path}.deadLetters`, deadLetters)
   try {
     const address = readUrl('url', url, urlFile)
@@ -32,12 +32,12 @@ const createSink = (path: string, given: unknown): EventSink => {
 
 /**
  * Returns the region's options `events` and `archive`. No sink is connected yet.
- * @param given the settings that were set explicitly. If none is below `events`, the journal records no events
+ * @param explicitSettings the settings that the user has set. If none is below `events`, the journal records no events
  * @throws INVALID_OPTION
  */
-export const eventOptions = (settings: ServerSettings, given: ReadonlyMap<string, unknown>) => {
+export const eventOptions = (settings: ServerSettings, explicitSettings: ReadonlyMap<string, unknown>) => {
   const sinks = settings.events.sinks.map((sink, index) => createSink(`events.sinks.${index}`, sink))
-  const events = [...given.keys()].some((path) => path.startsWith('events.'))
+  const events = [...explicitSettings.keys()].some((path) => path.startsWith('events.'))
     ? { ...settings.events, sinks }
     : undefined
   const { toFile, ...rest } = settings.archive
@@ -58,8 +58,8 @@ export const readArchiveUrl = ({ archive }: Pick<ServerSettings, 'archive'>): st
 }
 
 /** Redacts a sink or archive URL for `sojourn config check`. Logins, options and webhook paths may be secret. */
-export const redactDestination = (given: unknown): string => {
-  const { url, urlFile } = typeof given === 'string' ? { url: given } : Object(given)
+export const redactDestination = (entry: unknown): string => {
+  const { url, urlFile } = typeof entry === 'string' ? { url: entry } : Object(entry)
   if (url === undefined) return `the URL in ${urlFile}`
   if (isAddress(url, /^https?:$/)) return `${new URL(url).origin}/…`
   return `${url}`.replace(/\/\/.*@/s, '//…@').replace(/\?.*/s, '')

@@ -29,16 +29,16 @@ export const unquote = (text: string): string => {
 /** Settings that keep their quotes and spaces, because link proofs and subject hashes depend on every character. */
 const VERBATIM_PATHS: readonly string[] = ['secret', 'acceptedSecret', 'subjectKey']
 
-/** Strips quotes, except from secrets and from the name of an existing data directory that really contains them. */
-const normalize = ({ path }: Setting, given: string): string =>
-  VERBATIM_PATHS.includes(path) || (path === 'data' && pathExists(given)) ? given : unquote(given)
+/** Strips quotes, except from secrets, and from a data path if a directory with quotes in its name exists. */
+const normalize = ({ path }: Setting, text: string): string =>
+  VERBATIM_PATHS.includes(path) || (path === 'data' && pathExists(text)) ? text : unquote(text)
 
 /** Matches `7402`, `-1`, and also `4.194304e+06`, which is how Helm writes large numbers. */
 const INTEGER = /^-?\d+(\.\d+)?(e\+?\d+)?$/i
 
 /** Converts text to the setting's type. Invalid text is returned unchanged, for the schema to reject. */
 const fromText = ({ kind, option }: Setting, text: string): unknown => {
-  const word = option.words?.find((each) => each.toLowerCase() === text.toLowerCase())
+  const word = option.words?.find((allowed) => allowed.toLowerCase() === text.toLowerCase())
   if (word !== undefined) return word
   switch (kind) {
     case 'integer':
@@ -67,8 +67,8 @@ const mapFromText = (text: string): unknown => {
 }
 
 /** Reads settings from the environment. Empty variables are ignored, because container tools often set them. */
-export const fromEnvironment = (given: NodeJS.ProcessEnv): SettingsSource => {
-  const env = withCurrentNames(given)
+export const fromEnvironment = (originalEnv: NodeJS.ProcessEnv): SettingsSource => {
+  const env = withCurrentNames(originalEnv)
   const source = new Map<string, SourcedValue>()
   for (const setting of SETTINGS) {
     const text = normalize(setting, env[setting.env] ?? '')
@@ -81,8 +81,8 @@ export const fromEnvironment = (given: NodeJS.ProcessEnv): SettingsSource => {
  * Returns the `SOJOURN_` variables that are not settings, and so may be misspelt. They only cause a warning, because
  * other programs use the prefix, too.
  */
-export const unknownVariables = (env: NodeJS.ProcessEnv, known: readonly string[]): string[] => {
-  const names = new Set([...SETTINGS.map((setting) => setting.env), ...FORMER_VARIABLES, ...known])
+export const unknownVariables = (env: NodeJS.ProcessEnv, otherKnownNames: readonly string[]): string[] => {
+  const names = new Set([...SETTINGS.map((setting) => setting.env), ...FORMER_VARIABLES, ...otherKnownNames])
   return Object.keys(env).filter((name) => name.startsWith('SOJOURN_') && !names.has(name))
 }
 
@@ -97,9 +97,9 @@ export const fromFlags = (flags: ReadonlyMap<string, string>): SettingsSource =>
     }),
   )
 
-const BY_PATH = new Map(SETTINGS.map((setting) => [setting.path, setting]))
+const SETTINGS_BY_PATH = new Map(SETTINGS.map((setting) => [setting.path, setting]))
 /** The paths of all groups, such as `links` and `links.tls`. */
-const GROUPS = new Set(
+const GROUP_PATHS = new Set(
   SETTINGS.flatMap(({ path }) => {
     const parts = path.split('.')
     return parts.slice(1).map((_, index) => parts.slice(0, index + 1).join('.'))
@@ -111,31 +111,30 @@ const GROUPS = new Set(
  * @throws INVALID_OPTION if the file is not a YAML map
  */
 export const fromYaml = (text: string, file: string): { source: SettingsSource; refusedPaths: string[] } => {
-  // The YAML library does not treat a lone carriage return as a line break, so a comment would hide the rest of the
-  // file.
-  const lines = text.replace(/\r\n?/g, '\n')
-  checkSize(lines, file)
-  const root = parseYaml(lines, file)
+  // The YAML library does not end a line at a lone CR, so a comment would hide the rest of the file.
+  const yamlText = text.replace(/\r\n?/g, '\n')
+  checkSize(yamlText, file)
+  const root = parseYaml(yamlText, file)
   if (root !== null && !isMap(root))
     throw new SojournError('INVALID_OPTION', `${file} must hold settings, such as \`region: eu\``, { option: 'config' })
   const source = new Map<string, SourcedValue>()
   const refusedPaths: string[] = []
-  const scan = (object: Record<string, unknown>, prefix: string): void => {
-    for (const [name, given] of Object.entries(object)) {
+  const collectSettings = (object: Record<string, unknown>, prefix: string): void => {
+    for (const [name, rawValue] of Object.entries(object)) {
       const givenPath = `${prefix}${name}`
       const path = currentPathOf(givenPath)
-      const setting = BY_PATH.get(path)
-      const value = setting && typeof given === 'string' ? fromText(setting, given) : given
+      const setting = SETTINGS_BY_PATH.get(path)
+      const value = setting && typeof rawValue === 'string' ? fromText(setting, rawValue) : rawValue
       // A file may contain both the current and the former name of a setting.
       if (source.has(path) && source.get(path)!.value !== value) throw duplicateSettingError(givenPath, path)
       if (setting && !setting.secret) source.set(path, { value, from: file })
-      else if (!GROUPS.has(path)) refusedPaths.push(path)
+      else if (!GROUP_PATHS.has(path)) refusedPaths.push(path)
       // An empty group sets nothing.
-      else if (isMap(value)) scan(value, `${path}.`)
+      else if (isMap(value)) collectSettings(value, `${path}.`)
       else if (value !== null) refusedPaths.push(path)
     }
   }
-  scan(root ?? {}, '')
+  collectSettings(root ?? {}, '')
   return { source, refusedPaths }
 }
 

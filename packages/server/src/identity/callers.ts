@@ -4,7 +4,7 @@ import { SojournError } from '@sojourn/core/internal'
 import { allows, type Bearer, type TokenBook, type TokenScope } from '@sojourn/region/clients'
 
 /**
- * Returns the caller if its token has the needed scope. OAuth 2.0 libraries use HTTP Basic, with the token's name as
+ * Returns the name and scope of the caller's token. OAuth 2.0 libraries use HTTP Basic, with the token's name as
  * client id and the token as client secret.
  * @throws TOKEN_REFUSED, SCOPE_REFUSED
  */
@@ -27,9 +27,9 @@ const authenticate = (authorization: string, tokens: TokenBook): Bearer | undefi
   if (credentials === undefined) return undefined
   const [, name, password] = /^([^:]*):(.*)$/s.exec(Buffer.from(credentials, 'base64').toString('utf8')) ?? []
   if (name === undefined || password === undefined) return undefined
-  // RFC 6749, 2.3.1 requires form encoding, but many clients omit it.
+  // RFC 6749, 2.3.1 requires form encoding, but many clients omit it, so both forms are tried.
   return [password, formDecode(password)]
-    .map((each) => tokens.check(each))
+    .map((candidate) => tokens.check(candidate))
     .find((bearer) => bearer !== undefined && (bearer.name === name || bearer.name === formDecode(name)))
 }
 

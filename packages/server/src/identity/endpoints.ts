@@ -11,7 +11,6 @@ export interface EndpointsHost {
   readonly tokens: Pick<SessionTokens, 'verify' | 'claims'> | undefined
   /** Undefined if logout tokens are not configured. */
   readonly logouts: LogoutTokens | undefined
-  /** The issuer of the JWTs. */
   readonly issuer: string | undefined
 }
 
@@ -19,9 +18,9 @@ export interface EndpointsHost {
 export type Introspection = { readonly active: boolean; readonly [claim: string]: unknown }
 
 const REVOKE_REASON = 'revoked'
-const HANDLE = /^[0-9a-f]{32}$/
+/** A handle is the public name of a session. The `sid` claim of our own JWTs holds it. */
+const HANDLE_PATTERN = /^[0-9a-f]{32}$/
 
-/** The operations of the identity listener, independent of HTTP. */
 export class Endpoints {
   readonly #host: EndpointsHost
 
@@ -40,13 +39,10 @@ export class Endpoints {
     return session === undefined ? { active: false } : { active: true, ...this.#claimsOfSession(session) }
   }
 
-  /**
-   * Ends the session of a JWT or session id.
-   * @throws the errors of the session API's ends
-   */
+  /** Ends the session of a JWT or session id. @throws the errors of `end` and `endHandle` */
   async revoke(token: string): Promise<'ended' | 'unknown'> {
     const { sessions } = this.#host
-    // The session may exist in another region only, so its state is not checked.
+    // Check only the JWT, and not that its session is live: the session may not have been replicated here yet.
     const claims = await this.#claimsOf('claims', token)
     if (claims !== undefined) {
       await sessions.endHandle(claims.sid, { reason: REVOKE_REASON })
@@ -66,7 +62,7 @@ export class Endpoints {
     try {
       return await this.#endSessions(claims)
     } catch (error) {
-      // Otherwise the provider's retry would be rejected as a replay.
+      // Forget that the token was seen. Otherwise the provider's retry would be rejected as a replay.
       logouts.forget(claims)
       throw error
     }
@@ -75,8 +71,8 @@ export class Endpoints {
   async #endSessions({ sid, sub }: LogoutClaims): Promise<'ended' | 'unknown'> {
     const { sessions } = this.#host
     const options = { reason: 'logout' } as const
-    // Without `sub`, the handle is the only way to find a session in another region.
-    if (sid !== undefined && HANDLE.test(sid) && (sub === undefined || (await sessions.isLive(sid)))) {
+    // Try `sid` as a handle. Without `sub`, end it even if it is not live here, as it may exist in another region.
+    if (sid !== undefined && HANDLE_PATTERN.test(sid) && (sub === undefined || (await sessions.isLive(sid)))) {
       const { ended } = await sessions.endHandle(sid, options)
       if (ended > 0 || sub !== undefined) return ended > 0 ? 'ended' : 'unknown'
     }

@@ -16,8 +16,8 @@ export const readKeyFile = (path: string, option: string, maxBytes: number): Jwk
   const keys = typeof jwks === 'object' && jwks !== null ? (jwks as { keys?: unknown }).keys : undefined
   if (!Array.isArray(keys) || keys.length === 0 || keys.some((key) => typeof key !== 'object' || key === null))
     return refuse(option, path, 'is not a JSON Web Key Set; give { "keys": [{ "kty", "kid", "alg", … }] }')
-  const isPrivate = keys.some((key) => PRIVATE_MEMBERS.some((member) => Object.hasOwn(key, member)))
-  if (isPrivate && exposureOf(path, ACCESS_MASK.groupToo) === 'open')
+  const hasPrivateKey = keys.some((key) => PRIVATE_MEMBERS.some((member) => Object.hasOwn(key, member)))
+  if (hasPrivateKey && exposureOf(path, ACCESS_MASK.groupToo) === 'open')
     refuse(
       option,
       path,

@@ -32,9 +32,9 @@ const LOGOUT_URL_SETTING = 'identity.logout.keysUrl'
 
 export class IdentityKeys {
   readonly #options: IdentityKeysOptions
-  /** Undefined without a key file. */
+  /** Verifies the JWTs of our own sessions. Undefined without a key file. */
   readonly tokens: SessionTokens | undefined
-  /** Undefined if logout tokens are not configured. */
+  /** Verifies the provider's logout tokens. Undefined if they are not configured. */
   readonly logouts: LogoutTokens | undefined
   #sessionKeys: TokenKeys | undefined
   #providerKeys: Jwks | undefined
@@ -70,9 +70,9 @@ export class IdentityKeys {
   #createLogoutVerifier(issuer: string): LogoutTokens {
     const { settings, clock, sessions, onFetched } = this.#options
     const { audience, keysUrl, algorithms, maxAge } = settings.logout
-    const common = { issuer, audience, algorithms, maxAge, clock: storeClock(clock, sessions) }
-    if (keysUrl === undefined) return logoutTokens({ ...common, keys: () => this.#providerKeys! })
-    const remote = new RemoteKeys({
+    const verifierOptions = { issuer, audience, algorithms, maxAge, clock: regionClock(clock, sessions) }
+    if (keysUrl === undefined) return logoutTokens({ ...verifierOptions, keys: () => this.#providerKeys! })
+    const remoteKeys = new RemoteKeys({
       url: new URL(keysUrl),
       option: LOGOUT_URL_SETTING,
       clock,
@@ -80,7 +80,7 @@ export class IdentityKeys {
       timeoutMs: settings.limits.maxKeysMs,
       onFetched: (error) => onFetched(LOGOUT_URL_SETTING, error),
     })
-    return logoutTokens({ ...common, keys: (wanted) => remote.get(wanted) })
+    return logoutTokens({ ...verifierOptions, keys: (request) => remoteKeys.get(request) })
   }
 
   #readSessionKeys(path: string): TokenKeys {
@@ -112,10 +112,7 @@ export class IdentityKeys {
   }
 }
 
-/**
- * Checks the key files as a server would, without opening anything.
- * @throws INVALID_OPTION
- */
+/** Checks the key files as a starting server would, without opening a store. @throws INVALID_OPTION */
 export const checkKeyFiles = ({ identity }: ServerSettings): void => {
   const sessions = (): never => {
     throw new SojournError('REPLICA_CLOSED', 'no store is open')
@@ -123,10 +120,10 @@ export const checkKeyFiles = ({ identity }: ServerSettings): void => {
   new IdentityKeys({ settings: identity, clock: systemClock, sessions, onFetched: () => {} })
 }
 
-const isSameJson = (one: unknown, other: unknown): boolean => JSON.stringify(one) === JSON.stringify(other)
+const isSameJson = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)
 
-/** A clock with the store's time, so that a wrong machine clock does not cause logout tokens to be rejected. */
-const storeClock = (clock: Clock, sessions: () => TokenSessions): Clock => ({
+/** A clock with the region's time, so that a wrong machine clock does not cause logout tokens to be rejected. */
+const regionClock = (clock: Clock, sessions: () => TokenSessions): Clock => ({
   now: () => sessions().now?.() ?? clock.now(),
   monotonic: () => clock.monotonic(),
   after: (delayMs, callback) => clock.after(delayMs, callback),

@@ -18,11 +18,11 @@ export interface IdentityListenerOptions {
   readonly port: number
   readonly createServer: CreateServer
   readonly limits: IdentityLimits
+  /** The server tokens with which callers authenticate. */
   readonly tokens: TokenBook
   readonly endpoints: Endpoints
   /** Returns the public keys; undefined if JWTs are not configured. */
   readonly jwks: (() => object) | undefined
-  /** True if logout tokens are accepted. */
   readonly acceptsLogouts: boolean
   /** Returns true once the replica has caught up with its peers. Before that, live sessions may be missing. */
   readonly isReady: () => boolean
@@ -105,8 +105,8 @@ const createEndpoints = (options: IdentityListenerOptions): ReadonlyMap<string, 
     routes.push(['/.well-known/jwks.json', createEndpoint(options, 'jwks', 'GET', undefined, answer)])
   }
   if (acceptsLogouts) {
-    const end = async (token: string) => ({ outcome: await endpoints.logout(token), answer: EMPTY_ANSWER })
-    routes.push(['/backchannel-logout', formEndpoint('logout', undefined, 'logout_token', end)])
+    const logOut = async (token: string) => ({ outcome: await endpoints.logout(token), answer: EMPTY_ANSWER })
+    routes.push(['/backchannel-logout', formEndpoint('logout', undefined, 'logout_token', logOut)])
   }
   return new Map(routes)
 }
@@ -148,13 +148,13 @@ const answerJwks = ({ headers }: IncomingMessage, jwks: object): HttpAnswer => {
   const text = JSON.stringify(jwks)
   const etag = `"${hash('sha256', text, 'base64url')}"`
   const cacheHeaders = { 'cache-control': `public, max-age=${JWKS_MAX_AGE_SECONDS}`, etag }
-  const isCached = headers['if-none-match']?.split(',').some((each) => each.trim().replace(/^W\//, '') === etag)
+  const isCached = headers['if-none-match']?.split(',').some((tag) => tag.trim().replace(/^W\//, '') === etag)
   return isCached
     ? { status: 304, text: '', headers: cacheHeaders }
     : { text, type: 'application/jwk-set+json', headers: cacheHeaders }
 }
 
-/** Returns an error code or the reason for an invalid token. It becomes a metric label, so never the caller's text. */
+/** Returns the error code, or why a token is invalid. The result is a metric label, so it never quotes the caller. */
 const outcomeOf = (error: unknown): string => {
   if (!isSojournError(error)) return 'BUG'
   return error.code === 'TOKEN_INVALID' && error.reason !== undefined ? error.reason : error.code

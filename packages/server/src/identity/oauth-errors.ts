@@ -35,7 +35,7 @@ export const errorAnswer = (status: number, error: OAuthError | 'server_error', 
 
 /** Converts an error to a response. @param onError called with unexpected errors */
 export const toOAuthErrorAnswer = (thrown: unknown, onError: (error: unknown) => void): HttpAnswer => {
-  // The JWT is a parameter here, and the caller is authenticated by a server token, so the status is not 401.
+  // An invalid JWT gets 400, not 401: the JWT is only a parameter, and the caller has its own credentials.
   const status = isSojournError(thrown, 'TOKEN_INVALID')
     ? 400
     : isSojournError(thrown)

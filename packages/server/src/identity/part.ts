@@ -1,7 +1,4 @@
-/**
- * The part of a server that runs the identity listener, if `identity.port` is set. It connects the listener to its
- * keys, the session store and the metrics.
- */
+/** Runs the identity listener if `identity.port` is set, and connects it to its keys, the sessions and the metrics. */
 import type { Clock, SessionApi, SojournError } from '@sojourn/core/internal'
 import type { TokenSessions } from '@sojourn/identity'
 import type { CreateServer } from '@sojourn/net'
@@ -56,12 +53,12 @@ export class IdentityPart implements Part {
   }
 
   async start(): Promise<void> {
-    const { settings, sessions, tokens: callers, createServer, metrics, onError } = this.#options
+    const { settings, sessions, tokens: callerTokens, createServer, metrics, onError } = this.#options
     const { host, port, limits, issuer } = settings
     if (port === undefined) return
     const { tokens, logouts } = this.#keys
     this.#listener = await listenForIdentity({
-      tokens: callers,
+      tokens: callerTokens,
       createServer,
       onError,
       onAnswered: (endpoint, outcome) => metrics.countIdentityRequest(endpoint, outcome),

@@ -6,7 +6,6 @@ import { type Clock, isSojournError, SojournError } from '@sojourn/core/internal
 import { type Jwks, readIssuerKeys } from '@sojourn/identity'
 import { parseJson, readBody, sendHttpRequest } from '@sojourn/net'
 
-/** The age after which keys are fetched again. */
 const REFRESH_AFTER_MS = 600_000
 /** The shortest interval between requests, so that tokens with unknown keys cannot flood the provider. */
 const COOLDOWN_MS = 10_000
@@ -24,7 +23,7 @@ export interface RemoteKeysOptions {
   readonly onFetched: (error?: SojournError) => void
 }
 
-/** Sends one request at a time, and at most one in ten seconds. */
+/** Sends one request at a time, and at most one per {@link COOLDOWN_MS}. */
 export class RemoteKeys {
   readonly #options: RemoteKeysOptions
   #cached: { readonly jwks: Jwks; readonly text: string; readonly fetchedAt: number } | undefined
@@ -85,25 +84,26 @@ export class RemoteKeys {
     const { url, clock, timeoutMs, maxBytes } = this.#options
     const path = `${url.pathname}${url.search}`
     const origin = new URL(url.origin)
-    const responding = sendHttpRequest(origin, {
+    const pendingResponse = sendHttpRequest(origin, {
       method: 'GET',
       path,
       headers: { accept: 'application/json' },
       timeoutMs,
     })
-    let expire: () => void
+    // One deadline covers headers and body, so that a provider that sends slowly cannot hold the request open.
+    let rejectWithTimeout: () => void
     const timeout = new Promise<never>((_, reject) => {
-      expire = () => reject(new SojournError('TIMEOUT', `the issuer did not answer within ${timeoutMs} ms`))
+      rejectWithTimeout = () => reject(new SojournError('TIMEOUT', `the issuer did not answer within ${timeoutMs} ms`))
     })
     const timer = clock.after(timeoutMs, () => {
-      expire()
-      responding.then(
+      rejectWithTimeout()
+      pendingResponse.then(
         (answer) => answer.destroy(),
         () => {},
       )
     })
     try {
-      const answer = await Promise.race([responding, timeout])
+      const answer = await Promise.race([pendingResponse, timeout])
       if (answer.statusCode !== 200) {
         answer.destroy()
         throw new SojournError('UNAVAILABLE', `the issuer answered with the status ${answer.statusCode}`)
@@ -111,10 +111,10 @@ export class RemoteKeys {
       return await Promise.race([readBody(answer, maxBytes), timeout])
     } finally {
       timer.cancel()
-      responding.catch(() => {})
+      pendingResponse.catch(() => {})
     }
   }
 }
 
-/** The system's code, such as `ECONNREFUSED`, or our own message. */
+/** Returns the system's error code, such as `ECONNREFUSED`, or the message if there is no code. */
 const codeOf = (error: unknown): string => (error as NodeJS.ErrnoException).code ?? (error as Error).message

@@ -14,7 +14,7 @@ import {
   REGION_NAMES,
 } from '@sojourn/wire'
 
-/** A total order, so that all regions choose the same entry: higher version, then removal, then text. */
+/** True if `a` replaces `b`. All regions choose alike: the higher version wins, then a removal, then the address. */
 const supersedes = (a: MemberEntry, b: MemberEntry): boolean => {
   if (a.version !== b.version) return a.version > b.version
   if (a.present !== b.present) return !a.present
@@ -23,23 +23,20 @@ const supersedes = (a: MemberEntry, b: MemberEntry): boolean => {
 
 const tieBreaker = ({ url, admin = '' }: MemberEntry): string => `${url} ${admin}`
 
-/**
- * Merges two lists. The merge is associative, commutative and idempotent. Returns undefined if `theirs` contains
- * nothing new.
- */
+/** Merges two lists, associatively, commutatively and idempotently. Undefined if `theirs` has nothing new. */
 export const mergeEntries = (
   ours: ReadonlyMap<string, MemberEntry>,
   theirs: readonly MemberEntry[],
 ): ReadonlyMap<string, MemberEntry> | undefined => {
-  const newer = theirs.filter((each) => {
-    const known = ours.get(each.region)
-    return known === undefined || supersedes(each, known)
+  const newerEntries = theirs.filter((entry) => {
+    const existing = ours.get(entry.region)
+    return existing === undefined || supersedes(entry, existing)
   })
-  if (newer.length === 0) return undefined
+  if (newerEntries.length === 0) return undefined
   const merged = new Map(ours)
-  for (const each of newer) {
-    const known = merged.get(each.region)
-    if (known === undefined || supersedes(each, known)) merged.set(each.region, each)
+  for (const entry of newerEntries) {
+    const existing = merged.get(entry.region)
+    if (existing === undefined || supersedes(entry, existing)) merged.set(entry.region, entry)
   }
   if (merged.size > MAX_MEMBERS)
     throw new SojournError('OVERLOADED', `more than ${MAX_MEMBERS} regions have been added or removed`, {

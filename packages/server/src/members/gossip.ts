@@ -35,21 +35,20 @@ export interface GossipOptions {
   readonly acceptedSecret?: string | undefined
   readonly clock: Clock
   readonly credentials: () => TlsOptions
-  /**
-   * Returns the host name that a region's certificate must have. Undefined if certificates are not bound to regions.
-   */
+  /** Returns the host name that a region's certificate must have. Undefined without `links.tls.bindRegion`. */
   readonly hostOf: HostOf | undefined
   readonly onError: (error: SojournError) => void
 }
 
+/** A queued or running request to one region. */
 interface PendingExchange {
   url: string
   /** True while the request is queued behind the previous one. */
   isQueued: boolean
+  /** The outcome, such as `notified` or `unreachable`. */
   readonly notice: Promise<Notice>
 }
 
-/** Sends this server's member list to peers, and answers their requests. */
 export class Gossip {
   readonly #options: GossipOptions
   /** The latest request to each region, until it is answered. */
@@ -74,13 +73,16 @@ export class Gossip {
   /** Exchanges lists with every region that can be dialed. */
   async sendAll(): Promise<{ [region: string]: Notice }> {
     const members = this.#options.members.list()
-    const notices = await Promise.all(
+    const outcomes = await Promise.all(
       members.map(async ({ region, url }) => [region, await this.send(region, url)] as const),
     )
-    return Object.fromEntries(notices)
+    return Object.fromEntries(outcomes)
   }
 
-  /** Exchanges lists with one region. Calls made while a request is in flight share a single next request. */
+  /**
+   * Exchanges lists with one region. Calls made while a request is in flight share a single next request.
+   * @param url null for a region without a listener, which starts the exchange itself
+   */
   async send(region: string, url: string | null): Promise<Notice> {
     if (url === null) return 'dials this region'
     const previous = this.#pendingExchanges.get(region)
@@ -88,22 +90,22 @@ export class Gossip {
       previous.url = url
       return previous.notice
     }
-    const notice = Promise.resolve(previous?.notice).then(() => this.#runExchange(region, request))
-    const request: PendingExchange = { url, isQueued: true, notice }
-    this.#pendingExchanges.set(region, request)
-    return notice
+    const outcome = Promise.resolve(previous?.notice).then(() => this.#runExchange(region, exchange))
+    const exchange: PendingExchange = { url, isQueued: true, notice: outcome }
+    this.#pendingExchanges.set(region, exchange)
+    return outcome
   }
 
-  async #runExchange(region: string, request: PendingExchange): Promise<Notice> {
-    request.isQueued = false
+  async #runExchange(region: string, exchange: PendingExchange): Promise<Notice> {
+    exchange.isQueued = false
     try {
-      return this.#task.isClosed ? 'unreachable' : await this.#exchange(region, request.url)
+      return this.#task.isClosed ? 'unreachable' : await this.#exchange(region, exchange.url)
     } catch (error) {
       if (!isSojournError(error)) return 'unreachable'
       this.#options.onError(error)
       return 'refused'
     } finally {
-      if (this.#pendingExchanges.get(region) === request) this.#pendingExchanges.delete(region)
+      if (this.#pendingExchanges.get(region) === exchange) this.#pendingExchanges.delete(region)
     }
   }
 
@@ -132,17 +134,17 @@ export class Gossip {
   /** Handles a peer's request. Returns false, without responding, if the request is not for this path. */
   handle(...[request, response]: Parameters<RequestListener>): boolean {
     if (request.method !== 'POST' || !request.url?.endsWith(PATH)) return false
-    const answer = async (): Promise<void> => {
+    const respond = async (): Promise<void> => {
       const isMember = this.#isFromMember(request)
       const body = await readBody(request)
       this.#verify('request', body, request)
       const entries = parseEntries(parseJson(body, 'a request about regions'), 'FRAME_INVALID', 'the request')
       if (isMember) this.#options.members.merge(entries)
-      const ours = JSON.stringify(this.#options.members.entries)
-      response.setHeader(PROOF_HEADER, this.#sign('response', ours))
-      await sendHttpResponse(response, { type: 'application/json', text: ours })
+      const ownList = JSON.stringify(this.#options.members.entries)
+      response.setHeader(PROOF_HEADER, this.#sign('response', ownList))
+      await sendHttpResponse(response, { type: 'application/json', text: ownList })
     }
-    answer().catch((error: unknown) => {
+    respond().catch((error: unknown) => {
       if (isSojournError(error) && error.code !== 'LINK_SECRET' && error.code !== 'FRAME_TOO_LARGE')
         this.#options.onError(error)
       // Send no details, so that a caller without the secret learns nothing.
@@ -189,10 +191,10 @@ export class Gossip {
   }
 
   #verify(role: 'request' | 'response', body: string, { headers }: IncomingMessage): void {
-    const given = Buffer.from(String(headers[PROOF_HEADER] ?? ''))
+    const presented = Buffer.from(String(headers[PROOF_HEADER] ?? ''))
     const { secret, acceptedSecret = secret } = this.#options
-    const proofs = [secret, acceptedSecret].map((each) => Buffer.from(this.#sign(role, body, each)))
-    if (!proofs.some((expected) => given.length === expected.length && timingSafeEqual(given, expected)))
+    const validProofs = [secret, acceptedSecret].map((candidate) => Buffer.from(this.#sign(role, body, candidate)))
+    if (!validProofs.some((expected) => presented.length === expected.length && timingSafeEqual(presented, expected)))
       throw new SojournError('LINK_SECRET', `a ${role} about regions does not prove the secret`)
   }
 }

@@ -15,9 +15,8 @@ interface PeerSet {
 }
 
 export interface MembersOptions {
-  /** The name of this region. */
   readonly ownRegion: string
-  /** The regions and addresses from the settings. */
+  /** The link address of each region in the settings; null for a region that only dials. */
   readonly peers: { readonly [region: string]: string | null }
   readonly adminPeers: { readonly [region: string]: string }
   /** The file for added and removed regions; undefined if they are not stored. */
@@ -38,10 +37,10 @@ export class Members {
   constructor(options: MembersOptions) {
     this.#options = options
     const { file, formerFile } = options
-    const former = readEntries(formerFile)
-    const own = new Map(readEntries(file).map((entry) => [entry.region, entry]))
-    this.#entries = mergeEntries(own, former) ?? own
-    if (this.#entries !== own) this.#save()
+    const formerEntries = readEntries(formerFile)
+    const ownEntries = new Map(readEntries(file).map((entry) => [entry.region, entry]))
+    this.#entries = mergeEntries(ownEntries, formerEntries) ?? ownEntries
+    if (this.#entries !== ownEntries) this.#save()
   }
 
   /** The link address of each other region, as the replica's `peers` option takes them. */
@@ -53,7 +52,6 @@ export class Members {
     return [...this.#entries.values()]
   }
 
-  /** True if this region has been removed. */
   get isRemoved(): boolean {
     return this.#entries.get(this.#options.ownRegion)?.present === false
   }
@@ -74,8 +72,8 @@ export class Members {
   }
 
   /** Connects the list to the running replica, to which all later changes are applied. */
-  bindReplica(regions: PeerSet): void {
-    this.#replica = regions
+  bindReplica(replica: PeerSet): void {
+    this.#replica = replica
   }
 
   /** True if adding the region would change the list. @throws INVALID_OPTION */
@@ -88,16 +86,13 @@ export class Members {
     return existing?.url !== url || (admin !== undefined && existing.admin !== admin)
   }
 
-  /** Adds a region. @throws INVALID_OPTION, STORE_FAILED, and then leaves the list unchanged */
+  /** Adds a region. @throws INVALID_OPTION, STORE_FAILED, with the list unchanged */
   add(region: string, url: string | null, admin: string | undefined): void {
     if (!this.wouldChange(region, url, admin)) return
     this.#change({ region, url, present: true, ...(admin !== undefined && { admin }) })
   }
 
-  /**
-   * Removes a region, and returns false if it was not a member.
-   * @throws INVALID_OPTION, STORE_FAILED, and then leaves the list unchanged
-   */
+  /** Removes a region. False if it was no member. @throws INVALID_OPTION, STORE_FAILED, with the list unchanged */
   remove(region: string): boolean {
     const existing = this.list().find((member) => member.region === region)
     if (existing === undefined) return false
@@ -113,7 +108,7 @@ export class Members {
 
   /**
    * Merges the list of another region, and applies the changes to the replica. Returns true if there were any.
-   * @throws INVALID_OPTION, STORE_FAILED, OVERLOADED, and then leaves the list unchanged
+   * @throws INVALID_OPTION, STORE_FAILED, OVERLOADED, with the list unchanged
    */
   merge(entries: readonly MemberEntry[]): boolean {
     const merged = mergeEntries(this.#entries, entries)
@@ -135,12 +130,12 @@ export class Members {
     return true
   }
 
-  #applyToReplica(from: MembersOptions['peers'], to: MembersOptions['peers']): void {
-    const regions = this.#replica
-    if (regions === undefined) return
-    // Add before removing, so that no consistency level needs more regions than exist in between.
-    for (const [region, url] of Object.entries(to)) regions.addPeer(region, url)
-    for (const region of Object.keys(from)) if (!Object.hasOwn(to, region)) regions.removePeer(region)
+  #applyToReplica(oldPeers: MembersOptions['peers'], newPeers: MembersOptions['peers']): void {
+    const replica = this.#replica
+    if (replica === undefined) return
+    // Add before removing. Otherwise a consistency level could briefly need more regions than there are.
+    for (const [region, url] of Object.entries(newPeers)) replica.addPeer(region, url)
+    for (const region of Object.keys(oldPeers)) if (!Object.hasOwn(newPeers, region)) replica.removePeer(region)
   }
 
   #save(): void {

@@ -1,6 +1,6 @@
 /**
- * The part of a server that manages membership. It owns the member list, and spreads each change to the other servers
- * of this region and, by gossip, to the other regions.
+ * Manages which regions belong to the cluster. It owns a server's member list, and spreads each change to the other
+ * servers of this region and, by gossip, to the other regions.
  */
 import type { RequestListener } from 'node:http'
 import { type Clock, SojournError, sleep } from '@sojourn/core/internal'
@@ -26,7 +26,6 @@ export interface MembershipPartOptions {
   readonly file: string | undefined
   readonly clock: Clock
   readonly log: Logger
-  /** The log for repeated errors. */
   readonly throttle: LogThrottle
   /** The TLS options for requests to other regions. */
   readonly credentials: () => TlsOptions
@@ -41,7 +40,7 @@ export class MembershipPart implements Part {
   readonly name = 'regions'
   readonly members: Members
   readonly #options: MembershipPartOptions
-  /** Undefined without a secret, which authenticates the messages. */
+  /** Undefined without a link secret, because gossip is authenticated with it. */
   #gossip: Gossip | undefined
 
   /** @throws STORE_CORRUPT, STORE_FAILED */
@@ -80,7 +79,7 @@ export class MembershipPart implements Part {
     gossip.start()
     // A region that was offline receives missed changes at once.
     region().on('link', ({ region: peer, state }) => {
-      const member = state === 'up' ? members.list().find((each) => each.region === peer) : undefined
+      const member = state === 'up' ? members.list().find((other) => other.region === peer) : undefined
       if (member) void gossip.send(peer, member.url)
     })
   }
@@ -118,11 +117,12 @@ export class MembershipPart implements Part {
       } as const
       const fault = await sendHttpRequest(new URL(url), request).then(
         async (answer) => {
-          const isUpgrade = answer.statusCode === 426
-          const isClientListener = isUpgrade && (await readBody(answer)) === CLIENTS_NOTICE
+          // A WebSocket listener answers plain HTTP with 426. The body tells a client listener from a link listener.
+          const isWebSocketListener = answer.statusCode === 426
+          const isClientListener = isWebSocketListener && (await readBody(answer)) === CLIENTS_NOTICE
           answer.destroy()
           if (isClientListener) refuse('where clients connect. Give the address of its links.port')
-          if (!isUpgrade)
+          if (!isWebSocketListener)
             refuse(`which answers HTTP ${answer.statusCode} and takes no links. Give the address of its links.port`)
         },
         (error: Error & { readonly code?: string }) => {

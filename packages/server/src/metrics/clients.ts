@@ -1,7 +1,4 @@
-/**
- * Defines the metrics of the client listener. They are summed over all clients, and read from its status on a scrape.
- */
-
+/** Defines the metrics of the client listener: totals over all clients, read from its status on each scrape. */
 import { codesMatching, type Instruments, withZeros } from '@sojourn/region/admin'
 import { KINDS, noTotals } from '@sojourn/region/clients'
 import type { ClientsStatus } from '@sojourn/wire'
@@ -9,7 +6,7 @@ import type { ClientsStatus } from '@sojourn/wire'
 /** The error codes with which clients are refused. Their counters start at 0. */
 const CLIENT_CODES = codesMatching(/^(TOKEN_REFUSED|OVERLOADED|FRAME_|LINK_(VERSION|TIMEOUT|CLOSED))/)
 
-const ZEROS = Object.fromEntries(KINDS.map((kind) => [kind, 0])) as ClientsStatus['kept']
+const ZERO_BY_PURPOSE = Object.fromEntries(KINDS.map((kind) => [kind, 0])) as ClientsStatus['kept']
 
 const NO_CLIENTS: ClientsStatus = {
   connections: 0,
@@ -17,41 +14,42 @@ const NO_CLIENTS: ClientsStatus = {
   inFlight: 0,
   remembered: 0,
   watched: 0,
-  kept: ZEROS,
-  exceeded: ZEROS,
+  kept: ZERO_BY_PURPOSE,
+  exceeded: ZERO_BY_PURPOSE,
   totals: noTotals(),
 }
 
 /** Adds the metrics to `instruments`. @param getStatus returns undefined without a client listener */
 export const defineClientMetrics = (instruments: Instruments, getStatus: () => ClientsStatus | undefined): void => {
-  const gauge = (name: string, help: string, read: (status: ClientsStatus) => number) =>
+  const defineGauge = (name: string, help: string, read: (status: ClientsStatus) => number) =>
     instruments.gauge(name, help, () => read(getStatus() ?? NO_CLIENTS))
-  gauge('sojourn_client_connections', 'Open client connections', ({ connections }) => connections)
-  gauge('sojourn_client_in_flight', 'Client requests in flight', ({ inFlight }) => inFlight)
-  gauge('sojourn_client_remembered', 'Answers kept for retried writes', ({ remembered }) => remembered)
-  gauge('sojourn_client_watched', 'Sessions that clients keep in their near caches', ({ watched }) => watched)
+  defineGauge('sojourn_client_connections', 'Open client connections', ({ connections }) => connections)
+  defineGauge('sojourn_client_in_flight', 'Client requests in flight', ({ inFlight }) => inFlight)
+  defineGauge('sojourn_client_remembered', 'Answers kept for retried writes', ({ remembered }) => remembered)
+  defineGauge('sojourn_client_watched', 'Sessions that clients keep in their near caches', ({ watched }) => watched)
   instruments.gauge('sojourn_client_kept_bytes', 'Bytes kept for clients, by purpose', (set) => {
-    const { quorums: _, ...kept } = (getStatus() ?? NO_CLIENTS).kept
-    for (const [what, bytes] of Object.entries(kept)) set({ what }, bytes)
+    // `quorums` counts requests, not bytes, and has its own metric below.
+    const { quorums: _, ...bytesByPurpose } = (getStatus() ?? NO_CLIENTS).kept
+    for (const [purpose, bytes] of Object.entries(bytesByPurpose)) set({ what: purpose }, bytes)
   })
-  gauge(
+  defineGauge(
     'sojourn_client_quorums',
     'Client requests in flight that may wait for other regions',
     ({ kept: { quorums } }) => quorums,
   )
   instruments.total('sojourn_client_exceeded_total', 'Times that a client budget was exhausted, by purpose', (set) => {
-    for (const [what, count] of Object.entries((getStatus() ?? NO_CLIENTS).exceeded)) set({ what }, count)
+    for (const [purpose, count] of Object.entries((getStatus() ?? NO_CLIENTS).exceeded)) set({ what: purpose }, count)
   })
-  const total = (name: string, help: string, read: (totals: ClientsStatus['totals']) => number) =>
+  const defineTotal = (name: string, help: string, read: (totals: ClientsStatus['totals']) => number) =>
     instruments.total(name, help, (set) => set({}, read((getStatus() ?? NO_CLIENTS).totals)))
-  total('sojourn_client_accepted_total', 'Clients that were accepted', ({ accepted }) => accepted)
-  total('sojourn_client_requests_total', 'Client requests received', ({ requests }) => requests)
-  total(
+  defineTotal('sojourn_client_accepted_total', 'Clients that were accepted', ({ accepted }) => accepted)
+  defineTotal('sojourn_client_requests_total', 'Client requests received', ({ requests }) => requests)
+  defineTotal(
     'sojourn_client_retries_total',
     'Retried writes that were answered from the reply cache',
     (totals) => totals.answeredFromMemory,
   )
-  total(
+  defineTotal(
     'sojourn_client_invalidations_total',
     'Invalidations sent to near caches of clients',
     (totals) => totals.invalidations,

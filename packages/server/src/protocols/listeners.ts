@@ -16,10 +16,11 @@ import type { OpenedRegion } from '../shards/open-region.js'
 import { defineProtocolMetrics } from './metrics.js'
 import { createOwnerRequester } from './owner-requests.js'
 
-const DIALOGUES = { redis: RedisDialogue, memcached: MemcachedDialogue }
-type Protocol = keyof typeof DIALOGUES
+/** The class that speaks each protocol on one connection. */
+const CONNECTION_HANDLERS = { redis: RedisDialogue, memcached: MemcachedDialogue }
+type Protocol = keyof typeof CONNECTION_HANDLERS
 
-/** These errors are logged, because session libraries often hide them. Their messages contain no client input. */
+/** These errors are logged, because session libraries often hide them from the app. */
 const LOGGED_CODES = [
   'TOKEN_REFUSED',
   'SCOPE_REFUSED',
@@ -55,16 +56,16 @@ export class ProtocolListeners {
   }
 
   /** Starts listening. It is called once the region is ready for clients. @throws INVALID_OPTION */
-  async open(opened: OpenedRegion, peers: () => number): Promise<void> {
+  async open(openedRegion: OpenedRegion, peerCount: () => number): Promise<void> {
     const { settings, clock, tokens, tls } = this.#options
-    const { totals } = opened.meter
-    for (const name of Object.keys(DIALOGUES) as Protocol[]) {
+    const { totals } = openedRegion.meter
+    for (const name of Object.keys(CONNECTION_HANDLERS) as Protocol[]) {
       const { host, port, limits } = settings[name]
       if (port === undefined) continue
       this.#keyspace ??= new Keyspace({
-        sessions: opened.region,
-        ask: createOwnerRequester(opened),
-        peers,
+        sessions: openedRegion.region,
+        ask: createOwnerRequester(openedRegion),
+        peers: peerCount,
         dropped: () => this.#logDroppedWrite(),
         settings: settings.keyspace,
         clock,
@@ -72,15 +73,15 @@ export class ProtocolListeners {
       const tally = this.#tallies[name]
       const listener = new ProtocolListener({
         name,
-        dialogue: DIALOGUES[name],
+        dialogue: CONNECTION_HANDLERS[name],
         keyspace: this.#keyspace,
         tokens: acceptedTokens(settings[name], tokens),
         limits,
         tls: tls[name],
-        ran: (command, ms, error) => {
-          tally.add(command, ms / 1_000, error !== undefined && isFailure(error))
+        ran: (command, durationMs, error) => {
+          tally.add(command, durationMs / 1_000, error !== undefined && isFailure(error))
           totals.requests++
-          totals.seconds += ms / 1_000
+          totals.seconds += durationMs / 1_000
         },
         failed: (error) => {
           if (isFailure(error)) totals.errors++
@@ -127,6 +128,7 @@ export class ProtocolListeners {
     const { throttle } = this.#options
     if (!isSojournError(error)) throttle.unexpected(error)
     else if (LOGGED_CODES.includes(error.code)) {
+      // An error with a path into session data may quote the client's input, so only its code is logged.
       const body = { listener, why: error.path === undefined ? error.message : error.code }
       throttle.write({
         name: `${listener} ${error.code} ${error.limit}`,

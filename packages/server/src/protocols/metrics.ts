@@ -1,5 +1,4 @@
 /** Defines the metrics of the Redis and Memcached listeners, which are read from their status on each scrape. */
-
 import { type Instruments, withZeros } from '@sojourn/region/admin'
 import type { AdminStatus } from '@sojourn/wire'
 
@@ -13,20 +12,20 @@ const INITIAL_LABELS = {
 /** Adds the metrics to `instruments`. @param getStatus returns undefined if neither listener is open */
 export const defineProtocolMetrics = (instruments: Instruments, getStatus: () => AdminStatus['protocols']): void => {
   const listeners = () => Object.entries({ redis: EMPTY_STATUS, memcached: EMPTY_STATUS, ...getStatus()?.listeners })
-  const gauge = (name: string, help: string, field: 'connections' | 'heldBytes') =>
+  const defineGauge = (name: string, help: string, field: 'connections' | 'heldBytes') =>
     instruments.gauge(name, help, (set) => {
       for (const [listener, status] of listeners()) set({ listener }, status[field])
     })
-  const total = (name: string, help: string, field: 'commands' | 'errors', label: string) =>
+  const defineTotal = (name: string, help: string, field: 'commands' | 'errors', label: string) =>
     instruments.total(name, help, (set) => {
       for (const [listener, status] of listeners())
         for (const [value, count] of withZeros(INITIAL_LABELS[field], status[field]))
           set({ listener, [label]: value }, count)
     })
-  gauge('sojourn_protocol_connections', 'Authenticated Redis and Memcached connections', 'connections')
-  gauge('sojourn_protocol_held_bytes', 'Bytes of pending Redis and Memcached commands and replies', 'heldBytes')
-  total('sojourn_protocol_commands_total', 'Redis and Memcached commands, by name', 'commands', 'command')
-  total('sojourn_protocol_errors_total', 'Refused Redis and Memcached commands and connections', 'errors', 'code')
+  defineGauge('sojourn_protocol_connections', 'Authenticated Redis and Memcached connections', 'connections')
+  defineGauge('sojourn_protocol_held_bytes', 'Bytes of pending Redis and Memcached commands and replies', 'heldBytes')
+  defineTotal('sojourn_protocol_commands_total', 'Redis and Memcached commands, by name', 'commands', 'command')
+  defineTotal('sojourn_protocol_errors_total', 'Refused Redis and Memcached commands and connections', 'errors', 'code')
   instruments.gauge(
     'sojourn_keyspace_read_bytes',
     'Bytes of remembered reads of keys',

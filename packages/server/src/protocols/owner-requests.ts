@@ -6,7 +6,7 @@ import type { AskKeyOwner, OwnerRequest } from '@sojourn/protocols'
 import { shardOf } from '@sojourn/wire'
 import type { OpenedRegion } from '../shards/open-region.js'
 
-/** A call between servers is sent with its token, so it must fit in the 4 KB that are read before authentication. */
+/** A batch is sent together with the caller's token, so it must fit in the 4 KB read before authentication. */
 const MAX_BATCH_BYTES = 3_000
 
 interface Batch {
@@ -37,6 +37,7 @@ export const createOwnerRequester = ({ wholeRegion }: OpenedRegion): AskKeyOwner
       requests: [],
       shardCount: wholeRegion.shardCount,
       freeBytes: MAX_BATCH_BYTES,
+      // Send once the shard's previous batch has finished, even if it failed.
       answers: Promise.allSettled([latestBatches.get(shard)?.answers]).then(send),
     }
     latestBatches.set(shard, batch)

@@ -51,7 +51,7 @@ export interface OpenRegionOptions {
 }
 
 /** @throws the errors of `openRegion` */
-export const openServedRegion = async ({
+export const openServerRegion = async ({
   config,
   location,
   peers,
@@ -66,7 +66,8 @@ export const openServedRegion = async ({
 }: OpenRegionOptions): Promise<OpenedRegion> => {
   let wholeRegion: ServerRegion | undefined
   const { shards, processes } = config.settings
-  const { data, location: movedFrom = data && dataPathsIn(data).store } = config.movedFrom ?? {}
+  // The region moves from a database, or from the store inside a data directory.
+  const { data: formerData, location: movedFrom = formerData && dataPathsIn(formerData).store } = config.movedFrom ?? {}
   const region = await hostRegion(
     {
       ...replicaOptions(config),
@@ -82,6 +83,7 @@ export const openServedRegion = async ({
       currentLocation: () => String(readLocation(config.settings) ?? location),
       tls,
       notice: (text) => log.info({}, text),
+      // The server itself keeps clients away from a restored region, and logs moves.
       awaitsRestored: true,
       reportsMoves: true,
       leaving: onLeaving,
@@ -94,8 +96,8 @@ export const openServedRegion = async ({
   )
   wholeRegion = new WholeRegion(region, calls(region), SERVER_SHARD_CALLS)
   const meter = new Meter(region, state)
-  const perform = (call: Call) => call.on(region)
-  const sessions = Object.assign(new SessionCalls((call) => meter.time(call, perform)), {
+  const runCall = (call: Call) => call.on(region)
+  const sessions = Object.assign(new SessionCalls((call) => meter.time(call, runCall)), {
     lifetimes: () => region.lifetimes(),
     now: () => region.now(),
   })

@@ -36,23 +36,22 @@ export class OwnerAddresses {
     if (advertise !== undefined) return advertise
     // Servers that share a database may be on different machines, so a loopback address is of no use to clients.
     if (isLoopback(host) && config.location !== undefined) return ''
-    const name = ['0.0.0.0', '::'].includes(host) ? ownAddress() : host
+    const hostName = ['0.0.0.0', '::'].includes(host) ? ownAddress() : host
     const scheme = tls.credentials.cert === undefined ? 'ws' : 'wss'
-    return `${scheme}://${name.includes(':') ? `[${name}]` : name}:${address.port}`
+    return `${scheme}://${hostName.includes(':') ? `[${hostName}]` : hostName}:${address.port}`
   }
 
-  /**
-   * Sends clients the current owners, and requests the address of new ones. It is called at least every few seconds.
-   */
+  /** Sends clients the current owners, and requests the addresses of new owners. Runs every few seconds. */
   update(): void {
     const { region, listener } = this.#options
     const { roster, member } = region
     for (const id of this.#addresses.keys())
-      if (!roster.members.some((each) => each.id === id)) this.#addresses.delete(id)
+      if (!roster.members.some((other) => other.id === id)) this.#addresses.delete(id)
     const ownerIds = roster.owners.map((owner) => (owner?.id === member.id ? undefined : owner?.id))
     for (const id of new Set(ownerIds)) if (id !== undefined && !this.#addresses.has(id)) void this.#requestAddress(id)
     const addresses = ownerIds.map((id) => (id === undefined ? '' : (this.#addresses.get(id) ?? '')))
     const urls = [...new Set(addresses)].filter((address) => address !== '').sort()
+    // `owners` has a 1-based index into `urls` for each shard. 0 means this server, or an unknown address.
     listener()?.showOwners({ urls, owners: addresses.map((address) => urls.indexOf(address) + 1) })
   }
 

@@ -6,8 +6,7 @@ import type { Clock } from '@sojourn/core/internal'
 import type { Region } from '@sojourn/region'
 import type { ServerRegion } from './server-calls.js'
 
-/** The minimum interval between two polls. */
-const MIN_INTERVAL_MS = 250
+const MIN_POLL_INTERVAL_MS = 250
 
 export class OwnerReadiness {
   readonly #region: Region
@@ -28,7 +27,7 @@ export class OwnerReadiness {
     if (!this.#isPolling) {
       this.#isPolling = true
       this.#poll().then(
-        () => this.#clock.after(MIN_INTERVAL_MS, () => this.#allowNextPoll()),
+        () => this.#clock.after(MIN_POLL_INTERVAL_MS, () => this.#allowNextPoll()),
         () => this.#allowNextPoll(),
       )
     }

@@ -1,4 +1,4 @@
-/** The calls that the servers of one region make to each other, in addition to those that embedded regions support. */
+/** The calls between the servers of one region, in addition to the calls that every process of a region answers. */
 import { isSojournError, SojournError } from '@sojourn/core/internal'
 import { answerAsOwner, type OwnerRequest } from '@sojourn/protocols'
 import type { Region } from '@sojourn/region'
@@ -9,13 +9,13 @@ import type { HistoryEntry } from '../activity/history.js'
 import type { Config } from '../config/load.js'
 import type { Logger } from '../log.js'
 
-/** Arguments and results are sent as JSON. */
+/** The calls to a whole server, rather than to one shard. Arguments and results are sent as JSON. */
 export type ServerCalls = ProcessCalls & {
   /** Returns this server's history of session figures. */
   readonly history: () => readonly HistoryEntry[]
   /** Returns the server's address for clients: empty if it has none, and `null` until it is known. */
   readonly clients: () => string | null
-  /** Merges the list of regions of another server, and returns its own. */
+  /** Merges the caller's member list, and returns the result. */
   readonly members: (entries: readonly MemberEntry[]) => readonly MemberEntry[]
   /** Starts re-encrypting the shards of this server. @throws INVALID_OPTION for a store without encryption */
   readonly rekey: () => void
@@ -27,7 +27,7 @@ const keyspace = (replica: Replica, _: unknown, requests: readonly OwnerRequest[
 
 export const SERVER_SHARD_CALLS: typeof SHARD_CALLS & { keyspace: typeof keyspace } = { ...SHARD_CALLS, keyspace }
 
-/** The shards and processes of the region, wherever they run. */
+/** Makes these calls on the shards and processes of the region, wherever they run. */
 export type ServerRegion = WholeRegion<ServerCalls, typeof SERVER_SHARD_CALLS>
 
 /** Starts a rekey in the background, unless the same one is already running. The status shows its progress. */

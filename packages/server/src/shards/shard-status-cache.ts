@@ -6,19 +6,18 @@ import type { Clock } from '@sojourn/core/internal'
 import type { ReplicaStatus } from '@sojourn/wire'
 import type { ServerRegion } from './server-calls.js'
 
-/** The minimum interval between two refreshes. */
-const MIN_INTERVAL_MS = 250
+const MIN_REFRESH_INTERVAL_MS = 250
 
 export class ShardStatusCache {
   readonly #wholeRegion: ServerRegion
   readonly #clock: Clock
-  #latest: readonly ReplicaStatus[]
+  #statuses: readonly ReplicaStatus[]
   #isRefreshing = false
 
-  private constructor(wholeRegion: ServerRegion, clock: Clock, latest: readonly ReplicaStatus[]) {
+  private constructor(wholeRegion: ServerRegion, clock: Clock, statuses: readonly ReplicaStatus[]) {
     this.#wholeRegion = wholeRegion
     this.#clock = clock
-    this.#latest = latest
+    this.#statuses = statuses
   }
 
   /** @throws UNAVAILABLE if no server runs a shard */
@@ -31,16 +30,16 @@ export class ShardStatusCache {
     if (!this.#isRefreshing) {
       this.#isRefreshing = true
       const allowNextRefresh = () =>
-        this.#clock.after(MIN_INTERVAL_MS, () => {
+        this.#clock.after(MIN_REFRESH_INTERVAL_MS, () => {
           this.#isRefreshing = false
         })
       fetchStatuses(this.#wholeRegion)
-        .then((status) => {
-          this.#latest = status
+        .then((statuses) => {
+          this.#statuses = statuses
         })
         .then(allowNextRefresh, allowNextRefresh)
     }
-    return this.#latest
+    return this.#statuses
   }
 }
 
