@@ -3,10 +3,7 @@ import { isSojournError } from '@sojourn/core/internal'
 
 export const EXIT = {
   ok: 0,
-  /**
-   * The command worked, but its answer is negative: there is no such session, regions differ or have not received an
-   * end yet, or some sessions cannot be imported.
-   */
+  /** The answer is no: no such session, regions that differ or lack a logout, or sessions that failed to import. */
   negative: 1,
   /** Invalid settings or arguments. */
   usage: 2,
@@ -16,7 +13,7 @@ export const EXIT = {
   listen: 4,
   /** A region or another store did not answer, refused the token, or returned an error. */
   unreachable: 5,
-  /** A stop exceeded shutdownTimeout and interrupted calls. */
+  /** The shutdown took longer than `shutdownTimeout`, and interrupted calls. */
   stopTimedOut: 6,
   /** A region of `sojourn dev` could not start, or all have ended on their own. */
   childExited: 7,
@@ -30,7 +27,6 @@ export const exitCodeOfSignal = (signal: 'SIGTERM' | 'SIGINT'): number => 128 + 
 /** System calls that fail when a listener starts. */
 const LISTEN_SYSCALLS = ['listen', 'getaddrinfo']
 
-/** Returns the exit code for an error. */
 export const exitCodeOfError = (error: unknown): number => {
   if (!isSojournError(error)) return EXIT.bug
   if (error.code === 'INVALID_OPTION' || error.code === 'INVALID_DATA') {

@@ -29,8 +29,8 @@ Commands take tokens from SOJOURN_TOKEN or --token-file, never from a flag. NO_C
 const DASHED_ID = /^-(?:[\w-]{21}\.[\w-]{22}|[\w-]{42})$/
 
 /**
- * Loads the commands that are needed for the first word. The full table includes server code, which takes longer to
- * load than most commands take to run.
+ * Loads only the commands that the first word can name. The full table includes server code, which takes longer to load
+ * than most commands take to run.
  */
 const loadCommandsFor = async (word: string | undefined): Promise<readonly CommandEntry[]> => {
   if (word === '--version' || word === '-V') return []
@@ -39,7 +39,7 @@ const loadCommandsFor = async (word: string | undefined): Promise<readonly Comma
   return (await import('./commands/table.js')).COMMANDS
 }
 
-/** Turns `sojourn help end` into `sojourn end --help`, which also handles unknown commands. */
+/** Turns `sojourn help end` into `sojourn end --help`. An unknown command is left for the parser to report. */
 const withHelpLast = (argv: readonly string[], entries: readonly CommandEntry[]): readonly string[] => {
   const [node, script, word, name, ...rest] = argv
   if (word !== 'help' || name === undefined) return argv
@@ -68,10 +68,10 @@ const errorText = (error: unknown): string =>
 export const main = async ([node = '', script = '', ...words]: readonly string[]): Promise<void> => {
   const { env, stdin: input } = process
   const out = createProcessOutput(env)
-  let isDone = false
+  let hasExitCode = false
   const setExitCode = (code: number): void => {
     process.exitCode = code
-    isDone = true
+    hasExitCode = true
   }
   const flushOutput = exitOnClosedPipe()
   const fail = (error: unknown): void => {
@@ -103,7 +103,7 @@ export const main = async ([node = '', script = '', ...words]: readonly string[]
     else fail(error)
   }
   // A command without an exit code, such as `serve`, is still running and keeps the listeners.
-  if (!isDone) return
+  if (!hasExitCode) return
   await flushOutput()
   process.off('uncaughtException', onUncaught)
 }

@@ -1,6 +1,4 @@
-/**
- * Builds the commander parser and its help from the declared commands. It is the only file that configures commander.
- */
+/** Builds the commander parser and its help from the declared commands. No other file configures commander. */
 import { Option, Command as Parser } from 'commander'
 import {
   argumentName,
@@ -32,40 +30,38 @@ const createOption = (name: string, { about, placeholder, short, default: fallba
   const option = new Option(placeholder === undefined ? names : `${names} ${placeholder}`, about)
   if (fallback !== undefined) option.default(fallback, fallback)
   if (group !== undefined) option.helpGroup(group)
-  if (repeats) option.argParser((given: string, before: readonly string[] = []) => [...before, given])
+  if (repeats) option.argParser((value: string, earlierValues: readonly string[] = []) => [...earlierValues, value])
   return option
 }
 
-/**
- * Validates the arguments and parses the flags, and returns them as the input of the command. @throws INVALID_OPTION
- */
+/** Validates the arguments and parses the flags, for the command's `run`. @throws INVALID_OPTION */
 const parseInvocation = (
-  { flags, arguments: declared }: CliCommand,
+  { flags, arguments: declaredArguments }: CliCommand,
   args: Invocation['args'],
-  given: Readonly<Record<string, never>>,
+  rawFlags: Readonly<Record<string, never>>,
   context: CommandContext,
 ): Invocation => {
-  for (const [index, { name, choices }] of declared.entries()) {
-    const given = args[index]
-    if (given !== undefined && choices !== undefined && !choices.includes(given))
-      throw invalidFlagError(name, given, `one of ${choices.join(', ')}`)
+  for (const [index, { name, choices }] of declaredArguments.entries()) {
+    const argument = args[index]
+    if (argument !== undefined && choices !== undefined && !choices.includes(argument))
+      throw invalidFlagError(name, argument, `one of ${choices.join(', ')}`)
   }
   return {
     ...context,
     args,
     flags: Object.fromEntries(
-      Object.entries(flags).map(([name, flag]) => [name, flag.read(given[name], flagName(name))]),
+      Object.entries(flags).map(([name, flag]) => [name, flag.read(rawFlags[name], flagName(name))]),
     ),
   }
 }
 
-const HELP = ['-h, --help', 'Show the help'] as const
+const HELP_OPTION = ['-h, --help', 'Show the help'] as const
 
 const addCommand = (parent: Parser, path: string, command: CliCommand, options: ProgramOptions): void => {
   const parser = parent
     .command(command.name)
     .description(`${command.about}.`)
-    .helpOption(...HELP)
+    .helpOption(...HELP_OPTION)
   for (const argument of command.arguments) parser.argument(argumentName(argument), argument.about)
   for (const [name, flag] of Object.entries(command.flags)) parser.addOption(createOption(name, flag))
   const { line, does } = command.example
@@ -74,8 +70,8 @@ const addCommand = (parent: Parser, path: string, command: CliCommand, options: 
     `\nExample:\n  ${line}\n      ${does}.${command.helpFooter === undefined ? '' : `\n${command.helpFooter}`}`,
   )
   reportUsageErrors(parser, path)
-  parser.action(async (...given: unknown[]) => {
-    const args = given.slice(0, command.arguments.length) as (string | undefined)[]
+  parser.action(async (...actionArgs: unknown[]) => {
+    const args = actionArgs.slice(0, command.arguments.length) as (string | undefined)[]
     const code = await command.run(parseInvocation(command, args, parser.opts(), options.context))
     if (code !== undefined) options.onExitCode(code)
   })
@@ -86,12 +82,12 @@ const reportUsageErrors = (parser: Parser, path: string): void => {
   parser.exitOverride()
   parser.configureOutput({
     outputError: (text, write) => {
-      const fault = text
+      const message = text
         .replace(/^error: /, '')
         .trim()
         .replace('\n(Did you mean ', '; did you mean ')
         .replace(/\?\)$/, '?')
-      write(`sojourn: ${fault}\n\`${path} --help\` shows the commands and flags.\n`)
+      write(`sojourn: ${message}\n\`${path} --help\` shows the commands and flags.\n`)
     },
   })
 }
@@ -103,7 +99,7 @@ const addEntries = (parent: Parser, entries: readonly CommandEntry[], path: stri
       const group = parent
         .command(entry.name)
         .description(`${entry.about}.`)
-        .helpOption(...HELP)
+        .helpOption(...HELP_OPTION)
       reportUsageErrors(group, entryPath)
       addEntries(group, entry.commands, entryPath, options)
     } else addCommand(parent, entryPath, entry, options)
@@ -115,7 +111,7 @@ export const createProgram = (options: ProgramOptions): Parser => {
     .description(`${options.about}.`)
     .version(options.version, '-V, --version', 'Show the version')
     .helpCommand('help [command]', 'Show the help of a command')
-    .helpOption(...HELP)
+    .helpOption(...HELP_OPTION)
     .addHelpText('after', options.helpFooter)
     .configureHelp({
       styleTitle: (text) => options.context.out.paint('bold', text),

@@ -7,7 +7,7 @@ export type { AdminClient }
 
 export const DEFAULT_ADMIN_URL = 'http://127.0.0.1:7402'
 
-/** The flags and variables that the client's error messages point to. */
+/** The flags and variables that the client's error messages tell the user to check. */
 export const FLAG_NAMES = {
   address: '--admin',
   authorities: '--ca-file',

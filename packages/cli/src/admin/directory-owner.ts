@@ -6,10 +6,10 @@ import { accessSync, constants, existsSync, type Stats, statSync } from 'node:fs
 import { dirname, join, resolve } from 'node:path'
 import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
 
-/** The paths whose owner is the app's user, best first. The directory itself may be a root-owned volume. */
-const OWNER_PROBES = ['processes', 'region', '']
+/** Entries of the directory that reveal the app's user. The directory itself (`''`) is last: root may own a volume. */
+const OWNER_PROBE_PATHS = ['processes', 'region', '']
 
-/** The number of directories for which this process currently acts as the owner. */
+/** The number of `actAsOwner` calls in effect. The first switches the user, and the last to end switches back. */
 let switchCount = 0
 
 const accessError = (directory: string, why: string): SojournError =>
@@ -17,7 +17,7 @@ const accessError = (directory: string, why: string): SojournError =>
 
 /** Returns stats with the owner's uid, or undefined for a missing directory. @throws STORE_FAILED without access */
 const statOwner = (directory: string): Stats | undefined => {
-  for (const name of OWNER_PROBES)
+  for (const name of OWNER_PROBE_PATHS)
     try {
       return statSync(join(directory, name))
     } catch (error) {
@@ -51,29 +51,29 @@ export const actAsOwner = async (directory: string): Promise<() => void> => {
   }
   if (switchCount > 0 && owner.uid !== process.geteuid!())
     throw accessError(directory, 'has another owner than the first location')
-  const gid = process.getgid!()
+  const originalGid = process.getgid!()
   if (switchCount++ === 0 && owner.uid !== 0) {
     process.setegid!(owner.gid)
     process.seteuid!(owner.uid)
   }
-  const restore = () => {
+  const restoreRoot = () => {
     if (--switchCount > 0 || owner.uid === 0) return
     process.seteuid!(0)
-    process.setegid!(gid)
+    process.setegid!(originalGid)
   }
   // Check that the new user can reach the directory.
   try {
     statOwner(directory)
   } catch {
-    restore()
+    restoreRoot()
     throw accessError(directory, `lies in a directory that its owner, the user ${owner.uid}, cannot enter`)
   }
-  return restore
+  return restoreRoot
 }
 
 /**
- * Like {@link actAsOwner}, for a directory that the command may create. Root creates it as the owner of its parent,
- * unless that user cannot reach it.
+ * Like {@link actAsOwner}, for a directory that may not exist yet. Root then acts as the owner of the nearest existing
+ * ancestor, and stays root if that fails.
  */
 export const actAsCreator = async (directory: string): Promise<() => void> => {
   let ancestor = resolve(directory)
@@ -83,9 +83,9 @@ export const actAsCreator = async (directory: string): Promise<() => void> => {
 
 /** Rethrows an error. If it is a permission error after a switch of user, the message explains the switch. */
 export const rethrowWithUserHint = (error: unknown): never => {
-  const user = switchCount > 0 && process.geteuid!()
+  const ownerUid = switchCount > 0 && process.geteuid!()
   // Match the message, because sinks keep only the text of the system's error.
-  if (!user || !isSojournError(error) || !/\bEACCES\b/.test(error.message)) throw error
-  const why = `The command acts as the user ${user}, who owns the location. Give files that this user may open`
+  if (!ownerUid || !isSojournError(error) || !/\bEACCES\b/.test(error.message)) throw error
+  const why = `The command acts as the user ${ownerUid}, who owns the location. Give files that this user may open`
   throw new SojournError(error.code, `${messageOf(error)}. ${why}`, { cause: error })
 }

@@ -60,10 +60,10 @@ export class LocationClient extends AdminClient {
   /** Creates a client for each location in the flags. @throws INVALID_OPTION */
   static createAll(invocation: LocationInvocation): LocationClient[] {
     const { location = [], locationFile } = invocation.flags
-    const inFile =
+    const fileLocations =
       locationFile === undefined ? [] : [readText(locationFile, '--location-file').trim().replace(/\s+/g, ',')]
     const clients: LocationClient[] = []
-    for (const each of [...location, ...inFile]) {
+    for (const each of [...location, ...fileLocations]) {
       if (each.trim() === '') throw invalidFlagError('--location', each, 'a directory, or the address of a database')
       clients.push(new LocationClient(each, invocation, clients))
     }
@@ -75,7 +75,7 @@ export class LocationClient extends AdminClient {
     return isDatabase(this.#location) ? 'the database' : this.#location
   }
 
-  /** Attaches to the region, once. */
+  /** Attaches to the region on the first call. Later calls return the same attachment. */
   attach(): Promise<AttachedRegion> {
     this.#attaching ??= this.#attach().catch(rethrowWithFlagHint)
     return this.#attaching

@@ -1,4 +1,4 @@
-/** Collects the status of every region for commands such as `sojourn status`, or the reason why it is missing. */
+/** Collects the status of each region for commands such as `sojourn status`, or the reason why it is missing. */
 import { SojournError } from '@sojourn/core/internal'
 import type { AdminStatus } from '@sojourn/wire'
 import type { AdminClient } from './admin-client.js'
@@ -6,7 +6,7 @@ import type { AdminClient } from './admin-client.js'
 export interface RegionReport {
   /** The name, or the address if the region did not answer. */
   readonly region: string
-  /** Undefined if its address is unknown. */
+  /** Undefined if the region was not asked, because its address is unknown. */
   readonly client: AdminClient | undefined
   readonly status: AdminStatus | undefined
   /** The reason for a missing status. */
@@ -15,11 +15,11 @@ export interface RegionReport {
 
 const errorText = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
-interface RegionAnswer extends RegionReport {
+interface ReportWithError extends RegionReport {
   readonly error?: unknown
 }
 
-const fetchStatus = async (client: AdminClient): Promise<RegionAnswer> => {
+const fetchStatus = async (client: AdminClient): Promise<ReportWithError> => {
   try {
     const status = await client.ask('status', {})
     return { region: status.region, client, status, why: undefined }
@@ -29,12 +29,12 @@ const fetchStatus = async (client: AdminClient): Promise<RegionAnswer> => {
 }
 
 /**
- * Asks the given regions, and those whose admin address the first answer contains, for their status.
- * @throws UNAVAILABLE, or the error of a single region, if none answered
+ * Asks the given regions for their status, and then the other members that the first successful answer lists.
+ * @throws UNAVAILABLE if none answered; with only one client, that client's error
  */
 export const fetchRegionReports = async (clients: readonly AdminClient[]): Promise<RegionReport[]> => {
   const answers = await Promise.all(clients.map(fetchStatus))
-  const answered = new Map(answers.flatMap((each) => (each.status ? [[each.region, each] as const] : [])))
+  const answered = new Map(answers.flatMap((report) => (report.status ? [[report.region, report] as const] : [])))
   const unreachable = answers.filter(({ status }) => status === undefined)
   const [first] = answered.values()
   if (first === undefined) throw unreachable.length === 1 ? unreachable[0]!.error : noAnswerError(unreachable)
@@ -44,13 +44,14 @@ export const fetchRegionReports = async (clients: readonly AdminClient[]): Promi
       if (admin === undefined)
         return { region, client: undefined, status: undefined, why: explainNotQueried(first.client!, unreachable) }
       const client = first.client!.withUrl(admin)
-      const earlierFailure = unreachable.find((each) => each.client?.url.href === client.url.href)
+      const earlierFailure = unreachable.find((report) => report.client?.url.href === client.url.href)
       return { ...(earlierFailure ?? (await fetchStatus(client))), region }
     }),
   )
-  const isMember = (each: RegionReport) =>
-    memberReports.some(({ client }) => client?.url.href === each.client?.url.href)
-  const unidentified = unreachable.filter((each) => !isMember(each))
+  // An unreachable address gets its own row, unless it has turned out to belong to a member.
+  const isMember = (report: RegionReport) =>
+    memberReports.some(({ client }) => client?.url.href === report.client?.url.href)
+  const unidentified = unreachable.filter((report) => !isMember(report))
   return [...answered.values(), ...memberReports, ...unidentified].sort((a, b) => (a.region < b.region ? -1 : 1))
 }
 

@@ -16,23 +16,23 @@ const ARMOR = Buffer.from('-----BEGIN AGE ')
 /** A recipient takes about 150 bytes of the header, a post-quantum one about 1,700. */
 const MAX_HEADER_BYTES = 1024 * 1024
 
-/** A warning of early releases of Node.js 20, which users cannot avoid. */
+/** Early releases of Node.js 20 warn that X25519 is experimental. Users cannot act on that, so it is suppressed. */
 const X25519_WARNING = /\bX25519\b.* experimental/
 
 const suppressX25519Warning = (): void => {
-  const warn = process.emitWarning
+  const emitWarning = process.emitWarning
   process.emitWarning = (warning: string | Error, ...rest: unknown[]): void => {
-    if (!X25519_WARNING.test(String(warning))) Reflect.apply(warn, process, [warning, ...rest])
+    if (!X25519_WARNING.test(String(warning))) Reflect.apply(emitWarning, process, [warning, ...rest])
   }
 }
 
-let library: Promise<typeof import('age-encryption')> | undefined
+let ageModule: Promise<typeof import('age-encryption')> | undefined
 
 /** Loads the library on demand, so that other commands start faster. */
 const loadAge = (): Promise<typeof import('age-encryption')> => {
-  if (library === undefined) suppressX25519Warning()
-  library ??= import('age-encryption')
-  return library
+  if (ageModule === undefined) suppressX25519Warning()
+  ageModule ??= import('age-encryption')
+  return ageModule
 }
 
 /** Reads the lines of a key file with their line numbers, without comments and empty lines. */
@@ -49,7 +49,7 @@ const keyFlagError = (flag: string, where: string, allowed: string): SojournErro
 const RECIPIENT_HINT = 'public keys of age, such as age1…, which `age-keygen` shows'
 const IDENTITY_HINT = 'a file of age identities (AGE-SECRET-KEY-1…), which `age-keygen` writes'
 
-interface GivenKey {
+interface RecipientKey {
   readonly key: string
   readonly flag: string
   /** Where the key was given, for error messages: `value 2`, or a line of a file. */
@@ -57,15 +57,15 @@ interface GivenKey {
 }
 
 /** Matches `age1pq1…`, and `age1tagpq1…` for hardware keys. */
-const isPostQuantum = ({ key }: GivenKey): boolean => /^age1(tag)?pq1/.test(key)
+const isPostQuantum = ({ key }: RecipientKey): boolean => /^age1(tag)?pq1/.test(key)
 
 /**
  * Rejects a mix of post-quantum and classic keys, because a file is only as safe as its weakest recipient. The `age`
  * command does the same, but the library does not.
  * @throws INVALID_OPTION
  */
-const refuseMixedKeyTypes = (givenKeys: readonly GivenKey[]): void => {
-  const [postQuantum, classic] = [givenKeys.find(isPostQuantum), givenKeys.find((given) => !isPostQuantum(given))]
+const refuseMixedKeyTypes = (publicKeys: readonly RecipientKey[]): void => {
+  const [postQuantum, classic] = [publicKeys.find(isPostQuantum), publicKeys.find((key) => !isPostQuantum(key))]
   if (postQuantum && classic)
     throw keyFlagError(
       classic.flag,
@@ -77,7 +77,6 @@ const refuseMixedKeyTypes = (givenKeys: readonly GivenKey[]): void => {
 
 /** The public keys to which a backup is encrypted. */
 export class AgeRecipients {
-  /** The number of recipients, at least 1. */
   readonly count: number
   readonly #encrypter: Encrypter
 
@@ -97,15 +96,15 @@ export class AgeRecipients {
     if (keys.length + files.length === 0) return undefined
     const { Encrypter } = await loadAge()
     const encrypter = new Encrypter()
-    const givenKeys = keys.map((key, index) => ({ key, flag: '--age-recipient', where: `value ${index + 1}` }))
+    const publicKeys = keys.map((key, index) => ({ key, flag: '--age-recipient', where: `value ${index + 1}` }))
     for (const file of files) {
       const flag = '--age-recipients-file'
       const lines = readKeyLines(file, flag)
       if (lines.length === 0) throw keyFlagError(flag, `${file} holds no key`, RECIPIENT_HINT)
-      givenKeys.push(...lines.map(({ line, number }) => ({ key: line, flag, where: `line ${number} of ${file}` })))
+      publicKeys.push(...lines.map(({ line, number }) => ({ key: line, flag, where: `line ${number} of ${file}` })))
     }
-    refuseMixedKeyTypes(givenKeys)
-    for (const { key, flag, where } of givenKeys)
+    refuseMixedKeyTypes(publicKeys)
+    for (const { key, flag, where } of publicKeys)
       try {
         // The library detects some invalid keys only when it encrypts with them.
         const probe = new Encrypter()
@@ -115,7 +114,7 @@ export class AgeRecipients {
       } catch {
         throw keyFlagError(flag, `${where} is not a public key of age`, RECIPIENT_HINT)
       }
-    return new AgeRecipients(encrypter, givenKeys.length)
+    return new AgeRecipients(encrypter, publicKeys.length)
   }
 
   /** Encrypts a stream in chunks of 64 KiB, with backpressure. */
@@ -153,7 +152,7 @@ export class AgeIdentities {
           throw keyFlagError(flag, `line ${number} of ${file} is not an identity`, IDENTITY_HINT)
         }
     }
-    // The library tries this one last, when no real identity has matched. It only throws a clear error.
+    // The library tries this dummy identity last, when no real one has matched. It exists to throw a clear error.
     decrypter.addIdentity({
       unwrapFileKey: () => {
         throw keyRefused(
@@ -169,9 +168,10 @@ export class AgeIdentities {
    * @throws STORE_CORRUPT, ENCRYPTION_KEY, and the errors of the stream
    */
   async *decrypt(stream: Bytes): AsyncGenerator<Uint8Array> {
+    // Remember an error of the input, to tell it from the library's errors, which mean that the file is damaged.
     let sourceError: unknown
     let isPastHeader = false
-    const source = async function* (): AsyncGenerator<Uint8Array> {
+    const guardedSource = async function* (): AsyncGenerator<Uint8Array> {
       let bytes = 0
       try {
         for await (const chunk of stream) {
@@ -186,7 +186,7 @@ export class AgeIdentities {
       }
     }
     try {
-      const plain = await this.#decrypter.decrypt(ReadableStream.from(source()))
+      const plain = await this.#decrypter.decrypt(ReadableStream.from(guardedSource()))
       isPastHeader = true
       yield* plain
     } catch (error) {
@@ -207,6 +207,7 @@ export const decryptIfAge = async function* (
   identities: AgeIdentities | undefined,
 ): AsyncGenerator<Uint8Array> {
   const source = stream[Symbol.asyncIterator]()
+  // Read just enough to recognize the format. `withHead` puts those bytes back in front of the stream.
   let head = Buffer.alloc(0)
   while (head.length < MAGIC.length) {
     const next = await source.next()

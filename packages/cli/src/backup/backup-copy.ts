@@ -19,25 +19,24 @@ export interface BackupCopy {
   verify(file: Bytes): Promise<BackupSummary>
 }
 
-/** Writes the backup unchanged. */
 export const plainCopy: BackupCopy = {
   toFileContent: (source) => source,
   verify: (file) => checkBackup(file, 'closed'),
 }
 
-/** Passes chunks through, and feeds them to a second reader, with backpressure. `onResult` gets its result. */
+/** Passes chunks through, and feeds a copy to `read`, with backpressure. `onResult` gets the result of `read`. */
 const tee = async function* <T>(source: Bytes, read: (copy: Bytes) => Promise<T>, onResult: (result: T) => void) {
   const copy = new PassThrough()
-  const reading = read(copy)
+  const pendingResult = read(copy)
   // If the stream fails, the reader fails too, and nobody awaits it.
-  reading.catch(() => {})
+  pendingResult.catch(() => {})
   try {
     for await (const chunk of source) {
-      if (!copy.write(chunk)) await Promise.race([once(copy, 'drain'), reading])
+      if (!copy.write(chunk)) await Promise.race([once(copy, 'drain'), pendingResult])
       yield chunk
     }
     copy.end()
-    onResult(await reading)
+    onResult(await pendingResult)
   } finally {
     copy.destroy()
   }
@@ -52,7 +51,7 @@ export const encryptedCopy = (recipients: AgeRecipients): BackupCopy => {
   let summary: BackupSummary | undefined
   return {
     async *toFileContent(source) {
-      const read = (copy: Bytes) => checkBackup(copy, 'closed')
+      const checkPlainStream = (copy: Bytes) => checkBackup(copy, 'closed')
       // `header.sealed` is set if the server has encrypted the stream itself.
       const onChecked = (result: BackupSummary): void => {
         if (result.header.sealed)
@@ -62,7 +61,7 @@ export const encryptedCopy = (recipients: AgeRecipients): BackupCopy => {
           )
         summary = result
       }
-      for await (const chunk of recipients.encrypt(tee(source, read, onChecked))) {
+      for await (const chunk of recipients.encrypt(tee(source, checkPlainStream, onChecked))) {
         writtenHash.update(chunk)
         yield chunk
       }

@@ -35,7 +35,7 @@ const countCorrupt = async (client: AdminClient): Promise<number> => {
 }
 
 /**
- * Throws the reason why a backup stream broke off. The stream cannot carry an error, so this asks for the status.
+ * Explains why a backup stream broke off. The stream cannot carry an error, so this asks for the region's status.
  * @throws STORE_CORRUPT, CONNECTION_LOST, or `cause`
  */
 export const rethrowBackupFailure = async (client: AdminClient, cause: unknown): Promise<never> => {
@@ -59,24 +59,24 @@ export const backUp = async (
   rmSync(tempFile, { force: true })
   const copy = recipients ? encryptedCopy(recipients) : plainCopy
   const progress = out.progress(isQuiet)
-  const output = createWriteStream(tempFile, { flags: 'wx', mode: 0o600, flush: true })
+  const fileStream = createWriteStream(tempFile, { flags: 'wx', mode: 0o600, flush: true })
   const onWriteError = rethrowIoError(`${tempFile} cannot be written`)
   try {
     // Open the file first, because a client with `--location` may switch to another user until it is closed.
-    await once(output, 'open').catch(onWriteError)
+    await once(fileStream, 'open').catch(onWriteError)
     // `seal: 'none'` asks the region not to encrypt the stream with its key ring.
-    const input = await client.askRaw('backup', {
+    const backupStream = await client.askRaw('backup', {
       seal: recipients && 'none',
       corrupt: skipsCorrupt ? 'skip' : undefined,
     })
     const onCopied = (bytes: number) => progress.report(() => `${file}: ${formatMegabytes(bytes)} copied`)
-    await pipeline(input, (stream) => copy.toFileContent(countBytes(stream, onCopied)), output)
+    await pipeline(backupStream, (stream) => copy.toFileContent(countBytes(stream, onCopied)), fileStream)
       .catch((error) => rethrowBackupFailure(client, error))
       .catch(onWriteError)
     const corrupt = skipsCorrupt ? await countCorrupt(client) : 0
     await client.close()
     const onReadBack = (bytes: number) =>
-      progress.report(() => `${file}: ${formatPercent(bytes, output.bytesWritten)} read back`)
+      progress.report(() => `${file}: ${formatPercent(bytes, fileStream.bytesWritten)} read back`)
     const { header, rows } = await copy
       .verify(readWithProgress(tempFile, onReadBack))
       .catch(rethrowIoError(`${tempFile} cannot be read back`))
@@ -89,20 +89,20 @@ export const backUp = async (
         file,
         ...header,
         rows,
-        bytes: output.bytesWritten,
+        bytes: fileStream.bytesWritten,
         ...(recipients && { recipients: recipients.count }),
       })
     else {
       const ringNote = header.sealed ? `, encrypted with key ${header.sealed.key}` : ''
       const ageNote = recipients ? `, encrypted to age recipients: ${recipients.count}` : ''
       out.text(
-        `${file}: ${rows} rows of ${JSON.stringify(header.region)}, ${output.bytesWritten} bytes${ringNote}${ageNote}`,
+        `${file}: ${rows} rows of ${JSON.stringify(header.region)}, ${fileStream.bytesWritten} bytes${ringNote}${ageNote}`,
       )
     }
     return EXIT.ok
   } catch (error) {
     progress.end()
-    output.destroy()
+    fileStream.destroy()
     await client.close()
     rmSync(tempFile, { force: true })
     throw error

@@ -1,4 +1,8 @@
-/** `sojourn restore` fills a server's data directory, an app's directory or a database from a backup. */
+/**
+ * `sojourn restore` fills a server's data directory, an app's directory or a database from a backup. It reads the file
+ * twice: first to verify it, then to write the rows. A backup lacks later logouts, so the new store is marked as
+ * restored, and serves no clients until it has caught up with its peers.
+ */
 import { createReadStream, existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Row, refuseOption, SojournError, type StorageEngine, systemRandom } from '@sojourn/core/internal'
@@ -42,10 +46,7 @@ export interface RestoreOptions {
   readonly isQuiet: boolean
 }
 
-/**
- * Reads the region from a backup's header, which needs no key ring. @throws STORE_FAILED, STORE_CORRUPT,
- * ENCRYPTION_KEY
- */
+/** Reads the region's name from a backup's header. @throws STORE_FAILED, STORE_CORRUPT, ENCRYPTION_KEY */
 export const readBackupRegion = async (file: string, identities: AgeIdentities | undefined): Promise<string> => {
   const stream = createReadStream(file)
   try {
@@ -57,10 +58,7 @@ export const readBackupRegion = async (file: string, identities: AgeIdentities |
   }
 }
 
-/**
- * Creates a data directory from a backup, or fills a database. `sojourn serve` then accepts clients only after every
- * peer has reported which sessions have ended since.
- */
+/** Restores a backup file, prints a summary, and returns the exit code. */
 export const restore = async (
   file: string,
   target: RestoreTarget,
@@ -70,7 +68,7 @@ export const restore = async (
   checkTarget(target)
   const { region, data, location, keys, fromRegion = region } = target
   const progress = out.progress(isQuiet)
-  // Read now, because the command may act as another user later.
+  // Read the size first, because the command may act as another user later.
   const size = tryOrUndefined(() => statSync(file).size) ?? 0
   const readBackup = (phase: string) =>
     decryptIfAge(
@@ -89,15 +87,15 @@ export const restore = async (
       { option: 'region' },
     )
   const { shards = 1, takenAt } = header
-  const copy = await decodeBackup(readBackup('restored'), keys)
+  const backup = await decodeBackup(readBackup('restored'), keys)
   const isForeign = fromRegion !== region
-  const destination = await fillTarget(target, { isForeign, shards, takenAt }, copy.rows).finally(progress.end)
+  const destination = await fillTarget(target, { isForeign, shards, takenAt }, backup.rows).finally(progress.end)
   if (isJson) out.json({ ...(location === undefined && { data }), ...header, rows })
   else out.text(`${destination}: ${rows} rows of ${JSON.stringify(region)}, as of ${new Date(takenAt).toISOString()}`)
   return EXIT.ok
 }
 
-/** Advises an app's operator on the sessions that were logged out since the backup, which a restore revives. */
+/** Tells an app's operator what to do about sessions that were logged out after the backup, which a restore revives. */
 export const nextStepText = (location: string, servesAtOnce: boolean): string => {
   const shownLocation = isDatabase(location) ? '<address>' : location
   if (servesAtOnce)
@@ -105,7 +103,7 @@ export const nextStepText = (location: string, servesAtOnce: boolean): string =>
       'You can start the app. Sessions that were logged out after the backup are live again.',
       `To log everybody out, run \`sojourn end --all --location ${shownLocation}\`.`,
     ].join('\n')
-  const [serve, accept] = isDatabase(location)
+  const [serveCommand, acceptHint] = isDatabase(location)
     ? [
         'SOJOURN_LOCATION=<address> sojourn serve',
         'restore again into an empty location, with --dangerously-serve-at-once',
@@ -113,37 +111,38 @@ export const nextStepText = (location: string, servesAtOnce: boolean): string =>
     : [`sojourn serve --data ${shownLocation}`, `remove ${restoredNoteOf(location)}`]
   return [
     'The app cannot open this region yet, because sessions that were logged out after the backup would be live again.',
-    `- With peers, fetch their logouts: run \`${serve}\` with the app's region, secret and peers. Stop it when it logs "ready", and start the app.`,
-    `- Without peers, those logouts are lost. To accept that, ${accept}.`,
+    `- With peers, fetch their logouts: run \`${serveCommand}\` with the app's region, secret and peers. Stop it when it logs "ready", and start the app.`,
+    `- Without peers, those logouts are lost. To accept that, ${acceptHint}.`,
   ].join('\n')
 }
 
-/** Fills the directory or the database, and returns its name. */
+/** Writes the rows to the target, and returns its name. `isForeign` copies only sessions, not replication state. */
 export const fillTarget = async (
   { region, data, location, keys, shards: newShards, servesAtOnce }: RestoreTarget,
-  copy: { readonly isForeign: boolean; readonly shards: number; readonly takenAt: number },
+  source: { readonly isForeign: boolean; readonly shards: number; readonly takenAt: number },
   rows: AsyncIterable<readonly Row[]>,
 ): Promise<string> => {
   const withEncryption = (engine: StorageEngine) =>
     new EncryptedEngine(engine, { encryption: keys, random: systemRandom })
   const fill = async (into: string | readonly string[]) =>
     void (await fillRegion(into, rows, {
-      ...copy,
+      ...source,
       newShards,
       region,
       around: withEncryption,
+      // Store the mark "restored" inside the location. A server's data directory gets a marker file instead.
       isNoted: location !== undefined,
       servesAtOnce,
     }))
   const directory = isDatabase(`${location}`) ? undefined : `${location ?? data}`
   const restoreUser = directory === undefined ? undefined : await actAsCreator(directory)
-  const takenAt = servesAtOnce ? undefined : copy.takenAt
+  const takenAt = servesAtOnce ? undefined : source.takenAt
   await (location === undefined ? restoreDataDirectory(data, takenAt, fill) : fill(location)).finally(restoreUser)
   // The address of a database contains a password.
   return directory ?? 'the database'
 }
 
-/** Checks the destination of a restore. @throws INVALID_OPTION if it cannot be restored into */
+/** @throws INVALID_OPTION if the target cannot be restored into */
 export const checkTarget = ({ data, location }: RestoreTarget): void => {
   if (location === undefined) checkDataDirectory(data)
   else checkLocation(`${location}`)
@@ -159,7 +158,7 @@ const checkDataDirectory = (data: string): void => {
     throw new SojournError('INVALID_OPTION', `${store} exists already. Move it away first`, { option: 'data' })
 }
 
-/** A directory is filled in place, because it may be a volume. A database is checked when it is filled. */
+/** Requires a directory to be empty. It is filled in place, as it may be a volume. A database is checked later. */
 const checkLocation = (location: string): void => {
   if (location.trim() === '' || location === IN_MEMORY)
     refuseOption('location', 'keeps nothing. Give a directory, or the address of a database')

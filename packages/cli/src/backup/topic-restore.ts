@@ -1,6 +1,6 @@
 /**
- * `sojourn restore --from kafka://…` rebuilds a region from a topic of session records, as `sojourn events snapshot`
- * and sinks with `records` write it. It merges all records in memory, and then fills the new store.
+ * `sojourn restore --from kafka://…` rebuilds a region from a topic of session records, written by `sojourn events
+ * snapshot` and by sinks with `records: true`. It merges all records in memory, and then fills the new store.
  */
 import {
   type CloudEvent,

@@ -21,17 +21,18 @@ export const withLocationClients = async <T>(
   const { LocationClient } = await import('../admin/location-client.js')
   const clients = LocationClient.createAll(invocation)
   const detach = () => Promise.all(clients.map((client) => client.close()))
-  let exiting: Promise<never> | undefined
+  let pendingExit: Promise<never> | undefined
   const onSignal = (signal: (typeof SIGNALS)[number]) => {
+    // The first signal detaches and then exits. A second one exits at once.
     const exit = () => process.exit(exitCodeOfSignal(signal))
-    exiting = exiting ? exit() : detach().then(exit, exit)
+    pendingExit = pendingExit ? exit() : detach().then(exit, exit)
   }
   for (const signal of SIGNALS) process.on(signal, onSignal)
   try {
     return await run(clients).catch(rethrowWithUserHint)
   } finally {
     // After a signal this never resolves, so calls that were aborted by detaching are not reported as errors.
-    await (exiting ?? detach())
+    await (pendingExit ?? detach())
     for (const signal of SIGNALS) process.off(signal, onSignal)
   }
 }
@@ -40,17 +41,17 @@ type Clients = readonly [AdminClient, ...AdminClient[]]
 
 /** Like `command`, but adds the flags that select regions. `run` gets a client for each, locations first. */
 export const adminCommand = <const F extends Flags>(
-  declared: Omit<Parameters<typeof command>[0], 'flags' | 'run'> & {
+  declaration: Omit<Parameters<typeof command>[0], 'flags' | 'run'> & {
     readonly flags: F
     run(invocation: Invocation<F & typeof FLAGS>, clients: Clients): Promise<number>
   },
 ): CliCommand =>
   command({
-    ...declared,
-    flags: { ...FLAGS, ...declared.flags } as typeof FLAGS,
+    ...declaration,
+    flags: { ...FLAGS, ...declaration.flags } as typeof FLAGS,
     run(invocation) {
       const { flags, env } = invocation
-      const run = (clients: readonly AdminClient[]) => declared.run(invocation as never, clients as Clients)
+      const run = (clients: readonly AdminClient[]) => declaration.run(invocation as never, clients as Clients)
       if (flags.location === undefined && flags.locationFile === undefined) return run(createAdminClients(flags, env))
       return withLocationClients(invocation, (clients) =>
         run([...clients, ...(flags.admin ? createAdminClients(flags, env) : [])]),

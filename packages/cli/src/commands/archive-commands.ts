@@ -2,7 +2,6 @@
  * `sojourn archive find` and `forget`, which search and erase the archive of ended sessions. They connect to the
  * archive directly, and need no running server.
  */
-
 import { refuseOption, systemClock } from '@sojourn/core/internal'
 import { type Archive, type ArchiveEntry, openArchive } from '@sojourn/events'
 import { loadArchiveUrl } from '@sojourn/server/parts'
@@ -25,11 +24,10 @@ const FLAGS = {
 const timeFlag = (about: string): Flag<Date | undefined> => ({
   about: `${about}: a date, a time in RFC 3339, or an age such as 7d`,
   placeholder: '<time>',
-  read(given, name) {
-    if (typeof given !== 'string') return undefined
-    const time = parseTime(given.trim(), systemClock.now())
-    if (time === undefined)
-      throw invalidFlagError(name, given, '2026-03-01, 2026-03-01T12:00:00Z, or an age such as 7d')
+  read(text, name) {
+    if (typeof text !== 'string') return undefined
+    const time = parseTime(text.trim(), systemClock.now())
+    if (time === undefined) throw invalidFlagError(name, text, '2026-03-01, 2026-03-01T12:00:00Z, or an age such as 7d')
     return new Date(time)
   },
 })
@@ -64,12 +62,13 @@ const find = command({
     const { flags, input, out } = invocation
     const { handle, since, until, limit } = flags
     const bySubject = flags.subject !== undefined && { subject: await readSubject(flags.subject, input) }
+    // Ask for one entry more than the limit, to learn whether there are older ones.
     const found = await withArchive(invocation, (archive) =>
       archive.find({ ...bySubject, handle, since, until, limit: limit + 1 }),
     )
     const entries = found.slice(0, limit)
-    const more = found.length > limit
-    if (flags.json) out.json({ entries, more })
+    const hasMore = found.length > limit
+    if (flags.json) out.json({ entries, more: hasMore })
     else
       out.text(
         formatTable(
@@ -78,7 +77,7 @@ const find = command({
           out.paint,
         ),
       )
-    if (more && !flags.json) out.notice('sojourn: there are older entries. Raise --limit, or give --until')
+    if (hasMore && !flags.json) out.notice('sojourn: there are older entries. Raise --limit, or give --until')
     return EXIT.ok
   },
 })

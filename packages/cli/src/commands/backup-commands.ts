@@ -91,9 +91,9 @@ export const restoreCommand = command({
       const settings = loadStoreSettings(configInput(flags, env), region)
       return { ...settings, location: location ?? settings.location, servesAtOnce }
     }
-    const printNextStep = (code: number): number => {
+    const printNextStep = (exitCode: number): number => {
       if (location !== undefined && !json) out.text(nextStepText(location, servesAtOnce))
-      return code
+      return exitCode
     }
     const options = { isJson: json, isQuiet: quiet }
     if (/^\w+:\/\//.test(source)) {

@@ -19,11 +19,14 @@ export interface Flag<T = unknown> extends Completions {
   readonly short?: string
   /** The value if the flag is missing. */
   readonly default?: string
-  /** The flag may be repeated. */
   readonly repeats?: true
   /** The heading of the help under which the flag is listed. */
   readonly group?: string
-  /** Parses the value. @param name the flag as typed, such as `--interval` @throws INVALID_OPTION */
+  /**
+   * Parses the value: `true` if the flag has none, a list if it `repeats`, undefined if it is missing.
+   * @param name the flag as typed, such as `--interval`
+   * @throws INVALID_OPTION
+   */
   read(text: string | true | readonly string[] | undefined, name: string): T
 }
 
@@ -48,14 +51,13 @@ export interface Invocation<F extends Flags = Flags> {
   readonly out: Output
 }
 
-/** The name and summary that commands and groups share. */
-interface Described {
+interface EntrySummary {
   readonly name: string
   /** The first line of the help, without a full stop. */
   readonly about: string
 }
 
-export interface CliCommand extends Described {
+export interface CliCommand extends EntrySummary {
   readonly arguments: readonly Argument[]
   readonly flags: Flags
   /** A command line that can be pasted, and its effect. */
@@ -67,7 +69,7 @@ export interface CliCommand extends Described {
 }
 
 /** Commands with a common first word, such as `sojourn region add`. */
-export interface CommandGroup extends Described {
+export interface CommandGroup extends EntrySummary {
   readonly commands: readonly CliCommand[]
 }
 
@@ -75,14 +77,14 @@ export type CommandEntry = CliCommand | CommandGroup
 
 export const isGroup = (entry: CommandEntry): entry is CommandGroup => 'commands' in entry
 
-/** Declares a command. The types of `call.flags` are inferred from the declared flags. */
+/** Declares a command. The types of `invocation.flags` are inferred from the declared flags. */
 export const command = <const F extends Flags>(
-  declared: Omit<CliCommand, 'flags' | 'arguments' | 'run'> & {
+  declaration: Omit<CliCommand, 'flags' | 'arguments' | 'run'> & {
     readonly arguments?: readonly Argument[]
     readonly flags: F
     run(invocation: Invocation<F>): Promise<number | undefined>
   },
-): CliCommand => ({ arguments: [], ...declared, run: (invocation) => declared.run(invocation as Invocation<F>) })
+): CliCommand => ({ arguments: [], ...declaration, run: (invocation) => declaration.run(invocation as Invocation<F>) })
 
 /** Formats an argument for a usage line: `<id>`, or `[id]` if it is optional. */
 export const argumentName = ({ name, isOptional }: Argument): string => (isOptional ? `[${name}]` : `<${name}>`)
@@ -96,6 +98,6 @@ export const commandPaths = (
 ): { readonly path: readonly string[]; readonly command: CliCommand }[] =>
   entries.flatMap((entry) =>
     isGroup(entry)
-      ? entry.commands.map((each) => ({ path: [entry.name, each.name], command: each }))
+      ? entry.commands.map((subcommand) => ({ path: [entry.name, subcommand.name], command: subcommand }))
       : [{ path: [entry.name], command: entry }],
   )

@@ -1,6 +1,6 @@
 /**
  * `sojourn completion` generates completion scripts for bash, zsh and fish from the table of commands. The scripts are
- * static, so pressing Tab never has to start Node.js.
+ * static, so pressing Tab never has to start Node.js. Below, a `path` is the words of a command: `['region', 'add']`.
  */
 import {
   type Argument,
@@ -16,7 +16,7 @@ import {
 export const SHELLS = ['bash', 'zsh', 'fish'] as const
 export type Shell = (typeof SHELLS)[number]
 
-const HELP: readonly [names: readonly string[], flag: Pick<Flag, 'about'>] = [
+const HELP_FLAG: readonly [names: readonly string[], flag: Pick<Flag, 'about'>] = [
   ['-h', '--help'],
   { about: 'Show the help' },
 ]
@@ -31,12 +31,11 @@ const flagsOf = ({ flags }: CliCommand): readonly NamedFlag[] => [
   ...Object.entries(flags).map(
     ([name, flag]): NamedFlag => [[...(flag.short === undefined ? [] : [`-${flag.short}`]), flagName(name)], flag],
   ),
-  HELP,
+  HELP_FLAG,
 ]
 
 const groupsOf = (entries: readonly CommandEntry[]) => entries.filter(isGroup)
 
-/** Returns the first clause of a help text. */
 const firstClause = (about: string): string => about.split(/[.;:](?: |$)/)[0]!
 
 /** Quotes a text for bash and zsh. */
@@ -56,7 +55,7 @@ const completableArgument = ({ arguments: args }: CliCommand): Argument | undefi
   args.find(({ choices, files }) => choices !== undefined || files !== undefined)
 
 /** Returns the `case` branches for flag values. Flags with the same suggestions share one, to keep the script short. */
-const bashValues = (flags: readonly NamedFlag[]): string[] => {
+const bashFlagValueCases = (flags: readonly NamedFlag[]): string[] => {
   const namesByAction = new Map<string, string[]>()
   for (const [names, flag] of flags) {
     if (flag.placeholder === undefined) continue
@@ -69,21 +68,22 @@ const bashValues = (flags: readonly NamedFlag[]): string[] => {
   return [...namesByAction].map(([action, names]) => `${INDENT}    ${names.join('|')}) ${action} ;;`)
 }
 
-const bashCase = (path: readonly string[], command: CliCommand): string => {
+const bashCommandCase = (path: readonly string[], command: CliCommand): string => {
   const flags = flagsOf(command)
   const argument = completableArgument(command)
-  const rest = `if [[ $current == -* ]]; then words=$flags; else ${argument === undefined ? 'return' : bashCompletions(argument)}; fi`
+  const defaultAction = `if [[ $current == -* ]]; then words=$flags; else ${argument === undefined ? 'return' : bashCompletions(argument)}; fi`
   return `${INDENT}${quote(path.join(' '))})
 ${INDENT}  flags=${quote(flags.map(([names]) => names.at(-1)!).join(' '))}
 ${INDENT}  case "$previous" in
-${[...bashValues(flags), `${INDENT}    *) ${rest} ;;`].join('\n')}
+${[...bashFlagValueCases(flags), `${INDENT}    *) ${defaultAction} ;;`].join('\n')}
 ${INDENT}  esac ;;`
 }
 
 const bash = (entries: readonly CommandEntry[]): string => {
   const groups = groupsOf(entries)
-  const lists = groups.map(
-    ({ name, commands }) => `${INDENT}${quote(name)}) words=${quote(commands.map((each) => each.name).join(' '))} ;;`,
+  const groupCases = groups.map(
+    ({ name, commands }) =>
+      `${INDENT}${quote(name)}) words=${quote(commands.map((subcommand) => subcommand.name).join(' '))} ;;`,
   )
   // The script must work in bash 3.2, which macOS ships.
   return `# bash completion for sojourn. Load it with: source <(sojourn completion bash)
@@ -108,9 +108,9 @@ _sojourn() {
   esac
   case "$path" in
 ${INDENT}'') words=${quote(`${entries.map(({ name }) => name).join(' ')} --help --version`)} ;;
-${lists.join('\n')}
+${groupCases.join('\n')}
 ${commandPaths(entries)
-  .map(({ path, command }) => bashCase(path, command))
+  .map(({ path, command }) => bashCommandCase(path, command))
   .join('\n')}
   esac
   COMPREPLY=($(compgen -W "$words" -- "$current"))
@@ -128,10 +128,12 @@ const zshCompletions = ({ choices, files }: Completions): string => {
   return files === undefined ? ' ' : files === 'directory' ? '_files -/' : '_files'
 }
 
+/** Returns the `_arguments` specs of a flag, such as `'(-c --config)--config=[A file of settings]:file:_files'`. */
 const zshFlag = ([names, flag]: NamedFlag): string => {
   const isOptional = flag.placeholder?.startsWith('[') === true
   const message = zshEscape((flag.placeholder ?? '').replace(/[<>[\]]/g, ''))
   const valueSpec = flag.placeholder === undefined ? '' : `${isOptional ? '::' : ':'}${message}:${zshCompletions(flag)}`
+  // `*` allows repeats. `(-c --config)` stops offering either spelling once one was used.
   const repetition = flag.repeats ? '*' : names.length === 1 ? '' : `(${names.join(' ')})`
   // A trailing `=` lets the value follow either after an equals sign or as the next word.
   const equalsSign = (name: string) => (flag.placeholder !== undefined && name.startsWith('--') ? '=' : '')
@@ -140,26 +142,26 @@ const zshFlag = ([names, flag]: NamedFlag): string => {
     .join(' ')
 }
 
-const zshFunction = (path: readonly string[]): string => ['_sojourn', ...path].join('_')
+const zshFunctionName = (path: readonly string[]): string => ['_sojourn', ...path].join('_')
 
 const zshCommand = (path: readonly string[], command: CliCommand): string => {
-  const args = command.arguments.map((each) => quote(`:${zshEscape(each.name)}:${zshCompletions(each)}`))
-  return `${zshFunction(path)}() {
+  const args = command.arguments.map((argument) => quote(`:${zshEscape(argument.name)}:${zshCompletions(argument)}`))
+  return `${zshFunctionName(path)}() {
   _arguments -s -S \\
     ${[...flagsOf(command).map(zshFlag), ...args].join(' \\\n    ')}
 }`
 }
 
 /** Returns a function that completes the name of a subcommand, and then delegates to that subcommand's function. */
-const zshList = (path: readonly string[], entries: readonly CommandEntry[]): string => {
-  const described = entries.map(({ name, about }) => quote(`${zshEscape(name)}:${zshEscape(about)}`))
-  const cases = entries.map(({ name }) => `        ${name}) ${zshFunction([...path, name])} ;;`)
+const zshSubcommands = (path: readonly string[], entries: readonly CommandEntry[]): string => {
+  const descriptions = entries.map(({ name, about }) => quote(`${zshEscape(name)}:${zshEscape(about)}`))
+  const cases = entries.map(({ name }) => `        ${name}) ${zshFunctionName([...path, name])} ;;`)
   const isRoot = path.length === 0
-  return `${zshFunction(path)}() {
+  return `${zshFunctionName(path)}() {
   local context state state_descr line
   typeset -A opt_args
   local -a commands=(
-    ${described.join('\n    ')}
+    ${descriptions.join('\n    ')}
   )
   _arguments -C ${isRoot ? "'(- *)'{-h,--help}'[Show the help]' '(- *)'{-V,--version}'[Show the version]' " : ''}'1: :->command' '*:: :->rest'
   case $state in
@@ -176,8 +178,8 @@ const zsh = (entries: readonly CommandEntry[]): string => `#compdef sojourn
 # zsh completion for sojourn. Load it with: source <(sojourn completion zsh)
 ${[
   ...commandPaths(entries).map(({ path, command }) => zshCommand(path, command)),
-  ...groupsOf(entries).map(({ name, commands }) => zshList([name], commands)),
-  zshList([], entries),
+  ...groupsOf(entries).map(({ name, commands }) => zshSubcommands([name], commands)),
+  zshSubcommands([], entries),
 ].join('\n\n')}
 
 # In a folder of $fpath this file is the function; sourced, it must be bound.
@@ -186,6 +188,7 @@ if [[ $funcstack[1] == _sojourn ]]; then _sojourn "$@"; else compdef _sojourn so
 
 const fishQuote = (text: string): string => `'${text.replaceAll('\\', '\\\\').replaceAll("'", "\\'")}'`
 
+/** In fish, `-r` requires a value, `-f` suggests no files, `-x` is both, `-F` suggests files, and `-a` lists words. */
 const fishCompletions = ({ choices, files }: Completions): string => {
   if (choices !== undefined) return `-x -a ${fishQuote(choices.join(' '))}`
   return files === undefined ? '-x' : files === 'directory' ? "-x -a '(__fish_complete_directories)'" : '-r -F'
@@ -201,7 +204,7 @@ const fishFlag = (condition: string, [names, flag]: NamedFlag): string => {
   return `complete -c sojourn -n ${condition} ${options.join(' ')}${valueSpec} -d ${fishQuote(firstClause(flag.about))}`
 }
 
-const fishList = (path: readonly string[], entries: readonly CommandEntry[]): string[] =>
+const fishSubcommands = (path: readonly string[], entries: readonly CommandEntry[]): string[] =>
   entries.map(
     ({ name, about }) =>
       `complete -c sojourn -n ${fishQuote(`__sojourn_at ${path.join(' ')}`.trim())} -a ${name} -d ${fishQuote(about)}`,
@@ -216,7 +219,7 @@ const fishCommand = (path: readonly string[], command: CliCommand): string[] => 
       : [
           `complete -c sojourn -n ${condition} ${argument.choices ? `-a ${fishQuote(argument.choices.join(' '))}` : '-F'}`,
         ]
-  return [...flagsOf(command).map((each) => fishFlag(condition, each)), ...args]
+  return [...flagsOf(command).map((flag) => fishFlag(condition, flag)), ...args]
 }
 
 const fish = (
@@ -239,8 +242,8 @@ complete -c sojourn -f
 complete -c sojourn -n __sojourn_at -s h -l help -d 'Show the help'
 complete -c sojourn -n __sojourn_at -s V -l version -d 'Show the version'
 ${[
-  ...fishList([], entries),
-  ...groupsOf(entries).flatMap(({ name, commands }) => fishList([name], commands)),
+  ...fishSubcommands([], entries),
+  ...groupsOf(entries).flatMap(({ name, commands }) => fishSubcommands([name], commands)),
   ...commandPaths(entries).flatMap(({ path, command }) => fishCommand(path, command)),
 ].join('\n')}
 `

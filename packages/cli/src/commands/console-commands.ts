@@ -1,8 +1,7 @@
 /**
- * Declares `sojourn console`, which serves the web console for an embedded region, and `activity`, `history` and
+ * Declares `sojourn console`, which serves the web console for a region inside an app, and `activity`, `history` and
  * `inspect`, which show the console's data in a terminal.
  */
-
 import { pointerFault, refuseOption, systemPause } from '@sojourn/core/internal'
 import { EXIT } from '../exit-codes.js'
 import { ADMIN_FLAGS, adminClientsOf } from '../flags/admin-flags.js'
@@ -14,7 +13,7 @@ import { adminCommand, withLocationClients } from './admin-command.js'
 import { command } from './command.js'
 
 /** How long to wait for the first samples. An app only starts sampling its calls when it is first asked. */
-const MEASURE_MS = 3_500
+const FIRST_SAMPLES_WAIT_MS = 3_500
 
 export const activity = adminCommand({
   name: 'activity',
@@ -25,7 +24,7 @@ export const activity = adminCommand({
   async run({ flags, out }, [client]) {
     let answer = await client.ask('activity', {})
     if (answer.samples.length === 0 && (flags.location || flags.locationFile))
-      answer = await systemPause(MEASURE_MS).then(() => client.ask('activity', {}))
+      answer = await systemPause(FIRST_SAMPLES_WAIT_MS).then(() => client.ask('activity', {}))
     if (flags.json) out.json(answer)
     else out.text(activityText(answer, out.paint))
     return EXIT.ok
@@ -77,6 +76,7 @@ export const webConsole = command({
       const { link } = await serveConsole(attachAll, flags.port ?? 0, (error) => out.notice(`sojourn: ${error}`))
       out.notice('This link signs in once. Ctrl-C stops the console.')
       out.text(link)
+      // Serve until a signal ends the process.
       return new Promise<never>(() => {})
     }),
 })

@@ -1,5 +1,4 @@
 /** Declares `sojourn events tail` and `replay`, which read a region's log of session events. */
-
 import { textFlag } from '../flags/flags.js'
 import { adminCommand } from './admin-command.js'
 import type { CommandGroup } from './command.js'

@@ -20,8 +20,8 @@ const FLAGS = {
   ...TARGET_FLAGS,
   subject: {
     ...SUBJECT_FLAG,
-    read: (given: string | true | readonly string[] | undefined, name: string) => {
-      const pointer = SUBJECT_FLAG.read(given, name)
+    read: (text: string | true | readonly string[] | undefined, name: string) => {
+      const pointer = SUBJECT_FLAG.read(text, name)
       if (pointer !== undefined && (pointerFault(pointer) || keysOf(pointer).includes('*')))
         throw invalidFlagError(name, pointer, 'a JSON pointer to one field, such as /user')
       return pointer
@@ -63,9 +63,9 @@ const readAddress = async ({ args, input }: Pick<Invocation, 'args' | 'input'>, 
 /** Imports from a source into the target that the flags name, and closes both. */
 const runImport = async (
   { flags, env, out }: Invocation<typeof FLAGS>,
-  opening: Promise<ImportSource>,
+  pendingSource: Promise<ImportSource>,
 ): Promise<number> => {
-  const source = await opening
+  const source = await pendingSource
   try {
     const target = flags.dryRun ? undefined : await openTarget({ flags, env })
     try {

@@ -31,9 +31,9 @@ const releaseOrUndo = async (
   // The name of the region is a placeholder, because the real one is stored in the location.
   const settings = loadStoreSettings(configInput(flags, env), 'any')
   const location = flags.location ?? (flags.data ? undefined : settings.location) ?? dataPathsIn(settings.data).store
-  const { data, location: origin } = (action === 'undo' && settings.readMovedFrom()) || {}
-  const movedFrom = origin ?? (data && dataPathsIn(data).store)
-  const directory = [movedFrom, location].find((each) => each !== undefined && !isDatabase(`${each}`))
+  const { data: formerData, location: formerLocation } = (action === 'undo' && settings.readMovedFrom()) || {}
+  const movedFrom = formerLocation ?? (formerData && dataPathsIn(formerData).store)
+  const directory = [movedFrom, location].find((candidate) => candidate !== undefined && !isDatabase(`${candidate}`))
   const restoreUser = directory === undefined ? undefined : await actAsOwner(`${directory}`)
   await settleMove(location, action, movedFrom).finally(restoreUser)
 }

@@ -1,5 +1,5 @@
 /**
- * The subset of commands that only query running regions. main.ts loads this list first, because leaving out the
+ * The commands that need only an admin client. main.ts tries this list before the full table, because leaving out the
  * server's code halves their start time.
  */
 import type { CommandEntry } from './command.js'

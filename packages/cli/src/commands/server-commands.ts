@@ -52,7 +52,7 @@ export const dev = command({
   flags: {
     regions: {
       ...textFlag({ about: 'The number of regions, or their names, such as eu,us,ap', default: '3' }, '<regions>'),
-      read: (given, name) => parseRegions(given as string, name),
+      read: (text, name) => parseRegions(text as string, name),
     },
     data: directoryFlag({
       about: 'The directory of data, ports and tokens (default: a temporary one, removed at the end)',

@@ -2,7 +2,6 @@
  * Declares `sojourn get`, `touch`, `sessions` and `end`. Ids and subjects can be read from standard input, because
  * other users of a machine can see a process's arguments.
  */
-
 import { END_REASONS, MAX_ID_CHARS, MAX_SUBJECT_CHARS, SojournError } from '@sojourn/core/internal'
 import { ADMIN_END_REASON, MAX_ADMIN_WAIT_MS, RECENT_SESSIONS } from '@sojourn/wire'
 import {
@@ -44,11 +43,11 @@ const SUBJECT_FLAG = {
 
 const pipedIdExample = (name: string, does: string) => ({ line: `printf %s "$ID" | sojourn ${name} -`, does })
 
-const readId = (given: string, input: Invocation['input']): Promise<string> =>
-  argumentOrStdin(given, input, { description: 'session id', option: 'id', maxChars: MAX_ID_CHARS })
+const readId = (argument: string, input: Invocation['input']): Promise<string> =>
+  argumentOrStdin(argument, input, { description: 'session id', option: 'id', maxChars: MAX_ID_CHARS })
 
-export const readSubject = (given: string, input: Invocation['input']): Promise<string> =>
-  argumentOrStdin(given, input, { description: 'subject', option: 'subject', maxChars: MAX_SUBJECT_CHARS })
+export const readSubject = (argument: string, input: Invocation['input']): Promise<string> =>
+  argumentOrStdin(argument, input, { description: 'subject', option: 'subject', maxChars: MAX_SUBJECT_CHARS })
 
 export const get = adminCommand({
   name: 'get',
@@ -123,11 +122,11 @@ const usageError = (option: string, why: string): SojournError => new SojournErr
 
 /** Returns the kind of target of `sojourn end`. @throws INVALID_OPTION unless exactly one is given */
 const endTargetOf = ({ args, flags }: Invocation<typeof END_FLAGS>): 'id' | 'subject' | 'handle' | 'all' => {
-  const given = (['subject', 'handle', 'all'] as const).filter(
+  const targetFlags = (['subject', 'handle', 'all'] as const).filter(
     (name) => flags[name] !== undefined && flags[name] !== false,
   )
-  const [target = 'id'] = given
-  if (given.length + (args[0] === undefined ? 0 : 1) !== 1)
+  const [target = 'id'] = targetFlags
+  if (targetFlags.length + (args[0] === undefined ? 0 : 1) !== 1)
     throw usageError('end', `give one of <id>, ${(['subject', 'handle', 'all'] as const).map(flagName).join(', ')}`)
   if (flags.except !== undefined && target !== 'subject')
     throw usageError('except', '--except needs --subject. Give both, or neither')

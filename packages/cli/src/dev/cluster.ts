@@ -28,18 +28,18 @@ export interface DevOptions {
 }
 
 /** Startup is retried, because another process may take a port between choosing it and listening on it. */
-const MAX_TRIES = 3
+const MAX_ATTEMPTS = 3
 const REGION_COLOURS = ['cyan', 'yellow', 'magenta', 'green'] as const
 
 /** Assigns ports to the regions: those from `--port`, those of the last run in this directory, or free ones. */
 const choosePlan = async (
   { regions, port }: DevOptions,
   { lastPlan }: ClusterDirectory,
-  tries: number,
+  attempt: number,
 ): Promise<readonly RegionPlan[]> => {
   if (port !== undefined) return createPlan(regions, consecutivePorts(port, regions.length))
   const hasSameRegions = lastPlan?.map(({ name }) => name).join() === regions.join()
-  return hasSameRegions && tries === 0 ? lastPlan! : createPlan(regions, await findFreePorts(regions.length))
+  return hasSameRegions && attempt === 0 ? lastPlan! : createPlan(regions, await findFreePorts(regions.length))
 }
 
 /** Returns this command's exit code after a region has exited. The region's code is passed on if it names a cause. */
@@ -53,16 +53,16 @@ const clusterExitCode = ({ code }: ProcessExit): number =>
 export const runCluster = async (options: DevOptions, out: Output): Promise<number> => {
   const directory = await openClusterDirectory(options.data)
   try {
-    for (let tries = 0; ; tries++) {
-      const plan = await choosePlan(options, directory, tries)
+    for (let attempt = 0; ; attempt++) {
+      const plan = await choosePlan(options, directory, attempt)
       const failure = await runPlan(plan, directory, options, out)
       if (failure === undefined) return EXIT.ok
-      const { end, wasReady } = failure
-      const isPortTaken = end.code === EXIT.listen && !wasReady && options.port === undefined
-      if (isPortTaken && tries + 1 < MAX_TRIES) continue
-      const name = JSON.stringify(end.region)
-      out.notice(out.paintNotice('red', `sojourn: region ${name} ${describeExit(end)}. All regions were stopped.`))
-      return clusterExitCode(end)
+      const { end: exit, wasReady } = failure
+      const isPortTaken = exit.code === EXIT.listen && !wasReady && options.port === undefined
+      if (isPortTaken && attempt + 1 < MAX_ATTEMPTS) continue
+      const name = JSON.stringify(exit.region)
+      out.notice(out.paintNotice('red', `sojourn: region ${name} ${describeExit(exit)}. All regions were stopped.`))
+      return clusterExitCode(exit)
     }
   } finally {
     await directory.close()
@@ -70,8 +70,8 @@ export const runCluster = async (options: DevOptions, out: Output): Promise<numb
 }
 
 /**
- * Runs the cluster on one set of ports. Returns undefined if it was asked to stop, and otherwise the region that failed
- * to start or was the last to exit.
+ * Runs the cluster on one set of ports. Returns undefined if the user stopped it. Otherwise it returns the exit of the
+ * region that failed to start, or of the last region to exit.
  */
 const runPlan = async (
   plan: readonly RegionPlan[],
@@ -81,58 +81,58 @@ const runPlan = async (
 ): Promise<{ readonly end: ProcessExit; readonly wasReady: boolean } | undefined> => {
   const { isIdle, isJson, isVerbose, clock, env } = options
   directory.writeConfigs(plan)
-  const width = Math.max(...plan.map(({ name }) => name.length))
-  let isUp = false
+  const nameWidth = Math.max(...plan.map(({ name }) => name.length))
+  let isClusterUp = false
   const printLine = ({ region, text, summary, severity }: OutputLine): void => {
     // Regions cannot reach each other while they start and stop, so warnings are hidden then.
-    if (!isVerbose && (severity === 'news' || (severity === 'warning' && !isUp))) return
+    if (!isVerbose && (severity === 'news' || (severity === 'warning' && !isClusterUp))) return
     const style = REGION_COLOURS[plan.findIndex(({ name }) => name === region) % REGION_COLOURS.length]!
-    out.notice(`${out.paintNotice(style, region.padEnd(width))}  ${isVerbose ? text : summary}`)
+    out.notice(`${out.paintNotice(style, region.padEnd(nameWidth))}  ${isVerbose ? text : summary}`)
   }
-  const regions = new LocalCluster({
+  const cluster = new LocalCluster({
     names: plan.map(({ name }) => name),
     spawn: (name) => new ServerProcess(name, directory.configPathOf(name), env, printLine),
     clock,
     onUnexpectedExit: (end) => {
-      if (isUp)
+      if (isClusterUp)
         out.notice(out.paintNotice('red', `${end.region} ${describeExit(end)}. "start ${end.region}" brings it back.`))
     },
   })
-  const starting = regions.startAll()
-  const stopRequest = listenForStop(regions, out)
+  const starting = cluster.startAll()
+  const stopRequest = listenForStop(cluster, out)
   let workload: Workload | undefined
   let stopReading = () => {}
   try {
     const started = await Promise.race([starting, stopRequest.promise])
     if (started === 'ready') {
-      isUp = true
-      const ports = { clock, random: systemRandom, isUp: (name: string) => regions.isUp(name) }
-      if (!isIdle) workload = new Workload({ ...ports, plan, token: directory.tokens.app })
-      if (isJson) out.json(guideJson(plan, directory, regions.pids))
+      isClusterUp = true
+      const dependencies = { clock, random: systemRandom, isUp: (name: string) => cluster.isUp(name) }
+      if (!isIdle) workload = new Workload({ ...dependencies, plan, token: directory.tokens.app })
+      if (isJson) out.json(guideJson(plan, directory, cluster.pids))
       else out.text(guideText(plan, directory, isIdle, out.paint))
-      stopReading = readControls(regions, out.notice)
+      stopReading = readControls(cluster, out.notice)
     }
-    const end = started === 'ready' ? await Promise.race([regions.lastExit, stopRequest.promise]) : started
-    if (end === 'asked') return undefined
-    return { end, wasReady: started === 'ready' }
+    const outcome = started === 'ready' ? await Promise.race([cluster.lastExit, stopRequest.promise]) : started
+    if (outcome === 'asked') return undefined
+    return { end: outcome, wasReady: started === 'ready' }
   } finally {
-    isUp = false
+    isClusterUp = false
     stopReading()
-    await Promise.all([workload?.close(), regions.stopAll()])
+    await Promise.all([workload?.close(), cluster.stopAll()])
     stopRequest.release()
   }
 }
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
-/** Resolves on the first signal, or when the output is closed. A second signal stops the regions immediately. */
-const listenForStop = (regions: LocalCluster, out: Output) => {
+/** `promise` resolves on the first signal, or when the output closes. A second signal stops the regions at once. */
+const listenForStop = (cluster: LocalCluster, out: Output) => {
   let resolve: (value: 'asked') => void = () => {}
   const promise = new Promise<'asked'>((done) => {
     resolve = done
   })
   const onStop = () => {
-    if (regions.isStopping) void regions.stopAll()
+    if (cluster.isStopping) void cluster.stopAll()
     resolve('asked')
   }
   for (const signal of SIGNALS) process.on(signal, onStop)

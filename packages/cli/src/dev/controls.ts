@@ -1,44 +1,43 @@
 /** The interactive commands of `sojourn dev`, such as `cut us` or `stop eu`, with which a user tries out failures. */
-
 import { spawnSync } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { printable } from '../terminal/output.js'
 import type { LocalCluster } from './regions.js'
 
 /** Runs a command on a region. Resolves with a message that is printed after the region's name. */
-type Control = (regions: LocalCluster, name: string) => Promise<string>
+type Control = (cluster: LocalCluster, name: string) => Promise<string>
 
 const requireRunning =
   (control: Control): Control =>
-  async (regions, name) =>
-    regions.isUp(name) ? control(regions, name) : `is not running. Type "start ${name}"`
+  async (cluster, name) =>
+    cluster.isUp(name) ? control(cluster, name) : `is not running. Type "start ${name}"`
 
 const stopControl = (how: 'stop' | 'kill', outcome: string) =>
-  requireRunning(async (regions, name) => {
-    await regions.stop(name, how)
+  requireRunning(async (cluster, name) => {
+    await cluster.stop(name, how)
     return `${outcome}. "start ${name}" brings it back with its data`
   })
 
 const isolationControl = (isCutOff: boolean, outcome: (name: string) => string) =>
-  requireRunning(async (regions, name) => {
-    await regions.isolate(name, isCutOff)
+  requireRunning(async (cluster, name) => {
+    await cluster.isolate(name, isCutOff)
     return outcome(name)
   })
 
-const start: Control = async (regions, name) =>
-  regions.isUp(name) ? `is already ${regions.stateOf(name)}` : ((await regions.start(name)) ?? 'is running')
+const startControl: Control = async (cluster, name) =>
+  cluster.isUp(name) ? `is already ${cluster.stateOf(name)}` : ((await cluster.start(name)) ?? 'is running')
 
 const CONTROLS = new Map<string, Control>([
   ['cut', isolationControl(true, (name) => `is cut off, and still serves its clients. "heal ${name}" links it again`)],
   ['heal', isolationControl(false, () => 'links with the other regions again')],
   ['stop', stopControl('stop', 'has stopped')],
   ['kill', stopControl('kill', 'was killed')],
-  ['start', start],
+  ['start', startControl],
   [
     'restart',
-    async (regions, name) => {
-      if (regions.isUp(name)) await regions.stop(name)
-      return start(regions, name)
+    async (cluster, name) => {
+      if (cluster.isUp(name)) await cluster.stop(name)
+      return startControl(cluster, name)
     },
   ],
 ])
@@ -46,13 +45,13 @@ const CONTROLS = new Map<string, Control>([
 export const controlsText = (names: readonly string[]): string =>
   `${[...CONTROLS.keys()].join(', ')} with a region, such as "cut ${names.at(-1)}"`
 
-const runLine = async (line: string, regions: LocalCluster): Promise<string> => {
-  const { names } = regions
-  const [verb = '', name = '', extra] = line.toLowerCase().match(/[^\s"']+/g) ?? []
+const runLine = async (line: string, cluster: LocalCluster): Promise<string> => {
+  const { names } = cluster
+  const [verb = '', name = '', extraWord] = line.toLowerCase().match(/[^\s"']+/g) ?? []
   const control = CONTROLS.get(verb)
-  if (control === undefined || name === '' || extra !== undefined)
-    return `Type one of ${controlsText(names)}. Now: ${names.map((each) => `${each} ${regions.stateOf(each)}`).join(', ')}.`
-  if (names.includes(name)) return `${name} ${await control(regions, name)}.`
+  if (control === undefined || name === '' || extraWord !== undefined)
+    return `Type one of ${controlsText(names)}. Now: ${names.map((region) => `${region} ${cluster.stateOf(region)}`).join(', ')}.`
+  if (names.includes(name)) return `${name} ${await control(cluster, name)}.`
   return `There is no region "${printable(name.slice(0, 32))}". Give one of ${names.join(', ')}.`
 }
 
@@ -67,13 +66,13 @@ const isInBackground = (): boolean => {
  * Runs the lines of standard input as commands, one at a time. The end of the input does not stop the cluster.
  * @returns a function that stops reading
  */
-export const readControls = (regions: LocalCluster, print: (text: string) => void): (() => void) => {
+export const readControls = (cluster: LocalCluster, print: (text: string) => void): (() => void) => {
   if (isInBackground()) return () => {}
   const lines = createInterface({ input: process.stdin })
   const read = async () => {
     for await (const line of lines) {
-      const text = regions.isStopping || line.trim() === '' ? undefined : await runLine(line, regions)
-      if (text !== undefined && !regions.isStopping) print(text)
+      const text = cluster.isStopping || line.trim() === '' ? undefined : await runLine(line, cluster)
+      if (text !== undefined && !cluster.isStopping) print(text)
     }
   }
   // The regions keep running if the input cannot be read, as under `nohup`.

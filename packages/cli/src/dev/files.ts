@@ -35,48 +35,46 @@ export interface ClusterDirectory {
   readonly lastPlan: readonly RegionPlan[] | undefined
   /** Writes the settings of each region. @throws STORE_FAILED */
   writeConfigs(plan: readonly RegionPlan[]): void
-  /** Returns the path of a region's config file. */
   configPathOf(region: string): string
   /** Unlocks the directory, or removes a temporary one. */
   close(): Promise<void>
 }
 
 /** Reads a secret, or creates it on first use. It is kept, so that clients of a previous run still work. */
-const ensureSecret = (quotedPath: string): string => {
-  if (!existsSync(quotedPath))
-    writeWhole(quotedPath, `${Buffer.from(systemRandom.bytes(SECRET_BYTES)).toString('base64url')}\n`)
-  return readText(quotedPath, 'data').trim()
+const ensureSecret = (file: string): string => {
+  if (!existsSync(file)) writeWhole(file, `${Buffer.from(systemRandom.bytes(SECRET_BYTES)).toString('base64url')}\n`)
+  return readText(file, 'data').trim()
 }
 
 const hashToken = (token: string): string => `sha256:${createHash('sha256').update(token).digest('hex')}`
 
-const renderConfig = (plan: readonly RegionPlan[], own: RegionPlan, directory: string): string => {
-  const others = plan.filter(({ name }) => name !== own.name)
+const renderConfig = (plan: readonly RegionPlan[], ownRegion: RegionPlan, directory: string): string => {
+  const others = plan.filter(({ name }) => name !== ownRegion.name)
   const peerMap = (addressOf: (region: RegionPlan) => string) => {
     const entries = others.map((region) => `${region.name}: ${addressOf(region)}`)
     return `{ ${entries.join(', ')} }`.replace('{  }', '{}')
   }
   const quotedPath = (name: string) => JSON.stringify(join(directory, name))
   return `# Written by \`sojourn dev\` at each start.
-region: ${own.name}
-data: ${quotedPath(own.name)}
+region: ${ownRegion.name}
+data: ${quotedPath(ownRegion.name)}
 secretFile: ${quotedPath('link.secret')}
 tokensFile: ${quotedPath('tokens')}
 peers: ${peerMap(({ links }) => `'ws://${HOST}:${links}'`)}
-links: { host: ${HOST}, port: ${own.links} }
-clients: { host: ${HOST}, port: ${own.clients} }
+links: { host: ${HOST}, port: ${ownRegion.links} }
+clients: { host: ${HOST}, port: ${ownRegion.clients} }
 admin:
   host: ${HOST}
-  port: ${own.admin}
+  port: ${ownRegion.admin}
   peers: ${peerMap(({ admin }) => `'http://${HOST}:${admin}'`)}
 console: { showData: [${SHOWN_DATA.join(', ')}] }
 shutdownTimeout: ${SHUTDOWN_TIMEOUT}
 `
 }
 
-const readPlan = (quotedPath: string): readonly RegionPlan[] | undefined => {
+const readPlan = (file: string): readonly RegionPlan[] | undefined => {
   try {
-    return JSON.parse(readFileSync(quotedPath, 'utf8')) as readonly RegionPlan[]
+    return JSON.parse(readFileSync(file, 'utf8')) as readonly RegionPlan[]
   } catch {
     // The file is missing or damaged, so new ports are chosen.
     return undefined
@@ -87,9 +85,9 @@ const readPlan = (quotedPath: string): readonly RegionPlan[] | undefined => {
  * Creates or reopens the directory, and locks it. Without a path, it creates a temporary one.
  * @throws STORE_FAILED; STORE_LOCKED if another cluster uses it
  */
-export const openClusterDirectory = async (given: string | undefined): Promise<ClusterDirectory> => {
-  const isTemporary = given === undefined
-  const path = isTemporary ? mkdtempSync(join(tmpdir(), 'sojourn-dev-')) : resolve(given)
+export const openClusterDirectory = async (dataPath: string | undefined): Promise<ClusterDirectory> => {
+  const isTemporary = dataPath === undefined
+  const path = isTemporary ? mkdtempSync(join(tmpdir(), 'sojourn-dev-')) : resolve(dataPath)
   makePrivateDirectory(path)
   const lock = lockDirectory(path)
   await lock.takeKernelLock()
@@ -106,7 +104,7 @@ export const openClusterDirectory = async (given: string | undefined): Promise<C
     lastPlan: readPlan(planFile),
     configPathOf,
     writeConfigs(plan) {
-      for (const own of plan) writeWhole(configPathOf(own.name), renderConfig(plan, own, path))
+      for (const ownRegion of plan) writeWhole(configPathOf(ownRegion.name), renderConfig(plan, ownRegion, path))
       writeWhole(planFile, `${JSON.stringify(plan)}\n`)
     },
     async close() {

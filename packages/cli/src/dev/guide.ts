@@ -6,7 +6,7 @@ import type { ClusterDirectory } from './files.js'
 import { HOST, type RegionPlan } from './plan.js'
 
 /** The start of the printed import line. It is split off so that tests that scan for imports do not match it. */
-const IMPORT = 'import { connect } from'
+const IMPORT_PREFIX = 'import { connect } from'
 
 const urlsOf = ({ links, clients, admin }: RegionPlan) => ({
   clients: `ws://${HOST}:${clients}`,
@@ -33,10 +33,10 @@ export const guideJson = (
 })
 
 /** Returns the line that connects an app to one region, with the other regions as fallbacks. */
-const connectSnippet = (plan: readonly RegionPlan[], own: RegionPlan, token: string): string => {
-  const urls = [own, ...plan.filter((each) => each !== own)].map((each) => `'${urlsOf(each).clients}'`)
+const connectSnippet = (plan: readonly RegionPlan[], home: RegionPlan, token: string): string => {
+  const urls = [home, ...plan.filter((region) => region !== home)].map((region) => `'${urlsOf(region).clients}'`)
   const address = urls.length === 1 ? `url: ${urls[0]}` : `urls: [${urls.join(', ')}]`
-  return `  const sessions = await connect({ ${address}, token: '${token}' }) // in ${own.name}`
+  return `  const sessions = await connect({ ${address}, token: '${token}' }) // in ${home.name}`
 }
 
 export const guideText = (
@@ -58,8 +58,8 @@ ${paint('bold', 'In a browser:')}
   Manual   ${pageUrlsOf(first!).demo}manual.html
 
 ${paint('bold', 'An app connects to its own region first, with one of these lines:')}
-  ${IMPORT} 'sojourn'
-${plan.map((own) => connectSnippet(plan, own, tokens.app)).join('\n')}
+  ${IMPORT_PREFIX} 'sojourn'
+${plan.map((home) => connectSnippet(plan, home, tokens.app)).join('\n')}
 
 ${paint('bold', 'You look at the cluster from another terminal:')}
   export SOJOURN_ADMIN_URL=${urlsOf(first!).admin} SOJOURN_TOKEN=${tokens.ops}

@@ -38,20 +38,20 @@ export const createPlan = (names: readonly string[], ports: readonly number[]): 
   })
 
 /** Returns consecutive ports for all regions. @throws INVALID_OPTION if they exceed 65535 */
-export const consecutivePorts = (first: number, regions: number): number[] => {
-  const ports = Array.from({ length: regions * PORTS_PER_REGION }, (_, index) => first + index)
+export const consecutivePorts = (first: number, regionCount: number): number[] => {
+  const ports = Array.from({ length: regionCount * PORTS_PER_REGION }, (_, index) => first + index)
   if (ports.at(-1)! <= MAX_PORT) return ports
   throw new SojournError(
     'INVALID_OPTION',
-    `--port is ${first}, and ${regions} regions need ${ports.length} ports from there on; give at most ${MAX_PORT - ports.length + 1}`,
+    `--port is ${first}, and ${regionCount} regions need ${ports.length} ports from there on; give at most ${MAX_PORT - ports.length + 1}`,
     { option: 'port' },
   )
 }
 
 /** Returns ports that are free now. Another process may still take one before it is used. */
-export const findFreePorts = async (regions: number): Promise<number[]> => {
+export const findFreePorts = async (regionCount: number): Promise<number[]> => {
   // Hold all ports at the same time, so that none is chosen twice.
-  const servers = await Promise.all(Array.from({ length: regions * PORTS_PER_REGION }, listenOnFreePort))
+  const servers = await Promise.all(Array.from({ length: regionCount * PORTS_PER_REGION }, listenOnFreePort))
   const ports = servers.map((server) => (server.address() as AddressInfo).port)
   await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
   return ports

@@ -24,11 +24,10 @@ export const describeExit = ({ code, signal, lastError }: ProcessExit): string =
 /** A line of a region's output. */
 export interface OutputLine {
   readonly region: string
-  /** The original text. */
   readonly text: string
   /** A short, human-readable form. */
   readonly summary: string
-  /** The severity, which decides whether the line is shown without `--verbose`. */
+  /** Without `--verbose`, `news` is hidden, and a `warning` shows only while the cluster is up. */
   readonly severity: 'news' | 'warning' | 'fault'
 }
 
@@ -51,7 +50,7 @@ const summarize = ({ msg, peer, why }: LogLine): string =>
     .join(' ')
     .replace(/\p{C}/gu, '?')
 
-const parseLog = (text: string): LogLine | undefined => {
+const parseLogLine = (text: string): LogLine | undefined => {
   try {
     return JSON.parse(text) as LogLine
   } catch {
@@ -113,13 +112,13 @@ export class ServerProcess {
 
   /** Cuts or restores the region's links. Resolves when the child has confirmed it, or has exited. */
   async isolate(isCutOff: boolean): Promise<void> {
-    const done = new Promise((resolve) => this.#child.once('message', resolve))
+    const confirmation = new Promise((resolve) => this.#child.once('message', resolve))
     this.#child.send({ isCutOff } satisfies ParentMessage)
-    await Promise.race([done, this.exited])
+    await Promise.race([confirmation, this.exited])
   }
 
   #handleLog(text: string, onLine: (line: OutputLine) => void): void {
-    const line = parseLog(text)
+    const line = parseLogLine(text)
     if (line?.level === 'fatal') this.#lastError = summarize(line)
     const summary = line === undefined ? text : summarize(line)
     onLine({

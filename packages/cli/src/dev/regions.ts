@@ -9,11 +9,11 @@ import { describeExit, type ProcessExit, type ServerProcess } from './region-pro
 const STOP_TIMEOUT_MS = 8_000
 
 /** A region is `stopped` if that was requested, and `ended` if it exited on its own. */
-type State = 'starting' | 'running' | 'cut off' | 'stopped' | 'ended'
+type RegionState = 'starting' | 'running' | 'cut off' | 'stopped' | 'ended'
 
 interface SupervisedRegion {
   readonly process: ServerProcess
-  state: State
+  state: RegionState
 }
 
 export interface LocalClusterOptions {
@@ -51,7 +51,7 @@ export class LocalCluster {
     return this.#lastExit.promise
   }
 
-  stateOf(name: string): State {
+  stateOf(name: string): RegionState {
     return this.#regions.get(name)!.state
   }
 
@@ -61,10 +61,10 @@ export class LocalCluster {
 
   /** Starts all regions. Resolves when all of them accept clients, or as soon as one exits. */
   startAll(): Promise<'ready' | ProcessExit> {
-    const all = this.names.map((name) => this.#spawn(name))
+    const processes = this.names.map((name) => this.#spawn(name))
     return Promise.race([
-      Promise.all(all.map(({ ready }) => ready)).then(() => 'ready' as const),
-      ...all.map(({ exited }) => exited),
+      Promise.all(processes.map(({ ready }) => ready)).then(() => 'ready' as const),
+      ...processes.map(({ exited }) => exited),
     ])
   }
 
@@ -86,17 +86,17 @@ export class LocalCluster {
       if (state === 'stopped') return
       region.state = 'ended'
       if (state === 'starting') return
-      if (this.names.every((each) => this.stateOf(each) === 'ended')) this.#lastExit.resolve(exit)
+      if (this.names.every((other) => this.stateOf(other) === 'ended')) this.#lastExit.resolve(exit)
       else this.#options.onUnexpectedExit(exit)
     })
     return region.process
   }
 
-  /** Stops a region. One that takes too long is killed, which its store survives. */
-  async stop(name: string, how: 'stop' | 'kill' = 'stop'): Promise<void> {
+  /** Stops a region. If that takes too long, the process is killed, which does not harm its store. */
+  async stop(name: string, method: 'stop' | 'kill' = 'stop'): Promise<void> {
     const region = this.#regions.get(name)!
     region.state = 'stopped'
-    region.process[how]()
+    region.process[method]()
     const timer = this.#options.clock.after(STOP_TIMEOUT_MS, () => region.process.kill())
     await region.process.exited
     timer.cancel()

@@ -65,7 +65,7 @@ export class Workload {
     await Promise.all([this.#task.close(), ...[...this.#clients.values()].map((client) => client.close())])
   }
 
-  /** Returns a random number from 0 up to, but not including, 1. */
+  /** Returns a random number in [0, 1). */
   #randomFraction(): number {
     const [high, low] = this.#options.random.bytes(2)
     return (high! * 256 + low!) / 65_536
@@ -75,11 +75,12 @@ export class Workload {
     return choices[Math.floor(this.#randomFraction() * choices.length)]!
   }
 
-  /** Sends one request, from a new visitor or from a random waiting one. */
+  /** Sends one request, from a new visitor or from a random idle one. */
   #sendNextRequest(): void {
     const { clock, isUp } = this.#options
     const runningRegions = [...this.#clients.keys()].filter(isUp)
     if (runningRegions.length === 0) return
+    // Add a visitor if there are fewer than the target, which follows a sine wave between `min` and `max`.
     const wave = (1 + Math.sin((2 * Math.PI * clock.monotonic()) / VISITORS.periodMs)) / 2
     const isNew = this.#visitorCount < VISITORS.min + wave * (VISITORS.max - VISITORS.min)
     const [visitor] = isNew
@@ -90,7 +91,7 @@ export class Workload {
     const isAtHome = visitor && runningRegions.includes(visitor.home) && this.#randomFraction() >= CHANCE.travel
     const region = isAtHome ? visitor.home : this.#pick(runningRegions)
     const request = visitor ? this.#simulateRequest(visitor, this.#clients.get(region)!) : this.#createVisitor(region)
-    // The region has stopped, or an operator has ended the session. Either way, the visitor gives up.
+    // A Sojourn error means that the region has stopped or the session was ended. The visitor then leaves.
     const dropVisitor = (error: unknown) => (isSojournError(error) ? undefined : Promise.reject(error))
     void this.#task.track(request.catch(dropVisitor)).then((remainingVisitor) => {
       if (remainingVisitor) this.#idleVisitors.push(remainingVisitor)

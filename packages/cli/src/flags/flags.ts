@@ -7,20 +7,19 @@ import type { Completions, Flag } from '../commands/command.js'
 
 type FlagHelp = Completions & Pick<Flag, 'about' | 'default' | 'short' | 'group'>
 /** A flag with a default always has a value. */
-type ParsedFlag<T, W> = Flag<W extends { readonly default: string } ? T : T | undefined>
+type ParsedFlag<T, Help> = Flag<Help extends { readonly default: string } ? T : T | undefined>
 
 /** Creates a flag that takes one value. @param placeholder the value's name in the help */
-const valueFlag = <T, const W extends FlagHelp>(
-  help: W,
+const valueFlag = <T, const Help extends FlagHelp>(
+  help: Help,
   placeholder: string,
   read: (text: string, name: string) => T,
-): ParsedFlag<T, W> => ({
+): ParsedFlag<T, Help> => ({
   ...help,
   placeholder,
   read: (text, name) => (typeof text === 'string' ? read(text, name) : undefined) as never,
 })
 
-/** Builds the error for an invalid flag or argument. */
 export const invalidFlagError = (name: string, text: string, allowed: string): SojournError =>
   new SojournError('INVALID_OPTION', `${name} is ${JSON.stringify(text)}; give ${allowed}`, {
     option: name.replace('--', ''),
@@ -29,8 +28,8 @@ export const invalidFlagError = (name: string, text: string, allowed: string): S
 /** A flag without a value. */
 export const switchFlag = (about: string): Flag<boolean> => ({ about, read: (text) => text !== undefined })
 
-export const textFlag = <const W extends FlagHelp>(help: W, placeholder = '<text>') =>
-  valueFlag(help, placeholder, (given) => given)
+export const textFlag = <const Help extends FlagHelp>(help: Help, placeholder = '<text>') =>
+  valueFlag(help, placeholder, (text) => text)
 
 /** The value that means "read it from standard input". */
 export const STANDARD_INPUT = '-'
@@ -39,7 +38,7 @@ export const STANDARD_INPUT = '-'
 export const secretFlag = (help: FlagHelp, name: string): Flag<string | undefined> => ({
   ...help,
   placeholder: `[${name}]`,
-  read: (given) => (given === true ? STANDARD_INPUT : (given as string | undefined)),
+  read: (text) => (text === true ? STANDARD_INPUT : (text as string | undefined)),
 })
 
 /** Checks a value against a rule of the session API. The error does not quote it, because it may be a secret id. */
@@ -49,61 +48,61 @@ const checkRule = (text: string, name: string, { allowed, takes }: OptionRule): 
   throw new SojournError('INVALID_OPTION', `${name}: give ${allowed}`, { option })
 }
 
-/** The handle of a session. */
-export const handleFlag = <const W extends FlagHelp>(help: W) =>
-  valueFlag(help, '<handle>', (given, name) => checkRule(given, name, HANDLE_RULE))
+/** The handle of a session: its public name, which cannot be used to open it. */
+export const handleFlag = <const Help extends FlagHelp>(help: Help) =>
+  valueFlag(help, '<handle>', (text, name) => checkRule(text, name, HANDLE_RULE))
 
-/** Handles, separated by commas. */
-export const handleListFlag = <const W extends FlagHelp>(help: W) =>
-  valueFlag(help, '<handles>', (given, name) =>
-    given.split(',').map((each) => checkRule(each.trim(), name, HANDLE_RULE)),
+/** Session handles, separated by commas. */
+export const handleListFlag = <const Help extends FlagHelp>(help: Help) =>
+  valueFlag(help, '<handles>', (text, name) =>
+    text.split(',').map((handle) => checkRule(handle.trim(), name, HANDLE_RULE)),
   )
 
-export const durationFlag = <const W extends FlagHelp>(help: W) =>
-  valueFlag(help, '<duration>', (given, name) => parseDuration(/^\d+$/.test(given) ? Number(given) : given, name))
+export const durationFlag = <const Help extends FlagHelp>(help: Help) =>
+  valueFlag(help, '<duration>', (text, name) => parseDuration(/^\d+$/.test(text) ? Number(text) : text, name))
 
 /** A positive integer. */
-export const countFlag = <const W extends FlagHelp>(help: W, max = 999_999_999) =>
-  valueFlag(help, '<number>', (given, name) => {
-    if (/^[1-9]\d{0,8}$/.test(given) && Number(given) <= max) return Number(given)
+export const countFlag = <const Help extends FlagHelp>(help: Help, max = 999_999_999) =>
+  valueFlag(help, '<number>', (text, name) => {
+    if (/^[1-9]\d{0,8}$/.test(text) && Number(text) <= max) return Number(text)
     throw invalidFlagError(
       name,
-      given,
+      text,
       max === 999_999_999 ? 'a whole number, 1 or more' : `a whole number from 1 to ${max}`,
     )
   })
 
-export const choiceFlag = <const C extends string, const W extends FlagHelp>(
-  choices: readonly C[],
-  help: W,
+export const choiceFlag = <const Choice extends string, const Help extends FlagHelp>(
+  choices: readonly Choice[],
+  help: Help,
   placeholder: string,
 ) =>
-  valueFlag({ ...help, choices } as W, placeholder, (given, name): C => {
-    if (choices.includes(given as C)) return given as C
-    throw invalidFlagError(name, given, `one of ${choices.join(', ')}`)
+  valueFlag({ ...help, choices } as Help, placeholder, (text, name): Choice => {
+    if (choices.includes(text as Choice)) return text as Choice
+    throw invalidFlagError(name, text, `one of ${choices.join(', ')}`)
   })
 
 const LEVELS = ['local', 'majority', 'all'] as const
 
 /** A consistency level: `local`, `majority`, `all` or a number of regions. */
-export const levelFlag = <const W extends FlagHelp>(help: W) =>
-  valueFlag({ ...help, choices: LEVELS } as W, '<level>', (given, name): Level => {
-    if (LEVELS.includes(given as never)) return given as Level
-    if (/^[1-9]\d{0,3}$/.test(given)) return Number(given)
-    throw invalidFlagError(name, given, 'local, majority, all, or a number of regions')
+export const levelFlag = <const Help extends FlagHelp>(help: Help) =>
+  valueFlag({ ...help, choices: LEVELS } as Help, '<level>', (text, name): Level => {
+    if (LEVELS.includes(text as never)) return text as Level
+    if (/^[1-9]\d{0,3}$/.test(text)) return Number(text)
+    throw invalidFlagError(name, text, 'local, majority, all, or a number of regions')
   })
 
-export const fileFlag = <const W extends FlagHelp>(help: W) =>
-  valueFlag({ ...help, files: 'file' }, '<file>', (given) => given)
-export const directoryFlag = <const W extends FlagHelp>(help: W) =>
-  valueFlag({ ...help, files: 'directory' }, '<directory>', (given) => given)
+export const fileFlag = <const Help extends FlagHelp>(help: Help) =>
+  valueFlag({ ...help, files: 'file' }, '<file>', (text) => text)
+export const directoryFlag = <const Help extends FlagHelp>(help: Help) =>
+  valueFlag({ ...help, files: 'directory' }, '<directory>', (text) => text)
 
 /** A text that may be given more than once. */
 export const repeatedTextFlag = (help: FlagHelp, placeholder: string): Flag<readonly string[] | undefined> => ({
   ...help,
   placeholder,
   repeats: true,
-  read: (given) => given as readonly string[] | undefined,
+  read: (text) => text as readonly string[] | undefined,
 })
 
 export const JSON_FLAG = { json: switchFlag('Write one line of JSON, for programs') }

@@ -14,13 +14,13 @@ const RENAMED_FLAGS: { readonly [command: string]: { readonly [flag: string]: st
 
 /** Replaces the former names of flags, and calls `warn` for each. @throws INVALID_OPTION if both names are given */
 export const withCurrentFlags = (argv: readonly string[], warn: (text: string) => void): readonly string[] => {
-  const flags = RENAMED_FLAGS[argv[2] ?? ''] ?? {}
+  const renames = RENAMED_FLAGS[argv[2] ?? ''] ?? {}
   const nameOf = (arg: string): string => arg.split('=')[0]!
   return argv.map((arg) => {
     const former = nameOf(arg)
-    const current = Object.hasOwn(flags, former) ? flags[former] : undefined
+    const current = Object.hasOwn(renames, former) ? renames[former] : undefined
     if (current === undefined) return arg
-    if (argv.some((each) => nameOf(each) === current))
+    if (argv.some((other) => nameOf(other) === current))
       throw new SojournError('INVALID_OPTION', `${former} is the former name of ${current}. Give ${current} only`, {
         option: current.slice(2),
       })

@@ -36,6 +36,7 @@ const CHOICES: { readonly [kind in Setting['kind']]?: readonly string[] } = {
   level: ['local', 'majority', 'all'],
 }
 
+/** Suggests a setting's choices, by its type or from a rule text such as "one of a, b, c". Paths suggest files. */
 const completionsOf = ({ kind, path, allowed }: Setting): Pick<Flag, 'choices' | 'files'> => {
   const choices = CHOICES[kind] ?? /^one of ([\w-]+(?:, [\w-]+)+)$/.exec(allowed)?.[1]?.split(', ')
   if (choices !== undefined) return { choices }
@@ -65,7 +66,7 @@ const flagOf = (setting: Setting): Flag<string | undefined> => {
     group: group === '' ? 'Settings:' : `Settings of ${group}:`,
     ...completionsOf(setting),
     ...((setting.kind === 'list' || setting.kind === 'map') && { repeats: true }),
-    read: (given) => (typeof given === 'object' ? joinLists(given) : given?.toString()),
+    read: (flagValue) => (typeof flagValue === 'object' ? joinLists(flagValue) : flagValue?.toString()),
   }
 }
 
@@ -81,14 +82,14 @@ export const SECRETS_HELP = SETTINGS.filter(({ secret }) => secret)
 
 /** Builds the input of the config loader from a command's parsed flags and its environment. */
 export const configInput = (
-  given: { readonly [name in keyof Flags]: unknown },
+  parsedFlags: { readonly [name in keyof Flags]: unknown },
   env: NodeJS.ProcessEnv,
 ): ConfigInput => ({
-  file: (given.config as string | undefined) ?? (env.SOJOURN_CONFIG || undefined),
+  file: (parsedFlags.config as string | undefined) ?? (env.SOJOURN_CONFIG || undefined),
   env,
   flags: new Map(
     settingsWithFlags.flatMap(({ flag, path }): [string, string][] => {
-      const value = given[codeName(flag)] as string | undefined
+      const value = parsedFlags[codeName(flag)] as string | undefined
       return value === undefined ? [] : [[path, value]]
     }),
   ),

@@ -32,16 +32,18 @@ export interface ImportOptions {
   readonly clock: Clock
 }
 
-/** The limit of concurrent `create` calls. */
-const MAX_IN_FLIGHT = 256
-/** The number of problems that the summary lists. Further ones are only counted. */
+const MAX_CONCURRENT_IMPORTS = 256
+/** The maximum number of problems that the summary lists. The rest are only counted. */
 const MAX_SHOWN_PROBLEMS = 10
-/** A placeholder actor id for the documents that a dry run builds and discards. */
+/** A placeholder for the id of the writer, in the documents that a dry run builds and discards. */
 const DRY_RUN_ACTOR = '0'.repeat(32)
 
 const DAY_MS = 86_400_000
 
-/** The outcome for a session. `shortened`: it was imported, but its lifetime was cut to `session.maxLifetime`. */
+/**
+ * The outcome of importing a session. `shortened`: imported, with its lifetime cut to `session.maxLifetime`.
+ * `existing`, `ended`: the region already has it, live or not. `expired`: it had expired in the source.
+ */
 type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'failed'
 
 /**
@@ -50,7 +52,7 @@ type Outcome = 'imported' | 'shortened' | 'existing' | 'ended' | 'expired' | 'fa
  * @returns the exit code
  */
 export const importSessions = async (
-  { total, sessions: foreign }: ImportSource,
+  { total, sessions: foreignSessions }: ImportSource,
   sessions: SessionApi | undefined,
   { subject, idleTimeout, isLifetimeGuessed, limits, isJson, isQuiet, clock }: ImportOptions,
   out: Output,
@@ -75,7 +77,7 @@ export const importSessions = async (
   const progress = out.progress(isQuiet)
   let readCount = 0
   try {
-    await forEachConcurrently(foreign, async (entry) => {
+    await forEachConcurrently(foreignSessions, async (entry) => {
       readCount++
       progress.report(() => `${readCount}${total === undefined ? '' : ` of about ${total}`} sessions read`)
       const outcome = await importOne(entry)
@@ -101,8 +103,8 @@ const forEachConcurrently = async <T>(values: AsyncIterable<T>, call: (value: T)
   let inFlight = 0
   let wake = () => {}
   const errors: unknown[] = []
-  const waitUntilAtMost = async (calls: number) => {
-    while (inFlight > calls)
+  const waitUntilAtMost = async (maxInFlight: number) => {
+    while (inFlight > maxInFlight)
       await new Promise<void>((resolve) => {
         wake = resolve
       })
@@ -116,7 +118,7 @@ const forEachConcurrently = async <T>(values: AsyncIterable<T>, call: (value: T)
           inFlight--
           wake()
         })
-      await waitUntilAtMost(MAX_IN_FLIGHT)
+      await waitUntilAtMost(MAX_CONCURRENT_IMPORTS)
       if (errors.length > 0) break
     }
   } finally {
@@ -132,10 +134,10 @@ const PER_SESSION_ERRORS: readonly string[] = ['INVALID_DATA', 'SESSION_TOO_LARG
 const checkLifetime = async (sessions: SessionApi, id: string, lifetimeMs = 0): Promise<void> => {
   const { maxLifetimeMs } = sessions.lifetimes()
   if (lifetimeMs <= maxLifetimeMs || (await sessions.get(id))) return
-  const [days, limit] = [Math.ceil(lifetimeMs / DAY_MS), maxLifetimeMs / DAY_MS]
+  const [days, limitDays] = [Math.ceil(lifetimeMs / DAY_MS), maxLifetimeMs / DAY_MS]
   throw new SojournError(
     'INVALID_DATA',
-    `it has ${days} days left, and the default lifetime is ${limit} days. Give the app's session.maxLifetime as --max-lifetime`,
+    `it has ${days} days left, and the default lifetime is ${limitDays} days. Give the app's session.maxLifetime as --max-lifetime`,
   )
 }
 

@@ -24,7 +24,7 @@ export interface ImportedSession {
 }
 
 /** A timestamp below this value is in seconds. As milliseconds it would be before 1974. */
-const EARLIEST_MS = 1e11
+const MIN_TIMESTAMP_MS = 1e11
 const MAX_DATE_CHARS = 100
 
 const refuse = (why: string): never => {
@@ -33,12 +33,12 @@ const refuse = (why: string): never => {
 
 /**
  * Normalizes a session of another store.
- * @param subject a JSON pointer to the id of the user
+ * @param subjectPointer a JSON pointer to the id of the user
  * @throws INVALID_DATA, with a message that shows neither the id nor the data
  */
 export const normalizeSession = (
   foreign: ForeignSession,
-  subject: string | undefined,
+  subjectPointer: string | undefined,
   now: number,
 ): ImportedSession => {
   const { id, fault } = foreign
@@ -56,7 +56,7 @@ export const normalizeSession = (
     id,
     // Drop `cookie.expires`. Stores do not renew it, so it may have passed although the session is live.
     data: idleMs === undefined ? data : { ...data, cookie },
-    subject: subject === undefined ? undefined : subjectAt(data, subject),
+    subject: subjectPointer === undefined ? undefined : subjectAt(data, subjectPointer),
     remainingMs: expiresAt === undefined ? idleMs : expiresAt - now,
   }
 }
@@ -81,8 +81,8 @@ const parseExpiry = (value: unknown): number | undefined => {
   if (isDate(value)) return value.getTime()
   if (isPlainObject(value)) return parseExpiry(value.$date ?? value.$numberLong)
   const text = String(value)
-  const number = Number(text)
-  if (!Number.isNaN(number)) return number < EARLIEST_MS ? number * 1_000 : number
+  const timestamp = Number(text)
+  if (!Number.isNaN(timestamp)) return timestamp < MIN_TIMESTAMP_MS ? timestamp * 1_000 : timestamp
   const time = text.length <= MAX_DATE_CHARS && UNAMBIGUOUS_DATE.test(text) ? Date.parse(text) : Number.NaN
   return Number.isNaN(time)
     ? refuse('its expiry is not a time; give one such as 2027-01-31T18:00:00Z, or seconds since the epoch')

@@ -26,8 +26,8 @@ const GZIP_FIRST_BYTE = 0x1f
 export const openJsonLines = async (file: string, input: AsyncIterable<Uint8Array>): Promise<ImportSource> => {
   if (file === STANDARD_INPUT) return { sessions: readSessions(input, 'standard input'), close: async () => {} }
   // Open the file now, because the command may switch to another user later.
-  const opened = await open(file).catch(rethrowIoError(`${file} cannot be read`))
-  return { sessions: readSessions(opened.createReadStream({ autoClose: false }), file), close: () => opened.close() }
+  const handle = await open(file).catch(rethrowIoError(`${file} cannot be read`))
+  return { sessions: readSessions(handle.createReadStream({ autoClose: false }), file), close: () => handle.close() }
 }
 
 const readSessions = async function* (bytes: AsyncIterable<Uint8Array>, name: string): AsyncGenerator<ForeignSession> {
@@ -42,7 +42,6 @@ const readSessions = async function* (bytes: AsyncIterable<Uint8Array>, name: st
   }
 }
 
-/** Decompresses the stream if it is in the gzip format. */
 const gunzipIfNeeded = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const chunks = bytes[Symbol.asyncIterator]()
   const first = await chunks.next()
@@ -78,12 +77,12 @@ const splitLines = async function* (bytes: AsyncIterable<Uint8Array>): AsyncGene
 const parseLine = (line: string, position: string): ForeignSession => {
   const value = tryParseJson(line)
   const fields = isPlainObject(value) ? value : {}
-  const find = (names: readonly string[]) => fields[names.find((name) => fields[name] !== undefined) ?? '']
+  const findField = (names: readonly string[]) => fields[names.find((name) => fields[name] !== undefined) ?? '']
   const fault = fields === value ? undefined : explainInvalidLine(line)
   return {
-    id: find(FIELD_NAMES.id),
-    data: find(FIELD_NAMES.data),
-    expiresAt: find(FIELD_NAMES.expiresAt),
+    id: findField(FIELD_NAMES.id),
+    data: findField(FIELD_NAMES.data),
+    expiresAt: findField(FIELD_NAMES.expiresAt),
     position,
     fault,
   }

@@ -8,18 +8,18 @@ const CONNECT_TIMEOUT_MS = 10_000
 /** Connects to a table. @param table includes its schema if that is not on the search path: `app.session` */
 export const openPostgres = async (address: string, table: string): Promise<ImportSource> => {
   const { default: pg } = await loadDriver('pg', import('pg'))
-  const name = table.split('.').map(pg.escapeIdentifier).join('.')
+  const quotedTable = table.split('.').map(pg.escapeIdentifier).join('.')
   const onError = rethrowAsUnavailable(`PostgreSQL at ${hostOf(address)}`)
   const client = new pg.Client({ connectionString: address, connectionTimeoutMillis: CONNECT_TIMEOUT_MS })
-  // Drivers before 8.23.1 omit an IP address, and Node.js 20 then checks the certificate against "localhost".
+  // Before 8.23.1, pg does not pass an IP address to TLS, so Node.js 20 checks the certificate against "localhost".
   if (typeof client.ssl === 'object') Object.assign(client.ssl, { host: client.host })
   // This event can be ignored, because each pending query gets the error too.
   client.on('error', () => {})
   await client.connect().catch(onError)
   const close = () => client.end()
   try {
-    const { rows } = await client.query(`SELECT count(*)::int AS total FROM ${name}`).catch(onError)
-    return { total: rows[0].total, sessions: readSessions(client, name, onError), close }
+    const { rows } = await client.query(`SELECT count(*)::int AS total FROM ${quotedTable}`).catch(onError)
+    return { total: rows[0].total, sessions: readSessions(client, quotedTable, onError), close }
   } catch (error) {
     await close()
     throw error
@@ -32,11 +32,11 @@ const readSessions = async function* (
   table: string,
   onError: (error: unknown) => never,
 ): AsyncGenerator<ForeignSession> {
-  const text = `SELECT sid, sess::text AS data, extract(epoch FROM expire::timestamptz)::float8 * 1000 AS "expiresAt"
+  const query = `SELECT sid, sess::text AS data, extract(epoch FROM expire::timestamptz)::float8 * 1000 AS "expiresAt"
     FROM ${table} WHERE sid > $1 ORDER BY sid LIMIT ${BATCH_SIZE}`
   let lastId = ''
   for (;;) {
-    const { rows } = await client.query(text, [lastId]).catch(onError)
+    const { rows } = await client.query(query, [lastId]).catch(onError)
     for (const { sid, data, expiresAt } of rows) yield { id: sid, data, expiresAt }
     if (rows.length < BATCH_SIZE) return
     lastId = rows.at(-1).sid

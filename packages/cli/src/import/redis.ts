@@ -9,13 +9,13 @@ import { type ForeignSession, hostOf, type ImportSource, loadDriver, rethrowAsUn
 
 /** The number of keys per SCAN. Their values are in memory together. */
 const BATCH_SIZE = 200
-/** The number of keys read to detect a cluster. With this many, at least one belongs to another node. */
+/** The number of keys read to detect a cluster. With this many, some almost surely belong to another node. */
 const PROBE_KEY_COUNT = 64
 
 /** A range of cluster slots, and the address of its primary. */
 type SlotRange = readonly [first: number, last: number, host: string, port: number]
 
-interface Server {
+interface RedisNode {
   readonly redis: Redis
   readonly onError: (error: unknown) => never
 }
@@ -26,7 +26,7 @@ export const openRedis = async (address: string, prefix: string, clock: Clock): 
   const close = async () => {
     for (const redis of connections) redis.disconnect()
   }
-  const connect = async (redis: Redis, name: string): Promise<Server> => {
+  const connect = async (redis: Redis, name: string): Promise<RedisNode> => {
     connections.push(redis)
     const onError = rethrowAsUnavailable(`Redis at ${name}`)
     // Keep the error of this event, because `connect` may reject with a less specific one.
@@ -43,6 +43,7 @@ export const openRedis = async (address: string, prefix: string, clock: Clock): 
     // A cluster may announce addresses that its certificate lacks, so also accept the host name that was given.
     const tls = seed.redis.options.tls && { checkServerIdentity: checkIdentityOr([seed.redis.options.host!]) }
     const servers = ranges.length === 0 ? [seed] : []
+    // Connect once to each primary, although a primary may serve several slot ranges.
     for (const [name, node] of new Map(ranges.map(([, , host, port]) => [`${host}:${port}`, { host, port }])))
       servers.push(await connect(seed.redis.duplicate({ ...node, ...(tls && { tls }) }), name))
     const sizes = await Promise.all(servers.map(({ redis, onError }) => redis.dbsize().catch(onError)))
@@ -60,7 +61,7 @@ export const openRedis = async (address: string, prefix: string, clock: Clock): 
 }
 
 /** Returns the slot ranges of the cluster, or an empty list for a standalone server. */
-const fetchSlotRanges = async ({ redis, onError }: Server, prefix: string): Promise<SlotRange[]> => {
+const fetchSlotRanges = async ({ redis, onError }: RedisNode, prefix: string): Promise<SlotRange[]> => {
   try {
     const slots = await redis.cluster('SLOTS')
     return slots
@@ -76,7 +77,7 @@ const fetchSlotRanges = async ({ redis, onError }: Server, prefix: string): Prom
 }
 
 const readSessions = async function* (
-  { redis, onError }: Server,
+  { redis, onError }: RedisNode,
   prefix: string,
   clock: Clock,
 ): AsyncGenerator<ForeignSession> {
@@ -85,12 +86,13 @@ const readSessions = async function* (
   do {
     const [next, keys] = await redis.scan(cursor, 'MATCH', pattern, 'COUNT', BATCH_SIZE).catch(onError)
     cursor = next
-    const calls = redis.pipeline()
-    for (const key of keys) calls.get(key).pttl(key)
-    const answers = (await calls.exec().catch(onError)) ?? []
+    const pipeline = redis.pipeline()
+    for (const key of keys) pipeline.get(key).pttl(key)
+    // Each key has two replies, `[error, result]` each: its value, then its remaining lifetime.
+    const replies = (await pipeline.exec().catch(onError)) ?? []
     for (const [index, key] of keys.entries()) {
-      const [error, data] = answers[2 * index]!
-      const remainingMs = Number(answers[2 * index + 1]![1])
+      const [error, data] = replies[2 * index]!
+      const remainingMs = Number(replies[2 * index + 1]![1])
       // A value of another type, such as a hash, is reported later as invalid data. An expired key is skipped.
       if (error !== null && !error.message.startsWith('WRONGTYPE')) onError(error)
       if (error === null && data === null) continue

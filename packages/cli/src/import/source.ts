@@ -10,7 +10,7 @@ export interface ForeignSession {
   readonly expiresAt: unknown
   /** Its position in the source, such as `line 7`, for error messages. Default: its handle. */
   readonly position?: string
-  /** The reason why it could not be read. */
+  /** Set if the entry could not be parsed, and says why. */
   readonly fault?: string | undefined
 }
 

@@ -1,6 +1,4 @@
-/**
- * Opens the target of `sojourn import`: a running server (`--url`), or an app's directory or database (`--location`).
- */
+/** Opens the target of `sojourn import`: a server (`--url`), or an app's directory or database (`--location`). */
 import { type Limits, type SessionApi, SojournError } from '@sojourn/core/internal'
 import { loadStoreSettings } from '@sojourn/server/parts'
 import { readCredentials } from '../admin/admin-client.js'
@@ -70,7 +68,7 @@ export const openTarget = async ({
   }
   const restoreUser = isDatabase(location!) ? () => {} : await actAsCreator(location!)
   try {
-    // A region is only created if its name was given. An existing region needs no name.
+    // Load the region's name if the user gave one, or if the location is empty, where a missing name is an error.
     const needsName =
       flags.region !== undefined || env.SOJOURN_REGION || env.SOJOURN_CONFIG || !(await regionAt(location!))
     const { region, keys = options.encryption } = needsName ? loadStoreSettings(configInput(flags, env)) : {}
@@ -79,6 +77,7 @@ export const openTarget = async ({
     )
     return {
       sessions,
+      // The default applies if this command runs shards itself, and no app has recorded its session options.
       isLifetimeGuessed:
         maxLifetime === undefined && sessions.replicas.size > 0 && !(await notedOptions(location!)).session,
       close: () => sessions.close().finally(restoreUser),

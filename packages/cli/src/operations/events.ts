@@ -76,17 +76,18 @@ export const tailEvents = async (
         if (event === undefined) out.text(json ? JSON.stringify(data) : formatEvent(data as CloudEvent))
       }
     } catch (error) {
-      const isRefusal = (['TOKEN_REFUSED', 'SCOPE_REFUSED', 'INVALID_OPTION', 'FRAME_TOO_LARGE'] as const).some(
+      const isPermanent = (['TOKEN_REFUSED', 'SCOPE_REFUSED', 'INVALID_OPTION', 'FRAME_TOO_LARGE'] as const).some(
         (code) => isSojournError(error, code),
       )
-      if (position === undefined || isRefusal) throw error
+      // Reconnect only if the stream has worked before, and the error may pass.
+      if (position === undefined || isPermanent) throw error
     }
     if (wasConnected) out.notice(`lost the connection to ${client.name}; reconnecting`)
     await systemPause(RECONNECT_MS)
   }
 }
 
-/** Sends the events in batches, and empties the array. Returns the number of rejected ones. @throws SINK_FAILED */
+/** Empties `events` into the sink, in batches. Returns the number of rejected events. @throws SINK_FAILED */
 const sendAll = async (sink: EventSink, events: CloudEvent[]): Promise<number> => {
   let rejected = 0
   while (events.length > 0)
@@ -97,7 +98,7 @@ const sendAll = async (sink: EventSink, events: CloudEvent[]): Promise<number> =
 /** Replays the events since `from`. Exits with 1 if some are no longer in the journal or were rejected. */
 export const replayEvents = async (
   client: AdminClient,
-  { from, types, sink: target, json }: EventFlags & { readonly sink: string | undefined },
+  { from, types, sink: sinkOption, json }: EventFlags & { readonly sink: string | undefined },
   out: Output,
 ): Promise<number> => {
   if (from === undefined)
@@ -106,9 +107,9 @@ export const replayEvents = async (
       '--from is not given. Give a position, a time, a duration such as 2h, or start',
       { option: 'from' },
     )
-  const isPrinted = target === undefined || /^(-|stdout:?)$/.test(target)
+  const isToStdout = sinkOption === undefined || /^(-|stdout:?)$/.test(sinkOption)
   // A URL is a sink that this command opens itself. A plain name is one of the server's sinks.
-  const localSink = !isPrinted && target.includes(':') ? sinkFromUrl(target) : undefined
+  const localSink = !isToStdout && sinkOption.includes(':') ? sinkFromUrl(sinkOption) : undefined
   if (localSink?.records)
     refuseOption('sink', 'takes records, and a replay has transitions. Use `sojourn events snapshot`')
   const batch: CloudEvent[] = []
@@ -118,8 +119,9 @@ export const replayEvents = async (
     const request = {
       from,
       types: types ?? localSink?.types?.join(),
-      sink: localSink || isPrinted ? undefined : target,
+      sink: localSink || isToStdout ? undefined : sinkOption,
     }
+    // The server follows each batch of events with a line of totals, which has the position to resume from.
     for await (const line of client.askLines('replay', request, MAX_EVENT_BYTES))
       if ('position' in line)
         totals = { ...line, rejected: totals.rejected + (localSink ? await sendAll(localSink, batch) : 0) }
@@ -131,7 +133,7 @@ export const replayEvents = async (
   } finally {
     await localSink?.close()
   }
-  if (!isPrinted) out.text(json ? JSON.stringify(totals) : `replayed ${totals.events} events`)
+  if (!isToStdout) out.text(json ? JSON.stringify(totals) : `replayed ${totals.events} events`)
   if (totals.rejected > 0) out.notice(`the sink rejected ${totals.rejected} events`)
   if (totals.gaps > 0)
     out.notice(

@@ -1,6 +1,6 @@
 /**
- * Implements `sojourn region add` and `remove`. It asks one region to change the member list, and prints which of the
- * other regions have been notified.
+ * Implements `sojourn region add` and `remove`. One region changes the member list, and the command prints which other
+ * regions know of the change.
  */
 import { isSojournError, messageOf, SojournError } from '@sojourn/core/internal'
 import type { AdminRequest, Notice } from '@sojourn/wire'

@@ -13,10 +13,7 @@ export interface RekeyOptions {
 
 const POLL_MS = 200
 
-/**
- * Starts a rekey, or joins one in progress, and waits for its end. The region finishes it even if the command is
- * stopped.
- */
+/** Starts a rekey, or joins a running one, and waits for it. The region finishes even if the command is stopped. */
 export const rekey = async (
   client: AdminClient,
   { isJson, isQuiet, pause }: RekeyOptions,

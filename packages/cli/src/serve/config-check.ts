@@ -1,6 +1,6 @@
 /**
- * `sojourn config check` validates a server's settings without starting it. It prints all errors, or else the effective
- * value of each setting with its source. Secrets and passwords are never shown.
+ * `sojourn config check` validates a server's settings without starting it. It prints either all errors, or the
+ * effective value of each setting with its source. Secrets and passwords are never shown.
  */
 import {
   isSojournError,
@@ -50,7 +50,7 @@ const valueAt = (settings: object, path: string): unknown =>
 const withoutPasswords = (value: unknown): unknown => {
   if (typeof value === 'string') return withoutPassword(value)
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
-  return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, withoutPasswords(each)]))
+  return Object.fromEntries(Object.entries(value).map(([name, entry]) => [name, withoutPasswords(entry)]))
 }
 
 const UNITS = [
@@ -62,8 +62,8 @@ const UNITS = [
 
 /** Formats a duration as in the settings, such as `90s`. */
 const durationText = (ms: number): string => {
-  const [unit, size] = UNITS.find(([, size]) => ms >= size && ms % size === 0) ?? ['ms', 1]
-  return ms === 0 ? '0' : `${ms / size}${unit}`
+  const [unit, unitMs] = UNITS.find(([, unitMs]) => ms >= unitMs && ms % unitMs === 0) ?? ['ms', 1]
+  return ms === 0 ? '0' : `${ms / unitMs}${unit}`
 }
 
 const effectiveSetting = ({ settings, from }: Config, { path, secret, kind }: Setting): EffectiveSetting => {
@@ -94,8 +94,8 @@ const LISTENERS = ['links', 'clients', 'admin', 'identity', 'redis', 'memcached'
 /** Collects the warnings that a server would log at startup. */
 const startupWarnings = (config: Config): string[] => {
   const warnings: string[] = []
-  const warn = (about: object | string, message?: unknown): void => {
-    warnings.push(typeof about === 'string' ? about : `${Object.values(about).join()} ${message}`)
+  const warn = (fields: object | string, message?: unknown): void => {
+    warnings.push(typeof fields === 'string' ? fields : `${Object.values(fields).join()} ${message}`)
   }
   warnOfRiskySettings(config, { info: () => {}, warn })
   const timeoutWarning = shortTimeoutWarning(config.settings.session)
@@ -125,7 +125,7 @@ const valueText = (value: unknown): string => {
   if (typeof value !== 'object' || value === null) return String(value)
   return (
     Object.entries(value)
-      .map(([name, each]) => `${name}=${each}`)
+      .map(([name, entry]) => `${name}=${entry}`)
       .join(', ') || '–'
   )
 }
@@ -145,8 +145,8 @@ export const checkConfig = (input: ConfigInput, { isJson, isGivenOnly }: CheckOp
     return EXIT.usage
   }
   warnings.push(...startupWarnings(config))
-  const all = SETTINGS.map((setting) => effectiveSetting(config, setting))
-  const rows = all.filter(({ path }) => !isGivenOnly || config.from.has(path))
+  const allSettings = SETTINGS.map((setting) => effectiveSetting(config, setting))
+  const rows = allSettings.filter(({ path }) => !isGivenOnly || config.from.has(path))
   if (isJson) {
     const settings = Object.fromEntries(rows.map(({ path, value, from }) => [path, { value, from }]))
     out.json({ valid: true, settings, warnings })

@@ -1,7 +1,4 @@
-/**
- * Redirects Node.js process warnings to the server's log. Otherwise they would appear as plain text among its JSON
- * lines.
- */
+/** Sends Node.js process warnings to the server's log, so that no plain text appears among its JSON lines. */
 import type { openLog } from '@sojourn/server/parts'
 
 /** Returns the codes and types that `--disable-warning` options name. */

@@ -1,7 +1,4 @@
-/**
- * `sojourn serve` runs a region's server in this process. It handles signals, and turns the way in which the server
- * stops into an exit code.
- */
+/** `sojourn serve` runs a region's server in this process. It handles signals, and sets the exit code. */
 import { isSojournError } from '@sojourn/core/internal'
 import type { RunningServer } from '@sojourn/server'
 import { type ConfigInput, loadConfig, openLog, unknownVariables } from '@sojourn/server/parts'
@@ -29,7 +26,7 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
     log.warn({ name }, 'no setting has this variable')
 
   let isStopRequested = false
-  let running: RunningServer | undefined
+  let runningServer: RunningServer | undefined
   const onStopError = (error: unknown): never => {
     // The disk may be full, for example. Acknowledged writes are safe; only the store's final bookkeeping is missing.
     if (!isSojournError(error)) return crash(error)
@@ -37,7 +34,7 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
     return exit(exitCodeOfError(error))
   }
   const stop = (): void => {
-    void running?.stop().then((outcome) => exit(outcome === 'cut' ? EXIT.stopTimedOut : EXIT.ok), onStopError)
+    void runningServer?.stop().then((outcome) => exit(outcome === 'cut' ? EXIT.stopTimedOut : EXIT.ok), onStopError)
   }
   for (const signal of ['SIGTERM', 'SIGINT'] as const)
     process.on(signal, () => {
@@ -45,15 +42,15 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
       isStopRequested = true
       stop()
     })
-  process.on('SIGHUP', () => running?.reload())
+  process.on('SIGHUP', () => runningServer?.reload())
   if (input.env[ENDS_WITH_PARENT]) {
-    // The parent was killed, so nobody else would stop this process.
+    // Under `sojourn dev`, a closed IPC channel means that the parent has died, so nobody else would stop this server.
     process.once('disconnect', () => {
       isStopRequested = true
       stop()
     })
     process.on('message', (message: ParentMessage) => {
-      if (!isStopRequested) running?.isolate(message.isCutOff)
+      if (!isStopRequested) runningServer?.isolate(message.isCutOff)
       process.send?.(message, () => {})
     })
     // The IPC channel must not keep a process alive that failed to start.
@@ -68,7 +65,7 @@ export const runServer = async (input: ConfigInput): Promise<void> => {
       exit(exitCodeOfError(error))
     },
   })
-  running = server
+  runningServer = server
   // A signal arrived while the store was opening.
   if (isStopRequested) stop()
 }

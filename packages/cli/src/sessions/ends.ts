@@ -76,8 +76,8 @@ export const endHandle = async (
   out: Output,
 ): Promise<number> => {
   const receipt = await client.ask('end', { call: 'handle', ...request })
-  const code = await awaitAndPrintReceipt(client, receipt, options, out)
-  return receipt.ended === 0 ? EXIT.negative : code
+  const exitCode = await awaitAndPrintReceipt(client, receipt, options, out)
+  return receipt.ended === 0 ? EXIT.negative : exitCode
 }
 
 /** Ends all sessions of the region, and reports the progress. */

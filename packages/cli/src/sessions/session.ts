@@ -41,17 +41,17 @@ export const inspectSession = async (
 /** Gets, touches or ends a session by its id. Exits with 1 if no live session has the id. */
 export const callSession = async (
   client: AdminClient,
-  call: AdminRequest<'session'>,
+  request: AdminRequest<'session'>,
   isJson: boolean,
   out: Output,
 ): Promise<number> => {
-  const { found, session } = await client.ask('session', call)
+  const { found, session } = await client.ask('session', request)
   if (isJson) out.json({ found, ...session })
   else if (!found) out.text('no live session has this id')
   else if (session === undefined) out.text('ended')
   else {
     out.text(detailsText(session))
-    if (call.call === 'get') out.text(JSON.stringify(session.data, undefined, 2))
+    if (request.call === 'get') out.text(JSON.stringify(session.data, undefined, 2))
   }
   return found ? EXIT.ok : EXIT.negative
 }

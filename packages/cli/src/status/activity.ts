@@ -5,7 +5,6 @@ import type { Paint } from '../terminal/colour.js'
 import { formatMegabytes } from '../terminal/counted.js'
 import { formatDuration, formatTable } from '../terminal/table.js'
 
-/** The samples of one minute, at one per second. */
 const SAMPLES_PER_MINUTE = 60
 
 /** Formats a latency quantile, which is the upper bound of a histogram bucket. */

@@ -1,6 +1,4 @@
-/**
- * Helpers of `sojourn status` and `top` for regions with several servers: a table of the servers, and totals over them.
- */
+/** Helpers of `sojourn status` and `top` for regions with several servers: a table of the servers, and totals. */
 import { type AdminStatus, connectionsOf, rangesOf } from '@sojourn/wire'
 import type { RegionReport } from '../admin/regions.js'
 import type { Paint } from '../terminal/colour.js'
@@ -38,7 +36,7 @@ export const unownedShardText = (reports: readonly RegionReport[], paint: Paint)
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
-/** Counts the clients that are connected to any server of a region. */
+/** Counts the clients of all of a region's servers. An entry with a `role` is an app or a command, not a server. */
 export const countClients = (status: AdminStatus): number | undefined =>
   status.servers?.some(({ role }) => !role)
     ? status.servers.reduce((sum, server) => sum + (server.clients ?? 0), 0)
@@ -49,10 +47,10 @@ export const callsBetween = (current: AdminStatus, previous: AdminStatus): Admin
   const serversOf = ({ servers, calls }: AdminStatus) => servers ?? [{ id: undefined, calls }]
   const sum = { requests: 0, errors: 0, seconds: 0 }
   for (const { id, calls } of serversOf(current)) {
-    const old = serversOf(previous).find((server) => server.id === id)?.calls
-    sum.requests += calls.requests - (old?.requests ?? 0)
-    sum.errors += calls.errors - (old?.errors ?? 0)
-    sum.seconds += calls.seconds - (old?.seconds ?? 0)
+    const previousCalls = serversOf(previous).find((server) => server.id === id)?.calls
+    sum.requests += calls.requests - (previousCalls?.requests ?? 0)
+    sum.errors += calls.errors - (previousCalls?.errors ?? 0)
+    sum.seconds += calls.seconds - (previousCalls?.seconds ?? 0)
   }
   return sum
 }

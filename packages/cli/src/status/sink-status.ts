@@ -1,5 +1,4 @@
 /** Formats the part of `sojourn status` that shows each event sink's progress, and warnings about the archive. */
-
 import type { RegionReport } from '../admin/regions.js'
 import type { Paint } from '../terminal/colour.js'
 import { printable } from '../terminal/output.js'

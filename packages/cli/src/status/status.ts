@@ -35,12 +35,12 @@ const regionTable = (reports: readonly RegionReport[], paint: Paint): string =>
 
 type Link = NonNullable<RegionReport['status']>['replica']['links'][string]
 
-/** Describes a broken link and its next attempt. */
+/** Returns the state of a link. For a broken link, it adds the reason and the time of the next attempt. */
 const linkStateText = ({ state, lastError, nextTryAt }: Link): string => {
   if (state !== 'down' || lastError === undefined) return state
-  const next = nextTryAt === undefined ? '' : `, next try at ${new Date(nextTryAt).toISOString().slice(11, 19)}`
+  const retryText = nextTryAt === undefined ? '' : `, next try at ${new Date(nextTryAt).toISOString().slice(11, 19)}`
   // Peers choose this text, and it is printed to a terminal.
-  return `down: ${lastError.reason} (${lastError.why.replace(/\p{C}/gu, '?')})${next}`
+  return `down: ${lastError.reason} (${lastError.why.replace(/\p{C}/gu, '?')})${retryText}`
 }
 
 const hasLinks = ({ status }: RegionReport): boolean => Object.keys(status?.replica.links ?? {}).length > 0
@@ -119,7 +119,7 @@ const encryptionTable = (reports: readonly RegionReport[], paint: Paint): string
   )
 }
 
-/** Describes lost sessions; undefined if there are none. */
+/** Lists the permanent data losses that regions report; undefined if there are none. */
 const lossText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
   const lines = reports.flatMap(({ region, status }) =>
     (status?.replica.losses ?? []).map((loss) => paint('red', `${region}: ${loss.replace(/\p{C}/gu, '?')}`)),
@@ -127,7 +127,7 @@ const lossText = (reports: readonly RegionReport[], paint: Paint): string | unde
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
-/** Names the options that must be the same in all regions, and are not; undefined if there are none. */
+/** Names the options that differ between regions although they must match; undefined if there are none. */
 const differenceText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
   const lines = reports.flatMap(({ region, status }) =>
     Object.entries(status?.replica.links ?? {}).flatMap(([peer, { differingOptions = [] }]) =>
@@ -142,7 +142,7 @@ const differenceText = (reports: readonly RegionReport[], paint: Paint): string 
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
-/** Names the regions that do not have the newest format, and why; undefined if there are none. */
+/** Names the regions that keep an older storage format, and why; undefined if there are none. */
 const oldFormatText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
   const lines = reports.flatMap(({ region, status }) => {
     const { current, reasons = [] } = status?.replica.format ?? {}
@@ -152,7 +152,7 @@ const oldFormatText = (reports: readonly RegionReport[], paint: Paint): string |
   return lines.length > 0 ? lines.join('\n') : undefined
 }
 
-/** Describes the moves in progress; undefined if there are none. */
+/** Describes each region's move to another storage location; undefined if there is none. */
 const movesText = (reports: readonly RegionReport[], paint: Paint): string | undefined => {
   const lines = reports.flatMap(({ region, status: { move } = {} }) =>
     move
@@ -179,7 +179,7 @@ const statusText = (reports: readonly RegionReport[], { paint }: Output): string
     .join('\n\n')
 
 /**
- * Shows the status once or repeatedly. A cluster that stops answering later is shown as such.
+ * Shows the status once or repeatedly. If the cluster stops answering later, it shows the error and goes on.
  * @throws UNAVAILABLE if no region answers at first
  */
 export const showStatus = async (
@@ -188,6 +188,7 @@ export const showStatus = async (
   out: Output,
 ): Promise<number> => {
   for (let round = 1; ; round++) {
+    // `reports` is an error message if no region answers in a later round.
     const reports = await fetchRegionReports(clients).catch((error: unknown) => {
       if (round === 1 || !isSojournError(error, 'UNAVAILABLE')) throw error
       return error.message
@@ -208,11 +209,11 @@ export interface TopOptions extends PollingOptions {
   readonly isJson: boolean
 }
 
-/** Computes rates per second from two consecutive answers. */
+/** Computes rates per second from two consecutive reports. Undefined if one is missing, or after a restart. */
 const computeRates = (current: RegionReport, previous: RegionReport | undefined, seconds: number) => {
-  const [status, old] = [current.status, previous?.status]
-  if (status === undefined || old === undefined || status.uptimeSeconds < old.uptimeSeconds) return undefined
-  const { requests, errors, seconds: busySeconds } = callsBetween(status, old)
+  const [status, earlier] = [current.status, previous?.status]
+  if (status === undefined || earlier === undefined || status.uptimeSeconds < earlier.uptimeSeconds) return undefined
+  const { requests, errors, seconds: busySeconds } = callsBetween(status, earlier)
   const links = Object.values(status.replica.links)
   const linkBytes = (regionStatus: typeof status, direction: 'sent' | 'received') =>
     Object.values(regionStatus.replica.links).reduce((total, { bytes }) => total + bytes[direction], 0)
@@ -220,9 +221,9 @@ const computeRates = (current: RegionReport, previous: RegionReport | undefined,
     requests: requests / seconds,
     errors: errors / seconds,
     meanMs: requests === 0 ? 0 : (busySeconds / requests) * 1_000,
-    commits: (status.replica.totals.commits - old.replica.totals.commits) / seconds,
-    sentBytes: (linkBytes(status, 'sent') - linkBytes(old, 'sent')) / seconds,
-    receivedBytes: (linkBytes(status, 'received') - linkBytes(old, 'received')) / seconds,
+    commits: (status.replica.totals.commits - earlier.replica.totals.commits) / seconds,
+    sentBytes: (linkBytes(status, 'sent') - linkBytes(earlier, 'sent')) / seconds,
+    receivedBytes: (linkBytes(status, 'received') - linkBytes(earlier, 'received')) / seconds,
     lagMs: Math.max(0, ...links.map(({ lag }) => lag)),
   }
 }
@@ -259,8 +260,8 @@ export const showTop = async (clients: readonly AdminClient[], options: TopOptio
     const seconds = (clock.monotonic() - sampledAt) / 1_000
     sampledAt = clock.monotonic()
     const rows = current.map((report): TopRow => {
-      const old = previous.find(({ region }) => region === report.region)
-      return { report, rate: computeRates(report, old, seconds) }
+      const previousReport = previous.find(({ region }) => region === report.region)
+      return { report, rate: computeRates(report, previousReport, seconds) }
     })
     if (isJson)
       out.json({

@@ -16,7 +16,7 @@ export interface VerifyCommandOptions extends CompareOptions {
   readonly isQuiet: boolean
 }
 
-/** The number of differing keys that are listed. Further ones are only counted. */
+/** The maximum number of differing keys that are listed. The rest are only counted. */
 const MAX_SHOWN_KEYS = 20
 
 const printVerdict = (

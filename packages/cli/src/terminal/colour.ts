@@ -5,7 +5,6 @@ export type Style = 'bold' | 'dim' | 'red' | 'green' | 'yellow' | 'cyan' | 'mage
 /** Styles a text, or returns it unchanged if colours are off. */
 export type Paint = (style: Style, text: string) => string
 
-/** The properties of an output stream that matter here. */
 interface Stream {
   readonly isTTY?: boolean
 }

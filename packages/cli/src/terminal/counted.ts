@@ -1,6 +1,4 @@
-/**
- * Helpers for commands that copy files: counting the bytes of a stream, formatting progress, and wrapping I/O errors.
- */
+/** Helpers for commands that copy files: they count bytes, format progress, and wrap I/O errors. */
 import { createReadStream } from 'node:fs'
 import { SojournError } from '@sojourn/core/internal'
 

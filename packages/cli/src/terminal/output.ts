@@ -22,7 +22,6 @@ export interface Output {
   onReaderClosed(listener: () => void): void
   /** Marks the output as a log: the command continues if it cannot be written. */
   markAsLog(): void
-  /** Reports the progress of a long command. */
   progress(isQuiet: boolean): ProgressReporter
 }
 
@@ -31,9 +30,7 @@ const exit = (): void => process.exit()
 let onPipeClosed = exit
 let isLog = false
 
-/**
- * Characters that control a terminal, reorder a line or are invisible, except the joiners that words and emoji need.
- */
+/** Characters that control a terminal, reorder a line or are invisible. The joiners of words and emoji pass. */
 const UNPRINTABLE = /(?![\u200c\u200d])[\p{C}\u2028\u2029]/gu
 
 /** Replaces unprintable characters with `?`. Use it for any text that a user has chosen. */
@@ -42,11 +39,11 @@ export const printable = (text: string): string => text.replace(UNPRINTABLE, '?'
 const escapeCodeUnit = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`
 
 /**
- * Ends a line, and escapes its unprintable characters as `\uXXXX`, so that JSON keeps its value. ASCII control
- * characters pass, because line breaks and colours need them and `JSON.stringify` has escaped those in data.
+ * Appends a newline, and escapes unprintable characters as `\uXXXX`, which does not change the value of JSON. ASCII
+ * control characters pass: line breaks and colours need them, and `JSON.stringify` has escaped those in data.
  */
 const toSafeLine = (text: string): string =>
-  `${text.replace(UNPRINTABLE, (found) => (found < ' ' ? found : found.split('').map(escapeCodeUnit).join('')))}\n`
+  `${text.replace(UNPRINTABLE, (char) => (char < ' ' ? char : char.split('').map(escapeCodeUnit).join('')))}\n`
 
 export const createProcessOutput = (env: NodeJS.ProcessEnv): Output => {
   const { stdout, stderr } = process

@@ -13,7 +13,6 @@ export interface ProgressReporter {
 
 export interface ProgressSink {
   readonly isRedrawable: boolean
-  /** Width of the terminal. */
   readonly columns: number
   write(text: string): void
 }

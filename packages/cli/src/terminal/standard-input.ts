@@ -2,8 +2,7 @@
 import { SojournError } from '@sojourn/core/internal'
 import { STANDARD_INPUT } from '../flags/flags.js'
 
-/** The maximum size of one UTF-8 character. */
-const MAX_BYTES_PER_CHAR = 4
+const MAX_UTF8_BYTES_PER_CHAR = 4
 
 export interface StdinValue {
   /** Names the value in errors, such as `session id`. */
@@ -28,7 +27,8 @@ export const argumentOrStdin = async (
   for await (const chunk of input) {
     chunks.push(chunk)
     bytes += chunk.length
-    if (bytes > maxChars * MAX_BYTES_PER_CHAR || chunk.includes(10)) break
+    // Stop at the size limit or at a line feed (byte 10), without waiting for the end of the input.
+    if (bytes > maxChars * MAX_UTF8_BYTES_PER_CHAR || chunk.includes(10)) break
   }
   const line = Buffer.concat(chunks).toString('utf8').split(/\r?\n/)[0]!
   if (line.trim() === '' || line.length > maxChars)

@@ -11,25 +11,26 @@ export const formatTable = (
   rows: readonly (readonly Cell[])[],
   paint: Paint = (_, text) => text,
 ): string => {
-  const text = [headings, ...rows].map((row) => row.map(textOf))
-  const paintCell = (text: string, row: number, column: number): string => {
-    const cell = rows[row - 1]?.[column]
-    return row === 0 ? paint('bold', text) : typeof cell === 'object' ? paint(cell.style, text) : text
+  const textRows = [headings, ...rows].map((row) => row.map(textOf))
+  const paintCell = (text: string, rowIndex: number, column: number): string => {
+    // Row 0 is the headings.
+    const cell = rows[rowIndex - 1]?.[column]
+    return rowIndex === 0 ? paint('bold', text) : typeof cell === 'object' ? paint(cell.style, text) : text
   }
   const spansRest = (row: readonly string[], column: number) =>
     row.length < headings.length && column === row.length - 1
   const widths = headings.map((_, column) =>
-    Math.max(...text.map((row) => (spansRest(row, column) ? 0 : (row[column]?.length ?? 0)))),
+    Math.max(...textRows.map((row) => (spansRest(row, column) ? 0 : (row[column]?.length ?? 0)))),
   )
   const isNumeric = headings.map((_, column) => rows.some((row) => typeof row[column] === 'number'))
-  return text
+  return textRows
     .map((row, index) =>
       row
         .map((cell, column) => {
           if (spansRest(row, column)) return paintCell(cell, index, column)
           const padding = ' '.repeat(widths[column]! - cell.length)
-          const shown = paintCell(cell, index, column)
-          return isNumeric[column] ? `${padding}${shown}` : `${shown}${padding}`
+          const paintedCell = paintCell(cell, index, column)
+          return isNumeric[column] ? `${padding}${paintedCell}` : `${paintedCell}${padding}`
         })
         .join('  ')
         .trimEnd(),
