@@ -45,7 +45,7 @@ const fill = (region: Region, count: number) =>
   Promise.all(Array.from({ length: count }, (_, n) => region.create({ n })))
 
 describe('[CLI-11] commands with --location beside a running app', () => {
-  it("[MOVE-8] the console names the process that delays a move, and then the region's new location", async () => {
+  it('[MOVE-8] the status of an attached command names the process that delays a move, then the new location', async () => {
     const { folder, location, enter } = await place()
     const old = await enter()
     const guest = opened.add(
@@ -64,7 +64,7 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     await expect(status()).rejects.toMatchObject({ code: 'STORE_MOVED' })
   })
 
-  it('commands see all workers and shards of the app, need no subject key, and take over no shard', async () => {
+  it('commands with --location see all workers and shards of a running app, without taking over a shard', async () => {
     const { folder, enter, run, status } = await place({ shards: 2, subjectKey: SUBJECT_KEY })
     const [one, two] = [await enter(), await enter()]
     await spread([one, two])
@@ -93,7 +93,7 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     expect(replicas().filter((replica, at) => replica === before[at])).toHaveLength(2)
   })
 
-  it('verify compares the regions of several locations', async () => {
+  it('`sojourn verify` compares the regions of several locations', async () => {
     const [eu, us] = [await place({ secret: SECRET }), await place({ region: 'us', secret: SECRET })]
     const first = await eu.enter({ listen: { host: '127.0.0.1', port: 0 }, peers: { us: null } })
     await us.enter({ peers: { eu: `ws://127.0.0.1:${first.address!.port}` } })
@@ -109,7 +109,7 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     expect(stdout + stderr).not.toContain('admin')
   })
 
-  it('a server on the same directory counts and backs up the shards of the app', async () => {
+  it('a server that shares the directory of an app counts and backs up the shards that the app runs', async () => {
     const { folder, location, enter } = await place({ secret: SECRET })
     await fill(await enter(), 3)
     const server = await startServer('eu', location)
@@ -120,7 +120,7 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     expect(await commandHere(['backup', join(folder, 'eu.backup')], env)).toMatchObject({ code: 0 })
   })
 
-  it('if the app has an earlier version, `end` works, and other commands ask for an upgrade', async () => {
+  it('beside an app of an earlier version, `sojourn end` works, and other commands ask for an upgrade', async () => {
     const { options, run } = await place()
     const answer = () => {
       throw new SojournError('UNAVAILABLE', 'this process of the region answers no requests')
@@ -130,7 +130,7 @@ describe('[CLI-11] commands with --location beside a running app', () => {
     expect(await run(`end --handle ${handle}`)).toMatchObject({ code: 0 })
   })
 
-  it('backing up an encrypted region requires its keys', async () => {
+  it('`sojourn backup --location` requires the keys of an encrypted region', async () => {
     const { folder, enter, run } = await place({ encryption: ENCRYPTION })
     await fill(await enter(), 1)
     const backup = `backup ${join(folder, 'eu.backup')}`
@@ -141,8 +141,8 @@ describe('[CLI-11] commands with --location beside a running app', () => {
   })
 })
 
-describe('[CLI-11] a command without a reachable region', () => {
-  it('creates nothing at a location that holds no region', async () => {
+describe('[CLI-11] commands without a reachable region', () => {
+  it('a command creates no files at a location that holds no region', async () => {
     const { folder, location } = await place()
     const file = join(folder, 'file')
     writeFileSync(file, '')
@@ -155,14 +155,14 @@ describe('[CLI-11] a command without a reachable region', () => {
     expect(existsSync(':memory:')).toBe(false)
   })
 
-  it('mentions --location if no server answers', async () => {
+  it('a command suggests --location if no server answers', async () => {
     const { stderr } = await commandHere(['status', '--admin', `127.0.0.1:${await freePort()}`])
     expect(stderr).toMatch(/ECONNREFUSED.*--location/)
   })
 })
 
 describe('[GUEST-3] commands with --location while no app runs', () => {
-  it('a command counts expired sessions, and leaves their events and their purge to the app', async () => {
+  it('a command counts expired sessions, but leaves it to the app to emit their events and purge them', async () => {
     const sink = memorySink({ data: ['/n'] })
     const { enter, run, status } = await place({ events: [sink] })
     const clock = { ...systemClock, now: () => systemClock.now() - 3_600_000 }
@@ -179,7 +179,7 @@ describe('[GUEST-3] commands with --location while no app runs', () => {
     expect(sink.events.map(({ data }) => data.session)).toEqual([{ n: 1 }, { n: 2 }, { n: 2 }, { n: 1 }])
   })
 
-  it("ending a subject's sessions requires the app's subject key, and its receipt lists the peers", async () => {
+  it("`sojourn end --subject` requires the app's subject key while no app runs", async () => {
     const { enter, run } = await place({ secret: SECRET, subjectKey: SUBJECT_KEY, peers: { us: null } })
     const app = await enter()
     await app.create({}, { subject: 'ada' })
@@ -212,7 +212,7 @@ describe('[GUEST-3] commands with --location while no app runs', () => {
     expect(await warningsAfter({ secret: SECRET }, 'ap')).toBe(1)
   })
 
-  it('a command needs the key of an encrypted store, and does not add another key to it', async () => {
+  it('a command requires the key of an encrypted store, and leaves the store readable with that key alone', async () => {
     const { enter, run } = await place({ encryption: ENCRYPTION })
     const app = await enter()
     const [ended, kept] = await fill(app, 2)

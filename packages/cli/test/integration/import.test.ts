@@ -40,8 +40,8 @@ const importing = async (
   return { code, ...(printed[0] as object) }
 }
 
-describe('[CLI-10] import', () => {
-  it('keeps id, data, user and remaining lifetime, and lets the next use renew the session', async () => {
+describe('[CLI-10] sojourn import', () => {
+  it('an imported session keeps its id, data, user and remaining lifetime', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', secret, ports: { clock } })
     const cookie = { originalMaxAge: 30 * MINUTE_MS, expires: '2020-01-01T00:00:00Z', path: '/' }
     const data = { cookie, passport: { user: 7 } }
@@ -55,7 +55,7 @@ describe('[CLI-10] import', () => {
     expect((await eu.get('a'))!.expiresAt).toBeGreaterThan(inMinutes(29))
   })
 
-  it('skips sessions that already exist or have ended, so it can be run again', async () => {
+  it('an import skips sessions that already exist or have ended, so it can be run again', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     const lines = ['a', 'b', 'c']
       .map((id) => JSON.stringify({ id, data: { n: 1 }, expiresAt: inMinutes(10) }))
@@ -68,7 +68,7 @@ describe('[CLI-10] import', () => {
     expect(await eu.get('b')).toBeUndefined()
   })
 
-  it('converts database values such as ObjectId to JSON, and keeps dates as dates', async () => {
+  it('an import converts database values such as ObjectId to JSON, and keeps dates as dates', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     const found = async function* () {
       yield {
@@ -83,7 +83,7 @@ describe('[CLI-10] import', () => {
     expect((await eu.get('a'))!.data).toEqual({ owner: '0123456789abcdef01234567', at: new Date(now) })
   })
 
-  it('skips the session of a user who has since been logged out everywhere', async () => {
+  it('an import skips the session of a user who has since been logged out everywhere', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', secret, ports: { clock } })
     const lines = ['ada', 'bob'].map((user) => JSON.stringify({ id: user, data: { user } })).join('\n')
     await eu.endSubject('ada')
@@ -104,7 +104,7 @@ describe('[CLI-10] import', () => {
       'the field names of mongoexport',
       { _id: 'a', session: { n: 1 }, expires: { $date: { $numberLong: `${inMinutes(10)}` } } },
     ],
-  ])('reads the id, data and expiry from a line with %s', async (_, line) => {
+  ])('an import reads the id, data and expiry from a line with %s', async (_, line) => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     expect(await importing(JSON.stringify(line), eu)).toMatchObject({ imported: 1 })
     const session = (await eu.get('a'))!
@@ -112,7 +112,7 @@ describe('[CLI-10] import', () => {
     expect(Math.abs(session.expiresAt - inMinutes(10))).toBeLessThan(MINUTE_MS)
   })
 
-  it('reads gzip, UTF-16, a byte-order mark, and any line ending', async () => {
+  it('an import reads files with gzip, UTF-16, a byte-order mark or any line ending', async () => {
     const text = 'é'.repeat(15_000) // multi-byte characters that span the chunks of the file
     const line = (id: number) => JSON.stringify({ id: `${id}`, data: { text } })
     const lines = `\ufeff${[1, 2, 3, 4, 5].map(line).join('\r\n\r\n')}\r\n`
@@ -123,7 +123,7 @@ describe('[CLI-10] import', () => {
     }
   })
 
-  it('refuses text in another encoding instead of storing it damaged', async () => {
+  it('an import refuses text in an unsupported encoding instead of storing it damaged', async () => {
     const line = Buffer.from(JSON.stringify({ id: 'a', data: { user: 'Zoë' } }), 'latin1')
     await expect(importing(line)).rejects.toThrow(/cannot be read after line 0 .*utf-8/)
   })
@@ -135,18 +135,18 @@ describe('[CLI-10] import', () => {
     ['{"id":7,"data":{}}', 'id is not a string'],
     ['{"id":"a","data":{},"expiresAt":"01/02/2099"}', 'expiry is not a time'],
     ['{"id":"a","data":{},"expiresAt":true}', 'expiry is not a time'],
-  ])('fails on a malformed line and reports what is wrong with it: %s', async (line, fault) => {
+  ])('an import reports what is wrong with a malformed line: %s', async (line, fault) => {
     expect(await importing(line)).toMatchObject({ code: 1, problems: [expect.stringContaining(fault)] })
   })
 
   it.each(['', '2099-01-02 10:00:00+01', 'Fri, 02 Jan 2099 10:00:00 GMT'])(
-    'accepts an empty expiry and common date formats: "%s"',
+    'an import accepts an empty expiry and common date formats: "%s"',
     async (expiresAt) => {
       expect(await importing(JSON.stringify({ id: 'a', data: {}, expiresAt }))).toMatchObject({ code: 0, imported: 1 })
     },
   )
 
-  it('reports failed sessions without their ids or data, and writes nothing in a dry run', async () => {
+  it('an import reports failed sessions without their ids or data, and writes nothing in a dry run', async () => {
     await using eu = await openReplica({ region: 'eu', location: ':memory:', ports: { clock } })
     const lines = [
       { id: 'secret-1', data: { n: 1 } },

@@ -58,11 +58,11 @@ const keyPair = async (make: () => Promise<string> = generateX25519Identity) => 
   return { recipients: recipients!, identities: identities! }
 }
 
-describe('[CRYPT-8] an age file', () => {
+describe('[CRYPT-8] age files', () => {
   it.each([
     ['X25519', generateX25519Identity],
     ['post-quantum', generateHybridIdentity],
-  ])('can be decrypted only with the identity of its recipient (%s)', async (_, make) => {
+  ])('an age file can be decrypted only with the identity of its recipient (%s)', async (_, make) => {
     const { recipients, identities } = await keyPair(make)
     const backup = await all(encodeBackup(ABOUT, rows()))
     const file = await all(recipients.encrypt(chunksOf(backup)))
@@ -72,13 +72,13 @@ describe('[CRYPT-8] an age file', () => {
     await expect(all(decryptIfAge(chunksOf(file), undefined))).rejects.toMatchObject({ code: 'ENCRYPTION_KEY' })
   })
 
-  it('can be decrypted if the age command wrote it', async () => {
+  it('a file that the age command wrote can be decrypted', async () => {
     const { identities } = await keyPair(async () => OF_AGE.identity)
     const header = { region: 'eu', takenAt: 1_764_000_000_000, version: '1.0.0' }
     expect(await checkBackup(decryptIfAge(chunksOf(OF_AGE.file), identities))).toEqual({ header, rows: 0 })
   })
 
-  it('is rejected if it is truncated at any offset or has trailing bytes', async () => {
+  it('decryption rejects an age file that is truncated at any offset or has trailing bytes', async () => {
     const { recipients, identities } = await keyPair()
     const file = await all(recipients.encrypt(encodeBackup(ABOUT, rows())))
     const places = [...Array(260).keys(), 65_000, 66_000, file.length - 17, file.length - 16, file.length - 1]
@@ -93,7 +93,7 @@ describe('[CRYPT-8] an age file', () => {
     })
   })
 
-  it('is rejected before it exhausts memory if its header never ends', async () => {
+  it('decryption rejects an endless age header before it exhausts memory', async () => {
     const { identities } = await keyPair()
     let given = 0
     const endless = async function* () {
@@ -107,7 +107,7 @@ describe('[CRYPT-8] an age file', () => {
     expect(given).toBeLessThan(2 * 1024 * 1024)
   })
 
-  it('fails with STORE_FORMAT if it is armored, and with the read error if it cannot be read', async () => {
+  it('decryption rejects an armored age file with STORE_FORMAT, and passes read errors on unchanged', async () => {
     const { recipients, identities } = await keyPair()
     const armored = chunksOf(Buffer.from('-----BEGIN AGE ENCRYPTED FILE-----\nYWdl\n'))
     await expect(all(decryptIfAge(armored, identities))).rejects.toMatchObject({ code: 'STORE_FORMAT' })
@@ -120,7 +120,7 @@ describe('[CRYPT-8] an age file', () => {
     await expect(all(decryptIfAge(failing(), identities))).rejects.toBe(fault)
   })
 
-  it('is encrypted with backpressure, and closes its source when the reader stops', async () => {
+  it('age encryption applies backpressure, and closes its source when the reader stops', async () => {
     const { recipients } = await keyPair()
     let given = 0
     let end = (): void => {}
@@ -148,8 +148,8 @@ describe('[CRYPT-8] an age file', () => {
   })
 })
 
-describe('[CRYPT-8] a backup encrypted to recipients whose identities are not available', () => {
-  it('contains the rows that the region sent, and reports their number', async () => {
+describe('[CRYPT-8] backups with age', () => {
+  it('an age backup is verified without its private key, and contains the rows that the region sent', async () => {
     const { recipients, identities } = await keyPair()
     const copy = encryptedCopy(recipients)
     const file = await all(copy.toFileContent(encodeBackup(ABOUT, rows())))
@@ -157,7 +157,7 @@ describe('[CRYPT-8] a backup encrypted to recipients whose identities are not av
     expect((await checkBackup(decryptIfAge(chunksOf(file), identities))).rows).toBe(3)
   })
 
-  it('fails its check if the bytes read back from disk differ', async () => {
+  it('an age backup fails verification if the bytes read back from disk differ', async () => {
     const { recipients } = await keyPair()
     const copy = encryptedCopy(recipients)
     const file = await all(copy.toFileContent(encodeBackup(ABOUT, rows())))
@@ -165,7 +165,7 @@ describe('[CRYPT-8] a backup encrypted to recipients whose identities are not av
     await expect(copy.verify(chunksOf(file))).rejects.toMatchObject({ code: 'STORE_CORRUPT' })
   })
 
-  it('fails if the stream from the region is truncated, altered or interrupted', async () => {
+  it('an age backup fails if the stream from the region is truncated, altered or interrupted', async () => {
     const { recipients } = await keyPair()
     const backup = await all(encodeBackup(ABOUT, rows()))
     const altered = Buffer.from(backup)
@@ -183,7 +183,7 @@ describe('[CRYPT-8] a backup encrypted to recipients whose identities are not av
     await expect(all(encryptedCopy(recipients).toFileContent(failing()))).rejects.toBe(fault)
   })
 
-  it('fails with the disk error if it cannot be written, and closes the stream from the region', async () => {
+  it('an age backup that cannot be written fails with the disk error, and closes the stream from the region', async () => {
     const { recipients } = await keyPair()
     const full = new Error('ENOSPC')
     const disk = new Writable({ write: (_chunk, _encoding, done) => done(full) })
@@ -204,7 +204,7 @@ describe('[CRYPT-8] a backup encrypted to recipients whose identities are not av
     await ended
   })
 
-  it('fails if an older server sends a backup that is already encrypted', async () => {
+  it('an age backup fails if an older server sends a stream that is already encrypted', async () => {
     const { recipients } = await keyPair()
     const seal = await BackupCipher.create(ringOf('a'), systemRandom, ABOUT)
     const sent = encodeBackup(ABOUT, rows(), seal)
@@ -212,7 +212,7 @@ describe('[CRYPT-8] a backup encrypted to recipients whose identities are not av
   })
 })
 
-it('[CRYPT-8] rejects a mix of post-quantum and classic recipients, and names one of each', async () => {
+it('[CRYPT-8] a mix of post-quantum and classic age recipients is rejected with an error that names one of each', async () => {
   const [safe, classic] = [
     await identityToRecipient(await generateHybridIdentity()),
     await identityToRecipient(await generateX25519Identity()),

@@ -26,24 +26,24 @@ const show = async (status: object) => {
   return { text: written.text.join('\n'), aside: written.aside.join('\n') }
 }
 
-it('[CLI-1] status shows the permanent losses of a region', async () => {
+it('[CLI-1] `sojourn status` shows the permanent data losses of a region', async () => {
   const { text, aside } = await show(statusOf(['eu'], ['the rows are gone']))
   expect(text).toContain('eu: the rows are gone')
   expect(aside).toBe('')
 })
 
-it('[CLI-1] status has no table of links for a region without peers', async () => {
+it('[CLI-1] `sojourn status` prints no table of links for a region without peers', async () => {
   expect((await show(statusOf(['eu']))).text).not.toContain('LINK')
 })
 
-it('[FORMAT-1] status says why a region has not upgraded its storage format', async () => {
+it('[FORMAT-1] `sojourn status` says why a region has not upgraded its storage format', async () => {
   const status = statusOf(['eu'])
   const format = { current: 4, reasons: ['"us" is not linked'] }
   const { text } = await show({ ...status, replica: { ...status.replica, format } })
   expect(text).toContain('eu keeps format 4, in which arrays do not merge: "us" is not linked')
 })
 
-it('[CLI-3] status names the regions that it could not query', async () => {
+it('[CLI-3] `sojourn status` names the regions that it could not query', async () => {
   const { aside } = await show(statusOf(['eu', 'us', 'ap']))
   expect(aside).toMatch(/^sojourn: not asked: ap, us\. Set admin\.peers/)
 })

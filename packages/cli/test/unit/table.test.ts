@@ -14,7 +14,7 @@ const MAX_WORDS = 25
 const all = commandPaths(COMMANDS)
 
 describe('[CLI-8] the table of commands', () => {
-  it('has no help sentence longer than 25 words', () => {
+  it('no sentence in the help of a command is longer than 25 words', () => {
     const sentences = all.flatMap(({ path, command }) => [
       command.about,
       command.example.does,
@@ -31,7 +31,7 @@ describe('[CLI-8] the table of commands', () => {
     expect(sentences.length).toBeGreaterThan(60)
   })
 
-  it('matches the table in docs/commands.md', () => {
+  it('the table in docs/commands.md matches the declared commands', () => {
     const rows = all.map(({ path, command }) => {
       const words = ['sojourn', ...path, ...command.arguments.map(argumentName)]
       return `| \`${words.join(' ')}\` | ${command.about} |`
@@ -44,7 +44,7 @@ describe('[CLI-8] the table of commands', () => {
     expect(page).toContain(table)
   })
 
-  it('has an example for each command that uses only existing flags', () => {
+  it('each command has an example that uses only existing flags', () => {
     for (const { path, command } of all) {
       const { line } = command.example
       expect(line).toContain(`sojourn ${path.join(' ')}`)
@@ -54,7 +54,7 @@ describe('[CLI-8] the table of commands', () => {
   })
 })
 
-describe('[CLI-7] colours in the output', () => {
+describe('[CLI-7] colours', () => {
   const cases: [what: string, env: NodeJS.ProcessEnv, onTerminal: boolean, elsewhere: boolean][] = [
     ['are used only on terminals by default', { TERM: 'xterm' }, true, false],
     ['are off if NO_COLOR is set', { NO_COLOR: '1' }, false, false],
@@ -64,12 +64,15 @@ describe('[CLI-7] colours in the output', () => {
     ['follow the default if NO_COLOR is empty', { NO_COLOR: '' }, true, false],
     ['are off on a dumb terminal', { TERM: 'dumb' }, false, false],
   ]
-  it.each(cases)('are turned on or off by the terminal and the environment: %s', (_, env, onTerminal, elsewhere) => {
-    expect([hasColours({ isTTY: true }, env), hasColours({}, env)]).toEqual([onTerminal, elsewhere])
-  })
+  it.each(cases)(
+    'the terminal and the environment decide whether the output has colours: %s',
+    (_, env, onTerminal, elsewhere) => {
+      expect([hasColours({ isTTY: true }, env), hasColours({}, env)]).toEqual([onTerminal, elsewhere])
+    },
+  )
 })
 
-describe('[CLI-7] the progress display', () => {
+describe('[CLI-7] progress', () => {
   const open = (isLive: boolean) => {
     let now = 0
     const written: string[] = []
@@ -85,7 +88,7 @@ describe('[CLI-7] the progress display', () => {
     return { progress, written, at }
   }
 
-  it('redraws one line on a terminal at most ten times a second, truncates it to fit, and clears it at the end', () => {
+  it('on a terminal, progress is one line that is redrawn at most ten times a second', () => {
     const { progress, written, at } = open(true)
     at(0, 'first')
     at(99, 'too soon')
@@ -95,14 +98,14 @@ describe('[CLI-7] the progress display', () => {
     expect(written).toEqual(['\r\u001b[Kfirst', '\r\u001b[Ktwelve ch', '\r\u001b[K'])
   })
 
-  it('prints a plain line every five seconds if the output is not a terminal', () => {
+  it('outside a terminal, progress is printed as a plain line every five seconds', () => {
     const { progress, written, at } = open(false)
     for (let ms = 0; ms < 11_000; ms += 100) at(ms, `line at ${ms}`)
     progress.end()
     expect(written).toEqual(['line at 5000\n', 'line at 10000\n'])
   })
 
-  it('prints nothing for work that ends quickly', () => {
+  it('outside a terminal, no progress is printed for work that ends quickly', () => {
     const { progress, written, at } = open(false)
     at(4_999, 'soon over')
     progress.end()

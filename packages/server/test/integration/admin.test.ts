@@ -38,8 +38,8 @@ const faultIn = (answer: Exclude<Answer, string>, text: string) =>
         .find((fault) => fault !== undefined)
     : answer.fault(JSON.parse(text))
 
-describe('[ADM-6] every admin API call', () => {
-  it('responds in its declared shape, even after a link has failed', async () => {
+describe('[ADM-6] admin responses', () => {
+  it('every admin call responds in its declared shape, even after a link has failed', async () => {
     const env = { SOJOURN_ENCRYPTION_KEYS: `only=${'5e'.repeat(32)}` }
     await using servers = await openServers(['eu', 'us', 'ap'], { options: { flags: { readyPeerWait: '1ms' }, env } })
     const eu = servers.get('eu')
@@ -96,7 +96,7 @@ describe('[ADM-6] every admin API call', () => {
 })
 
 describe('[ADM-8] the audit log', () => {
-  it('records the caller of each sensitive admin call, without ids, subjects or tokens', async () => {
+  it('the audit log records the caller of each sensitive admin call, without ids, subjects or tokens', async () => {
     await using servers = await openServers(['eu'])
     const server = servers.get('eu')
     const client = await clientOf(server)
@@ -136,7 +136,7 @@ describe('[ADM-8] the audit log', () => {
 })
 
 describe('[ADM-1] the readiness probe', () => {
-  it('succeeds once the replica has caught up with its peers, and only then are clients accepted', async () => {
+  it('a server reports ready and accepts clients only once it has caught up with its peers', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { readyPeerWait: '1h' } } })
     const eu = await clientOf(servers.get('eu'))
     const ids = await Promise.all(Array.from({ length: 200 }, async () => (await eu.create({ n: 1 })).id))
@@ -169,7 +169,7 @@ describe('[ADM-1] the readiness probe', () => {
     await eu.close()
   })
 
-  it('succeeds after readyPeerWait even if the peers are down', async () => {
+  it('a server reports ready after readyPeerWait even if its peers are down', async () => {
     await using servers = await openServers(['eu', 'us'], { options: { flags: { readyPeerWait: '1ms' } } })
     await servers.stop('us')
     await servers.stop('eu')
@@ -200,7 +200,7 @@ describe('[ADM-2] the admin listener', () => {
     return server.ask(path, { method, token, ...(method === 'POST' && { body: {} }) })
   }
 
-  it('requires a token with the scope that the call needs', async () => {
+  it('the admin listener requires a token with the scope that the call needs', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'admin.host': '0.0.0.0' } })
     for (const what of [...paths.read, ...paths.admin]) {
       for (const token of [undefined, '', 'nonsense', `${TOKENS.admin}x`])
@@ -222,14 +222,14 @@ describe('[ADM-2] the admin listener', () => {
     await server.stop()
   })
 
-  it('serves only metrics and status without a token when it listens on loopback', async () => {
+  it('on loopback, the admin listener serves only metrics and status without a token', async () => {
     const server = await startServer('eu', ':memory:')
     for (const what of paths.read) expect((await asked(server, what)).status).toBe(200)
     for (const what of paths.admin) expect((await asked(server, what)).status).toBe(401)
     await server.stop()
   })
 
-  it('requires no token if dangerouslyAllowAnyone is set', async () => {
+  it('the admin listener requires no token if dangerouslyAllowAnyone is set', async () => {
     const server = await startServer('eu', ':memory:', {
       flags: { 'admin.host': '0.0.0.0', 'admin.dangerouslyAllowAnyone': 'true' },
     })
@@ -238,7 +238,7 @@ describe('[ADM-2] the admin listener', () => {
     await server.stop()
   })
 
-  it('rejects requests from web pages, even if it requires no token', async () => {
+  it('the admin listener rejects requests from web pages, even if it requires no token', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'admin.dangerouslyAllowAnyone': 'true' } })
     const headers = { origin: 'http://evil.example.net' }
     expect((await fetch(`${server.url('admin')}/status`, { headers })).status).toBe(403)
@@ -248,7 +248,7 @@ describe('[ADM-2] the admin listener', () => {
     await server.stop()
   })
 
-  it('rejects invalid requests with an error code, and keeps serving', async () => {
+  it('the admin listener rejects invalid requests with an error code, and keeps serving', async () => {
     const server = await startServer('eu', ':memory:')
     const token = TOKENS.admin
     const refused = async (path: string, body: unknown, status: number, code: string) => {
@@ -302,7 +302,7 @@ describe('[ADM-2] the admin listener', () => {
   })
 })
 
-it('[ADM-3] the metrics cover latency, size, errors, logins, session ends and links', async () => {
+it("[ADM-3] a server's metrics cover latency, size, errors, logins, session ends and links", async () => {
   const options = { flags: { fsync: 'always', 'session.maxPerSubject': '2', reuse: 'end' } }
   await using servers = await openServers(['eu', 'us'], { options })
   const server = servers.get('eu')

@@ -46,7 +46,7 @@ describe('[ADM-5] malformed and unusual admin requests', () => {
     ['bytes', Buffer.from('160301020001000001fc0303', 'hex')],
   ]
 
-  it('a malformed request gets status 400, and is not logged', async () => {
+  it('a malformed admin request gets status 400, and is not logged', async () => {
     await using server = await started()
     const before = server.log.length
     for (const [what, text] of malformed) expect(statusOf(await say(server, text)), what).toBe(400)
@@ -64,7 +64,7 @@ describe('[ADM-5] malformed and unusual admin requests', () => {
     expect((await server.ask('/livez')).status).toBe(200)
   })
 
-  it('[HOST-15] an unsupported upgrade is answered like any other request, and does not delay a shutdown', async () => {
+  it('[HOST-15] a request for an unsupported HTTP upgrade gets a normal response, and does not delay a shutdown', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'identity.port': '0', shutdownTimeout: '1h' } })
     const { admin, identity } = server.status().listeners
     const waiting: Promise<string>[] = []
@@ -80,7 +80,7 @@ describe('[ADM-5] malformed and unusual admin requests', () => {
     for (const answer of waiting) expect(statusOf(await answer)).toBe(404)
   })
 
-  it('a missing token and an unknown token get different messages', async () => {
+  it('the admin listener gives different error messages for a missing token and an unknown token', async () => {
     await using server = await started()
     const why = async (token?: string) =>
       ((await (await server.ask('/digests', { token })).json()) as { error: { message: string } }).error.message
@@ -97,7 +97,7 @@ describe('[ADM-5] malformed and unusual admin requests', () => {
   })
 })
 
-describe('[ADM-5] the Host header of an admin request', () => {
+describe('[ADM-5] the Host header', () => {
   const asks = async (server: Server, host: string, path = '/status', ...headers: string[]) =>
     statusOf(
       await say(
@@ -106,7 +106,7 @@ describe('[ADM-5] the Host header of an admin request', () => {
       ),
     )
 
-  it('must be a local or an allowed name for a request on loopback without a token', async () => {
+  it('an admin request on loopback without a token must have a local or an allowed name as its Host', async () => {
     await using server = await started({ 'admin.allowedHosts': 'sojourn.test, Other.test' })
     const { port } = server.status().listeners.admin!
     for (const path of ['/status', '/metrics']) {
@@ -127,7 +127,7 @@ describe('[ADM-5] the Host header of an admin request', () => {
     }
   })
 
-  it('is not checked for probes, for requests with a token, or beyond loopback', async () => {
+  it('the Host header is not checked for probes, for requests with a token, or beyond loopback', async () => {
     await using server = await started()
     for (const path of ['/livez', '/readyz']) expect(await asks(server, 'evil.example', path), path).toBe(200)
     const token = `Authorization: Bearer ${TOKENS.read}`
@@ -137,7 +137,7 @@ describe('[ADM-5] the Host header of an admin request', () => {
     expect(await asks(open, 'localhost')).toBe(401)
   })
 
-  it('is checked on loopback even with dangerouslyAllowAnyone', async () => {
+  it('the Host header is checked on loopback even with dangerouslyAllowAnyone', async () => {
     await using server = await started({ 'admin.dangerouslyAllowAnyone': 'true' })
     expect(await asks(server, 'evil.example', '/backup')).toBe(403)
     expect(await asks(server, 'localhost', '/backup')).toBe(200)

@@ -25,13 +25,13 @@ const introspect = (server: Server, token: string) => ask(server, '/introspect',
 const revoke = (server: Server, token: string) => ask(server, '/revoke', { token })
 
 describe('[OAUTH-1] the identity listener', () => {
-  it('is off by default', async () => {
+  it('the identity listener is off by default', async () => {
     const server = await startServer('eu', ':memory:')
     expect(server.status().listeners.identity).toBeUndefined()
     await server.stop()
   })
 
-  it('publishes the public keys to anyone, with cache headers', async () => {
+  it('the identity listener publishes the public keys to anyone, with cache headers', async () => {
     // As for an app that signs: the file contains the private key, which is never published.
     const pair = { ...OWN_KEY.privateKey.export({ format: 'jwk' }), kid: OWN_KEY.kid, alg: OWN_KEY.alg }
     await using server = await startIdentity((keys) => ({
@@ -58,7 +58,7 @@ describe('[OAUTH-1] the identity listener', () => {
     expect([head.status, head.body, head.headers.get('etag')]).toEqual([200, '', etag])
   })
 
-  it("uses TLS if it has a certificate, and reports the certificate's expiry", async () => {
+  it("the identity listener uses TLS if it has a certificate, and reports the certificate's expiry", async () => {
     await using certificates = await CertificateDirectory.open()
     const { certFile, keyFile, caFile } = await certificates.issue('eu')
     await using server = await startIdentity({ 'identity.tls.certFile': certFile, 'identity.tls.keyFile': keyFile })
@@ -71,7 +71,7 @@ describe('[OAUTH-1] the identity listener', () => {
     await expect(sendHttpRequest(new URL(`http://127.0.0.1:${port}`), request)).rejects.toThrow()
   })
 
-  it('exposes neither the admin API nor endpoints that are not configured', async () => {
+  it('the identity listener exposes neither the admin API nor endpoints that are not configured', async () => {
     const server = await startServer('eu', ':memory:', { flags: { 'identity.port': '0' } })
     for (const path of ['/status', '/metrics', '/livez', '/session', '/backup', '/.well-known/jwks.json'])
       expect((await ask(server, path, undefined, { token: TOKENS.admin })).status, path).toBe(404)
@@ -85,7 +85,7 @@ describe('[OAUTH-1] the identity listener', () => {
 })
 
 describe('[OAUTH-2] token introspection', () => {
-  it('returns the claims of a valid JWT or session id', async () => {
+  it('introspection returns the claims of a valid JWT or session id', async () => {
     await using server = await startIdentity()
     await using app = await openApp(server)
     const { session, jwt } = await app.login()
@@ -119,7 +119,7 @@ describe('[OAUTH-2] token introspection', () => {
     expect((await ask(server, '/introspect', hinted)).body).toMatchObject({ active: true })
   })
 
-  it('reports any other token as inactive, without details', async () => {
+  it('introspection reports an invalid token as inactive, without details', async () => {
     await using server = await startIdentity()
     await using app = await openApp(server)
     const { session, jwt } = await app.login()
@@ -154,7 +154,7 @@ describe('[OAUTH-2] token introspection', () => {
     for (const token of [jwt, session.id]) expect((await introspect(server, token)).body).toEqual(INACTIVE)
   })
 
-  it('reports a token as inactive once the end of its session arrives from another region', async () => {
+  it('introspection reports a token as inactive once the end of its session arrives from another region', async () => {
     using keys = keyDirectory()
     const flags = identityFlags(keys.write('own.json', jwksOf(OWN_KEY)))
     await using servers = await openServers(['eu', 'us'], { options: { flags } })
@@ -181,7 +181,7 @@ describe('[OAUTH-2] token introspection', () => {
 })
 
 describe('[OAUTH-3] token revocation', () => {
-  it('ends the session of a JWT or a session id', async () => {
+  it('revoking a JWT or a session id ends its session', async () => {
     await using server = await startIdentity()
     await using app = await openApp(server)
     const [one, two, left] = [await app.login(), await app.login(), await app.login()]
@@ -196,7 +196,7 @@ describe('[OAUTH-3] token revocation', () => {
     expect(metrics).toMatch(/identity_requests_total\{endpoint="revoke",outcome="ended",region="eu"\} 2/)
   })
 
-  it('ends a session that has not replicated yet, by its JWT or by its id', async () => {
+  it('revoking a JWT or a session id ends its session even if it has not been replicated here yet', async () => {
     using keys = keyDirectory()
     const flags = identityFlags(keys.write('own.json', jwksOf(OWN_KEY)))
     await using servers = await openServers(['eu', 'us'], { options: { flags: { readyPeerWait: '1ms', ...flags } } })
@@ -213,7 +213,7 @@ describe('[OAUTH-3] token revocation', () => {
     await until(async () => (await app.client.get(two.session.id)) === undefined, 'the end by the id')
   })
 
-  it('gives the same response for unknown tokens', async () => {
+  it('revoking an unknown token gets the same response as revoking a valid one', async () => {
     await using server = await startIdentity()
     await using app = await openApp(server)
     const { session, jwt } = await app.login()
@@ -238,8 +238,8 @@ const basic = (name: string, password: string) => ({
 })
 const error = ({ status, body }: Answer) => [status, (body as { error?: string }).error]
 
-describe('[OAUTH-5] a caller of the identity listener', () => {
-  it('needs a server token with the right scope', async () => {
+describe('[OAUTH-5] callers of the identity listener', () => {
+  it('the identity listener requires a server token with the right scope', async () => {
     await using server = await startIdentity()
     const asked = (path: string, headers: Record<string, string>) =>
       ask(server, path, { token: 'x' }, { token: null, headers })
@@ -272,14 +272,14 @@ describe('[OAUTH-5] a caller of the identity listener', () => {
     expect(refused.headers.get('www-authenticate')).toContain('insufficient_scope')
   })
 
-  it('is refused if it is a web page', async () => {
+  it('the identity listener refuses requests from web pages', async () => {
     await using server = await startIdentity()
     const headers = { origin: 'https://evil.example' }
     expect(error(await ask(server, '/introspect', { token: 'x' }, { headers }))).toEqual([403, 'insufficient_scope'])
     expect((await ask(server, '/.well-known/jwks.json', undefined, { headers })).status).toBe(403)
   })
 
-  it('gets an OAuth error for a malformed request, which repeats nothing that was sent', async () => {
+  it('the identity listener answers a malformed request with an OAuth error that quotes none of the input', async () => {
     await using server = await startIdentity()
     const secret = 'marker-of-a-token'
     const form = { 'content-type': 'application/x-www-form-urlencoded' }
@@ -320,12 +320,12 @@ const say = (server: Server, ...parts: readonly string[]): Promise<string> =>
   })
 const statusOf = (answer: string) => Number(/^HTTP\/1\.1 (\d{3})/.exec(answer)?.[1])
 
-describe('[OAUTH-6] the identity listener', () => {
+describe('[OAUTH-6] limits of the identity listener', () => {
   const head = (...headers: string[]) =>
     ['POST /introspect HTTP/1.1', 'Host: x', `Authorization: Bearer ${TOKENS.read}`, ...headers, '', ''].join('\r\n')
   const type = 'Content-Type: application/x-www-form-urlencoded'
 
-  it('refuses a body larger than maxBodyBytes with status 413', async () => {
+  it('the identity listener refuses a body larger than maxBodyBytes with status 413', async () => {
     await using server = await startIdentity({ 'identity.limits.maxBodyBytes': '100' })
     const answer = await say(server, head(type, 'Content-Length: 101'), `token=${'x'.repeat(95)}`)
     expect([statusOf(answer), /"error":"(\w+)"/.exec(answer)?.[1]]).toEqual([413, 'invalid_request'])
@@ -336,7 +336,7 @@ describe('[OAUTH-6] the identity listener', () => {
     expect((await introspect(server, 'x'.repeat(94))).body).toEqual(INACTIVE)
   })
 
-  it('times out slow requests, and limits the number of connections', async () => {
+  it('the identity listener times out slow requests, and limits the number of connections', async () => {
     await using server = await startIdentity({
       'identity.limits.maxConnections': '1',
       'identity.limits.maxUnauthenticated': '2',
@@ -357,7 +357,7 @@ describe('[OAUTH-6] the identity listener', () => {
     await until(async () => (await introspect(server, 'x')).status === 200, 'room')
   })
 
-  it('answers introspection and revocation with 503 until the region has caught up', async () => {
+  it('the identity listener answers introspection and revocation with 503 until the region has caught up', async () => {
     using keys = keyDirectory()
     const own = identityFlags(keys.write('own.json', jwksOf(OWN_KEY)))
     const peers = { peers: 'us=ws://127.0.0.1:9', readyPeerWait: '1h' }
@@ -372,7 +372,7 @@ describe('[OAUTH-6] the identity listener', () => {
     await server.stop()
   })
 
-  it('refuses a malformed request target with status 400, and keeps serving', async () => {
+  it('the identity listener refuses a malformed request target with status 400, and keeps serving', async () => {
     await using server = await startIdentity()
     const line = (text: string) => say(server, `${text}\r\nHost: x\r\nConnection: close\r\n\r\n`)
     for (const text of ['GET //evil.example/x HTTP/1.1', 'OPTIONS * HTTP/1.1', 'GET http://evil.example/ HTTP/1.1'])

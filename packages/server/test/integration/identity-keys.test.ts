@@ -53,7 +53,7 @@ const publish = async (answer: RequestListener) => {
 }
 
 describe('[OAUTH-7] keys from files', () => {
-  it('are reloaded when they change; an invalid file is logged and the previous keys stay in use', async () => {
+  it('a server reloads a changed key file, but keeps the previous keys if the file is invalid', async () => {
     await using server = await startIdentity((keys) => ({
       'identity.logout.issuer': PROVIDER,
       'identity.logout.audience': CLIENT_ID,
@@ -93,7 +93,7 @@ describe('[OAUTH-7] keys from files', () => {
     expect(metrics).toMatch(/reloads_total\{file="identity.keysFile",outcome="INVALID_OPTION",region="eu"\} 3/)
   })
 
-  it('must be readable only by their owner if one is private, and the private part is never published', async () => {
+  it('a server accepts a private key only in a file that others cannot access, and never publishes it', async () => {
     using keys = keyDirectory()
     const flags = { 'identity.port': '0', 'identity.issuer': ISSUER, 'identity.audience': AUDIENCE }
     const start = (keysFile: string, more: Flags = {}) =>
@@ -115,7 +115,7 @@ describe('[OAUTH-7] keys from files', () => {
     await (await start(path)).stop()
   })
 
-  it('are rejected at startup and by `config check` if invalid, without revealing their content', async () => {
+  it('startup and `config check` reject an invalid key file without revealing its content', async () => {
     using keys = keyDirectory()
     const marker = 'marker-of-a-key'
     const file = (content: unknown) => keys.write('keys.json', content)
@@ -161,7 +161,7 @@ describe('[OAUTH-7] keys from files', () => {
     expect(checked.stderr).not.toContain(marker)
   })
 
-  it('are rejected if the related settings are incomplete or contradictory', async () => {
+  it('a server rejects identity settings that are incomplete or contradictory', async () => {
     using keys = keyDirectory()
     const keysFile = keys.write('keys.json', jwksOf(OWN_KEY))
     const whole = { 'identity.issuer': ISSUER, 'identity.audience': AUDIENCE, 'identity.keysFile': keysFile }
@@ -198,7 +198,7 @@ describe("[OAUTH-7] keys from a provider's URL", () => {
     'identity.logout.keysUrl': url,
   })
 
-  it('are fetched for the first token and then cached', async () => {
+  it("a provider's keys are fetched for the first token and then cached", async () => {
     const site = await publish((_, response) => response.end(JSON.stringify(jwksOf(provider))))
     await using server = await startIdentity(urlFlags(site.url))
     expect(site.asked).toBe(0)
@@ -209,7 +209,7 @@ describe("[OAUTH-7] keys from a provider's URL", () => {
     expect(site.asked).toBe(1)
   })
 
-  it('cause a 503 with Retry-After and a log line if they cannot be fetched', async () => {
+  it("a logout gets 503 with Retry-After, and the failure is logged, if the provider's keys cannot be fetched", async () => {
     const site = await publish((_, response) => response.writeHead(500).end('marker of an error'))
     await using server = await startIdentity(urlFlags(site.url))
     const { status, headers, body } = await logout(server)
@@ -237,7 +237,7 @@ describe("[OAUTH-7] keys from a provider's URL", () => {
   }
   const MINUTE_MS = 60_000
 
-  it('are fetched again when stale or when a key is unknown, and stay in use for a day if fetching fails', async () => {
+  it('the keys of a provider are fetched again when stale or lacking a key, and last a day if that fails', async () => {
     let answer: unknown = jwksOf(provider)
     const site = await publish((_, response) =>
       response.end(typeof answer === 'string' ? answer : JSON.stringify(answer)),
@@ -265,7 +265,7 @@ describe("[OAUTH-7] keys from a provider's URL", () => {
     await expect(get()).rejects.toMatchObject({ code: 'UNAVAILABLE' })
   })
 
-  it('are fetched with a timeout and without following redirects', async () => {
+  it("a provider's keys are fetched with a timeout and without following redirects", async () => {
     const elsewhere = await publish((_, response) => response.end(JSON.stringify(jwksOf(provider))))
     const site = await publish((_, response) => response.writeHead(302, { location: elsewhere.url }).end())
     await expect(remote(site.url).get()).rejects.toMatchObject({ code: 'UNAVAILABLE' })

@@ -50,8 +50,8 @@ const outcomes = async (server: Server) =>
       .filter(([, count]) => count > 0),
   )
 
-describe('[OAUTH-4] a logout token', () => {
-  it('with a subject ends all sessions of that subject, and their JWTs', async () => {
+describe('[OAUTH-4] back-channel logout', () => {
+  it('a logout token with a subject ends all sessions of that subject, and their JWTs', async () => {
     await using server = await start()
     await using app = await openApp(server)
     const [one, two, other] = [await app.login(), await app.login(), await app.login('bob')]
@@ -69,7 +69,7 @@ describe('[OAUTH-4] a logout token', () => {
     expect(await app.client.get(again.session.id)).toBeDefined()
   })
 
-  it('whose sid is a session handle ends only that session', async () => {
+  it('a logout token whose sid is a session handle ends only that session', async () => {
     await using server = await start()
     await using app = await openApp(server)
     const [one, two, three] = [await app.login(), await app.login(), await app.login()]
@@ -89,7 +89,7 @@ describe('[OAUTH-4] a logout token', () => {
     )
   })
 
-  it('with a sid of the provider ends the sessions that logged in with that sid', async () => {
+  it('a logout token with a sid of the provider ends the sessions that logged in with that sid', async () => {
     await using server = await start()
     await using app = await openApp(server)
     const login = (sid: string) => app.client.create({}, { subject: 'ada', auth: { sid } })
@@ -103,7 +103,7 @@ describe('[OAUTH-4] a logout token', () => {
     expect(await app.client.get(three.id)).toBeUndefined()
   })
 
-  it('with an unknown sid ends all sessions of its subject', async () => {
+  it('a logout token with an unknown sid ends all sessions of its subject', async () => {
     await using server = await start()
     await using app = await openApp(server)
     for (const sid of ['08a5019c-17e1-4977-8f42-65a12843ea02', 'a'.repeat(32), 'A'.repeat(32)]) {
@@ -116,7 +116,7 @@ describe('[OAUTH-4] a logout token', () => {
     expect(await app.client.get(session.id)).toBeDefined()
   })
 
-  it('ends sessions in every region', async () => {
+  it('a logout token ends sessions in every region', async () => {
     using keys = keyDirectory()
     const flags = {
       ...identityFlags(keys.write('own.json', jwksOf(OWN_KEY))),
@@ -137,7 +137,7 @@ describe('[OAUTH-4] a logout token', () => {
     )
   })
 
-  it('that is invalid is answered with 400 and ends no session', async () => {
+  it('an invalid logout token gets status 400 and ends no session', async () => {
     await using server = await start()
     await using app = await openApp(server)
     const { session, jwt } = await app.login()
@@ -185,7 +185,7 @@ describe('[OAUTH-4] a logout token', () => {
     expect((await ask(server, '/backchannel-logout', undefined)).status).toBe(405)
   })
 
-  it('can be sent again if its logout failed', async () => {
+  it('a logout token can be sent again if its logout failed', async () => {
     using keys = keyDirectory()
     const flags = {
       ...identityFlags(keys.write('own.json', jwksOf(OWN_KEY))),

@@ -47,7 +47,7 @@ const readyz = async (server: Server) => {
   return { status: response.status, text: await response.text() }
 }
 
-it('[LINK-1] [SRV-4] a server reports an unreachable peer in the log once a minute, in the metrics, and in `sojourn status`', async () => {
+it('[LINK-1] [SRV-4] a server reports an unreachable peer in its metrics, its status and, once a minute, its log', async () => {
   const refusing = createTcpServer()
   await new Promise<void>((resolve) => refusing.listen(0, '127.0.0.1', resolve))
   const { port } = refusing.address() as { port: number }
@@ -82,7 +82,7 @@ it('[LINK-1] [SRV-4] a server reports an unreachable peer in the log once a minu
   expect(shown.stdout).toMatch(/eu → ap +down: unknown-host \(getaddrinfo \w+ no-such-host.invalid\)/)
 })
 
-it('[LINK-2] a server reports options that differ between regions in the log, in the metrics, and in `sojourn status`', async () => {
+it('[LINK-2] a server reports options that differ between regions in its log, its metrics and its status', async () => {
   await using servers = await openServers(['eu', 'us'])
   await servers.stop('us')
   await servers.start('us', { flags: { 'session.maxPerSubject': '3' } })
@@ -97,7 +97,7 @@ it('[LINK-2] a server reports options that differ between regions in the log, in
   expect(shown.stdout).toContain('eu and us differ in session.maxPerSubject. Set the same in all regions')
 })
 
-it('[REGION-2] a second server with the same region name is not ready, accepts no clients, and logs the reason', async () => {
+it('[REGION-2] a second server with the same region name stays unready, and logs the reason', async () => {
   await using servers = await openServers(['eu', 'us'])
   const us = servers.get('us')
   const flags = { peers: `us=${servers.link('us').url}`, 'clients.port': '0' }
@@ -118,7 +118,7 @@ it('[REGION-2] a second server with the same region name is not ready, accepts n
   await until(() => second.status().ready && second.status().listeners.clients !== undefined, 'it to take over')
 })
 
-it('[CLOCK-1] [ADM-1] [SRV-9] a server whose clock jumped reports that it is not ready until the clock is correct again', async () => {
+it('[CLOCK-1] [ADM-1] [SRV-9] a server whose clock has jumped is not ready until the clock is correct again', async () => {
   let ahead = 0
   const clock: Clock = { ...systemClock, now: () => systemClock.now() + ahead }
   await using servers = await openServers(['eu', 'us', 'ap'])

@@ -44,7 +44,7 @@ const spread = (servers: readonly Server[]) =>
     return shown.length === servers.length && shown.every(({ shards }) => shards.length === SHARDS / servers.length)
   }, 'the shards to be spread')
 
-it('[PROC-1] each server of a region answers admin calls for all its shards', async () => {
+it('[PROC-1] each server of a region answers admin calls for all shards of the region', async () => {
   const data = join(await openDirectory(), 'data')
   const servers = [await start(data), await start(data)]
   await spread(servers)

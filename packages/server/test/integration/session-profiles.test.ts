@@ -23,7 +23,7 @@ const NIST = [
 describe.each(NIST)('[PROF-1] the session profile $name', ({ name, idle, overall }) => {
   const session = { ...PROFILES[name], touchGranularity: 0 }
 
-  it('ends an unused session after the idle timeout', async () => {
+  it('under a session profile, an unused session expires after the idle timeout', async () => {
     const [eu, clock] = await openStepped({ session })
     const { id } = await eu.create({})
     clock.advance(idle - MINUTE)
@@ -32,7 +32,7 @@ describe.each(NIST)('[PROF-1] the session profile $name', ({ name, idle, overall
     expect(await eu.get(id)).toBeUndefined()
   })
 
-  it('ends an active session at its maximum lifetime, unless the user logs in again', async () => {
+  it('under a session profile, an active session expires at its maximum lifetime, unless the user logs in again', async () => {
     const [eu, clock] = await openStepped({ session, subjectKey })
     const used = await eu.create({}, { subject: 'ada' })
     let other = await eu.create({}, { subject: 'ada' })
@@ -49,7 +49,7 @@ describe.each(NIST)('[PROF-1] the session profile $name', ({ name, idle, overall
     expect([await eu.get(used.id), (await eu.get(other.id))?.subject]).toEqual([undefined, 'ada'])
   })
 
-  it('can be applied to a single login if the store allows longer lifetimes', async () => {
+  it('a session profile can be applied to a single login if the store allows longer lifetimes', async () => {
     const [eu, clock] = await openStepped({ session: { touchGranularity: 0 }, subjectKey })
     const { id } = await eu.create({})
     const login = await eu.elevate(id, { subject: 'ada', ...PROFILES[name] })
@@ -67,18 +67,21 @@ describe('[PROF-1] session.profile of a server', () => {
     return loadConfig({ file: undefined, env, flags }).settings.session
   }
 
-  it.each(NIST)('sets both the idle timeout and the maximum lifetime: $name', ({ name, idle, overall }) => {
-    expect(load({ profile: name })).toMatchObject({ idleTimeout: idle, maxLifetime: overall })
-  })
+  it.each(NIST)(
+    'session.profile sets both the idle timeout and the maximum lifetime: $name',
+    ({ name, idle, overall }) => {
+      expect(load({ profile: name })).toMatchObject({ idleTimeout: idle, maxLifetime: overall })
+    },
+  )
 
-  it("applies to the server's clients", async () => {
+  it("session.profile applies to the sessions of the server's clients", async () => {
     await using servers = await openServers(['eu'], { options: { flags: { 'session.profile': 'aal3' } } })
     const client = await connect({ url: servers.get('eu').url('clients'), token: TOKENS.write })
     expect(client.lifetimes()).toMatchObject({ idleTimeoutMs: 15 * MINUTE, maxLifetimeMs: 12 * HOUR })
     await client.close()
   })
 
-  it('reports the source of each timeout', () => {
+  it('the configuration reports the source of each timeout that session.profile sets', () => {
     const env = {
       SOJOURN_REGION: 'eu',
       SOJOURN_SESSION_PROFILE: 'aal2',
@@ -91,12 +94,12 @@ describe('[PROF-1] session.profile of a server', () => {
     ])
   })
 
-  it('keeps timeouts that are set to shorter values', () => {
+  it('session.profile keeps timeouts that are set to shorter values', () => {
     expect(load({ profile: 'aal2', idleTimeout: '20m' })).toMatchObject({ idleTimeout: 20 * MINUTE, maxLifetime: DAY })
     expect(load({ profile: 'aal2', maxLifetime: '2h' })).toMatchObject({ idleTimeout: HOUR, maxLifetime: 2 * HOUR })
   })
 
-  it("lowers the profile's idle timeout to a shorter maximum lifetime", () => {
+  it('a shorter maximum lifetime also lowers the idle timeout of session.profile', () => {
     expect(load({ profile: 'aal2', maxLifetime: '30m' })).toMatchObject({
       idleTimeout: 30 * MINUTE,
       maxLifetime: 30 * MINUTE,
@@ -106,16 +109,16 @@ describe('[PROF-1] session.profile of a server', () => {
   it.each([
     ['idleTimeout', '61m', 'session.idleTimeout (--session-idle-timeout) is 3660000 ms; give at most 1h'],
     ['maxLifetime', '25h', 'session.maxLifetime (--session-max-lifetime) is 90000000 ms; give at most 24h'],
-  ])('rejects a %s that is longer than the profile allows', (name, value, message) => {
+  ])('a server rejects a %s that is longer than its session profile allows', (name, value, message) => {
     expect(() => load({ profile: 'aal2', [name]: value })).toThrow(message)
   })
 
-  it('rejects an unknown profile', () => {
+  it('a server rejects an unknown session profile', () => {
     expect(() => load({ profile: 'aal4' })).toThrow('one of aal1, aal2, aal3')
   })
 })
 
-it('[PROF-1] each profile consists of an idle timeout and a maximum lifetime as NIST specifies', () => {
+it('[PROF-1] each session profile has the idle timeout and the maximum lifetime that NIST specifies', () => {
   expect(Object.keys(PROFILES)).toEqual(NIST.map(({ name }) => name))
   for (const { name, idle, overall } of NIST) {
     const { idleTimeout, maxLifetime }: { idleTimeout: Duration; maxLifetime: Duration } = PROFILES[name]

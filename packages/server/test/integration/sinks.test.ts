@@ -25,7 +25,7 @@ describe('[SINK-4] the settings of sinks', () => {
     return eventOptions(settings, from)
   }
 
-  it('come from a file or the environment, and are off by default', async () => {
+  it('event sinks are configured in a file or the environment, and are off by default', async () => {
     expect(await load('')).toEqual({})
     expect(
       await load('events: { sinks: [stdout, { urlFile: URL_FILE, types: [ended], deadLetters: "file:x" }] }'),
@@ -43,7 +43,7 @@ describe('[SINK-4] the settings of sinks', () => {
     })
   })
 
-  it('[STORE-23] let the archive reread its URL file', async () => {
+  it("[STORE-23] the archive's URL is read from its file again on each use", async () => {
     const file = join(await scratchDirectory(), 'archive.url')
     await writeFile(file, 'postgres://app:first@a.test/shop\n')
     const { archive } = await load(`archive: { toFile: ${JSON.stringify(file)} }`)
@@ -61,12 +61,12 @@ describe('[SINK-4] the settings of sinks', () => {
     ['events: { sinks: ["nats://a.test/s?retention=7"] }', "such as '90d'"],
     ['events: { sinks: [{ url: "kafka://a.test/t", saslPassword: hunter2 }] }', 'a string of 7 characters'],
     ['archive: { keep: 90d }', 'archive.to: is not set'],
-  ])('are rejected if invalid: %s', async (yaml, cause) => {
+  ])('a server rejects invalid sink settings: %s', async (yaml, cause) => {
     await expect(load(yaml)).rejects.toThrow(cause)
     await expect(load(yaml)).rejects.not.toThrow('hunter2')
   })
 
-  it('are shown without secrets', () => {
+  it('the settings of sinks are shown without secrets', () => {
     const given = [
       'kafka://u:p@ss@a.test/t?password=p',
       { url: 'https://a.test/token#secret=s', secret: 's' },
@@ -76,7 +76,7 @@ describe('[SINK-4] the settings of sinks', () => {
   })
 })
 
-describe('[SINK-5] a server', () => {
+describe('[SINK-5] monitoring of events', () => {
   const start = async (env = {}) => {
     const server = await startServer('eu', ':memory:', { env, flags: { 'clients.port': '0' } })
     onTestFinished(async () => void (await server.stop()))
@@ -95,7 +95,7 @@ describe('[SINK-5] a server', () => {
     return { server, sessions, metric }
   }
 
-  it("reports a sink's failures, rejections and recovery, while another sink keeps delivering", async () => {
+  it("a server reports a sink's failures and recovery, while another sink keeps delivering", async () => {
     const receiver = await openReceiver()
     receiver.answer = () => 503
     const file = join(await scratchDirectory(), 'events.ndjson')
@@ -118,7 +118,7 @@ describe('[SINK-5] a server', () => {
     expect(receiver.accepted).toMatchObject([{ id: (await eventsInFile(file))[1]!.id }])
   })
 
-  it('has a metric for sessions that expire before reaching twice their idle timeout in age', async () => {
+  it('a metric counts the sessions that expire at an age below twice their idle timeout', async () => {
     const { sessions, metric } = await start()
     const old = await sessions.create({})
     await sessions.create({}, { idleTimeout: '50ms' })

@@ -71,7 +71,7 @@ const pair = async (flags: { readonly eu: Flags; readonly us: Flags }) => {
 const linkOf = (server: Server, peer: string) => server.status().replica.links[peer]!.state
 
 describe('[TLS-1] links', () => {
-  it('are encrypted, and both sides present a certificate', async () => {
+  it('links with mutual TLS are encrypted, and both sides present a certificate', async () => {
     const flags = (name: string) => ({ ...tlsOf('links', name), ...mutual('links') })
     await using servers = await pair({ eu: flags('eu'), us: flags('us') })
     const { eu, us } = servers
@@ -87,7 +87,7 @@ describe('[TLS-1] links', () => {
       () => ({ ...tlsOf('links', 'mallory', 'foreign-ca'), ...mutual('links') }),
     ],
     ['no certificate although one is required', (): Flags => ({ 'links.tls.caFile': file('ca') })],
-  ])('are refused if the peer has %s, and the log gives the reason', async (_, flags) => {
+  ])('a link is refused, with the reason in the log, if the peer has %s', async (_, flags) => {
     await using servers = await pair({ eu: { ...tlsOf('links', 'eu'), ...mutual('links') }, us: flags() })
     const { us } = servers
     await until(() => us.status().replica.totals.refused.LINK_TLS, 'the refusal')
@@ -96,7 +96,7 @@ describe('[TLS-1] links', () => {
     expect(linkOf(servers.eu, 'us')).toBe('down')
   })
 
-  it('are refused with an expired certificate, and come up without a restart once it is renewed', async () => {
+  it('a link is refused with an expired certificate, and comes up without a restart once it is renewed', async () => {
     await issue('stale', authority, -0.5)
     const flags = (name: string) => ({ ...tlsOf('links', name), ...mutual('links') })
     await using servers = await pair({ eu: flags('eu'), us: flags('stale') })
@@ -110,10 +110,10 @@ describe('[TLS-1] links', () => {
   })
 })
 
-describe('a certificate without clientAuth, as public authorities issue them', () => {
+describe('certificates without clientAuth, as public authorities issue them', () => {
   const flags = (name: string) => ({ ...tlsOf('links', name), ...mutual('links') })
 
-  it('makes links with mutual TLS fail, and both sides log the reason', async () => {
+  it('a certificate without clientAuth makes links with mutual TLS fail, and both sides log the reason', async () => {
     await issue('public', authority, 30, [], false)
     await using servers = await pair({ eu: flags('eu'), us: flags('public') })
     const { eu, us } = servers
@@ -125,7 +125,7 @@ describe('a certificate without clientAuth, as public authorities issue them', (
     await until(() => us.log.some((line) => /"peer":"eu","code":"LINK_TLS".*need clientAuth/.test(line)), 'us')
   })
 
-  it('is rejected at a reload, so that links keep working with the previous certificate', async () => {
+  it('a reload rejects a certificate without clientAuth, so links keep working with the previous one', async () => {
     await issue('renewed', authority)
     await using servers = await pair({ eu: flags('eu'), us: flags('renewed') })
     const { eu, us } = servers
@@ -146,7 +146,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
     for (const region of ['eu', 'us']) await issue(`bound-${region}`, authority, 30, [`${region}.sessions.test`])
   })
 
-  it('let regions link and exchange member lists', async () => {
+  it('regions whose certificates are bound to their names link and exchange member lists', async () => {
     await using servers = await pair({ eu: bound('eu'), us: bound('us') })
     const { eu, us } = servers
     await until(() => linkOf(eu, 'us') === 'live' && linkOf(us, 'eu') === 'live', 'the links')
@@ -155,7 +155,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
     expect(us.status().members.map(({ region }) => region)).toContain('ap')
   })
 
-  it('keep a process with another certificate from linking, and from adding regions', async () => {
+  it('with bindRegion, a process whose certificate names no region can neither link nor add regions', async () => {
     // The process has the secret and a certificate from the authority, but the certificate names no region.
     await using servers = await pair({ eu: bound('eu'), us: { ...tlsOf('links', 'us'), ...mutual('links') } })
     const { eu, us } = servers
@@ -180,7 +180,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
     expect(eu.status().members.map(({ region }) => region)).toEqual(['us', 'sa'])
   })
 
-  it('prevent a removed region from adding regions', async () => {
+  it('with bindRegion, a removed region cannot add regions', async () => {
     await using servers = await pair({ eu: bound('eu'), us: bound('us') })
     const { eu, us } = servers
     await until(() => linkOf(eu, 'us') === 'live' && linkOf(us, 'eu') === 'live', 'the links')
@@ -191,7 +191,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
     expect(eu.status().members).toEqual([])
   })
 
-  it('are checked against the region name at startup', async () => {
+  it('with bindRegion, a server checks its own certificate against its region name at startup', async () => {
     await expect(startServer('us', ':memory:', { flags: { 'links.port': '0', ...bound('eu') } })).rejects.toThrow(
       /links\.tls\.certFile: the certificate is not for "us\.sessions\.test"/,
     )
@@ -199,7 +199,7 @@ describe('[TLS-4] certificates that are bound to regions', () => {
 })
 
 describe('[TLS-1] clients', () => {
-  it('can connect over mutual TLS only with a certificate', async () => {
+  it('with mutual TLS, a client can connect only with a certificate', async () => {
     const server = await startServer('eu', ':memory:', {
       flags: { 'clients.port': '0', ...tlsOf('clients', 'eu'), ...mutual('clients') },
     })
@@ -219,7 +219,7 @@ describe('[TLS-1] clients', () => {
     await server.stop()
   })
 
-  it('[NET-17] connect to the other servers of a region with the same certificate and authorities', async () => {
+  it('[NET-17] a client connects to the other servers of a region with the same certificate and authorities', async () => {
     const flags = { 'clients.port': '0', shards: '2', ...tlsOf('clients', 'eu'), ...mutual('clients') }
     const data = join(directory, 'data')
     const servers = [await startServer('eu', data, { flags }), await startServer('eu', data, { flags })]
@@ -238,51 +238,54 @@ describe('[TLS-1] clients', () => {
   })
 })
 
-describe('[HOST-5] over TLS', () => {
+describe('[HOST-5] unauthenticated TLS connections', () => {
   it.each([
     ['that never start the handshake', 70, undefined],
     ['that stay silent after the handshake', 20, 16],
-  ])('connections %s are evicted for new clients, and existing clients stay connected', async (_how, count, limit) => {
-    const flags = {
-      'clients.port': '0',
-      ...tlsOf('clients', 'eu'),
-      'clients.limits.maxHandshakes': String(limit ?? 256),
-    }
-    const server = await startServer('eu', ':memory:', { flags })
-    await until(() => server.status().listeners.clients, 'clients to be let in')
-    const clientOf = () =>
-      connect({ url: server.url('clients', 'wss'), token: TOKENS.write, tls: { ca: authority.cert } })
-    const early = await clientOf()
-    const { port } = server.status().listeners.clients!
-    const open: (() => void)[] = []
-    if (limit === undefined) open.push((await openIdle({ port, count })).end)
-    else
-      for (let n = 0; n < count; n++) {
-        const socket = connectTls({ port, host: '127.0.0.1', ca: authority.cert })
-        socket.on('error', () => {})
-        await new Promise<void>((resolve) => socket.once('secureConnect', resolve))
-        open.push(() => socket.destroy())
+  ])(
+    'TLS connections %s are evicted for new clients, and existing clients stay connected',
+    async (_how, count, limit) => {
+      const flags = {
+        'clients.port': '0',
+        ...tlsOf('clients', 'eu'),
+        'clients.limits.maxHandshakes': String(limit ?? 256),
       }
-    const late = await clientOf()
-    const { id } = await early.create({ a: 1 })
-    expect((await late.get(id))!.data).toEqual({ a: 1 })
-    expect(early.status().totals.connections).toBe(1)
-    // The late connection arrived when the limit was reached, and no longer counts once authenticated.
-    const left = (limit ?? 64) - 1
-    await until(() => server.status().clients!.unauthenticated.connections === left, 'the rest to be there')
-    expect(server.status().clients!.unauthenticated.evicted).toBeGreaterThan(0)
-    for (const end of open) end()
-    await until(() => server.status().clients!.unauthenticated.connections === 0, 'nobody to be left')
-    expect(server.status().clients!.connections).toBe(2)
-    await Promise.all([early.close(), late.close()])
-    await server.stop()
-  })
+      const server = await startServer('eu', ':memory:', { flags })
+      await until(() => server.status().listeners.clients, 'clients to be let in')
+      const clientOf = () =>
+        connect({ url: server.url('clients', 'wss'), token: TOKENS.write, tls: { ca: authority.cert } })
+      const early = await clientOf()
+      const { port } = server.status().listeners.clients!
+      const open: (() => void)[] = []
+      if (limit === undefined) open.push((await openIdle({ port, count })).end)
+      else
+        for (let n = 0; n < count; n++) {
+          const socket = connectTls({ port, host: '127.0.0.1', ca: authority.cert })
+          socket.on('error', () => {})
+          await new Promise<void>((resolve) => socket.once('secureConnect', resolve))
+          open.push(() => socket.destroy())
+        }
+      const late = await clientOf()
+      const { id } = await early.create({ a: 1 })
+      expect((await late.get(id))!.data).toEqual({ a: 1 })
+      expect(early.status().totals.connections).toBe(1)
+      // The late connection arrived when the limit was reached, and no longer counts once authenticated.
+      const left = (limit ?? 64) - 1
+      await until(() => server.status().clients!.unauthenticated.connections === left, 'the rest to be there')
+      expect(server.status().clients!.unauthenticated.evicted).toBeGreaterThan(0)
+      for (const end of open) end()
+      await until(() => server.status().clients!.unauthenticated.connections === 0, 'nobody to be left')
+      expect(server.status().clients!.connections).toBe(2)
+      await Promise.all([early.close(), late.close()])
+      await server.stop()
+    },
+  )
 })
 
 const text = (name: string) => readFile(file(name), 'utf8')
 
 describe('[TLS-1] the admin listener', () => {
-  it('answers the command line over mutual TLS', async () => {
+  it('the admin listener answers the command line over mutual TLS', async () => {
     const server = await startServer('eu', ':memory:', { flags: { ...tlsOf('admin', 'eu'), ...mutual('admin') } })
     const env = { SOJOURN_TOKEN: TOKENS.admin, SOJOURN_ADMIN_URL: server.url('admin', 'https') }
     const certificate = ['--cert-file', file('app'), '--key-file', file('app-key')]
@@ -326,7 +329,7 @@ describe('[TLS-2] certificates', () => {
     return Number(/^sojourn_certificate_expiry_timestamp_seconds\{listener="admin".*\} (\S+)$/m.exec(body)?.[1])
   }
 
-  it('are reloaded without a restart, and the metrics report their expiry', async () => {
+  it('a server reloads certificates without a restart, and reports their expiry in its metrics', async () => {
     await issue('fresh', authority, 10)
     const server = await startServer('eu', ':memory:', { flags: tlsOf('admin', 'fresh') })
     const before = await shown(server)
@@ -353,7 +356,7 @@ describe('[TLS-2] certificates', () => {
     await server.stop()
   })
 
-  it('are reloaded periodically', async () => {
+  it('a server reloads its certificates periodically', async () => {
     await issue('timed', authority)
     const server = await startServer('eu', ':memory:', {
       flags: { ...tlsOf('admin', 'timed'), reloadInterval: '20ms' },
@@ -364,7 +367,7 @@ describe('[TLS-2] certificates', () => {
     await server.stop()
   })
 
-  it('are rejected at startup if invalid or missing, with the name of the setting', async () => {
+  it('a server refuses to start with an invalid or missing certificate, and names the setting', async () => {
     await writeFile(file('none'), 'nonsense')
     await expect(
       startServer('eu', ':memory:', { flags: { ...tlsOf('admin', 'eu'), 'admin.tls.keyFile': file('none') } }),

@@ -31,22 +31,25 @@ describe('[HOST-5] unauthenticated connections', () => {
     ['send nothing', ''],
     ['stay open after one request', GET],
     ['send incomplete headers', 'GET /livez HTTP/1.1\r\nX-Slow: '],
-  ])('do not block probes, commands or scrapes on the admin listener if 300 of them %s', async (_how, says) => {
-    const server = await startServer('eu', ':memory:')
-    undo.push(() => server.stop())
-    const opened = await idle({ port: portOf(server, 'admin'), count: 300, says })
-    for (const path of ['/livez', '/readyz', '/metrics']) expect((await server.ask(path)).status, path).toBe(200)
-    expect((await server.ask('/digests', { token: TOKENS.admin })).status).toBe(200)
-    const { admin } = server.status().unauthenticated
-    expect(admin!.connections).toBeLessThanOrEqual(64)
-    expect(admin!.evicted).toBeGreaterThanOrEqual(300 - 64)
-    await until(() => opened.open <= 64, 'the others to be closed')
-    const metrics = await (await server.ask('/metrics')).text()
-    expect(metrics).toMatch(/^sojourn_unauthenticated_connections\{listener="admin",region="eu"\} \d+$/m)
-    expect(metrics).toMatch(/^sojourn_unauthenticated_evicted_total\{listener="admin",region="eu"\} \d{3}$/m)
-  })
+  ])(
+    'the admin listener still answers probes and commands while 300 unauthenticated connections %s',
+    async (_how, says) => {
+      const server = await startServer('eu', ':memory:')
+      undo.push(() => server.stop())
+      const opened = await idle({ port: portOf(server, 'admin'), count: 300, says })
+      for (const path of ['/livez', '/readyz', '/metrics']) expect((await server.ask(path)).status, path).toBe(200)
+      expect((await server.ask('/digests', { token: TOKENS.admin })).status).toBe(200)
+      const { admin } = server.status().unauthenticated
+      expect(admin!.connections).toBeLessThanOrEqual(64)
+      expect(admin!.evicted).toBeGreaterThanOrEqual(300 - 64)
+      await until(() => opened.open <= 64, 'the others to be closed')
+      const metrics = await (await server.ask('/metrics')).text()
+      expect(metrics).toMatch(/^sojourn_unauthenticated_connections\{listener="admin",region="eu"\} \d+$/m)
+      expect(metrics).toMatch(/^sojourn_unauthenticated_evicted_total\{listener="admin",region="eu"\} \d{3}$/m)
+    },
+  )
 
-  it('never evict an authenticated connection from the admin listener', async () => {
+  it('unauthenticated connections never evict an authenticated one from the admin listener', async () => {
     const server = await startServer('eu', ':memory:')
     undo.push(() => server.stop())
     const port = portOf(server, 'admin')
@@ -57,7 +60,7 @@ describe('[HOST-5] unauthenticated connections', () => {
     expect(server.status().unauthenticated.admin!.evicted).toBeGreaterThanOrEqual(200 - 64)
   })
 
-  it('are closed by the header and idle timeouts of the admin listener', async () => {
+  it('the admin listener closes unauthenticated connections after its header and idle timeouts', async () => {
     const server = await startServer('eu', ':memory:', {
       flags: { 'admin.limits.maxHeadersMs': '100', 'admin.limits.maxIdleMs': '100' },
     })
@@ -72,27 +75,30 @@ describe('[HOST-5] unauthenticated connections', () => {
   it.each([
     ['as TCP', ''],
     ['as WebSockets', UPGRADE(CLIENT_PROTOCOL)],
-  ])('do not block new clients or evict existing ones if 100 are opened %s', async (_as, says) => {
-    await using servers = await openServers(['eu'])
-    const eu = servers.get('eu')
-    const clientOf = (): Promise<Client> => connect({ url: eu.url('clients'), token: TOKENS.write })
-    const early = await clientOf()
-    const { id } = await early.create({ n: 1 })
-    await idle({ port: portOf(eu, 'clients'), count: 100, says })
-    const late = await clientOf()
-    expect((await late.get(id))!.data).toEqual({ n: 1 })
-    expect((await early.increment(id, '/n')).data).toEqual({ n: 2 })
-    expect(early.status().totals.connections).toBe(1)
-    const { connections, unauthenticated } = eu.status().clients!
-    expect(connections).toBe(2)
-    expect(unauthenticated.connections).toBeLessThanOrEqual(64)
-    await Promise.all([early.close(), late.close()])
-  })
+  ])(
+    '100 unauthenticated connections, opened %s, neither block new clients nor evict existing ones',
+    async (_as, says) => {
+      await using servers = await openServers(['eu'])
+      const eu = servers.get('eu')
+      const clientOf = (): Promise<Client> => connect({ url: eu.url('clients'), token: TOKENS.write })
+      const early = await clientOf()
+      const { id } = await early.create({ n: 1 })
+      await idle({ port: portOf(eu, 'clients'), count: 100, says })
+      const late = await clientOf()
+      expect((await late.get(id))!.data).toEqual({ n: 1 })
+      expect((await early.increment(id, '/n')).data).toEqual({ n: 2 })
+      expect(early.status().totals.connections).toBe(1)
+      const { connections, unauthenticated } = eu.status().clients!
+      expect(connections).toBe(2)
+      expect(unauthenticated.connections).toBeLessThanOrEqual(64)
+      await Promise.all([early.close(), late.close()])
+    },
+  )
 
   it.each([
     ['as TCP', ''],
     ['as WebSockets', UPGRADE(LINK_PROTOCOL)],
-  ])('do not block links if 70 are opened to each region %s', async (_as, says) => {
+  ])('regions still link while each has 70 unauthenticated connections, opened %s', async (_as, says) => {
     await using servers = await openServers(['eu', 'us', 'ap'])
     const names = ['eu', 'us', 'ap'] as const
     for (const name of names) servers.link(name).cut()
@@ -111,7 +117,7 @@ describe('[HOST-5] unauthenticated connections', () => {
     expect(eu.unauthenticated.links!.evicted).toBeGreaterThan(0)
   })
 
-  it('are evicted within their own address first, then from the address that has the most', async () => {
+  it('a new connection evicts one from its own address if that is at its limit, otherwise from the busiest address', async () => {
     const budget = new ConnectionBudget({ max: 6, maxPerAddress: 4 })
     const server = createServer()
     budget.watch(server as never)
@@ -131,12 +137,12 @@ describe('[HOST-5] unauthenticated connections', () => {
   })
 })
 
-describe('[HOST-15] before authentication', () => {
+describe('[HOST-15] frames before authentication', () => {
   it.each([
     ['links', LINK_PROTOCOL],
     ['clients', CLIENT_PROTOCOL],
   ] as const)(
-    'the %s listener rejects a frame longer than a handshake without waiting for its end',
+    'before authentication, the %s listener rejects an oversized frame without waiting for its end',
     async (listener, protocol) => {
       await using servers = await openServers(['eu'])
       const eu = servers.get('eu')
@@ -172,7 +178,7 @@ describe('[HOST-16] web pages', () => {
   it.each([
     ['links', LINK_PROTOCOL],
     ['clients', CLIENT_PROTOCOL],
-  ] as const)('can connect to the %s listener only from the allowed origins', async (listener, protocol) => {
+  ] as const)('web pages can connect to the %s listener only from the allowed origins', async (listener, protocol) => {
     const flags = { [`${listener}.allowedOrigins`]: 'https://app.example.net,http://localhost:3000' }
     await using servers = await openServers(['eu'], { options: { flags } })
     const url = servers.get('eu').url(listener)

@@ -52,7 +52,7 @@ const opened = () => {
 }
 
 describe('[SRV-4] the log throttle', () => {
-  it('logs each kind of event once a minute, with the number of suppressed lines', () => {
+  it('the log throttle writes each kind of event once a minute, with the number of suppressed lines', () => {
     const { throttle, line, pass, shown } = opened()
     for (let n = 0; n < 5; n++) throttle.write(line('a', n))
     throttle.write(line('b', 0))
@@ -70,7 +70,7 @@ describe('[SRV-4] the log throttle', () => {
     ])
   })
 
-  it('logs a few state changes a minute, and after that only a state that lasts a second', () => {
+  it('the log throttle writes a few state changes a minute, and after that only a state that lasts a second', () => {
     const { throttle, line, pass, shown } = opened()
     for (let n = 0; n < 1_000; n++) throttle.writeState(line('link us', n), 3)
     expect(shown()).toEqual([0, 1, 2].map((n) => ['link us', n, undefined]))
@@ -84,7 +84,7 @@ describe('[SRV-4] the log throttle', () => {
     expect(shown()).toEqual([['link us', 1_000, undefined]])
   })
 
-  it('keeps to its limit in every minute while a state keeps flapping', () => {
+  it('the log throttle keeps to its limit in every minute while a state keeps flapping', () => {
     const { throttle, line, pass, lines } = opened()
     for (let n = 0; n < 6_000; n++) {
       throttle.writeState(line('link us', n), 3)
@@ -97,7 +97,7 @@ describe('[SRV-4] the log throttle', () => {
     expect(lines.reduce((sum, { suppressed = 0 }) => sum + suppressed, lines.length)).toBe(6_000)
   })
 
-  it('resets when it tracks too many kinds of events, and logs them again', () => {
+  it('the log throttle resets its counters when it tracks too many kinds of events', () => {
     const { throttle, line, shown } = opened()
     for (let n = 0; n < 1_024; n++) throttle.write(line(`thing ${n}`, n))
     throttle.write(line('thing 0', 0))
@@ -111,7 +111,7 @@ describe('[SRV-4] the log throttle', () => {
   })
 })
 
-describe('[SRV-4] "link up" is logged at once', () => {
+describe('[SRV-4] the log of links', () => {
   type State = ReplicaEvents['link'][0]['state']
 
   const linked = (shards: number) => {
@@ -131,7 +131,7 @@ describe('[SRV-4] "link up" is logged at once', () => {
     return { lines, log, change }
   }
 
-  it('even after many state changes of the link', () => {
+  it('"link up" is logged at once, even after many state changes of the link', () => {
     const { lines, change } = linked(1)
     for (let n = 0; n < 50; n++) change(n % 2 ? 'live' : 'lagging')
     change('down')
@@ -139,7 +139,7 @@ describe('[SRV-4] "link up" is logged at once', () => {
     expect(lines.slice(-2)).toEqual(['link down', 'link up'])
   })
 
-  it('when the only shard without a link has left', () => {
+  it('"link up" is logged when the server gives up the only shard whose link was down', () => {
     const { lines, log, change } = linked(2)
     change('down')
     log.update()

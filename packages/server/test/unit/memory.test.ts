@@ -11,7 +11,7 @@ const MB = 1024 * 1024
 const opened = new Opened()
 afterEach(() => opened.close())
 
-describe('the estimate of the memory that the limits allow', () => {
+describe('the memory estimate', () => {
   const need = (limits = {}, clients = {}, peers = 2) =>
     memoryNeed({
       limits: { ...DEFAULT_LIMITS, ...limits },
@@ -19,7 +19,7 @@ describe('the estimate of the memory that the limits allow', () => {
       peers,
     })
 
-  it('[BUDGET-2] is the sum of its parts, and grows with each limit', () => {
+  it('[BUDGET-2] the memory estimate is the sum of its parts, and grows with each limit', () => {
     const { total, parts } = need()
     expect(total).toBe(Object.values(parts).reduce((sum, bytes) => sum + bytes, 0))
     const more = (limits: object, clients = {}) => need(limits, clients).total - total
@@ -39,7 +39,7 @@ describe('the estimate of the memory that the limits allow', () => {
     expect(alone.parts).toMatchObject({ links: 0, watches: 0, replies: 0, connections: 0 })
   })
 
-  it('[BUDGET-2] is compared with the available memory and heap', () => {
+  it('[BUDGET-2] the memory estimate causes a warning if it exceeds the available memory or heap', () => {
     const { total, heap } = need()
     expect(memoryShortages(need(), { memory: total, heap })).toEqual([])
     const [memory, ofHeap] = memoryShortages(need(), { memory: total - 1, heap: heap - 1 })
@@ -47,7 +47,7 @@ describe('the estimate of the memory that the limits allow', () => {
     expect(ofHeap).toContain(`--max-old-space-size=${describeMemory(need()).heapMb}`)
   })
 
-  it('[BUDGET-2] is logged at startup, and the metrics report the bytes in use', async () => {
+  it('[BUDGET-2] a server logs its memory estimate at startup, and reports the bytes in use as metrics', async () => {
     const limits = { 'clients.port': '0', 'limits.maxCacheBytes': '100000000000' }
     const server = await startServer('eu', ':memory:', { flags: limits })
     opened.add({ close: () => server.stop() })

@@ -24,7 +24,7 @@ const recorder = () => {
 const fails = (why: string) => () => Promise.reject(new Error(why))
 
 describe('[SRV-7] the parts of a server', () => {
-  it('start in order and stop in reverse order', async () => {
+  it('the parts of a server start in order and stop in reverse order', async () => {
     const { happened, part } = recorder()
     const running = await startParts([part('a'), part('b'), part('c')])
     expect(happened).toEqual(['a starts', 'b starts', 'c starts'])
@@ -33,14 +33,14 @@ describe('[SRV-7] the parts of a server', () => {
     expect(happened).toEqual(['c stops', 'b stops', 'a stops'])
   })
 
-  it('are stopped if a later part fails to start, and its error is thrown', async () => {
+  it('if a part fails to start, the earlier parts are stopped and its error is thrown', async () => {
     const { happened, part } = recorder()
     const parts = [part('a'), part('b', { stop: fails('b stays') }), part('c', { start: fails('no port') }), part('d')]
     await expect(startParts(parts)).rejects.toThrow('no port')
     expect(happened).toEqual(['a starts', 'b starts', 'b stops', 'a stops'])
   })
 
-  it('are all stopped even if one fails to stop, and its error is thrown', async () => {
+  it('if a part fails to stop, the other parts are still stopped and its error is thrown', async () => {
     const { happened, part } = recorder()
     const running = await startParts([part('a'), part('b', { stop: fails('the disk is full') }), part('c')])
     happened.length = 0
@@ -48,7 +48,7 @@ describe('[SRV-7] the parts of a server', () => {
     expect(happened).toEqual(['c stops', 'b stops', 'a stops'])
   })
 
-  it('are stopped without waiting once the deadline has passed', async () => {
+  it('once the shutdown deadline has passed, the remaining parts are stopped without waiting for them', async () => {
     const { happened, part } = recorder()
     const running = await startParts([part('a'), part('b', { stop: () => NEVER }), part('c')])
     happened.length = 0

@@ -42,7 +42,7 @@ const open = (regions: readonly string[], awaitsAll = false) => {
   return { readiness, links, clock, takenAt, hear, removed, advance: stepped.advance }
 }
 
-it('[ADM-1] readiness waits to catch up with each linked peer once, and ignores later lag', () => {
+it('[ADM-1] a server is ready once it has caught up with each linked peer, and stays ready if it lags later', () => {
   const { readiness, links, advance } = open(['us', 'ap'])
   expect(readiness.reasons()).toEqual(['no link to "us" yet', 'no link to "ap" yet'])
   links.us = link('live')
@@ -61,7 +61,7 @@ it('[ADM-1] readiness waits to catch up with each linked peer once, and ignores 
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[ADM-1] readiness waits without a time limit to catch up with a connected peer', () => {
+it('[ADM-1] a starting server waits without a time limit to catch up with a connected peer', () => {
   const { readiness, links, advance } = open(['us'])
   links.us = link('live', 1)
   advance(1_000_000)
@@ -70,14 +70,14 @@ it('[ADM-1] readiness waits without a time limit to catch up with a connected pe
   expect(readiness.isCaughtUp).toBe(true)
 })
 
-it('[ADM-1] readiness waits only for the commits that a peer had when the link came up', () => {
+it('[ADM-1] a starting server waits only for the commits that a peer had when the link came up', () => {
   const { hear } = open(['us'])
   expect(hear(link('live', 7, 100))).toEqual(['catching up with "us", 7 commits to come'])
   expect(hear(link('live', 9, 105))).toEqual(['catching up with "us", 2 commits to come'])
   expect(hear(link('live', 9, 107))).toEqual([])
 })
 
-it('[ADM-1] readiness does not wait for commits that a peer has lost', () => {
+it('[ADM-1] a starting server does not wait for commits that a peer has lost', () => {
   const { hear } = open(['us'])
   expect(hear(link('live', 50, 100))).toEqual(['catching up with "us", 50 commits to come'])
   // It starts again with an empty store.
@@ -110,7 +110,7 @@ it('[ADM-1] a server is not ready while its clock cannot be trusted, but still a
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[ADM-1] a server is not ready if all of several peers refuse its links, but is ready if one is only unreachable', () => {
+it('[ADM-1] a server with several peers is not ready while every one of them refuses its link', () => {
   const { readiness, links, advance } = open(['us', 'ap'])
   advance(1_000_000)
   links.us = refused('LINK_SKEW')
@@ -124,7 +124,7 @@ it('[ADM-1] a server is not ready if all of several peers refuse its links, but 
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[REGION-2] a server is not ready once every peer is linked with another process of its region name, until all accept it', () => {
+it('[REGION-2] a server is not ready if all its peers are linked with another process of the same region name', () => {
   const { readiness, links, takenAt } = open(['us', 'ap'])
   links.us = link('live', 0)
   links.ap = refused('LINK_REGION_TAKEN')
@@ -150,14 +150,14 @@ it('[BACKUP-3] a restored replica is not ready until it has caught up with every
   expect(readiness.reasons()).toEqual([])
 })
 
-it('[BACKUP-3] a restored replica without peers is not ready until the operator decides, and names the choices', () => {
+it("[BACKUP-3] a restored replica without peers is not ready, and its reason names the operator's choices", () => {
   const { readiness, advance } = open([], true)
   advance(1_000_000)
   expect(readiness.mayOpen).toBe(false)
   expect(readiness.reasons()).toEqual([expect.stringMatching(/sojourn end --all.*restoredDangerouslyServeAtOnce/)])
 })
 
-it('[BACKUP-3] readiness waits for each shard separately, so a busy shard does not hide a stalled one', () => {
+it('[BACKUP-3] a restored server waits for each shard separately, so a busy shard does not hide a stalled one', () => {
   const shards = [{ links: { us: link('lagging', 5) } }, { links: { us: link('lagging', 5) } }]
   const readiness = new Readiness({
     clock: steppedClock(),

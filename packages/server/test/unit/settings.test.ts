@@ -42,8 +42,8 @@ const SECRET = 'a-secret-of-the-tests'
 const TOKEN = 'a-token-of-the-tests'
 const KEY = 'a-key-of-subjects-of-the-tests'
 
-describe('[CFG-1] a setting comes from a file, the environment or a flag', () => {
-  it('and a flag overrides the environment, which overrides the file', () => {
+describe('[CFG-1] sources of settings', () => {
+  it('a flag overrides the environment, which overrides the config file', () => {
     const yaml = 'region: eu\nfsync: always\nlinks:\n  port: 1\n  heartbeat: 2s\nlog: {level: warn}\n'
     const env = { SOJOURN_SECRET: SECRET, SOJOURN_LINKS_PORT: '2', SOJOURN_LINKS_HEARTBEAT: '3s' }
     const { settings, secret } = load({ yaml, env, flags: { 'links.heartbeat': '4s' } })
@@ -56,7 +56,7 @@ describe('[CFG-1] a setting comes from a file, the environment or a flag', () =>
     expect(secret).toBe(SECRET)
   })
 
-  it('and every value type can be given in the environment as well as in the file', () => {
+  it('every type of setting can be given in the environment as well as in the config file', () => {
     const env = {
       SOJOURN_REGION: 'eu',
       SOJOURN_SECRET: SECRET,
@@ -90,7 +90,7 @@ clients:
   })
 })
 
-describe('[CFG-2] the error for an invalid setting gives its name, its value and the allowed values', () => {
+describe('[CFG-2] invalid settings', () => {
   const good = { SOJOURN_REGION: 'eu', SOJOURN_SECRET: SECRET }
   const cases: [what: string, given: Given, says: string[]][] = [
     ['a missing setting', {}, ['region is not set', 'such as eu', 'SOJOURN_REGION or --region']],
@@ -174,18 +174,21 @@ describe('[CFG-2] the error for an invalid setting gives its name, its value and
       ['is not valid YAML'],
     ],
   ]
-  it.each(cases)('for each kind of mistake: %s', (_, given, says) => {
-    const fault = faultOf(given)
-    for (const part of says) expect(fault).toContain(part)
-  })
+  it.each(cases)(
+    'the error for an invalid setting gives its name, its value and the allowed values: %s',
+    (_, given, says) => {
+      const fault = faultOf(given)
+      for (const part of says) expect(fault).toContain(part)
+    },
+  )
 
-  it('for all invalid settings at once', () => {
+  it('one error reports all invalid settings at once', () => {
     const fault = faultOf({ env: { SOJOURN_LINKS_PORT: 'x', SOJOURN_FSYNC: 'y' }, yaml: 'nonsense: 1' })
     for (const part of ['region', 'links.port', 'fsync', 'nonsense']) expect(fault).toContain(part)
     expect(fault.trim().split('\n')).toHaveLength(5)
   })
 
-  it('for a missing file', () => {
+  it('a missing config file is reported as an error', () => {
     expect(() => loadConfig({ file: '/nowhere/x.yaml', env: {}, flags: new Map() })).toThrow(
       /config is "\/nowhere\/x.yaml", which cannot be read \(ENOENT\)/,
     )
@@ -229,7 +232,7 @@ describe('[CFG-2] the error for an invalid setting gives its name, its value and
     ['two secrets', 'secretFile: x', good, /secret \(SOJOURN_SECRET\) and secretFile .* are both set/],
     ['clients without tokens', 'clients: {port: 1}', good, /tokens is not set, but clients\.port is/],
   ]
-  it('[OPT-3] for an idle timeout longer than the lifetime, while the default is shortened to fit', () => {
+  it('[OPT-3] an explicit idle timeout above the maximum lifetime is rejected, but the default is shortened to fit', () => {
     const yaml = 'region: eu\nsession: {idleTimeout: 24h, maxLifetime: 1h}'
     expect(faultOf({ yaml })).toMatch(
       /session\.idleTimeout \(.*\) is 86400000 ms; give at most session\.maxLifetime, 3600000 ms/,
@@ -258,11 +261,11 @@ describe('[CFG-2] the error for an invalid setting gives its name, its value and
     })
   })
 
-  it.each(contradictions)('for settings that contradict each other: %s', (_, yaml, env, says) =>
+  it.each(contradictions)('settings that contradict each other are rejected: %s', (_, yaml, env, says) =>
     expect(faultOf({ yaml, env })).toMatch(says),
   )
 
-  it('but not for clients without tokens if dangerouslyAllowAnyone is set', () => {
+  it('a client listener needs no tokens if dangerouslyAllowAnyone is set', () => {
     const yaml = 'clients: {port: 1, dangerouslyAllowAnyone: true}'
     expect(load({ yaml, env: good }).settings.clients.port).toBe(1)
   })
@@ -273,7 +276,7 @@ describe('[CRYPT-7] the key ring of a server', () => {
   const key = 'ab'.repeat(32)
   const ofYaml = (yaml: string) => faultOf({ env, yaml })
 
-  it('comes from the environment or from a file, which is reread on each use', () => {
+  it('the key ring comes from the environment, or from a file that is read again on each use', () => {
     expect(load({ env }).readKeys()).toBeUndefined()
     expect(load({ env: { ...env, SOJOURN_ENCRYPTION_KEYS: `a=${key},b=${key}` } }).readKeys()?.active).toBe('b')
     const path = file(`a=${key}\n`)
@@ -286,7 +289,7 @@ describe('[CRYPT-7] the key ring of a server', () => {
     expect(() => config.readKeys()).toThrow(/encryptionKeysFile: entry 1 is not id=key/)
   })
 
-  it('is rejected if it is given twice, incomplete, or in the config file, and is never shown', () => {
+  it('a misconfigured key ring is rejected with an error that shows no key', () => {
     const faults = [
       ofYaml(`encryptionKeys: a=${key}`),
       ofYaml('encryptionActive: a'),
@@ -303,10 +306,10 @@ describe('[CRYPT-7] the key ring of a server', () => {
   })
 })
 
-describe('[CFG-3] secrets come from the environment or from files', () => {
+describe('[CFG-3] secrets', () => {
   const env = { SOJOURN_REGION: 'eu' }
 
-  it('and a tokens file is reread on each use', () => {
+  it('secrets come from the environment or from files, and the tokens file is read again on each use', () => {
     const tokensFile = file(`# who\napp:write:${TOKEN}\n`)
     const config = load({ env: { ...env, SOJOURN_SECRET_FILE: file(`${SECRET}\n`), SOJOURN_TOKENS_FILE: tokensFile } })
     expect(config.secret).toBe(SECRET)
@@ -317,7 +320,7 @@ describe('[CFG-3] secrets come from the environment or from files', () => {
     expect(() => config.readTokens()).toThrow(/tokensFile: entry 1 is not name:scope:token/)
   })
 
-  it('including the subject key, which has no flag', () => {
+  it('the subject key comes from the environment or from a file, and has no flag', () => {
     expect(load({ env }).subjectKey).toBeUndefined()
     expect(load({ env: { ...env, SOJOURN_SUBJECT_KEY: KEY } }).subjectKey).toBe(KEY)
     expect(load({ env: { ...env, SOJOURN_SUBJECT_KEY_FILE: file(`${KEY}\n`) } }).subjectKey).toBe(KEY)
@@ -335,7 +338,7 @@ describe('[CFG-3] secrets come from the environment or from files', () => {
     expect(SETTINGS.find(({ path }) => path === 'subjectKey')).toMatchObject({ secret: true, flag: undefined })
   })
 
-  it('but never from the config file, which anyone may read', () => {
+  it('secrets are rejected in the config file, which anyone may read', () => {
     const fault = faultOf({ env, yaml: `secret: ${SECRET}\ntokens: x:read:${TOKEN}` })
     expect(fault).toMatch(/secret .* is a secret: give it as SOJOURN_SECRET, or in the file that secretFile names/)
     expect(fault).toMatch(/tokens .* SOJOURN_TOKENS/)
@@ -343,7 +346,7 @@ describe('[CFG-3] secrets come from the environment or from files', () => {
     expect(fault).not.toContain(TOKEN)
   })
 
-  it('and are not shown in error messages', () => {
+  it('error messages about settings show no secrets', () => {
     const short = faultOf({ env: { ...env, SOJOURN_SECRET: 'geheim' } })
     expect(short).toContain('secret (SOJOURN_SECRET) is invalid; give at least 16 characters')
     const fromFile = faultOf({ env: { ...env, SOJOURN_SECRET_FILE: file('geheim') } })
@@ -373,7 +376,7 @@ it('[CFG-4] the manual documents every setting, except the listener limits that 
 })
 
 describe('[TOKEN-1] tokens', () => {
-  it('can be configured in plain text or as a hash, each with its scope', () => {
+  it('tokens can be configured in plain text or as a hash, each with its scope', () => {
     const text = `a:read:${TOKEN}-a, b:write:${TOKEN}-b # b:admin:nonsense\nc:admin:sha256:${hash('sha256', `${TOKEN}-c`, 'hex')}`
     const tokens = new Tokens(parseTokens(text))
     expect(tokens.size).toBe(3)
@@ -394,7 +397,7 @@ describe('[TOKEN-1] tokens', () => {
     ['a short token', 'a:read:short', /entry 1 has a token of fewer than 16 characters/],
     ['a malformed hash', `a:read:sha256:${TOKEN}`, /entry 1 has a hash/],
     ['a duplicate name', `a:read:${TOKEN} a:write:${TOKEN}2`, /entry 2 has the name of another entry/],
-  ])('are rejected with %s, and the error does not show the token', (_, text, says) => {
+  ])('a token list with %s is rejected, and the error does not show the token', (_, text, says) => {
     expect(() => parseTokens(text)).toThrow(says)
     expect(() => parseTokens(text)).not.toThrow(TOKEN)
   })

@@ -20,8 +20,8 @@ const settingsOf = (env: NodeJS.ProcessEnv) => loadConfig({ file: undefined, env
 
 const TOKEN = 'a-token-of-the-tests'
 
-describe('the environment', () => {
-  it('may contain the quotes and spaces that env files leave around values', () => {
+describe('environment variables', () => {
+  it('the quotes and spaces that env files leave around values are removed', () => {
     const settings = settingsOf({
       SOJOURN_REGION: '"eu"',
       SOJOURN_SECRET: 'a-secret-of-the-tests',
@@ -41,7 +41,7 @@ describe('the environment', () => {
     })
   })
 
-  it('passes secrets on unchanged, because stored data depends on every character', () => {
+  it('secrets keep their quotes and spaces, because stored data depends on every character', () => {
     const secret = '"a-secret-of-the-tests"'
     const { settings } = loadConfig({
       file: undefined,
@@ -51,7 +51,7 @@ describe('the environment', () => {
     expect(settings.secret).toBe(secret)
   })
 
-  it('keeps the quotes in a data path if an earlier start created a directory with them', () => {
+  it('a data path keeps its quotes if an earlier start created a directory with them', () => {
     const data = `"${join(directory, 'quoted')}"`
     const before = process.cwd()
     process.chdir(directory)
@@ -64,8 +64,8 @@ describe('the environment', () => {
   })
 })
 
-describe('a config file', () => {
-  it('may quote numbers and booleans, and write words in any case', () => {
+describe('config files', () => {
+  it('a config file may quote numbers and booleans, and write keywords in upper or lower case', () => {
     const yaml = `region: eu
 fsync: Always
 clients: { port: "7401", dangerouslyAllowAnyone: "True" }
@@ -90,23 +90,25 @@ peers: us=null`
     ['UTF-16', Buffer.from('\ufeffregion: Zürich', 'utf16le')],
     ['UTF-16 without a byte-order mark', Buffer.from('region: Zürich', 'utf16le')],
     ['big-endian UTF-16', Buffer.from('\ufeffregion: Zürich', 'utf16le').swap16()],
-  ])('is read correctly in each Unicode encoding: %s', (_, bytes) => expect(load(bytes).settings.region).toBe('Zürich'))
+  ])('a config file is read correctly in each Unicode encoding: %s', (_, bytes) =>
+    expect(load(bytes).settings.region).toBe('Zürich'),
+  )
 
-  it('may have CRLF or CR line endings', () => {
+  it('a config file may have CRLF or CR line endings', () => {
     for (const end of ['\r\n', '\r']) expect(load(`# shop${end}region: eu${end}`).settings.region).toBe('eu')
   })
 
-  it('in Latin-1 is rejected if a value has non-ASCII characters, and accepted if only comments do', () => {
+  it('a config file in Latin-1 is rejected if a value has non-ASCII characters, but not if only comments do', () => {
     expect(() => load(Buffer.from('region: Zürich', 'latin1'))).toThrow(/not in UTF-8\. Save it as UTF-8/)
     expect(load(Buffer.from('# für Zürich\nregion: eu', 'latin1')).settings.region).toBe('eu')
   })
 
-  it('with thousands of unknown names is rejected with the first few and a count', () => {
+  it('the error for a config file with thousands of unknown names lists the first few, and counts the rest', () => {
     const yaml = Array.from({ length: 8_000 }, (_, index) => `unknown${index}: 1`).join('\n')
     expect(() => load(yaml)).toThrow(/unknown19 .* is not a setting.*\n.* has 7980 more entries that are not settings/)
   })
 
-  it('is rejected before parsing if it is too large', () => {
+  it('a config file that is too large is rejected before it is parsed', () => {
     expect(() => load(`# ${'x'.repeat(1024 * 1024)}`)).toThrow(/config is .*, which holds more than 1048576 bytes/)
     expect(() => load('unknown: 1\n'.repeat(20_000))).toThrow(
       /has 220000 characters without its comments; the limit is/,
@@ -114,12 +116,12 @@ peers: us=null`
     expect(load(`${'  # a comment\n'.repeat(20_000)}region: eu`).settings.region).toBe('eu')
   })
 
-  it('may not use property names of Object.prototype', () => {
+  it('names of Object.prototype, such as constructor, are rejected as unknown settings', () => {
     for (const name of ['constructor', 'toString', '__proto__'])
       expect(() => load(`region: eu\n${name}: 1`)).toThrow(`${name} (`)
   })
 
-  it('is rejected with the name and line of a duplicate key', () => {
+  it('the error for a duplicate key in a config file gives its name and line', () => {
     expect(() => load('region: eu\nlinks:\n  port: 1\n  port: 2')).toThrow(/unique, and port occurs twice.* line 4/)
     expect(() => load('region: eu\nlog: { level: info }\nlog.level: warn')).toThrow(/: log\.level is given twice/)
   })
@@ -136,7 +138,7 @@ it('a server accepts the former name of a setting, unless the current name has a
 })
 
 describe('tokens', () => {
-  it('may contain a #, which begins a comment only at the start of an entry', () => {
+  it('a token may contain a #, which begins a comment only at the start of an entry', () => {
     const text = `# apps\na:read:${TOKEN}#1 # the first\nb:write:${TOKEN}-b,# the second\n\t#c:admin:${TOKEN}-c`
     const tokens = new Tokens(parseTokens(text))
     expect(tokens.size).toBe(2)
@@ -145,18 +147,18 @@ describe('tokens', () => {
     expect(tokens.check(`${TOKEN}-b`)?.name).toBe('b')
   })
 
-  it('may have scopes and hashes in upper case', () => {
+  it('the scope and the hash of a token may be written in upper case', () => {
     const digest = '7A'.repeat(32)
     expect(parseTokens(`a:Admin:SHA256:${digest}`)).toEqual(parseTokens(`a:admin:sha256:${digest.toLowerCase()}`))
   })
 })
 
-describe.skipIf(process.platform === 'win32')('a world-readable key file', () => {
+describe.skipIf(process.platform === 'win32')('world-readable key files', () => {
   const key = `a=${'ab'.repeat(32)}`
   const read = (path: string) =>
     loadConfig({ file: undefined, env: { SOJOURN_REGION: 'eu', SOJOURN_ENCRYPTION_KEYS_FILE: path }, flags: new Map() })
 
-  it('is rejected if the process owns it and could run chmod', () => {
+  it('a world-readable key file is rejected if the process owns it and could run chmod', () => {
     const path = file(key)
     chmodSync(path, 0o644)
     expect(() => read(path)).toThrow(/every user can open it\. Run chmod 600/)
@@ -164,10 +166,13 @@ describe.skipIf(process.platform === 'win32')('a world-readable key file', () =>
     expect(read(path).readKeys()?.active).toBe('a')
   })
 
-  it.skipIf(process.geteuid?.() !== 0)('is accepted if another user owns it, as with a mounted secret', () => {
-    const path = file(key)
-    chmodSync(path, 0o444)
-    chownSync(path, 12_345, 12_345)
-    expect(read(path).readKeys()?.active).toBe('a')
-  })
+  it.skipIf(process.geteuid?.() !== 0)(
+    'a world-readable key file is accepted if another user owns it, as with a mounted secret',
+    () => {
+      const path = file(key)
+      chmodSync(path, 0o444)
+      chownSync(path, 12_345, 12_345)
+      expect(read(path).readKeys()?.active).toBe('a')
+    },
+  )
 })
